@@ -131,8 +131,8 @@ export const bench = {
   imports: ['base', 'config', 'native', 'public', 'bench'],
   importsFiles: [
     'src/cli/cluster-view.ts',
-    'src/cli/free-ports.ts',
-    'src/cli/local-cluster.ts',
+    'src/cli/dev/free-ports.ts',
+    'src/cli/dev/local-cluster.ts',
     'src/key-value/codec.ts',
     'src/raft/core.ts',
     'src/raft/messages.ts',

@@ -20,30 +20,30 @@ export type {
   PartitionRow,
   UpgradeReport,
 } from './control-plane/administration.js'
-export { forceRecovery, type ForcedRecovery } from './node/force-recovery.js'
+export { forceRecovery, type ForcedRecovery } from './node/recovery/force-recovery.js'
 export {
   inspectMember,
   replaceFromBackup,
   type ReplacedPartition,
   type ReplaceOptions,
   type StoppedMember,
-} from './node/replace-from-backup.js'
+} from './node/recovery/replace-from-backup.js'
 export {
   rejoinFromBackup,
   restoreBackup,
   type RestoreOptions,
   type RestoredPartition,
-} from './node/restore-backup.js'
+} from './node/recovery/restore-backup.js'
 export { listBackup, verifyBackup, type BackupContents } from './snapshot/inspect-backup.js'
 export { Node } from './node/node.js'
 export type { MemberAddresses, NodeOptions, ThreadNodeOptions } from './node/node-options.js'
-export type { ThreadNode } from './node/thread-node.js'
-export type { ThreadPartition } from './node/thread-partition.js'
-export type { DamagedFiles, LogRepair } from './node/log-repairs.js'
+export type { ThreadNode } from './node/thread/thread-node.js'
+export type { ThreadPartition } from './node/thread/thread-partition.js'
+export type { DamagedFiles, LogRepair } from './node/recovery/log-repairs.js'
 export type { NodeRepairs } from './node/operate-repairs.js'
-export { setAside } from './node/set-aside.js'
+export { setAside } from './node/recovery/set-aside.js'
 export type { NodeStatus } from './node/node-status.js'
-export { inspectSurvivor, mostAdvancedFirst, type Survivor } from './node/survivor.js'
+export { inspectSurvivor, mostAdvancedFirst, type Survivor } from './node/recovery/survivor.js'
 export type {
   MembershipChange,
   MembershipConfiguration,

@@ -5,7 +5,7 @@ export {
   restoreBackup,
   type RestoreOptions,
   type RestoredPartition,
-} from './node/restore-backup.js'
+} from './node/recovery/restore-backup.js'
 export type {
   Compaction,
   SnapshotStatus,

@@ -1,6 +1,6 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { freeAddresses, freePorts } from '../../src/cli/free-ports.js'
+import { freeAddresses, freePorts } from '../../src/cli/dev/free-ports.js'
 import { ClustorSystem } from './clustor.js'
 import { EtcdSystem } from './etcd.js'
 import { cpuSecondsOf, machineCpuSeconds, ownCpuSeconds } from './processes.js'

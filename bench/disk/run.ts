@@ -5,7 +5,7 @@ import { mkdtemp, readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-import { freeAddresses } from '../../src/cli/free-ports.js'
+import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import type { DiskNews, DiskPlan } from './member.js'
 
 export interface DiskBenchOptions {

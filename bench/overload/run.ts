@@ -1,6 +1,6 @@
 import { mkdir, mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
-import { freeAddresses } from '../../src/cli/free-ports.js'
+import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { ClustorSystem } from '../cluster/clustor.js'
 import type { Machine } from '../cluster/machine.js'
 import { describeMachine } from '../cluster/machine.js'

@@ -3,7 +3,7 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { freeAddresses } from '../../src/cli/free-ports.js'
+import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { createAuthority, filesIn, issueCertificate } from '../../src/security.js'
 import type { TlsSettings } from '../../src/security.js'
 import { ClustorSystem } from '../cluster/clustor.js'

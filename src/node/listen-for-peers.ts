@@ -8,7 +8,7 @@ import type { EntryRange } from '../raft/entry-range.js'
 import { TcpPeerTransport } from '../transport/peer-transport.js'
 import type { PeerTransportOptions } from '../transport/peer-transport.js'
 import { toEntryRange } from '../wal/recovered.js'
-import type { ClusterMembers } from './cluster-members.js'
+import type { ClusterMembers } from './members/cluster-members.js'
 import { groupOptions } from './option-groups.js'
 
 /** Listens for the other nodes, and dials them. @throws ERR_IO when the address cannot be had. */

@@ -10,7 +10,7 @@ import { plainNodeStatus } from './node-status.js'
 import { operate } from './operate.js'
 import { operateRepairs } from './operate-repairs.js'
 import type { RepairedNode } from './operate-repairs.js'
-import type { PartitionHost } from './partition-host.js'
+import type { PartitionHost } from './partitions/partition-host.js'
 
 interface ServedNode extends RepairedNode {
   readonly cluster: ClusterAdministration

@@ -2,7 +2,7 @@
 import type { CallGuard } from '../security/call-guard.js'
 import type { Caller } from '../security/identity.js'
 import type { Operation } from '../transport/client-service.js'
-import type { DamagedFiles, LogRepair } from './log-repairs.js'
+import type { DamagedFiles, LogRepair } from './recovery/log-repairs.js'
 
 /** What a node does about damaged data of its own. */
 export interface NodeRepairs {

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { LoopbackCluster, putCommand } from '../node/loopback-cluster.js'
+import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
 import { ask } from './admin-client.js'
 import type { Answer } from './admin-client.js'
 

@@ -2,7 +2,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import type { FastifyInstance } from 'fastify'
 import type { AdminOptions } from '../../src/admin/listener.js'
-import { LoopbackCluster, putCommand, untilChange } from '../node/loopback-cluster.js'
+import { LoopbackCluster, putCommand, untilChange } from '../cluster/loopback-cluster.js'
 import { freeAddresses } from '../support/free-addresses.js'
 import { ask, askWhenOpen } from './admin-client.js'
 

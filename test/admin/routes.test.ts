@@ -1,7 +1,7 @@
 import { get } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import test from 'ava'
-import { LoopbackCluster, putCommand } from '../node/loopback-cluster.js'
+import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
 import { cacheState, seedRefusal } from '../../src/admin/seed-refusals.js'
 import { ask } from './admin-client.js'
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { LoopbackCluster } from '../node/loopback-cluster.js'
+import { LoopbackCluster } from '../cluster/loopback-cluster.js'
 import { ask } from './admin-client.js'
 
 test('an address serves everything, the product, or probes and metrics alone', async (t) => {

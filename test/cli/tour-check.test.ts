@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { AcknowledgedLine } from '../../src/cli/loader.js'
-import type { HeldRow, NodeCheck } from '../../src/cli/tour-check.js'
-import { describeCheck, isComplete, judgeNode } from '../../src/cli/tour-check.js'
+import type { HeldRow, NodeCheck } from '../../src/cli/dev/tour-check.js'
+import { describeCheck, isComplete, judgeNode } from '../../src/cli/dev/tour-check.js'
 
 const keys = ['tour/1', 'tour/2', 'tour/3']
 

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import type { NodeOptions } from '../../src/index.js'
 import type { Direction, Network } from './network.js'
 
-const nodeProgram = fileURLToPath(new URL('../process/cluster-node.js', import.meta.url))
+const nodeProgram = fileURLToPath(new URL('../cluster/cluster-node.js', import.meta.url))
 
 /** Node processes that can be killed, stopped and cut off from each other. */
 export class Cluster {

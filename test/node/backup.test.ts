@@ -7,13 +7,13 @@ import type { ExecutionContext } from 'ava'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
-import { replaceFromBackup } from '../../src/node/replace-from-backup.js'
-import { restoreBackup } from '../../src/node/restore-backup.js'
+import { replaceFromBackup } from '../../src/node/recovery/replace-from-backup.js'
+import { restoreBackup } from '../../src/node/recovery/restore-backup.js'
 import type { Partition } from '../../src/replica/replica.js'
 import { listBackup, verifyBackup } from '../../src/snapshot/inspect-backup.js'
 import { KeyRing } from '../../src/wal/key-ring.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { putCommand } from './loopback-cluster.js'
+import { putCommand } from '../cluster/loopback-cluster.js'
 
 const small = { segmentBytes: 64 * 1024, payloadBytesMax: 16 * 1024, ledgerBytesMax: 64 * 1024 }
 

@@ -3,7 +3,7 @@ import test from 'ava'
 import { asIndex, asReplica, asTerm } from '../../src/base/ids.js'
 import type { ControlChange } from '../../src/control-plane/control-command.js'
 import { ownGates } from '../../src/control-plane/gates.js'
-import { ControlMachine, encodeControlCommand } from '../../src/node/control-machine.js'
+import { ControlMachine, encodeControlCommand } from '../../src/node/control/control-machine.js'
 
 const found: ControlChange = {
   kind: 'found',

@@ -1,7 +1,7 @@
 import test from 'ava'
 
 import { Client } from '../../src/client/client.js'
-import { LoopbackCluster, partitionName, putCommand } from './loopback-cluster.js'
+import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
 
 test('a frozen partition refuses writes on every replica, over snapshots and restarts, and is read', async (t) => {
   const cluster = await LoopbackCluster.create(['n1'])

@@ -1,10 +1,10 @@
 import test from 'ava'
 
 import { asReplica } from '../../src/base/ids.js'
-import { nextFoundingStep } from '../../src/node/founding.js'
-import type { FoundingView, Whereabouts } from '../../src/node/founding.js'
+import { nextFoundingStep } from '../../src/node/members/founding.js'
+import type { FoundingView, Whereabouts } from '../../src/node/members/founding.js'
 import type { KnownMember } from '../../src/control-plane/known-member.js'
-import type { Belonging } from '../../src/node/node-file.js'
+import type { Belonging } from '../../src/node/members/node-file.js'
 
 const member = (id: number, directory = `d${id}`): KnownMember => ({
   replica: asReplica(id),

@@ -3,7 +3,7 @@ import test from 'ava'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import { eventually } from '../support/eventually.js'
-import { LoopbackCluster } from './loopback-cluster.js'
+import { LoopbackCluster } from '../cluster/loopback-cluster.js'
 
 const machines = { 'key-value': () => new KeyValueMachine() }
 const older = { machines, gates: ['shop-1'] }

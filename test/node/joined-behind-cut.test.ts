@@ -4,7 +4,7 @@ import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import { eventually } from '../support/eventually.js'
 import { freeAddresses } from '../support/free-addresses.js'
-import { LoopbackCluster, partitionName, putCommand } from './loopback-cluster.js'
+import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
 
 const small = {
   segmentBytes: 64 * 1024,

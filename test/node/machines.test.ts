@@ -9,7 +9,7 @@ import { Client } from '../../src/client/client.js'
 import { Node } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { LoopbackCluster, partitionName } from './loopback-cluster.js'
+import { LoopbackCluster, partitionName } from '../cluster/loopback-cluster.js'
 
 /** A client of a cluster of one. */
 async function clientOfOne(

@@ -14,7 +14,7 @@ import {
   partitionName,
   putCommand,
   untilChange,
-} from './loopback-cluster.js'
+} from '../cluster/loopback-cluster.js'
 
 /** A put of exactly so many bytes. */
 function putOf(bytes: number): Uint8Array {

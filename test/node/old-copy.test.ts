@@ -4,7 +4,12 @@ import test from 'ava'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { LoopbackCluster, partitionName, putCommand, untilChange } from './loopback-cluster.js'
+import {
+  LoopbackCluster,
+  partitionName,
+  putCommand,
+  untilChange,
+} from '../cluster/loopback-cluster.js'
 
 test('an old copy of a log elects nobody while a node is up that knows better, and no acknowledged write is lost', async (t) => {
   const cluster = await LoopbackCluster.create()

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import test from 'ava'
 
 import { asIndex, asReplica, asTerm } from '../../src/base/ids.js'
-import { PeerRegister } from '../../src/node/peer-register.js'
+import { PeerRegister } from '../../src/node/members/peer-register.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
 import { forcedChange } from '../../src/raft/forced-configuration.js'
 import { encodeMembershipChange } from '../../src/raft/membership-codec.js'

@@ -5,11 +5,11 @@ import test from 'ava'
 
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
-import { rejoinFromBackup } from '../../src/node/restore-backup.js'
+import { rejoinFromBackup } from '../../src/node/recovery/restore-backup.js'
 import { eventually } from '../support/eventually.js'
 import { freeAddresses } from '../support/free-addresses.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { LoopbackCluster, partitionName, putCommand } from './loopback-cluster.js'
+import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
 
 /** When the first chunk of the only snapshot below a directory was written. */
 function writtenMs(directory: string): number {

@@ -6,7 +6,7 @@ import type { ExecutionContext } from 'ava'
 
 import { currentLogDirectory } from '../../src/wal/current-log.js'
 import { eventually } from '../support/eventually.js'
-import { LoopbackCluster, partitionName, putCommand } from './loopback-cluster.js'
+import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
 
 const rowCount = 200
 

@@ -6,7 +6,12 @@ import { asReplica } from '../../src/base/ids.js'
 import { ClustorError } from '../../src/base/errors.js'
 import type { MembershipChange, ReplicaChange } from '../../src/raft/membership.js'
 import { eventually } from '../support/eventually.js'
-import { LoopbackCluster, partitionName, putCommand, untilChange } from './loopback-cluster.js'
+import {
+  LoopbackCluster,
+  partitionName,
+  putCommand,
+  untilChange,
+} from '../cluster/loopback-cluster.js'
 
 const change = (kind: ReplicaChange['kind'], id: number): MembershipChange => ({
   transition: 'auto',

@@ -4,7 +4,7 @@ import test from 'ava'
 import { Client } from '../../src/client.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { readCertificate } from '../../src/security.js'
-import { shop } from './certified-shop.js'
+import { shop } from '../cluster/certified-shop.js'
 
 test('a revoked certificate ends the connections that it has opened, and opens none any more', async (t) => {
   const { open, issue } = await shop(t)

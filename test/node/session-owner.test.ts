@@ -11,8 +11,8 @@ import { decodeError } from '../../src/transport/control-codec.js'
 import { frameTypes } from '../../src/transport/frame-types.js'
 import { eventually } from '../support/eventually.js'
 import { RawClient } from '../support/raw-client.js'
-import { shop } from './certified-shop.js'
-import { putCommand, untilChange } from './loopback-cluster.js'
+import { shop } from '../cluster/certified-shop.js'
+import { putCommand, untilChange } from '../cluster/loopback-cluster.js'
 
 /** The partition, once this node leads it. */
 async function openDefault(node: Node): Promise<Partition> {

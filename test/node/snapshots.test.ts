@@ -9,14 +9,14 @@ import type { CommittedBatch, StateMachine } from '../../src/apply/state-machine
 import type { ClustorError } from '../../src/base/errors.js'
 import { asIndex } from '../../src/base/ids.js'
 import type { LogIndex } from '../../src/base/ids.js'
-import { forceRecovery } from '../../src/node/force-recovery.js'
+import { forceRecovery } from '../../src/node/recovery/force-recovery.js'
 import { Node } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import type { Partition } from '../../src/replica/replica.js'
-import { inspectSurvivor } from '../../src/node/survivor.js'
+import { inspectSurvivor } from '../../src/node/recovery/survivor.js'
 import { verifyDirectory } from '../../src/wal/inspect.js'
 import { KeyRing } from '../../src/wal/key-ring.js'
-import { LoopbackCluster, putCommand, untilChange } from './loopback-cluster.js'
+import { LoopbackCluster, putCommand, untilChange } from '../cluster/loopback-cluster.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 class Counter implements StateMachine {

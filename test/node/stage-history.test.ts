@@ -1,6 +1,6 @@
 import test from 'ava'
 
-import { StageHistory } from '../../src/node/stage-history.js'
+import { StageHistory } from '../../src/node/observe/stage-history.js'
 import { harbor } from '../support/console-stage.js'
 
 test('charts begin with what was seen in the last looks, and anew after a pause', (t) => {

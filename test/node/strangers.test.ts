@@ -12,8 +12,8 @@ import { eventually } from '../support/eventually.js'
 import { freeAddresses } from '../support/free-addresses.js'
 import { RawClient } from '../support/raw-client.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { shop } from './certified-shop.js'
-import type { Shop } from './certified-shop.js'
+import { shop } from '../cluster/certified-shop.js'
+import type { Shop } from '../cluster/certified-shop.js'
 
 const run = promisify(execFile)
 const machines = { 'key-value': () => new KeyValueMachine() }

@@ -2,7 +2,7 @@ import test from 'ava'
 
 import { Client } from '../../src/client.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { ClusterProcesses } from './cluster-processes.js'
+import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
 const patient = { timeoutMs: 60_000 }
 

@@ -7,11 +7,11 @@ import type { Browser, Page } from 'playwright-core'
 import { Client } from '../../src/client.js'
 import { createAuthority, issueCertificate } from '../../src/security.js'
 import { SmallDisk } from '../history/small-disk.js'
-import { LoopbackCluster } from '../node/loopback-cluster.js'
+import { LoopbackCluster } from '../cluster/loopback-cluster.js'
 import { findProgram } from '../support/find-program.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { DevCluster } from './cli-support.js'
-import { ClusterProcesses } from './cluster-processes.js'
+import { DevCluster } from '../cluster/command.js'
+import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
 // What browser-checks.test.ts shows with made-up facts is brought about here: the console has to tell it by itself.
 const test = anyTest as TestFn<{ browser: Browser }>

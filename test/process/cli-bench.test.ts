@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { clustor, ended, startCommand } from './cli-support.js'
+import { clustor, ended, startCommand } from '../cluster/command.js'
 
 test('bench append prints rows as JSON and writes the page', async (t) => {
   const directory = temporaryDirectory(t)

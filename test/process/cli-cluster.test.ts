@@ -12,7 +12,7 @@ import {
   nothingLeft,
   startCommand,
   withDirectory,
-} from './cli-support.js'
+} from '../cluster/command.js'
 
 const test = anyTest as TestFn<{ cluster: DevCluster }>
 

@@ -4,7 +4,13 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { ChildProcess } from 'node:child_process'
 import test from 'ava'
-import { clustor, DevCluster, nothingLeft, startCommand, withDirectory } from './cli-support.js'
+import {
+  clustor,
+  DevCluster,
+  nothingLeft,
+  startCommand,
+  withDirectory,
+} from '../cluster/command.js'
 
 const secret = 'a value that is on no disk in plain'
 

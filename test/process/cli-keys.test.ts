@@ -1,7 +1,7 @@
 import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'ava'
-import { clustor, withDirectory } from './cli-support.js'
+import { clustor, withDirectory } from '../cluster/command.js'
 
 test('clustor keys makes a file for its owner, adds epochs to it, and never overwrites one', async (t) => {
   await withDirectory(async (directory) => {

@@ -2,7 +2,7 @@ import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:
 import { join } from 'node:path'
 import test from 'ava'
 import { createKeyFile, DurableLog, KeyRing, rotateKeyFile } from '../../src/log.js'
-import { clustor, withDirectory } from './cli-support.js'
+import { clustor, withDirectory } from '../cluster/command.js'
 
 const small = { segmentBytes: 64 * 1024, ledgerBytesMax: 64 * 1024 }
 

@@ -3,7 +3,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import test from 'ava'
-import { clustor, startCommand, withDirectory } from './cli-support.js'
+import { clustor, startCommand, withDirectory } from '../cluster/command.js'
 
 test('W15: clustor status says that the disk of a node hangs, and answers while it does', async (t) => {
   await withDirectory(async (directory) => {

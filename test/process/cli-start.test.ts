@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import test from 'ava'
-import { clustor, startCommand, withDirectory } from './cli-support.js'
+import { clustor, startCommand, withDirectory } from '../cluster/command.js'
 
 interface Listening {
   readonly nodeId: string

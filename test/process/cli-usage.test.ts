@@ -2,7 +2,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'ava'
 import { packageRoot } from '../../src/cli/package-root.js'
-import { clustor, withDirectory } from './cli-support.js'
+import { clustor, withDirectory } from '../cluster/command.js'
 
 const goodFile = `cluster = "orders"
 nodeId = "n1"

@@ -4,7 +4,7 @@ import type { ExecutionContext } from 'ava'
 import { encodeCommand, decodeCommand } from '../../src/key-value/codec.js'
 import { Client } from '../../src/client.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { ClusterProcesses } from './cluster-processes.js'
+import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
 const writers = 32
 /** Acknowledged puts between two events: enough that both sides of every kill see load. */

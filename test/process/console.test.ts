@@ -5,10 +5,10 @@ import test from 'ava'
 import { chromium } from 'playwright-core'
 import type { Browser, Page } from 'playwright-core'
 import type { PageCount, PageFacts } from '../../src/admin.js'
-import { LoopbackCluster } from '../node/loopback-cluster.js'
+import { LoopbackCluster } from '../cluster/loopback-cluster.js'
 import { findProgram } from '../support/find-program.js'
 import { quakeReceipt } from '../support/receipt-fixture.js'
-import { DevCluster } from './cli-support.js'
+import { DevCluster } from '../cluster/command.js'
 
 const chromiumPath = findProgram('chromium')
 const bundle = fileURLToPath(new URL('../../console', import.meta.url))

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import test from 'ava'
-import { DevCluster, nothingLeft } from './cli-support.js'
+import { DevCluster, nothingLeft } from '../cluster/command.js'
 
 test('a node that was started by hand counts as alive, and ends with the cluster', async (t) => {
   const cluster = await DevCluster.start()

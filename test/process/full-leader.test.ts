@@ -4,7 +4,7 @@ import test from 'ava'
 import { Client } from '../../src/client.js'
 import { SmallDisk } from '../history/small-disk.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { ClusterProcesses } from './cluster-processes.js'
+import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
 test('a leader whose disk is full hands over, and writes go on', async (t) => {
   const directory = temporaryDirectory(t)

@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
-import { countRows, rowCount, StartedNodes, writeRows } from './started-nodes.js'
+import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 

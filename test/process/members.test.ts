@@ -3,8 +3,8 @@ import test from 'ava'
 
 import type { MemberRow, NodeRow } from '../../src/client.js'
 import type { Survivor } from '../../src/index.js'
-import { clustor } from './cli-support.js'
-import { countRows, rowCount, StartedNodes, writeRows } from './started-nodes.js'
+import { clustor } from '../cluster/command.js'
+import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 
 const founders = ['n1', 'n2', 'n3'] as const
 

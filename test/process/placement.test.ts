@@ -4,8 +4,8 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import type { PartitionRow } from '../../src/client.js'
-import { StartedNodes } from './started-nodes.js'
-import type { Name } from './started-nodes.js'
+import { StartedNodes } from '../cluster/started-nodes.js'
+import type { Name } from '../cluster/started-nodes.js'
 
 const founders = ['n1', 'n2', 'n3'] as const
 const all = [...founders, 'n4'] as const

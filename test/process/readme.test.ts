@@ -3,10 +3,10 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import test from 'ava'
-import { freeAddresses } from '../../src/cli/free-ports.js'
+import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { packageRoot } from '../../src/cli/package-root.js'
-import type { Ended } from './cli-support.js'
-import { DevCluster, ended, withDirectory } from './cli-support.js'
+import type { Ended } from '../cluster/command.js'
+import { DevCluster, ended, withDirectory } from '../cluster/command.js'
 
 const sourceRoot = fileURLToPath(new URL('../../src', import.meta.url))
 

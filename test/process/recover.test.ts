@@ -21,10 +21,10 @@ import { encodeCommand } from '../../src/key-value/codec.js'
 import { createKeyFile } from '../../src/log.js'
 import { freeAddresses } from '../support/free-addresses.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { clustor, ended, startCommand } from './cli-support.js'
-import type { NodeMessage } from './member-node.js'
+import { clustor, ended, startCommand } from '../cluster/command.js'
+import type { NodeMessage } from '../cluster/member-node.js'
 
-const program = fileURLToPath(new URL('member-node.js', import.meta.url))
+const program = fileURLToPath(new URL('../cluster/member-node.js', import.meta.url))
 const founders = ['n1', 'n2', 'n3'] as const
 const putCount = 200
 

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import test from 'ava'
 
 import { currentLogDirectory } from '../../src/wal/current-log.js'
-import { countRows, rowCount, StartedNodes, writeRows } from './started-nodes.js'
+import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 

@@ -4,8 +4,8 @@ import test from 'ava'
 
 import type { BackupContents } from '../../src/index.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { clustor } from './cli-support.js'
-import { countRows, rowCount, StartedNodes, writeRows } from './started-nodes.js'
+import { clustor } from '../cluster/command.js'
+import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { ask } from '../admin/admin-client.js'
 import type { Answer } from '../admin/admin-client.js'
-import { DevCluster } from './cli-support.js'
+import { DevCluster } from '../cluster/command.js'
 
 const orders = '/v1/partitions/orders'
 

@@ -11,7 +11,7 @@ import tls from 'node:tls'
 import { promisify } from 'node:util'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
-import { freeAddresses } from '../../src/cli/free-ports.js'
+import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { clientTls, readCertificate } from '../../src/security.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 

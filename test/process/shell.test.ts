@@ -5,7 +5,7 @@ import test from 'ava'
 
 import { freeAddresses } from '../support/free-addresses.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { clustor, DevCluster, startCommand } from './cli-support.js'
+import { clustor, DevCluster, startCommand } from '../cluster/command.js'
 
 const firstLine = async (child: ReturnType<typeof startCommand>): Promise<string> => {
   const [line] = (await once(

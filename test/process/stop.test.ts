@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import test from 'ava'
 import { Client } from '../../src/client.js'
-import { DevCluster, clustor } from './cli-support.js'
+import { DevCluster, clustor } from '../cluster/command.js'
 
 interface Pause {
   readonly longestMs: number

@@ -10,7 +10,7 @@ import type { ExecutionContext } from 'ava'
 import { Client } from '../../src/client.js'
 import { freeAddresses } from '../support/free-addresses.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { clustor, startCommand } from './cli-support.js'
+import { clustor, startCommand } from '../cluster/command.js'
 
 interface StartedNode {
   readonly name: string

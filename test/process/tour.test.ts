@@ -1,5 +1,5 @@
 import test from 'ava'
-import { clustor, DevCluster, nothingLeft } from './cli-support.js'
+import { clustor, DevCluster, nothingLeft } from '../cluster/command.js'
 
 interface TourReport {
   readonly ok: boolean

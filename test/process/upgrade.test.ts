@@ -1,6 +1,6 @@
 import test from 'ava'
 
-import { DevCluster } from './cli-support.js'
+import { DevCluster } from '../cluster/command.js'
 
 test('clustor upgrade names the node that can be spared, and waits while none can', async (t) => {
   const cluster = await DevCluster.start()

@@ -3,7 +3,7 @@ import type { ClustorError } from '../../src/base/errors.js'
 import type { LogIndex } from '../../src/base/ids.js'
 import type { ReadOptions } from '../../src/replica/replica.js'
 import type { CallOptions } from '../../src/transport/call-options.js'
-import type { Attempt, RecordingMachine, SimulatedCluster } from './simulated-cluster.js'
+import type { Attempt, RecordingMachine, SimulatedCluster } from '../cluster/simulated-cluster.js'
 
 /** Where a proposal stands in a session of which nothing is acknowledged. */
 export const stamp = (session: LogIndex, sequence: number): SessionStamp => ({

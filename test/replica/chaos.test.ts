@@ -4,7 +4,7 @@ import type { ExecutionContext } from 'ava'
 import { ClustorError } from '../../src/base/errors.js'
 import { SeededRandom, integerBetween } from '../../src/base/random.js'
 import { SessionClient } from './session-client.js'
-import { SimulatedCluster } from './simulated-cluster.js'
+import { SimulatedCluster } from '../cluster/simulated-cluster.js'
 
 const seedCount = 120
 const seedsPerTest = 20

@@ -3,7 +3,7 @@
 import test from 'ava'
 import { asIndex } from '../../src/base/ids.js'
 import { answered, readTexts, stamp } from './attempts.js'
-import { SimulatedCluster, settle, type Attempt } from './simulated-cluster.js'
+import { SimulatedCluster, settle, type Attempt } from '../cluster/simulated-cluster.js'
 
 const answerOf = ({ result }: Attempt): string =>
   Buffer.from(result?.result as Uint8Array).toString()

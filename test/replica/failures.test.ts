@@ -2,7 +2,7 @@ import test from 'ava'
 
 import { ClustorError } from '../../src/base/errors.js'
 import { answered, readTexts, stamp } from './attempts.js'
-import { SimulatedCluster, attemptOf, settle } from './simulated-cluster.js'
+import { SimulatedCluster, attemptOf, settle } from '../cluster/simulated-cluster.js'
 
 const diskFull = new ClustorError('ERR_DISK_FULL', 'no space left')
 

@@ -4,7 +4,7 @@ import { asIndex } from '../../src/base/ids.js'
 import { SeededRandom, integerBetween } from '../../src/base/random.js'
 import { answered, readTexts, readTextsAt, readsEnded } from './attempts.js'
 import type { ReadAttempt } from './attempts.js'
-import { SimulatedCluster, settle } from './simulated-cluster.js'
+import { SimulatedCluster, settle } from '../cluster/simulated-cluster.js'
 
 const anywhere = { anywhere: true }
 

@@ -1,7 +1,7 @@
 import test from 'ava'
 
 import { answered, readTexts, readsEnded } from './attempts.js'
-import { SimulatedCluster, settle } from './simulated-cluster.js'
+import { SimulatedCluster, settle } from '../cluster/simulated-cluster.js'
 
 const simple = (incoming: readonly number[]): object => ({ incoming, outgoing: [], learners: [] })
 

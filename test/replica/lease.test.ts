@@ -3,8 +3,8 @@ import test from 'ava'
 import { SeededRandom, integerBetween } from '../../src/base/random.js'
 import { answered, readTexts } from './attempts.js'
 import type { ReadAttempt } from './attempts.js'
-import { SimulatedCluster, settle } from './simulated-cluster.js'
-import type { Weather } from './simulated-cluster.js'
+import { SimulatedCluster, settle } from '../cluster/simulated-cluster.js'
+import type { Weather } from '../cluster/simulated-cluster.js'
 
 const options = { leaseMs: 70 }
 

@@ -5,8 +5,8 @@ import { asReplica } from '../../src/base/ids.js'
 import { forcedChange } from '../../src/raft/forced-configuration.js'
 import type { MembershipChange } from '../../src/raft/membership.js'
 import { answered } from './attempts.js'
-import { SimulatedCluster, settle } from './simulated-cluster.js'
-import type { Attempt } from './simulated-cluster.js'
+import { SimulatedCluster, settle } from '../cluster/simulated-cluster.js'
+import type { Attempt } from '../cluster/simulated-cluster.js'
 
 const simple = (incoming: number[], learners: number[] = []): object => ({
   incoming,

@@ -9,7 +9,7 @@ import { MessageSender } from '../../src/replica/message-sender.js'
 import { ReadyExecutor } from '../../src/replica/ready-executor.js'
 import type { FrameBatch } from '../../src/wal/replica-log.js'
 import { MemoryLog } from '../support/memory-log.js'
-import { settle } from './simulated-cluster.js'
+import { settle } from '../cluster/simulated-cluster.js'
 
 const term = asTerm(3)
 const entryTotal = 10

@@ -2,8 +2,8 @@ import test from 'ava'
 
 import type { ClustorError } from '../../src/base/errors.js'
 import { answered, readTextsAt, readsEnded } from './attempts.js'
-import { SimulatedCluster, attemptOf } from './simulated-cluster.js'
-import type { Attempt } from './simulated-cluster.js'
+import { SimulatedCluster, attemptOf } from '../cluster/simulated-cluster.js'
+import type { Attempt } from '../cluster/simulated-cluster.js'
 
 const options = { proposalQueueMax: 100, uncommittedBytesMax: 64 * 1024, admissionMs: 0 }
 

@@ -2,7 +2,7 @@ import test from 'ava'
 
 import { asIndex } from '../../src/base/ids.js'
 import { answered } from './attempts.js'
-import { SimulatedCluster } from './simulated-cluster.js'
+import { SimulatedCluster } from '../cluster/simulated-cluster.js'
 
 const options = { promotionLagEntriesMax: 10, promotionRounds: 3 }
 const setup = { voters: [1, 2, 3], learners: [4, 5], options }

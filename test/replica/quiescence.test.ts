@@ -1,7 +1,7 @@
 import test from 'ava'
 
 import { answered, readTexts, readsEnded } from './attempts.js'
-import { SimulatedCluster } from './simulated-cluster.js'
+import { SimulatedCluster } from '../cluster/simulated-cluster.js'
 
 async function silent(seed: number): Promise<SimulatedCluster> {
   const cluster = new SimulatedCluster(seed, 3, {}, { options: { quiesceMs: 500 } })

@@ -4,7 +4,7 @@ import type { ExecutionContext } from 'ava'
 import { SeededRandom } from '../../src/base/random.js'
 import { readTexts, type ReadAttempt } from './attempts.js'
 import { SessionClient } from './session-client.js'
-import { SimulatedCluster, type Attempt } from './simulated-cluster.js'
+import { SimulatedCluster, type Attempt } from '../cluster/simulated-cluster.js'
 
 interface OpenRead {
   readonly attempt: ReadAttempt

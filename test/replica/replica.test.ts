@@ -3,7 +3,7 @@ import test from 'ava'
 import type { LogIndex } from '../../src/base/ids.js'
 import type { Change } from '../../src/replica/subscription.js'
 import { answered, readTexts, stamp } from './attempts.js'
-import { SimulatedCluster, attemptOf, settle } from './simulated-cluster.js'
+import { SimulatedCluster, attemptOf, settle } from '../cluster/simulated-cluster.js'
 
 test('three replicas elect a leader and apply a proposal on all of them', async (t) => {
   const cluster = new SimulatedCluster(1)

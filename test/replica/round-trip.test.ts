@@ -1,6 +1,6 @@
 import test from 'ava'
 
-import { SimulatedCluster, tickMs } from './simulated-cluster.js'
+import { SimulatedCluster, tickMs } from '../cluster/simulated-cluster.js'
 
 // Nobody looks for another leader while the network grows slow.
 const options = { checkQuorum: false, electionTimeoutMsMax: 20_000 }

@@ -2,8 +2,8 @@ import type { LogIndex } from '../../src/base/ids.js'
 import type { Random } from '../../src/base/random.js'
 import { integerBetween } from '../../src/base/random.js'
 import type { Session } from '../../src/replica/session.js'
-import { attemptOf } from './simulated-cluster.js'
-import type { Attempt, SimulatedCluster } from './simulated-cluster.js'
+import { attemptOf } from '../cluster/simulated-cluster.js'
+import type { Attempt, SimulatedCluster } from '../cluster/simulated-cluster.js'
 
 interface Pending {
   readonly sequence: number

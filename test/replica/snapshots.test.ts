@@ -3,8 +3,8 @@ import type { ExecutionContext } from 'ava'
 
 import { asReplica } from '../../src/base/ids.js'
 import type { Options } from '../../src/config/options.js'
-import { SimulatedCluster } from './simulated-cluster.js'
-import type { Attempt, Weather } from './simulated-cluster.js'
+import { SimulatedCluster } from '../cluster/simulated-cluster.js'
+import type { Attempt, Weather } from '../cluster/simulated-cluster.js'
 
 async function clusterOf(
   t: ExecutionContext,

@@ -7,7 +7,7 @@ interface Known {
   readonly sinceIndex: LogIndex
 }
 
-/** Which logs a node's peers have: the rule of src/node/peer-register.ts without its file. It survives processes, not the disk. */
+/** Which logs a node's peers have: the rule of src/node/members/peer-register.ts without its file. It survives processes, not the disk. */
 export class Acquaintances {
   readonly #peers = new Map<ReplicaId, Known>()
   readonly #released = new Set<ReplicaId>()

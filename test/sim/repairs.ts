@@ -1,5 +1,5 @@
 import type { ClustorError } from '../../src/base/errors.js'
-import { release } from '../../src/node/leader-handlers.js'
+import { release } from '../../src/node/control/leader-handlers.js'
 import { isJoint, isVoterOf, memberIds } from '../../src/raft/membership.js'
 import type { MembershipConfiguration, ReplicaChange } from '../../src/raft/membership.js'
 import type { Cluster } from './cluster.js'

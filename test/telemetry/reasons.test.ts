@@ -3,7 +3,7 @@ import { errorCodes } from '../../src/base/errors.js'
 import type { Facts, PartitionFacts } from '../../src/telemetry/facts.js'
 import { explain, helpFor, reasonCodes, reasonTable } from '../../src/telemetry/reasons.js'
 import type { ReasonCode } from '../../src/telemetry/reasons.js'
-import { checkHealth } from '../../src/node/readiness.js'
+import { checkHealth } from '../../src/node/observe/readiness.js'
 
 const fineOrders: PartitionFacts = {
   partition: 'orders',

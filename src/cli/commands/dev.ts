@@ -10,11 +10,11 @@ import type { EncryptionFlags } from '../encryption-flags.js'
 import { addEncryptionFlags, nodeFlagsOf, withKeys } from '../encryption-flags.js'
 import { exitCodes } from '../exit-codes.js'
 import { defaultEndpoints, readPositive } from '../flags.js'
-import { freeAddresses, wellKnownOrFreeAddresses } from '../free-ports.js'
-import { LocalCluster } from '../local-cluster.js'
-import type { NodeAddresses } from '../local-cluster.js'
+import { freeAddresses, wellKnownOrFreeAddresses } from '../dev/free-ports.js'
+import { LocalCluster } from '../dev/local-cluster.js'
+import type { NodeAddresses } from '../dev/local-cluster.js'
 import type { Output } from '../output.js'
-import { runTour, tourFile } from '../tour.js'
+import { runTour, tourFile } from '../dev/tour.js'
 
 interface DevFlags extends EncryptionFlags {
   readonly nodes: number

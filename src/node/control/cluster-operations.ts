@@ -1,0 +1,212 @@
+import { ClustorError } from '../../base/errors.js'
+import { asReplica } from '../../base/ids.js'
+import type {
+  AdministrationOptions,
+  ClusterAdministration,
+  MemberRow,
+  NodeRow,
+  RoleTable,
+  UpgradeReport,
+} from '../../control-plane/administration.js'
+import type { ControlNode } from '../../control-plane/control-state.js'
+import { readList } from '../../control-plane/known-member.js'
+import { certificateName } from '../../security/certificate.js'
+import { readWhereabouts } from '../members/cluster-search.js'
+import { longTimeoutMs, PartitionOperations, until } from './partition-operations.js'
+import type { ClusterOperationsPorts } from './partition-operations.js'
+
+/** What people and programs ask of the cluster, answered by any node. */
+export class ClusterOperations extends PartitionOperations implements ClusterAdministration {
+  readonly #ports: ClusterOperationsPorts
+
+  constructor(ports: ClusterOperationsPorts) {
+    super(ports)
+    this.#ports = ports
+  }
+
+  nodes(): Promise<readonly NodeRow[]> {
+    const { control, members } = this.#ports
+    const known =
+      control === null || control.state.version === 0
+        ? (members.belonging?.members ?? []).map((each) => ({ ...each, state: 'active' as const }))
+        : control.state.nodes
+    return Promise.resolve(known.map((node) => this.#rowOf(node)))
+  }
+
+  async addNode({
+    address,
+    timeoutMs = longTimeoutMs,
+  }: Parameters<ClusterAdministration['addNode']>[0]): Promise<NodeRow> {
+    const { call, members } = this.#ports
+    const control = this.control()
+    const addresses = [members.own.listen, ...members.peers.map((peer) => peer.address)]
+    const answer = await call(address, { call: 'invite', addresses }).catch((cause: unknown) => {
+      throw noNodeAt(address, cause)
+    })
+    const { node, directory, belonging } = readWhereabouts(answer)
+    const find = (): ControlNode | undefined =>
+      control.state.nodes.find((each) => each.directory === directory)
+    if (belonging !== null && find() === undefined) throw belongsElsewhere(node, address)
+    await until(
+      () => find() !== undefined,
+      timeoutMs,
+      () => `${node} has not joined`,
+    )
+    return this.#rowOf(find() as ControlNode)
+  }
+
+  async removeNode({
+    node,
+    timeoutMs = longTimeoutMs,
+    ...options
+  }: { readonly node: string } & AdministrationOptions): Promise<void> {
+    const { members } = this.#ports
+    const control = this.control()
+    const leaving = control.state.nodes.filter((each) => each.node === node).at(-1)
+    const views = await this.#ports.views.nodes()
+    await control.decide({ kind: 'remove-node', node, views }, options)
+    // Who leaves does not hear the end of it.
+    if (node === members.own.node) return
+    const isGone = (): boolean =>
+      !control.state.nodes.some(({ replica }) => replica === leaving?.replica)
+    await until(isGone, timeoutMs, () => `${node} is leaving; some partition still counts on it`)
+  }
+
+  async replaceNode({
+    node,
+    by,
+    ...options
+  }: { readonly node: string; readonly by: string } & AdministrationOptions): Promise<void> {
+    const { nodes } = this.control().state
+    if (!nodes.some((each) => each.node === node)) throw unknownNode(node, nodes)
+    if (by.includes(':')) await this.addNode({ address: by, ...options })
+    else if (!nodes.some((each) => each.node === by)) throw unknownNode(by, nodes)
+    await this.removeNode({ node, ...options })
+  }
+
+  async drainNode({
+    node,
+    timeoutMs = longTimeoutMs,
+    ...options
+  }: { readonly node: string } & AdministrationOptions): Promise<void> {
+    await this.control().decide({ kind: 'set-node-state', node, state: 'drained' }, options)
+    const leadsNothing = async (): Promise<boolean> => {
+      const led = [...(await this.#ports.views.leaders()).values()]
+      const own = this.#ports.host.all().map((partition) => partition.status())
+      return [...led, ...own].every(({ leader }) => leader !== node)
+    }
+    await until(leadsNothing, timeoutMs, () => `${node} still leads a partition`)
+  }
+
+  async resumeNode({
+    node,
+    ...options
+  }: { readonly node: string } & AdministrationOptions): Promise<void> {
+    await this.control().decide({ kind: 'set-node-state', node, state: 'active' }, options)
+  }
+
+  async transferLeadership({
+    partition,
+    to,
+    timeoutMs,
+  }: Parameters<ClusterAdministration['transferLeadership']>[0]): Promise<{ leader: string }> {
+    this.#assertPartition(partition)
+    const { members, leaderCalls } = this.#ports
+    const target = to === undefined ? undefined : members.named(to).at(-1)
+    if (to !== undefined && target === undefined) {
+      throw unknownNode(to, members.belonging?.members ?? [])
+    }
+    const request = { call: 'transfer', to: target?.replica ?? 0 }
+    const { leader } = await leaderCalls.run(partition, request, timeoutMs)
+    const replica = asReplica(Number(leader))
+    return { leader: members.get(replica)?.node ?? String(replica) }
+  }
+
+  async members({ partition }: { readonly partition: string }): Promise<readonly MemberRow[]> {
+    this.#assertPartition(partition)
+    const answer = await this.#ports.leaderCalls.run(partition, { call: 'members' })
+    // Another node of this cluster made them.
+    return readList(answer['members']) as readonly MemberRow[]
+  }
+
+  upgrade({ to, version }: { to?: string; version?: string } = {}): Promise<UpgradeReport> {
+    return this.#ports.upgrades.report({
+      ...(to === undefined ? {} : { to }),
+      known: version === undefined ? [] : [version],
+    })
+  }
+
+  async finalizeUpgrade(
+    options: AdministrationOptions = {},
+  ): Promise<{ readonly gates: readonly string[] }> {
+    return { gates: await this.#ports.upgrades.finalize(this.control(), options) }
+  }
+
+  roles(): Promise<RoleTable> {
+    return Promise.resolve(this.#ports.control?.state.roles ?? {})
+  }
+
+  async setRole({
+    name,
+    role,
+    ...options
+  }: Parameters<ClusterAdministration['setRole']>[0]): Promise<void> {
+    const given = role === 'none' ? null : role
+    await this.control().decide(
+      { kind: 'set-role', name: certificateName(name), role: given },
+      options,
+    )
+  }
+
+  async revokeCertificate({
+    serial,
+    untilMs,
+    ...options
+  }: Parameters<ClusterAdministration['revokeCertificate']>[0]): Promise<void> {
+    await this.control().decide({ kind: 'revoke', serial, untilMs }, options)
+  }
+
+  #assertPartition(name: string): void {
+    const { host, control } = this.#ports
+    if (host.get(name) !== undefined || control?.partition(name) !== undefined) return
+    const own = host.ofUser().map((partition) => partition.name)
+    const known = new Set([...(control?.state.partitions ?? []).map((each) => each.name), ...own])
+    const message = `there is no partition ${name}; there are ${[...known].join(', ') || 'none'}`
+    // Not ERR_PARTITION_UNKNOWN, with which clients go on to ask the next node.
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
+  }
+
+  #rowOf({ node, replica, state, listen, clientListen, zone }: ControlNode): NodeRow {
+    const { members, isConnected } = this.#ports
+    const isHere = replica === members.self
+    return {
+      node,
+      replica,
+      state,
+      listen,
+      clientListen,
+      zone,
+      isConnected: isHere || isConnected(replica),
+    }
+  }
+}
+
+const noNodeAt = (address: string, cause: unknown): ClustorError => {
+  const reason = cause instanceof Error ? cause.message : String(cause)
+  const help = 'start it with --join invitation, and name the address at which it listens for nodes'
+  return new ClustorError('ERR_NODE_UNKNOWN', `no node answers at ${address}: ${reason}; ${help}`, {
+    cause,
+  })
+}
+
+const belongsElsewhere = (node: string, address: string): ClustorError =>
+  new ClustorError(
+    'ERR_MEMBERSHIP_REFUSED',
+    `node ${node} at ${address} belongs to a cluster already; start it with --join invitation and an empty directory`,
+  )
+
+const unknownNode = (node: string, nodes: readonly { readonly node: string }[]): ClustorError =>
+  new ClustorError(
+    'ERR_NODE_UNKNOWN',
+    `the cluster has no node ${node}; it has ${nodes.map((each) => each.node).join(', ')}`,
+  )

@@ -1,0 +1,383 @@
+import { createHash, randomUUID } from 'node:crypto'
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import { asReplica } from '../../base/ids.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import type { ControlChange } from '../../control-plane/control-command.js'
+import { readControlCommand } from '../../control-plane/control-command.js'
+import { isAsKnown } from '../../control-plane/apply-control.js'
+import type {
+  ControlNode,
+  ControlPartition,
+  ControlResult,
+  ControlState,
+} from '../../control-plane/control-state.js'
+import { assertGatesKnown } from '../../control-plane/gates.js'
+import type { KnownMember } from '../../control-plane/known-member.js'
+import { readMember, readWords } from '../../control-plane/known-member.js'
+import type { WantedMembers } from '../../control-plane/membership-plan.js'
+import { membersOf, wantedMembers } from '../../control-plane/wanted-members.js'
+import { memberIds } from '../../raft/membership.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import { assertNameIsFree } from '../members/admission.js'
+import type { AdmissionPorts } from '../members/admission.js'
+import { ControlMachine, encodeControlCommand } from './control-machine.js'
+import { HoldersNews, isHeldBy } from './holders-watch.js'
+import { emptyTrash, Keeper } from './keeper.js'
+import type { Machines } from './keeper.js'
+import type { LeaderCalls } from './leader-calls.js'
+import type { MembershipSource } from '../members/membership-source.js'
+import { readBelonging } from '../members/node-file.js'
+import type { Belonging } from '../members/node-file.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { Partition } from '../../replica/replica.js'
+
+/** The partition that holds what applies to the whole cluster. */
+export const controlPartition = '_control'
+
+/** What the control plane needs from its node. */
+export interface ControlPlanePorts extends AdmissionPorts {
+  readonly config: NodeConfig
+  readonly host: PartitionHost
+  readonly machines: Machines
+  readonly leaderCalls: LeaderCalls
+  /** Roles and revoked certificates apply here from now on. */
+  readonly obey: (state: Pick<ControlState, 'roles' | 'revoked'>) => void
+  readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
+}
+
+/** How a decision is asked for. */
+export interface DecideOptions {
+  readonly idempotencyKey?: string | undefined
+  readonly timeoutMs?: number | undefined
+}
+
+const tendMs = 200
+/** Only a cluster that is just being founded is looked at. */
+const readyLookMs = 10
+const enterTimeoutMs = 5_000
+
+/** A node's copy of `_control`, its way to decide something there, and what follows from it here. */
+export class ControlPlane implements MembershipSource {
+  readonly #ports: ControlPlanePorts
+  #machine: ControlMachine
+  readonly #keeper: Keeper
+  #timer: NodeJS.Timeout | null = null
+  #isTending = false
+  /** What `_control` said last is written down, and then the keeper hears of it. */
+  #following: Promise<void> = Promise.resolve()
+  readonly #holdersNews = new HoldersNews()
+  /** The partitions by name, made anew when they have changed. */
+  #index: { readonly of: unknown; readonly byName: ReadonlyMap<string, ControlPartition> } = {
+    of: null,
+    byName: new Map(),
+  }
+  #isLeaving = false
+
+  constructor(ports: ControlPlanePorts) {
+    const { members, config, host, machines, onProblem } = ports
+    this.#ports = ports
+    this.#machine = this.#newMachine()
+    this.#keeper = new Keeper({
+      dataDir: config.dataDir,
+      machines,
+      held: () => members.held,
+      hold: (held) => members.hold(held),
+      isOpen: (name) => host.get(name) !== undefined || host.opening().includes(name),
+      open: ({ name, ...origin }, stateMachine) =>
+        unlessRepairing((repairing) => host.open(name, { ...origin, stateMachine, repairing })),
+      close: (name) => host.close(name),
+      onProblem,
+    })
+  }
+
+  /** What this node has heard of, at once and possibly old. */
+  get state(): ControlState {
+    return this.#machine.state
+  }
+
+  /** The gates in use. While a restarted node replays its log, that is what it knew before. */
+  get gates(): readonly string[] {
+    return this.#isCurrent() ? this.state.gates : (this.#ports.members.belonging?.gates ?? [])
+  }
+
+  /** Takes part in `_control`, and opens what it wanted last: for that a restarted node needs nobody. */
+  async start(): Promise<void> {
+    const { members, host, config } = this.#ports
+    await emptyTrash(config.dataDir)
+    this.#keeper.want(this.#heldHere(members.belonging?.partitions ?? []))
+    // One that is opened again begins with an empty state.
+    const stateMachine = (): ControlMachine => (this.#machine = this.#newMachine())
+    await unlessRepairing((repairing) => host.open(controlPartition, { stateMachine, repairing }))
+    this.#timer = setInterval(() => {
+      this.#tend()
+    }, tendMs)
+    this.#timer.unref()
+  }
+
+  /** Resolves when what `_control` wants here is open. @throws why something is not. */
+  async ready(): Promise<void> {
+    const { members, signal } = this.#ports
+    while (members.version === 0) await pause(readyLookMs, undefined, { signal })
+    await this.#following
+    await this.#keeper.settled()
+  }
+
+  async close(): Promise<void> {
+    if (this.#timer !== null) clearInterval(this.#timer)
+    await this.#keeper.close()
+  }
+
+  /** Changes what the cluster is to be, from whichever node, exactly once.
+   *  @returns what the change answers.
+   *  @throws the refusal; ERR_CONTROL_UNAVAILABLE, after which it is safe to ask again with the same key. */
+  async decide(change: ControlChange, options: DecideOptions = {}): Promise<unknown> {
+    const key = { id: options.idempotencyKey ?? randomUUID(), digest: digestOf(change) }
+    const request = { call: 'decide', command: { atMs: 0, key, change } }
+    const answer = await this.#ports.leaderCalls.run(controlPartition, request, options.timeoutMs)
+    return answer['value']
+  }
+
+  /** Asks the members, one after the other, until one has let this node in. */
+  async enter(cluster: Belonging, found: readonly string[]): Promise<Belonging> {
+    const { members, call, signal, onProblem } = this.#ports
+    const gates = members.knownGates
+    const request = { call: 'join', member: { ...members.own, replica: 1 }, gates }
+    const others = cluster.members.filter(({ node }) => node !== members.own.node)
+    const addresses = new Set([...found, ...others.map(({ listen }) => listen)])
+    for (;;) {
+      for (const listen of addresses) {
+        try {
+          return readBelonging(await call(listen, request, enterTimeoutMs))
+        } catch (error) {
+          const isPassing = error instanceof ClustorError && error.retryable
+          if (!isPassing) onProblem(error as ClustorError)
+        }
+      }
+      await pause(tendMs, undefined, { signal })
+    }
+  }
+
+  answer(request: ControlMap): Promise<ControlMap> | null {
+    if (request['call'] !== 'join') return null
+    return this.#letIn(readMember(request['member']), readWords(request, 'gates'))
+  }
+
+  /** The steward asks for every partition that this node leads. */
+  wanted(status: PartitionStatus): WantedMembers | null {
+    if (!this.#isCurrent()) return null
+    const known = this.partition(status.partition)
+    this.#holdersNews.look(known, status)
+    return wantedMembers(this.state, known, status.configuration.incoming)
+  }
+
+  /** What `_control` says of a partition. */
+  partition(name: string): ControlPartition | undefined {
+    return this.#byName().get(name)
+  }
+
+  /** The nodes that belong to a partition, or are to: one of them knows its leader. */
+  holdersOf(name: string): readonly ControlNode[] {
+    const partition = this.partition(name)
+    if (partition === undefined) return []
+    const { holders } = partition
+    const wanted = membersOf(this.state, partition)
+    return this.state.nodes.filter(
+      (node) => holders.replicas.includes(node.replica) || wanted.includes(node),
+    )
+  }
+
+  /** Whether everything that was decided before is known here: the leader, who decides, may be another node. */
+  async hearsAll(): Promise<boolean> {
+    const partition = this.#ports.host.get(controlPartition)
+    const options = { anywhere: true, timeoutMs: enterTimeoutMs }
+    // Without a leader nobody can tell; whoever waits asks again.
+    return partition?.read(() => true, options).catch(() => false) ?? false
+  }
+
+  /** Whether a partition is where it is wanted, and nowhere else. */
+  isSettled(name: string): boolean {
+    const partition = this.partition(name)
+    if (partition === undefined) return true
+    const wanted = membersOf(this.state, partition).map(({ replica }) => replica)
+    const { replicas } = partition.holders
+    return wanted.length === replicas.length && wanted.every((id) => replicas.includes(id))
+  }
+
+  /** @throws ERR_INVALID_ARGUMENT when no node of this program runs such a machine. */
+  assertMachine(name: string): void {
+    const known = Object.keys(this.#ports.machines)
+    if (known.includes(name)) return
+    const message = `there is no state machine ${name}; the nodes have ${known.join(', ')}`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { machine: name } })
+  }
+
+  idle(): readonly ReplicaId[] {
+    if (!this.#isCurrent()) return []
+    return this.state.nodes.filter(({ state }) => state !== 'active').map(({ replica }) => replica)
+  }
+
+  /** Everybody reads the addresses in `_control`. */
+  contextOf(): undefined {
+    return undefined
+  }
+
+  opened(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  applied(): void {
+    // `_control` says who belongs to what.
+  }
+
+  restored(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  #newMachine(): ControlMachine {
+    return new ControlMachine(() => {
+      this.#follow()
+    }, this.#ports.members.knownGates)
+  }
+
+  async #letIn(member: KnownMember, gates: readonly string[]): Promise<ControlMap> {
+    const { members, isConnected } = this.#ports
+    if (members.belonging === null) throw hasNoCluster()
+    assertGatesKnown(members.belonging.gates, gates)
+    assertNameIsFree(member, members, isConnected)
+    const replica = asReplica(Number(await this.decide({ kind: 'join', member })))
+    const { belonging } = members
+    const others = belonging.members.filter((each) => each.replica !== replica)
+    // What `_control` wants to be open comes with its log.
+    const base = { ...belonging, version: 0, partitions: [] }
+    return { ...base, replica, members: [...others, { ...member, replica }] }
+  }
+
+  /** A copy that replays its log is older than what this node has seen before. */
+  #isCurrent(): boolean {
+    const { version } = this.state
+    return version > 0 && version >= this.#ports.members.version
+  }
+
+  #follow(): void {
+    const { members, onProblem } = this.#ports
+    if (!this.#isCurrent()) return
+    this.#ports.obey(this.state)
+    const partitions = this.#heldHere(this.state.partitions)
+    this.#following = members.follow(this.state).then(
+      () => {
+        this.#keeper.want(partitions)
+      },
+      (error: unknown) => {
+        onProblem(error as ClustorError)
+      },
+    )
+    const own = this.state.nodes.find(({ replica }) => replica === members.self)
+    if (own?.state === 'leaving' && !this.#isLeaving) onProblem(leaves(own.node))
+    this.#isLeaving = own?.state === 'leaving'
+  }
+
+  /** What follows by itself, one thing at a time. What fails is looked at again. */
+  #tend(): void {
+    if (this.#isTending) return
+    const isLeader = this.#ports.host.get(controlPartition)?.status().role === 'leader'
+    const ofLeader = isLeader ? (this.#beginning() ?? this.#farewell()) : null
+    const change = ofLeader ?? this.#moved() ?? this.#holdersNews.take()
+    if (change === null) return
+    this.#isTending = true
+    this.decide(change, { timeoutMs: enterTimeoutMs })
+      .catch(() => undefined)
+      .finally(() => {
+        this.#isTending = false
+      })
+  }
+
+  #beginning(): ControlChange | null {
+    const { members, config, machines } = this.#ports
+    const { belonging } = members
+    const [machine] = Object.keys(machines)
+    if (this.state.version > 0 || belonging === null || machine === undefined) return null
+    const partitions = config.partitions.map((name) => ({ name, machine }))
+    const { founders, members: known, gates } = belonging
+    return { kind: 'found', founders, members: known, partitions, gates }
+  }
+
+  /** A node that leaves is gone when it belongs to no partition any more. */
+  #farewell(): ControlChange | null {
+    const leaving = this.state.nodes.filter(({ state }) => state === 'leaving')
+    if (leaving.length === 0) return null
+    const own = [...this.#ports.partitions()]
+    const names = new Set(own.map(({ name }) => name))
+    const placed = this.state.partitions.filter(({ replicas }) => replicas !== null)
+    // The others are on every node, so what is open here tells of them.
+    const isComplete = this.state.partitions.every(
+      (each) => each.replicas !== null || names.has(each.name),
+    )
+    if (!isComplete) return null
+    const configurations = own.map((each) => memberIds(each.status().configuration))
+    const holders = placed.map((each) => each.holders.replicas)
+    const held = new Set([...configurations, ...holders].flat())
+    const gone = leaving.find(({ replica }) => !held.has(replica))
+    return gone === undefined ? null : { kind: 'forget-replica', replica: gone.replica }
+  }
+
+  #heldHere(partitions: readonly ControlPartition[]): readonly ControlPartition[] {
+    const { own, self: replica } = this.#ports.members
+    return partitions.filter((each) => isHeldBy(each, { node: own.node, replica }))
+  }
+
+  #byName(): ReadonlyMap<string, ControlPartition> {
+    const { partitions } = this.state
+    if (this.#index.of !== partitions) {
+      const byName = new Map(partitions.map((each) => [each.name, each]))
+      this.#index = { of: partitions, byName }
+    }
+    return this.#index.byName
+  }
+
+  /** This node listens elsewhere than the cluster knows. */
+  #moved(): ControlChange | null {
+    const { own, self } = this.#ports.members
+    const known = this.state.nodes.find(({ replica }) => replica === self)
+    if (!this.#isCurrent() || known === undefined || own.listen === '') return null
+    return isAsKnown(this.state, own, known) ? null : { kind: 'join', member: own }
+  }
+}
+
+/** Waits until a partition is open, or it turns out that its log has to come from the others first: then nobody waits for it. */
+const unlessRepairing = (open: (repairing: () => void) => Promise<unknown>): Promise<void> =>
+  new Promise((resolve, reject) => {
+    open(resolve).then(() => {
+      resolve()
+    }, reject)
+  })
+
+/** Decides at the leader of `_control`, whose clock counts. */
+export async function decideHere(
+  partition: Partition,
+  { command }: ControlMap,
+): Promise<ControlMap> {
+  const checked = { ...readControlCommand(command), atMs: Date.now() }
+  const { result } = await partition.propose(encodeControlCommand(checked))
+  const decision = result as ControlResult
+  if (!decision.ok) throw new ClustorError(decision.code, decision.message)
+  return { value: decision.value }
+}
+
+const hasNoCluster = (): ClustorError =>
+  new ClustorError('ERR_UNAVAILABLE', 'this node has no cluster yet')
+
+const leaves = (node: string): ClustorError =>
+  new ClustorError(
+    'ERR_NODE_UNKNOWN',
+    `node ${node} leaves the cluster; stop it when clustor nodes list does not show it any more`,
+  )
+
+/** What was seen of the nodes meanwhile does not make a repetition another request. */
+const digestOf = (change: ControlChange): string =>
+  createHash('sha256')
+    .update(JSON.stringify({ ...change, views: undefined }))
+    .digest('hex')

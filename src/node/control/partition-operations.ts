@@ -1,0 +1,194 @@
+import { setTimeout as pause } from 'node:timers/promises'
+
+import type { FenceChange } from '../../apply/fence.js'
+import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import type {
+  AdministrationOptions,
+  ClusterAdministration,
+  PartitionRow,
+} from '../../control-plane/administration.js'
+import { gateClosedText } from '../../control-plane/gates.js'
+import { membersOf } from '../../control-plane/wanted-members.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import type { ClusterMembers } from '../members/cluster-members.js'
+import type { ControlPlane } from './control-plane.js'
+import type { LeaderCalls } from './leader-calls.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+import type { PlacementViews } from './placement-views.js'
+import type { Upgrades } from './upgrades.js'
+
+/** What the operations need from their node. */
+export interface ClusterOperationsPorts {
+  readonly members: ClusterMembers
+  /** Null without `machines`. */
+  readonly control: ControlPlane | null
+  readonly leaderCalls: LeaderCalls
+  readonly host: PartitionHost
+  readonly views: PlacementViews
+  readonly upgrades: Upgrades
+  readonly isConnected: (replica: ReplicaId) => boolean
+  readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
+}
+
+type Named = { readonly partition: string } & AdministrationOptions
+type Request<Call extends keyof ClusterAdministration> = Parameters<ClusterAdministration[Call]>[0]
+
+/** Three copies survive the loss of one node. */
+const replicasDefault = 3
+const replicasMax = 7
+const lookMs = 50
+/** Copies of data take their time. */
+export const longTimeoutMs = 10 * 60_000
+
+/** What people and programs ask of the partitions of a cluster. */
+export class PartitionOperations {
+  readonly #ports: ClusterOperationsPorts
+
+  constructor(ports: ClusterOperationsPorts) {
+    this.#ports = ports
+  }
+
+  async partitions(): Promise<readonly PartitionRow[]> {
+    const { control, host, views } = this.#ports
+    const led = await views.leaders()
+    const rows = (control?.state.partitions ?? []).map((each): PartitionRow => {
+      const { leader = null, voters, waitsFor = null, frozen = null } = led.get(each.name) ?? {}
+      const nodes = membersOf(control?.state ?? { nodes: [] }, each).map(({ node }) => node)
+      const { name: partition, machine, routingEpoch } = each
+      const seen = { leader, voters: voters ?? each.holders.replicas.length, waitsFor, frozen }
+      return { partition, machine, nodes, routingEpoch, ...seen }
+    })
+    const known = new Set(rows.map(({ partition }) => partition))
+    const own = host.ofUser().filter(({ name }) => !known.has(name))
+    return [...rows, ...own.map((each) => this.#rowOfOwn(each.name))]
+  }
+
+  async createPartition({
+    partition: name,
+    machine,
+    replicas,
+    ...options
+  }: Request<'createPartition'>): Promise<void> {
+    const control = this.control()
+    control.assertMachine(machine)
+    assertReplicas(replicas)
+    if (replicas !== undefined && !isPlaced(control)) {
+      throw gateClosed()
+    }
+    const wanted = {
+      replicas: replicas === 0 ? null : (replicas ?? replicasDefault),
+      atLeast: replicas ?? 1,
+      views: await this.#ports.views.nodes(),
+    }
+    await control.decide({ kind: 'create-partition', name, machine, ...wanted }, options)
+    await this.#untilLed(name, options)
+  }
+
+  async movePartition({
+    partition: name,
+    from,
+    to,
+    timeoutMs = longTimeoutMs,
+    ...options
+  }: Request<'movePartition'>): Promise<void> {
+    const control = this.control()
+    await control.decide({ kind: 'move-partition', name, from, to }, options)
+    await until(
+      async () => (await control.hearsAll()) && control.isSettled(name),
+      timeoutMs,
+      async () => {
+        const why = (await this.#ports.views.leaders()).get(name)?.waitsFor ?? 'its leader'
+        return `the move of ${name} to ${to} waits: ${why}`
+      },
+    )
+  }
+
+  async deletePartition({ partition: name, ...options }: Named): Promise<void> {
+    await this.control().decide({ kind: 'delete-partition', name }, options)
+  }
+
+  async freezePartition(
+    request: Request<'freezePartition'>,
+  ): Promise<{ readonly fenceEpoch: number }> {
+    return { fenceEpoch: await this.#changeFence('freeze', request) }
+  }
+
+  async thawPartition(request: Request<'thawPartition'>): Promise<void> {
+    await this.#changeFence('thaw', request)
+  }
+
+  async undeletePartition({ partition: name, ...options }: Named): Promise<void> {
+    await this.control().decide({ kind: 'undelete-partition', name }, options)
+    await this.#untilLed(name, options)
+  }
+
+  /** @throws ERR_CONTROL_UNAVAILABLE without one. */
+  protected control(): ControlPlane {
+    const { control } = this.#ports
+    if (control !== null) return control
+    const message = 'this node has no control plane: open it with `machines`'
+    throw new ClustorError('ERR_CONTROL_UNAVAILABLE', message)
+  }
+
+  /** What is said twice changes nothing, so the request needs no key. */
+  async #changeFence(
+    kind: FenceChange['kind'],
+    { partition, fenceEpoch = 0, timeoutMs }: Request<'freezePartition'>,
+  ): Promise<number> {
+    const { control, leaderCalls } = this.#ports
+    // A replica of an older version could not read the entry.
+    if (control !== null && !isPlaced(control)) throw gateClosed()
+    const request = { call: 'fence', kind, epoch: fenceEpoch }
+    return Number((await leaderCalls.run(partition, request, timeoutMs))['epoch'])
+  }
+
+  /** Resolves when a majority follows a leader, and the partition is open here if it is to be. */
+  async #untilLed(name: string, { timeoutMs }: AdministrationOptions): Promise<void> {
+    const { leaderCalls, host, members } = this.#ports
+    const control = this.control()
+    const nodes = control.holdersOf(name)
+    // Leaders of older versions do not know the question.
+    if (isPlaced(control)) await leaderCalls.run(name, { call: 'confirm' }, timeoutMs)
+    if (nodes.some(({ replica }) => replica === members.self)) await host.whenOpen(name)
+  }
+
+  /** A partition that the program opens itself. */
+  #rowOfOwn(name: string): PartitionRow {
+    const { host, members } = this.#ports
+    const status = host.get(name)?.status()
+    const incoming = status?.configuration.incoming ?? []
+    const nodes = incoming.map((id) => members.get(id)?.node ?? `replica ${id}`)
+    const leader = status?.leader ?? null
+    const row = { partition: name, machine: null, leader, voters: incoming.length, nodes }
+    return { ...row, routingEpoch: 0, waitsFor: null, frozen: null }
+  }
+}
+
+const isPlaced = ({ state }: ControlPlane): boolean => state.gates.includes('placement')
+
+const gateClosed = (): ClustorError =>
+  new ClustorError('ERR_GATE_CLOSED', gateClosedText('placement'))
+
+/** Looks until something holds. @throws ERR_TIMEOUT with what it still waits for. */
+export async function until(
+  holds: () => boolean | Promise<boolean>,
+  timeoutMs: number,
+  whatIsMissing: () => string | Promise<string>,
+): Promise<void> {
+  const endMs = performance.now() + timeoutMs
+  while (!(await holds())) {
+    if (performance.now() > endMs) {
+      const message = `${await whatIsMissing()} after ${timeoutMs} ms; it goes on`
+      throw new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown' })
+    }
+    await pause(lookMs)
+  }
+}
+
+function assertReplicas(replicas: number | undefined): void {
+  if (replicas === undefined) return
+  if (Number.isInteger(replicas) && replicas >= 0 && replicas <= replicasMax) return
+  const message = `a partition has 1 to ${replicasMax} replicas, or 0 for one on every node; not ${replicas}`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { replicas } })
+}

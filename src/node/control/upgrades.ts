@@ -1,0 +1,132 @@
+import type { ClusterFacts } from '../../console/facts.js'
+import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import type {
+  AdministrationOptions,
+  MemberRow,
+  UpgradeReport,
+} from '../../control-plane/administration.js'
+import { readList } from '../../control-plane/known-member.js'
+import { newestOf, planUpgrade } from '../../control-plane/upgrade-plan.js'
+import type { UpgradeNode, UpgradePartition } from '../../control-plane/upgrade-plan.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import type { ClusterMembers } from '../members/cluster-members.js'
+import type { ControlPlane } from './control-plane.js'
+import type { LeaderCalls } from './leader-calls.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+
+/** What upgrades need from their node. */
+export interface UpgradePorts {
+  readonly members: ClusterMembers
+  /** Null without `machines`. */
+  readonly control: ControlPlane | null
+  readonly leaderCalls: LeaderCalls
+  readonly host: PartitionHost
+  readonly isConnected: (replica: ReplicaId) => boolean
+  readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
+  /** What every node says of itself. */
+  readonly facts: () => Promise<ClusterFacts>
+}
+
+/** Long enough for an election. */
+const leaderTimeoutMs = 2_000
+/** So many leaders are asked at a time. */
+const askedMax = 16
+
+/** Two versions in one cluster: how far the change from one to the other is, and its end (docs/upgrade.md). */
+export class Upgrades {
+  readonly #ports: UpgradePorts
+
+  constructor(ports: UpgradePorts) {
+    this.#ports = ports
+  }
+
+  /** @param to the version that every node is to run; by default the newest of those that run, and of `known`. */
+  async report({
+    to,
+    known = [],
+  }: { readonly to?: string; readonly known?: readonly string[] } = {}): Promise<UpgradeReport> {
+    const [nodes, partitions] = await Promise.all([this.#nodes(), this.#partitions()])
+    const versions = nodes.flatMap(({ version }) => version ?? [])
+    return planUpgrade({
+      nodes,
+      partitions,
+      to: to ?? newestOf([...versions, ...known]) ?? '',
+      openGates: this.#ports.control?.gates ?? [],
+    })
+  }
+
+  /** Opens every gate that some node knows. Each node first notes durably that it may be used: so none can come back with a version that lacks it.
+   *  @returns the gates that were opened.
+   *  @throws ERR_GATE_CLOSED when a node does not know one, or does not answer. After any other failure it has to be said again: some nodes may
+   *  have noted the gates by then. */
+  async finalize(
+    control: ControlPlane,
+    options: AdministrationOptions,
+  ): Promise<readonly string[]> {
+    const [{ closedGates }, nodes] = await Promise.all([this.report(), this.#nodes()])
+    for (const node of nodes) assertReady(node, closedGates)
+    await this.#admit(closedGates)
+    for (const gate of closedGates) {
+      await control.decide({ kind: 'open-gate', gate }, { timeoutMs: options.timeoutMs })
+    }
+    return closedGates
+  }
+
+  async #admit(gates: readonly string[]): Promise<void> {
+    const { members, call } = this.#ports
+    const request = { call: 'admit-gates', gates }
+    await Promise.all([
+      members.admitGates(gates),
+      ...members.peers.map(({ address }) => call(address, request)),
+    ])
+  }
+
+  async #nodes(): Promise<UpgradeNode[]> {
+    const { nodes } = await this.#ports.facts()
+    return nodes.map(({ node, version, silentSinceMs, gates }) => ({
+      node,
+      version,
+      isThere: silentSinceMs === null,
+      // Versions from before there were gates say nothing of them.
+      gates: gates ?? [],
+    }))
+  }
+
+  async #partitions(): Promise<UpgradePartition[]> {
+    const names = this.#ports.host.all().map(({ name }) => name)
+    const found: UpgradePartition[] = []
+    for (let at = 0; at < names.length; at += askedMax) {
+      const some = names.slice(at, at + askedMax).map((name) => this.#membersOf(name))
+      found.push(...(await Promise.all(some)))
+    }
+    return found
+  }
+
+  async #membersOf(partition: string): Promise<UpgradePartition> {
+    const { leaderCalls, isConnected, members: known } = this.#ports
+    try {
+      const answer = await leaderCalls.run(partition, { call: 'members' }, leaderTimeoutMs)
+      const rows = readList(answer['members']) as readonly MemberRow[]
+      // Nobody is heard of in a silent partition: there a connection has to do.
+      const members = rows.map((row) => {
+        const replica = row.replica as ReplicaId
+        const isHere = replica === known.self || isConnected(replica)
+        return { ...row, isActive: row.isActive || isHere }
+      })
+      return { partition, members }
+    } catch (error) {
+      if (error instanceof ClustorError) return { partition, members: null }
+      throw error
+    }
+  }
+}
+
+function assertReady({ node, isThere, version, gates }: UpgradeNode, wanted: readonly string[]) {
+  const lacking = wanted.filter((gate) => !gates.includes(gate))
+  if (isThere && lacking.length === 0) return
+  const why = isThere
+    ? `${node} runs ${version ?? 'a version'} that does not know ${lacking.join(', ')}: upgrade it first`
+    : `${node} does not answer, and could come back with an older version: start it, or remove it with clustor nodes remove ${node}`
+  throw new ClustorError('ERR_GATE_CLOSED', why, { fields: { node } })
+}

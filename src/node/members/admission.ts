@@ -1,0 +1,183 @@
+import { randomInt } from 'node:crypto'
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import { asReplica } from '../../base/ids.js'
+import type { KnownMember } from '../../control-plane/known-member.js'
+import { readMember, readWord } from '../../control-plane/known-member.js'
+import type { WantedMembers } from '../../control-plane/membership-plan.js'
+import { memberIds } from '../../raft/membership.js'
+import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import type { ClusterMembers } from './cluster-members.js'
+import { readWhereabouts } from './cluster-search.js'
+import type { MembershipSource } from './membership-source.js'
+import type { Belonging } from './node-file.js'
+import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { Partition } from '../../replica/replica.js'
+
+/** What admission needs from its node. */
+export interface AdmissionPorts {
+  readonly members: ClusterMembers
+  readonly partitions: () => Iterable<Partition>
+  readonly isConnected: (replica: ReplicaId) => boolean
+  readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
+  /** Ends with the node. */
+  readonly signal: AbortSignal
+  readonly onProblem: (error: ClustorError) => void
+}
+
+const askAgainMs = 250
+
+/** How nodes come into a cluster without a control plane: they ask the leader of each partition, and their addresses travel with
+ *  the change that adds them. */
+export class Admission implements MembershipSource {
+  readonly #ports: AdmissionPorts
+  /** Who has asked to belong to a partition that this node leads. */
+  readonly #admitted = new Map<string, Set<ReplicaId>>()
+
+  constructor(ports: AdmissionPorts) {
+    this.#ports = ports
+  }
+
+  /** Nobody gives ids out in a cluster without a control plane; by chance no two are equal. */
+  async enter(cluster: Belonging): Promise<Belonging> {
+    const { members } = this.#ports
+    const own = { ...members.own, replica: asReplica(randomInt(2 ** 20, 2 ** 32)) }
+    const others = cluster.members.filter(({ node }) => node !== own.node)
+    const introductions = others.map(({ listen }) =>
+      this.#request(listen, { call: 'introduce', member: own }),
+    )
+    await Promise.all(introductions)
+    return { ...cluster, replica: own.replica, members: [...cluster.members, own] }
+  }
+
+  /** Asks the leader of a partition to be taken in, until this node is a voter of it. Founders are voters from the beginning, unless
+   *  they have lost their log. */
+  async opened(partition: Partition): Promise<void> {
+    const { members, signal } = this.#ports
+    if (!members.mayEnter && !partition.status().abstains) return
+    while (!signal.aborted && !isVoter(partition.status())) {
+      const request = { call: 'admit', partition: partition.name, member: { ...members.own } }
+      await Promise.all(members.peers.map(({ address }) => this.#request(address, request)))
+      await pause(askAgainMs, undefined, { signal })
+    }
+  }
+
+  /** Answers what other nodes ask about members; null for a call that is about something else. */
+  answer(request: ControlMap): Promise<ControlMap> | null {
+    switch (request['call']) {
+      case 'introduce':
+        return this.#meet(readMember(request['member']))
+      case 'admit':
+        return this.#admit(readWord(request, 'partition'), readMember(request['member']))
+      default:
+        return null
+    }
+  }
+
+  /** The voters of a partition, and who has asked to become one; a lost directory makes room for its successor. */
+  wanted({ partition, configuration }: PartitionStatus): WantedMembers | null {
+    const { members } = this.#ports
+    const admitted = this.#admitted.get(partition)
+    if (admitted === undefined) return null
+    const names = new Set([...admitted].map((replica) => members.get(replica)?.node))
+    const stays = (id: ReplicaId): boolean =>
+      admitted.has(id) || !names.has(members.get(id)?.node ?? '')
+    const voters = new Set([...configuration.incoming.filter(stays), ...admitted])
+    const learners = configuration.learners.filter((id) => stays(id) && !voters.has(id))
+    return { voters: [...voters], learners }
+  }
+
+  idle(): readonly ReplicaId[] {
+    return []
+  }
+
+  /** What travels with the entry that adds a member, so that nobody has to be told its address. */
+  contextOf(replica: ReplicaId): Uint8Array | undefined {
+    const member = this.#ports.members.get(replica)
+    return member === null ? undefined : Buffer.from(JSON.stringify(member))
+  }
+
+  /** A change is in force: who was added travels with it. */
+  applied({ context, transition, changes }: MembershipChange): void {
+    const [added] = changes
+    if (context === undefined || transition === 'forced' || added?.kind !== 'add-learner') return
+    const member = readContext(context)
+    if (member?.replica !== added.id) return
+    // The table in memory is right; the one on disk is written again with the next change, and learned again from the log.
+    this.#ports.members.learn(member).catch((error: unknown) => {
+      this.#ports.onProblem(error as ClustorError)
+    })
+  }
+
+  /** Who joined while this node was away is known by its id alone: the entry that had its address is covered by the snapshot. The others
+   *  know the rest. */
+  async restored(configuration: MembershipConfiguration): Promise<void> {
+    const { members, call, signal } = this.#ports
+    const isKnown = (id: ReplicaId): boolean => members.get(id) !== null
+    while (!signal.aborted && !memberIds(configuration).every(isKnown)) {
+      for (const { address } of members.peers) {
+        const answer = await call(address, { call: 'whereabouts' }).catch(() => null)
+        const known = answer === null ? [] : (readWhereabouts(answer).belonging?.members ?? [])
+        for (const member of known) if (!isKnown(member.replica)) await members.learn(member)
+      }
+      await pause(askAgainMs, undefined, { signal })
+    }
+  }
+
+  async #request(address: string, request: ControlMap): Promise<void> {
+    try {
+      await this.#ports.call(address, request)
+    } catch (error) {
+      const isPassing = error instanceof ClustorError && error.retryable
+      if (!isPassing && error instanceof ClustorError) this.#ports.onProblem(error)
+    }
+  }
+
+  async #meet(member: KnownMember): Promise<ControlMap> {
+    const { members, isConnected } = this.#ports
+    assertNameIsFree(member, members, isConnected)
+    await members.learn(member)
+    return {}
+  }
+
+  async #admit(name: string, member: KnownMember): Promise<ControlMap> {
+    const status = [...this.#ports.partitions()].find((each) => each.name === name)?.status()
+    if (status?.role !== 'leader') return { leads: false }
+    await this.#meet(member)
+    const admitted = this.#admitted.get(name) ?? new Set()
+    this.#admitted.set(name, admitted.add(member.replica))
+    return { leads: true }
+  }
+}
+
+/** Two directories that both live under one name are a mistake that only people can mend.
+ *  @throws ERR_REPLICA_REPLACED */
+export function assertNameIsFree(
+  { node, directory }: KnownMember,
+  members: ClusterMembers,
+  isConnected: (replica: ReplicaId) => boolean,
+): void {
+  const other = members
+    .named(node)
+    .find((each) => each.directory !== directory && isConnected(each.replica))
+  if (other === undefined) return
+  const message = `node ${node} runs with another directory: stop that one first, or give this one another name`
+  throw new ClustorError('ERR_REPLICA_REPLACED', message, {
+    fields: { node, replica: other.replica },
+  })
+}
+
+const isVoter = ({ configuration, replica, abstains }: PartitionStatus): boolean =>
+  configuration.incoming.includes(replica) && !abstains
+
+/** The context of an embedder's own change may be anything. */
+function readContext(context: Uint8Array): KnownMember | null {
+  try {
+    return readMember(JSON.parse(Buffer.from(context).toString()))
+  } catch {
+    return null
+  }
+}

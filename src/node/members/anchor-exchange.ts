@@ -1,0 +1,147 @@
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { ClustorError } from '../../base/errors.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import { readList } from '../../control-plane/known-member.js'
+import type { RecoveredEntries } from '../../raft/core-options.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import { AnchorTable, holdsAnchor, readAnchorRow } from './anchors.js'
+import type { Anchor, AnchorRow } from './anchors.js'
+import type { ClusterMembers } from './cluster-members.js'
+import { holdsPartitions } from './node-file.js'
+
+/** What the exchange needs from its node. */
+export interface AnchorExchangePorts {
+  readonly config: NodeConfig
+  readonly members: ClusterMembers
+  /** Of the logs that are open here. */
+  readonly anchors: () => readonly AnchorRow[]
+  readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
+  /** Ends with the node. */
+  readonly signal: AbortSignal
+  readonly onProblem: (error: ClustorError) => void
+}
+
+/** A log as it was found on disk. */
+export interface FoundLog extends Pick<Anchor, 'incarnation' | 'epoch'> {
+  readonly partition: string
+  readonly entries: RecoveredEntries
+}
+
+/** A copy that is younger is not told from the newest log. */
+const tellMs = 10_000
+const askAgainMs = 100
+const farewellTimeoutMs = 500
+/** Of 255 bytes of a name and five numbers each: an answer has at most 60 KiB. */
+const pageRows = 150
+
+/** Nodes tell each other how far their logs have come, and a node that starts asks them: so a data directory that was put back to
+ *  an earlier state elects nobody (docs/members.md). Whoever is up knows it, also without `_control` and its majority. */
+export class AnchorExchange {
+  readonly #ports: AnchorExchangePorts
+  readonly #table: AnchorTable
+  readonly #timer: NodeJS.Timeout
+  /** What the others have heard. */
+  #told = ''
+  #saving: Promise<void> = Promise.resolve()
+
+  /** @throws as AnchorTable. */
+  constructor(ports: AnchorExchangePorts) {
+    this.#ports = ports
+    this.#table = new AnchorTable(ports.config.dataDir)
+    this.#timer = setInterval(() => {
+      this.#tell().catch(ports.onProblem)
+    }, tellMs)
+    this.#timer.unref()
+  }
+
+  /** Resolves when all members have told what they know, or after anchorWaitMs: what only a dead node knows nobody can tell. */
+  async ask(): Promise<void> {
+    const { config, members, signal } = this.#ports
+    if (!holdsPartitions(config.dataDir)) return
+    const endMs = performance.now() + config.options.anchorWaitMs
+    const silent = new Set(members.peers.map(({ address }) => address))
+    for (;;) {
+      const asked = [...silent].map(async (address) => {
+        if (await this.#hear(address)) silent.delete(address)
+      })
+      await Promise.all(asked)
+      if (silent.size === 0 || performance.now() >= endMs) return
+      await pause(askAgainMs, undefined, { signal })
+    }
+  }
+
+  /** @throws ERR_LOG_ROLLED_BACK when others know that the log held more. */
+  assertNewest({ partition, incarnation, epoch, entries }: FoundLog): void {
+    const { members, config } = this.#ports
+    const anchor = this.#table.get(members.self, partition)
+    // Another log, or another epoch, is a matter of the peer register.
+    const isSame = anchor?.incarnation === incarnation && anchor.epoch === epoch
+    if (!isSame || holdsAnchor(entries, anchor)) return
+    const { index, term } = anchor
+    const message = `partition ${partition} of ${config.nodeId} once held entry ${index} of term ${term}, and its log ends with ${entries.lastIndex}: an older copy of the data directory was put back. It takes no part, for what it had voted and acknowledged since is lost`
+    throw new ClustorError('ERR_LOG_ROLLED_BACK', message, {
+      fields: { replica: members.self, partition, index, lastIndex: entries.lastIndex },
+    })
+  }
+
+  /** Answers another node; null for a call that is about something else. */
+  answer(request: ControlMap): Promise<ControlMap> | null {
+    switch (request['call']) {
+      case 'anchors':
+        return Promise.resolve({ ...this.#table.page(String(request['after']), pageRows) })
+      case 'note-anchors':
+        this.#table.learn(readList(request['rows']).map(readAnchorRow))
+        return this.#save().then(() => ({}))
+      default:
+        return null
+    }
+  }
+
+  /** Tells the others where the logs end, which are closed by now. */
+  async close(): Promise<void> {
+    clearInterval(this.#timer)
+    await this.#tell(farewellTimeoutMs)
+    await this.#saving
+  }
+
+  /** @returns whether the node has told all that it knows. */
+  async #hear(address: string): Promise<boolean> {
+    try {
+      for (let after: string | null = ''; after !== null;) {
+        const answer: ControlMap = await this.#ports.call(address, { call: 'anchors', after })
+        this.#table.learn(readList(answer['rows']).map(readAnchorRow))
+        after = typeof answer['next'] === 'string' ? answer['next'] : null
+      }
+      return true
+    } catch (error) {
+      // A node of an older version knows nothing; it has answered.
+      return !(error instanceof ClustorError && error.retryable)
+    }
+  }
+
+  async #tell(timeoutMs?: number): Promise<void> {
+    const { config, members, anchors, call } = this.#ports
+    // Entries that were answered before their sync may be missing after a crash of the honest log.
+    const rows = config.options.answerBeforeSync ? [] : anchors().filter(({ index }) => index > 0)
+    const text = JSON.stringify(rows)
+    if (text === this.#told) return
+    const told = members.peers.map(async ({ address }) => {
+      for (let at = 0; at < rows.length; at += pageRows) {
+        const request = { call: 'note-anchors', rows: rows.slice(at, at + pageRows) }
+        await call(address, request, timeoutMs)
+      }
+    })
+    const outcomes = await Promise.allSettled(told)
+    // Whoever did not hear it hears it the next time.
+    if (outcomes.every(({ status }) => status === 'fulfilled')) this.#told = text
+  }
+
+  #save(): Promise<void> {
+    const { members, onProblem } = this.#ports
+    const isOfUse = ({ replica, partition }: AnchorRow): boolean =>
+      members.get(replica) !== null && members.mayHold(partition)
+    this.#saving = this.#saving.then(() => this.#table.save(isOfUse)).catch(onProblem)
+    return this.#saving
+  }
+}

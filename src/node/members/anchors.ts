@@ -1,0 +1,119 @@
+/** How far the logs of all replicas are known to have come: what tells an old copy of a log from the newest one. */
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+
+import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import { readCount, readRecord, readReplica, readWord } from '../../control-plane/known-member.js'
+import type { RecoveredEntries } from '../../raft/core-options.js'
+import { replaceFile } from '../../wal/replace-file.js'
+
+/** An entry that a log held, committed and durable. No log loses such an entry, so one that lacks it is an older copy. */
+export interface Anchor {
+  /** Of the log: one that began anew has promised nothing of this. */
+  readonly incarnation: number
+  /** Of the partition: a recovery by force may take entries back. */
+  readonly epoch: number
+  readonly index: number
+  readonly term: number
+}
+
+/** The anchor of one log. */
+export interface AnchorRow extends Anchor {
+  readonly replica: ReplicaId
+  readonly partition: string
+}
+
+const format = 1
+
+export const anchorsFileOf = (dataDir: string): string => path.join(dataDir, 'anchors.json')
+
+/** The newest anchor of each log that was told, and the file that keeps them (docs/wal-format.md §2.6). */
+export class AnchorTable {
+  readonly #file: string
+  #rows: ReadonlyMap<string, AnchorRow>
+  #isSaved = true
+
+  /** @throws ERR_LOG_CORRUPT when the file has not its form. */
+  constructor(dataDir: string) {
+    this.#file = anchorsFileOf(dataDir)
+    this.#rows = new Map(readFile(this.#file).map((row) => [keyOf(row), row]))
+  }
+
+  get(replica: ReplicaId, partition: string): AnchorRow | undefined {
+    return this.#rows.get(keyOf({ replica, partition }))
+  }
+
+  /** Takes in what is newer than what is known. */
+  learn(rows: readonly AnchorRow[]): void {
+    const news = rows.filter((row) => isNewer(row, this.#rows.get(keyOf(row))))
+    if (news.length === 0) return
+    this.#rows = new Map([...this.#rows, ...news.map((row) => [keyOf(row), row] as const)])
+    this.#isSaved = false
+  }
+
+  /** A page of all rows, behind the key with which the page before it ended. */
+  page(after: string, countMax: number): { rows: AnchorRow[]; next: string | null } {
+    const keys = [...this.#rows.keys()].filter((key) => key > after).sort()
+    const rows = keys.slice(0, countMax).flatMap((key) => this.#rows.get(key) ?? [])
+    return { rows, next: keys.length > countMax ? (keys[countMax - 1] ?? null) : null }
+  }
+
+  /** Writes the file when something is new. One call at a time.
+   *  @param isOfUse forgets the logs of replicas and partitions that there are no more. */
+  async save(isOfUse: (row: AnchorRow) => boolean): Promise<void> {
+    if (this.#isSaved) return
+    this.#isSaved = true
+    this.#rows = new Map([...this.#rows].filter(([, row]) => isOfUse(row)))
+    const anchors = [...this.#rows.values()]
+    await replaceFile(this.#file, `${JSON.stringify({ format, anchors })}\n`)
+  }
+}
+
+/** Reads a row of another node or of the file. @throws ERR_PROTOCOL */
+export function readAnchorRow(value: unknown): AnchorRow {
+  const map = readRecord(value)
+  return {
+    replica: readReplica(map['replica']),
+    partition: readWord(map, 'partition'),
+    incarnation: readCount(map['incarnation'], 'incarnation'),
+    epoch: readCount(map['epoch'], 'epoch'),
+    index: readCount(map['index'], 'index'),
+    term: readCount(map['term'], 'term'),
+  }
+}
+
+/** Whether a log still holds its anchor. Of an entry that was removed behind a snapshot nothing is left to compare, and the
+ *  snapshot holds it. */
+export function holdsAnchor(entries: RecoveredEntries, { index, term }: Anchor): boolean {
+  if (index > entries.lastIndex) return false
+  let end = Number(entries.firstIndex)
+  if (index < end) return true
+  const run = entries.runs.find(({ count }) => index < (end += count))
+  return run?.term === term
+}
+
+const keyOf = ({ replica, partition }: Pick<AnchorRow, 'replica' | 'partition'>): string =>
+  `${replica}/${partition}`
+
+function isNewer(row: Anchor, known: Anchor | undefined): boolean {
+  if (known === undefined) return true
+  const differences = [
+    row.incarnation - known.incarnation,
+    row.epoch - known.epoch,
+    row.index - known.index,
+  ]
+  return (differences.find((difference) => difference !== 0) ?? 0) > 0
+}
+
+function readFile(file: string): AnchorRow[] {
+  try {
+    const map = readRecord(JSON.parse(readFileSync(file, 'utf8')))
+    // As many as there are logs in the cluster.
+    if (map['format'] === format) return (map['anchors'] as unknown[]).map(readAnchorRow)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+  }
+  const message = `${file} does not have its form; without it this node starts, and tells nobody that an old copy is one`
+  throw new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: file } })
+}

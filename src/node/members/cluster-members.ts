@@ -1,0 +1,256 @@
+import type { ReplicaId } from '../../base/ids.js'
+import { asReplica, noReplica } from '../../base/ids.js'
+import type { ControlState } from '../../control-plane/control-state.js'
+import { assertGatesKnown } from '../../control-plane/gates.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import type { NodeAddress } from '../../replica/replica-options.js'
+import type { PeerConfig } from '../../transport/handshake.js'
+import type { KnownMember } from '../../control-plane/known-member.js'
+import type { Belonging, HeldPartitions, NodeRecord } from './node-file.js'
+import { holdsPartitions, newRecord, readNodeFile, writeNodeFile } from './node-file.js'
+
+/** The members of the cluster as this node knows them, on its disk and in memory. */
+export class ClusterMembers {
+  /** The gates that this version knows; none without a control plane. */
+  readonly knownGates: readonly string[]
+  readonly #config: NodeConfig
+  #record: NodeRecord
+  #writing: Promise<void> = Promise.resolve()
+  #isWriteWaiting = false
+  #listening = { listen: '', clientListen: '' }
+  #changed: () => void = () => undefined
+
+  /** Reads what the directory says, and decides what its configuration alone can decide.
+   *  @throws as readNodeFile, writeNodeFile and assertGatesKnown. */
+  static async open(
+    config: NodeConfig,
+    knownGates: readonly string[] = [],
+  ): Promise<ClusterMembers> {
+    const { cluster, nodeId: node, dataDir } = config
+    const found = readNodeFile(dataDir, { cluster, node })
+    const record = found ?? newRecord(cluster, node)
+    assertGatesKnown(record.belonging?.gates ?? [], knownGates)
+    const members = new ClusterMembers(config, record, knownGates)
+    const belonging = record.belonging ?? members.#evident()
+    if (belonging !== null) await members.belongTo(belonging)
+    else if (found === null) await writeNodeFile(dataDir, record)
+    return members
+  }
+
+  private constructor(config: NodeConfig, record: NodeRecord, knownGates: readonly string[]) {
+    this.knownGates = knownGates
+    this.#config = config
+    this.#record = record
+  }
+
+  /** 0 while the node belongs to no cluster. */
+  get self(): ReplicaId {
+    return this.#record.belonging?.replica ?? noReplica
+  }
+
+  get directory(): string {
+    return this.#record.directory
+  }
+
+  get belonging(): Belonging | null {
+    return this.#record.belonging
+  }
+
+  get isFounder(): boolean {
+    return this.#record.belonging?.founders.includes(this.self) ?? false
+  }
+
+  /** Whether the node asks to be taken in by itself: not a founder, and not one whose table says that somebody else decides. */
+  get mayEnter(): boolean {
+    const { members, nodeId } = this.#config
+    return !this.isFounder && members.every(({ name, joins }) => name !== nodeId || !joins)
+  }
+
+  /** Those that the configured table would found a cluster with. */
+  get configuredFounders(): readonly KnownMember[] {
+    const joins = new Set(this.#config.members.filter((each) => each.joins).map(({ name }) => name))
+    return this.#configured().filter(({ node }) => !joins.has(node))
+  }
+
+  /** The others, for the transport; of each name the newest, for a lost directory does not come back. */
+  get peers(): readonly PeerConfig[] {
+    if (this.#record.belonging === null) return []
+    const newest = new Map(this.#all().map((member) => [member.node, member]))
+    return [...newest.values()]
+      .filter(({ node }) => node !== this.#config.nodeId)
+      .map((member) => ({
+        replica: member.replica,
+        node: member.node,
+        address: this.#reachable(member).listen,
+      }))
+  }
+
+  /** This node, as the others are to know it. */
+  get own(): KnownMember {
+    const { nodeId: node, members, zone, ...given } = this.#config
+    const told = members.find(({ name }) => name === node) ?? given
+    const listen = isChosen(told.listen) ? this.#listening.listen : told.listen
+    const clientListen = isChosen(told.clientListen)
+      ? this.#listening.clientListen
+      : told.clientListen
+    return { replica: this.self, node, directory: this.directory, listen, clientListen, zone }
+  }
+
+  /** Where the node listens: port 0 lets the system choose. */
+  noteListening(addresses: Pick<KnownMember, 'listen' | 'clientListen'>): void {
+    this.#listening = addresses
+  }
+
+  /** How far `_control` was when it was followed last. */
+  get version(): number {
+    return this.#record.belonging?.version ?? 0
+  }
+
+  /** Whether there may be a partition of this name, as far as `_control` was followed. */
+  mayHold(partition: string): boolean {
+    const { belonging } = this.#record
+    if (belonging === null || belonging.version === 0 || partition.startsWith('_')) return true
+    return belonging.partitions.some(({ name }) => name === partition)
+  }
+
+  /** The creations of partitions whose directories are here. */
+  get held(): HeldPartitions {
+    return this.#record.held
+  }
+
+  get(replica: ReplicaId): KnownMember | null {
+    return this.#all().find((member) => member.replica === replica) ?? null
+  }
+
+  /** Everybody of a name: more than one when a directory was lost. */
+  named(node: string): readonly KnownMember[] {
+    return this.#all().filter((member) => member.node === node)
+  }
+
+  addressOf(replica: ReplicaId): NodeAddress | null {
+    const member = this.get(replica)
+    if (member === null) return null
+    return { node: member.node, clientAddress: this.#reachable(member).clientListen }
+  }
+
+  /** Calls back whenever somebody came, went or moved. */
+  onChange(changed: () => void): void {
+    this.#changed = changed
+  }
+
+  /** The node has found its cluster: durable before anything is done in it. */
+  async belongTo(belonging: Belonging): Promise<void> {
+    await this.#replace(belonging)
+  }
+
+  /** Takes over what `_control` says. A copy that replays its log says nothing newer than what is known.
+   *  @returns whether this node still belongs to the cluster. */
+  async follow({ version, nodes, partitions, gates }: ControlState): Promise<boolean> {
+    const { belonging } = this.#record
+    const isMember = nodes.some(({ replica }) => replica === this.self)
+    if (belonging === null || version <= belonging.version) return true
+    if (!isMember) return false
+    const members = nodes.map(({ state: _, ...member }) => member)
+    const used = [...new Set([...belonging.gates, ...gates])]
+    await this.#put({ ...belonging, version, members, partitions, gates: used })
+    return true
+  }
+
+  /** Notes which gates the cluster may use from now on, before it does: from then on no version that lacks one opens the directory.
+   *  @throws ERR_FORMAT_NEWER for one that is not known here. */
+  async admitGates(gates: readonly string[]): Promise<void> {
+    assertGatesKnown(gates, this.knownGates)
+    const { belonging } = this.#record
+    if (belonging === null) return
+    await this.#replace({ ...belonging, gates: [...new Set([...belonging.gates, ...gates])] })
+  }
+
+  /** Notes which creations the directories here belong to. */
+  hold(held: HeldPartitions): Promise<void> {
+    this.#record = { ...this.#record, held }
+    return this.#write()
+  }
+
+  /** Takes a member in, or its new addresses. What is said twice changes nothing. */
+  learn(member: KnownMember): Promise<void> {
+    const { belonging } = this.#record
+    const known = this.get(member.replica)
+    if (belonging === null || JSON.stringify(known) === JSON.stringify(member)) {
+      return this.#writing
+    }
+    const members =
+      known === null
+        ? [...belonging.members, member]
+        : belonging.members.map((each) => (each === known ? member : each))
+    return this.#replace({ ...belonging, members })
+  }
+
+  #replace(belonging: Belonging): Promise<void> {
+    const before = JSON.stringify(this.#record.belonging)
+    return JSON.stringify(belonging) === before ? this.#writing : this.#put(belonging)
+  }
+
+  #put(belonging: Belonging): Promise<void> {
+    this.#record = { ...this.#record, belonging }
+    this.#changed()
+    return this.#write()
+  }
+
+  /** A write that has not begun yet takes with it what is new until then. */
+  #write(): Promise<void> {
+    if (this.#isWriteWaiting) return this.#writing
+    const write = (): Promise<void> => {
+      this.#isWriteWaiting = false
+      return writeNodeFile(this.#config.dataDir, this.#record)
+    }
+    this.#isWriteWaiting = true
+    this.#writing = this.#writing.then(write, write)
+    return this.#writing
+  }
+
+  /** Where a node belongs that needs to ask nobody: one alone, one that its table tells to join, and one whose directory was
+   *  made before there was a `node.json`. */
+  #evident(): Belonging | null {
+    const { members, nodeId, dataDir } = this.#config
+    const self = members.find(({ name }) => name === nodeId)
+    const isAlone = members.length === 1 && this.#config.join === null
+    const hasBegun = holdsPartitions(dataDir)
+    if (!isAlone && self?.joins !== true && !hasBegun) return null
+    return {
+      version: 0,
+      partitions: [],
+      replica: asReplica(self?.replica ?? 0),
+      founders: this.configuredFounders.map(({ replica }) => replica),
+      members: this.#configured(),
+      gates: isAlone && !hasBegun ? this.knownGates : [],
+    }
+  }
+
+  #configured(): KnownMember[] {
+    return this.#config.members.map(({ name, replica, listen, clientListen }) => ({
+      replica: asReplica(replica),
+      node: name,
+      directory: name === this.#config.nodeId ? this.directory : '',
+      listen,
+      clientListen,
+      zone: name === this.#config.nodeId ? this.#config.zone : '',
+    }))
+  }
+
+  /** The members, and those that the table names as joining: they are reached, and belong when a change of membership says so. */
+  #all(): readonly KnownMember[] {
+    const members = this.#record.belonging?.members ?? []
+    const joining = this.#config.members.filter(({ joins }) => joins)
+    const isNew = (each: KnownMember): boolean =>
+      joining.some(({ name }) => name === each.node) &&
+      !members.some(({ node, replica }) => node === each.node || replica === each.replica)
+    return [...members, ...this.#configured().filter(isNew)]
+  }
+
+  /** Where this node reaches a member: its own table knows the way through its network. */
+  #reachable(member: KnownMember): Pick<KnownMember, 'listen' | 'clientListen'> {
+    return this.#config.members.find(({ name }) => name === member.node) ?? member
+  }
+}
+
+const isChosen = (address: string): boolean => address.endsWith(':0')

@@ -1,0 +1,28 @@
+import type { ReplicaId } from '../../base/ids.js'
+import type { WantedMembers } from '../../control-plane/membership-plan.js'
+import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import type { Belonging } from './node-file.js'
+import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { Partition } from '../../replica/replica.js'
+
+/** Who decides about members: the leaders of partitions when they are asked, or `_control`. */
+export interface MembershipSource {
+  /** Gets this node into a cluster that exists.
+   *  @param found addresses at which members of it may have answered. */
+  enter(cluster: Belonging, found: readonly string[]): Promise<Belonging>
+  /** Answers another node; null for a call that it does not know. */
+  answer(request: ControlMap): Promise<ControlMap> | null
+  /** Who is to belong to a partition that this node leads; null: whoever does. */
+  wanted(status: PartitionStatus): WantedMembers | null
+  /** What travels with the entry that adds a replica. */
+  contextOf(replica: ReplicaId): Uint8Array | undefined
+  /** Replicas that are to lead nothing. */
+  idle(): readonly ReplicaId[]
+  /** A partition runs here. */
+  opened(partition: Partition): Promise<void>
+  /** A change of a partition's configuration is in force. */
+  applied(change: MembershipChange): void
+  /** A configuration came with a snapshot, without the changes that led to it. */
+  restored(configuration: MembershipConfiguration): Promise<void>
+}

@@ -1,0 +1,138 @@
+/** `node.json` in the data directory of a node: who it is, and the members of its cluster (docs/wal-format.md §2.5). */
+import { randomUUID } from 'node:crypto'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import path from 'node:path'
+
+import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import { replaceFile } from '../../wal/replace-file.js'
+import type { KnownMember } from '../../control-plane/known-member.js'
+import {
+  readCount,
+  readList,
+  readMembersOf,
+  readRecord,
+  readReplica,
+  readRows,
+  readWord,
+  readWords,
+} from '../../control-plane/known-member.js'
+import { readControlPartition } from '../../control-plane/control-command.js'
+import type { ControlPartition } from '../../control-plane/control-state.js'
+
+/** A node's place in its cluster. It never changes, but for the members. */
+export interface Belonging {
+  readonly replica: ReplicaId
+  /** The voters with which every partition of the cluster begins. */
+  readonly founders: readonly ReplicaId[]
+  /** Everybody, this node among them. */
+  readonly members: readonly KnownMember[]
+  /** How far `_control` was when it was looked at for this; 0 without one. */
+  readonly version: number
+  /** What `_control` wants to be open: a restarted node needs to ask nobody. */
+  readonly partitions: readonly ControlPartition[]
+  /** What the cluster may use by now: a version that lacks one of these gates must not open the directory. */
+  readonly gates: readonly string[]
+}
+
+/** Name of a partition → the creation that its directory belongs to. */
+export type HeldPartitions = Readonly<Record<string, number>>
+
+/** What the file holds. */
+export interface NodeRecord {
+  readonly cluster: string
+  readonly node: string
+  /** See KnownMember. */
+  readonly directory: string
+  /** Null while the node belongs to no cluster. */
+  readonly belonging: Belonging | null
+  /** The partitions that `_control` had opened here. */
+  readonly held: HeldPartitions
+}
+
+/** Gates are written as format 2, so that versions from before there were any refuse the file as well. */
+const formats = { withoutGates: 1, withGates: 2 }
+const pathIn = (dataDir: string): string => path.join(dataDir, 'node.json')
+
+/** Reads the file; null when there is none.
+ *  @throws ERR_LOG_CORRUPT when it has not its form; ERR_FORMAT_NEWER; ERR_IDENTITY_MISMATCH when the directory is another node's. */
+export function readNodeFile(
+  dataDir: string,
+  { cluster, node }: Pick<NodeRecord, 'cluster' | 'node'>,
+): NodeRecord | null {
+  const record = readAnyNodeFile(dataDir)
+  if (record === null || (record.cluster === cluster && record.node === node)) return record
+  const message = `${dataDir} belongs to node ${record.node} of cluster ${record.cluster}, not to node ${node} of cluster ${cluster}`
+  throw new ClustorError('ERR_IDENTITY_MISMATCH', message, { fields: { path: pathIn(dataDir) } })
+}
+
+/** The same, whosever it is. */
+export function readAnyNodeFile(dataDir: string): NodeRecord | null {
+  const file = pathIn(dataDir)
+  return existsSync(file) ? parse(file) : null
+}
+
+/** Replaces the file, durably. One call at a time. @throws what the file system says. */
+export async function writeNodeFile(dataDir: string, record: NodeRecord): Promise<void> {
+  const hasGates = (record.belonging?.gates.length ?? 0) > 0
+  const format = hasGates ? formats.withGates : formats.withoutGates
+  await replaceFile(pathIn(dataDir), `${JSON.stringify({ format, ...record }, null, 2)}\n`)
+}
+
+/** The record of a directory that holds nothing yet. */
+export const newRecord = (cluster: string, node: string): NodeRecord => ({
+  cluster,
+  node,
+  directory: randomUUID(),
+  belonging: null,
+  held: {},
+})
+
+/** Whether there are logs of partitions: a node of a version that had no `node.json` made them. */
+export const holdsPartitions = (dataDir: string): boolean =>
+  existsSync(dataDir) &&
+  readdirSync(dataDir).some((name) => existsSync(path.join(dataDir, name, 'identity.json')))
+
+function parse(file: string): NodeRecord {
+  try {
+    const map = readRecord(JSON.parse(readFileSync(file, 'utf8')))
+    if (typeof map['format'] === 'number' && map['format'] > formats.withGates) {
+      throw newer(map['format'])
+    }
+    return {
+      cluster: readWord(map, 'cluster'),
+      node: readWord(map, 'node'),
+      directory: readWord(map, 'directory'),
+      belonging: map['belonging'] === null ? null : readBelonging(map['belonging']),
+      held: readHeld(map['held']),
+    }
+  } catch (cause) {
+    if (cause instanceof ClustorError && cause.code === 'ERR_FORMAT_NEWER') throw cause
+    const message = `${file} does not have its form`
+    throw new ClustorError('ERR_LOG_CORRUPT', message, { cause, fields: { path: file } })
+  }
+}
+
+/** Reads it from plain data. @throws ERR_PROTOCOL */
+export function readBelonging(value: unknown): Belonging {
+  const map = readRecord(value)
+  return {
+    replica: readReplica(map['replica']),
+    founders: readList(map['founders']).map(readReplica),
+    members: readMembersOf(map['members']),
+    version: readCount(map['version'], 'version'),
+    partitions: readRows(map['partitions'], readControlPartition),
+    gates: readWords(map, 'gates'),
+  }
+}
+
+const readHeld = (value: unknown): HeldPartitions =>
+  Object.fromEntries(
+    Object.entries(readRecord(value)).map(([name, created]) => [name, readCount(created, name)]),
+  )
+
+const newer = (found: number): ClustorError =>
+  new ClustorError(
+    'ERR_FORMAT_NEWER',
+    `node.json has format ${found}, known is ${formats.withGates}`,
+  )

@@ -1,0 +1,53 @@
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { ClustorError } from '../../base/errors.js'
+import { nextFoundingStep } from './founding.js'
+import type { FoundingStep, Whereabouts } from './founding.js'
+import type { KnownMember } from '../../control-plane/known-member.js'
+
+/** What a search needs from its node. */
+export interface SearchPorts {
+  readonly self: string
+  readonly directory: string
+  readonly hasControl: boolean
+  readonly gates: readonly string[]
+  readonly mayFound: boolean
+  readonly founders: readonly KnownMember[]
+  /** Where the others may be found: name → address, or address → address where no name is known. Grows with invitations. */
+  readonly others: ReadonlyMap<string, string>
+  /** @throws when nobody answers there. */
+  readonly ask: (address: string) => Promise<Whereabouts>
+  readonly signal: AbortSignal
+  /** Hears what is waited for, once until it changes. */
+  onWait(error: ClustorError): void
+}
+
+/** Between two rounds of questions. */
+const pauseMs = 100
+/** Members that start together are no reason to say anything. */
+const quietRounds = 20
+
+/** Asks the others until it is clear whether there is a cluster to join, or all are there to found one.
+ *  @throws (rejects) with the reason of the signal. */
+export async function whereToBelong(
+  ports: SearchPorts,
+): Promise<Exclude<FoundingStep, { kind: 'wait' }>> {
+  let told = ''
+  for (let round = 0; ; round++) {
+    const step = nextFoundingStep({ ...ports, answers: await askAll(ports) })
+    if (step.kind !== 'wait') return step
+    if (round >= quietRounds && step.why !== told) {
+      told = step.why
+      ports.onWait(new ClustorError('ERR_UNAVAILABLE', `node ${ports.self} waits: ${step.why}`))
+    }
+    await pause(pauseMs, undefined, { signal: ports.signal })
+  }
+}
+
+async function askAll({ others, ask }: SearchPorts): Promise<Map<string, Whereabouts | null>> {
+  const asked = [...others].map(async ([name, address]) => {
+    const answer = await ask(address).catch(() => null)
+    return [name, answer] as const
+  })
+  return new Map(await Promise.all(asked))
+}

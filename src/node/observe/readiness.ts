@@ -1,0 +1,24 @@
+import type { Facts } from '../../telemetry/facts.js'
+import type { Health } from '../../telemetry/health.js'
+import { explain, reasonTable } from '../../telemetry/reasons.js'
+import type { CheckName } from '../../telemetry/reasons.js'
+
+/** Whether a node should get traffic, as far as one check can say: the reasons that count for it are its message. */
+export function checkHealth(check: CheckName, facts: Facts): Health {
+  const reasons = explain(facts).filter(({ code }) => reasonTable[code].check === check)
+  const [first] = reasons
+  if (first === undefined) return { status: 'ok' }
+  const more = reasons.length > 1 ? ` And ${reasons.length - 1} more: \`clustor why\`.` : ''
+  return {
+    status: stillTakesTraffic(check, facts, reasons.length) ? 'degraded' : 'unhealthy',
+    message: `${first.sentence}${more}`,
+  }
+}
+
+/** A single partition without a leader must not take a node with many others out of service, nor a certificate that is yet to end. */
+function stillTakesTraffic(check: CheckName, facts: Facts, count: number): boolean {
+  if (check === 'certificate') return (facts.certificateMs ?? 0) > 0
+  return (
+    check === 'partitions' && facts.opening.length === 0 && count <= facts.partitions.length / 2
+  )
+}

@@ -1,0 +1,174 @@
+import type { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import { noReplica } from '../../base/ids.js'
+import type { ReplicaObserver, TimedBatch } from '../../replica/proposal-times.js'
+import { Histogram, latencyBoundsMs } from '../../telemetry/histogram.js'
+import type { Throttle } from '../../flow/throttle.js'
+import type { RefusedWriteFacts, SlowWriteFacts } from '../../telemetry/facts.js'
+import type { Logger } from '../../telemetry/logger.js'
+import { RecentWrites } from '../../telemetry/recent-writes.js'
+import type { StageLatencies } from '../../telemetry/recent-writes.js'
+import type { Sample, Samples } from '../../telemetry/metrics.js'
+import { slowSentence } from '../../telemetry/reasons.js'
+
+/** The stages of a write, and which time of a batch is theirs. */
+const stages = { queue: 'queueMs', disk: 'diskMs', quorum: 'quorumMs', apply: 'applyMs' } as const
+const stageNames = Object.keys(stages) as (keyof typeof stages)[]
+
+/** A write that took longer than slowMs. */
+interface SlowWrite extends SlowWriteFacts {
+  readonly index: number
+  /** On the clock of `performance.now`. */
+  readonly atMs: number
+}
+
+export interface WriteTelemetryOptions {
+  readonly node: string
+  readonly slowMs: number
+  readonly logger: Logger | undefined
+  readonly nameOf: (replica: ReplicaId) => string | null
+}
+
+/** One sentence a second says enough of a disk that is slow for every write. */
+const sentencePauseMs = 1_000
+
+/** Counts and times the writes of all partitions that this node leads. */
+export class WriteTelemetry {
+  readonly #options: WriteTelemetryOptions
+  readonly #commitMs = new Histogram(latencyBoundsMs)
+  readonly #stageMs = new Map(stageNames.map((stage) => [stage, new Histogram(latencyBoundsMs)]))
+  readonly #refusals = new Map<string, number>()
+  readonly #recent = new Map<string, RecentWrites>()
+  /** The newest slow write of each partition. */
+  readonly #slow = new Map<string, SlowWrite>()
+  /** The newest refusal for overload of each partition. */
+  readonly #overloads = new Map<string, RefusedWriteFacts & { readonly atMs: number }>()
+  #answered = 0
+  #unknown = 0
+  #elections = 0
+
+  constructor(options: WriteTelemetryOptions) {
+    this.#options = options
+  }
+
+  /** Hears the replica of one partition. */
+  observerOf(partition: string): ReplicaObserver {
+    return {
+      applied: (batch) => {
+        this.#applied(partition, batch)
+      },
+      answered: () => {
+        this.#answered += 1
+      },
+      refused: (error) => {
+        this.#refused(partition, error)
+      },
+      elected: () => {
+        this.#elections += 1
+      },
+    }
+  }
+
+  /** The newest slow write of each partition within the last milliseconds. */
+  slowWrites(withinMs: number): readonly SlowWriteFacts[] {
+    const sinceMs = performance.now() - withinMs
+    return [...this.#slow.values()]
+      .filter(({ atMs }) => atMs >= sinceMs)
+      .map(({ atMs: _, ...write }) => write)
+  }
+
+  /** How long the writes of a partition took lately; null when there were none. */
+  latencies(partition: string): StageLatencies | null {
+    return this.#recent.get(partition)?.latencies(performance.now()) ?? null
+  }
+
+  samples(): Samples {
+    const refused = [...this.#refusals]
+    const notApplied = refused.reduce((sum, [, count]) => sum + count, 0)
+    return {
+      clustor_raft_commit_latency_ms: [{ labels: {}, value: this.#commitMs }],
+      clustor_proposal_stage_ms: [...this.#stageMs].map(([stage, value]) => ({
+        labels: { stage },
+        value,
+      })),
+      clustor_proposals_total: [
+        outcome('applied', this.#answered),
+        outcome('not-applied', notApplied),
+        outcome('unknown', this.#unknown),
+      ],
+      clustor_refusals_total: refused.map(([reason, value]) => ({ labels: { reason }, value })),
+      clustor_elections_total: [{ labels: {}, value: this.#elections }],
+    }
+  }
+
+  /** Writes that were refused for overload within the last milliseconds. */
+  refusedWrites(withinMs: number): readonly RefusedWriteFacts[] {
+    const sinceMs = performance.now() - withinMs
+    return [...this.#overloads.values()]
+      .filter(({ atMs }) => atMs >= sinceMs)
+      .map(({ atMs: _, ...refused }) => refused)
+  }
+
+  #refused(partition: string, { code, outcome: result, fields }: ClustorError): void {
+    if (code === 'ERR_BUSY' && isThrottle(fields)) this.#noteOverload(partition, fields)
+    if (result === 'unknown') this.#unknown += 1
+    else this.#refusals.set(code, (this.#refusals.get(code) ?? 0) + 1)
+  }
+
+  #applied(partition: string, batch: TimedBatch): void {
+    const recent = this.#recent.get(partition) ?? new RecentWrites()
+    this.#recent.set(partition, recent)
+    recent.add(batch, performance.now())
+    const commitMs = batch.queueMs + batch.diskMs + batch.quorumMs
+    this.#commitMs.observe(commitMs, batch.count)
+    for (const [stage, histogram] of this.#stageMs) {
+      histogram.observe(batch[stages[stage]], batch.count)
+    }
+    if (commitMs + batch.applyMs >= this.#options.slowMs) this.#noteSlow(partition, batch)
+  }
+
+  #noteOverload(partition: string, throttle: Throttle): void {
+    const atMs = performance.now()
+    const { reason, waitingEntries, entriesPerSecond, tenant = null } = throttle
+    const last = this.#overloads.get(partition)
+    const count = last !== undefined && atMs - last.atMs < spellMs ? last.count + 1 : 1
+    const refused = { partition, count, reason, tenant, waitingEntries, entriesPerSecond, atMs }
+    this.#overloads.set(partition, refused)
+  }
+
+  #noteSlow(partition: string, batch: TimedBatch): void {
+    const write = slowWrite(partition, batch, this.#options)
+    const last = this.#slow.get(partition)
+    if (last !== undefined && write.atMs - last.atMs < sentencePauseMs) return
+    this.#slow.set(partition, write)
+    const { atMs: _, ...fields } = write
+    this.#options.logger?.warn(fields, `${slowSentence(write)}.`)
+  }
+}
+
+/** Refusals with more than this between them are told apart. */
+const spellMs = 60_000
+
+const isThrottle = (fields: object): fields is Throttle => 'retryAfterMs' in fields
+
+const outcome = (name: string, value: number): Sample => ({ labels: { outcome: name }, value })
+
+function slowWrite(
+  partition: string,
+  batch: TimedBatch,
+  { node, nameOf }: WriteTelemetryOptions,
+): SlowWrite {
+  const [stage] = stageNames.toSorted((a, b) => batch[stages[b]] - batch[stages[a]])
+  const { quorumBy, quorumDiskMs, quorumMs, queueMs, diskMs, applyMs } = batch
+  const byOther = stage === 'quorum' && quorumBy !== noReplica
+  return {
+    partition,
+    index: batch.lastIndex,
+    durationMs: Math.round(queueMs + diskMs + quorumMs + applyMs),
+    stage: stage ?? 'queue',
+    stageMs: Math.round(batch[stages[stage ?? 'queue']]),
+    node: byOther ? (nameOf(quorumBy) ?? `replica ${quorumBy}`) : node,
+    isDisk: stage === 'disk' || (byOther && quorumDiskMs > quorumMs / 2),
+    atMs: performance.now(),
+  }
+}

@@ -1,0 +1,164 @@
+import { jsonOf } from '../../apply/result.js'
+import type { StateMachine } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import type { LogIndex } from '../../base/ids.js'
+import { asIndex } from '../../base/ids.js'
+import type { ProposeResult } from '../../replica/proposals.js'
+import type { ProposeOptions, Replica } from '../../replica/replica.js'
+import type {
+  Consistency,
+  Operation,
+  PartitionService,
+  Proposer,
+  Reply,
+  RequestStamp,
+  SubscriptionEntry,
+} from '../../transport/client-service.js'
+import { plainStatus } from '../node-status.js'
+import { SessionGate } from './session-gate.js'
+
+const noBytes = new Uint8Array(0)
+
+/** One partition as remote clients see it. */
+export class ReplicaService implements PartitionService {
+  readonly machine: string | null
+  readonly #replica: Replica
+  readonly #sessions: SessionGate
+
+  constructor(replica: Replica) {
+    this.#replica = replica
+    this.#sessions = new SessionGate(replica)
+    this.machine = replica.status().machine
+  }
+
+  propose(
+    payload: Uint8Array,
+    stamp: RequestStamp | null,
+    reply: Reply,
+    { owner, tenant }: Proposer,
+  ): void {
+    const propose = (): void => this.#propose(payload, { session: stamp, tenant }, reply)
+    if (stamp === null || owner === null) propose()
+    else this.#sessions.enter({ stamp, owner, propose, refuse: (error) => reply.fail(error) })
+  }
+
+  #propose(payload: Uint8Array, options: ProposeOptions, reply: Reply): void {
+    this.#replica.propose(payload, options).then(
+      (result) => {
+        answerProposal(result, reply)
+      },
+      (error: unknown) => {
+        reply.fail(error)
+      },
+    )
+  }
+
+  openSession(reply: Reply, owner: string | null = null): void {
+    this.#replica.openSession({ owner }).then(
+      ({ id }) => {
+        reply.answer(id, noBytes)
+      },
+      (error: unknown) => {
+        reply.fail(error)
+      },
+    )
+  }
+
+  query(request: Uint8Array, consistency: Consistency, reply: Reply): void {
+    const ask = (machine: StateMachine): Uint8Array | Promise<Uint8Array> =>
+      answer(machine, request)
+    if (consistency === 'linearizable') this.#queryLinearizable(ask, reply)
+    else this.#queryLocal(ask, reply)
+  }
+
+  subscribe(fromIndex: LogIndex, signal: AbortSignal): AsyncIterable<readonly SubscriptionEntry[]> {
+    return this.#replica.subscribePages({ from: fromIndex, signal })
+  }
+
+  async operate({ operation }: Operation): Promise<unknown> {
+    const run = Object.hasOwn(operations, operation) ? operations[operation] : undefined
+    if (run !== undefined) return run(this.#replica)
+    const known = Object.keys(operations).join(', ')
+    const message = `there is no operation "${operation}"; there are ${known}`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  }
+
+  status(): unknown {
+    return plainStatus(this.#replica.status())
+  }
+
+  #queryLinearizable(ask: Ask, reply: Reply): void {
+    let appliedIndex = asIndex(0)
+    const read = this.#replica.read((machine, index) => {
+      appliedIndex = index
+      return ask(machine)
+    })
+    read.then(
+      (bytes) => {
+        reply.answer(appliedIndex, bytes)
+      },
+      (error: unknown) => {
+        reply.fail(error)
+      },
+    )
+  }
+
+  #queryLocal(ask: Ask, reply: Reply): void {
+    try {
+      const { value, appliedIndex } = this.#replica.readLocal(ask)
+      if (value instanceof Uint8Array) {
+        reply.answer(appliedIndex, value)
+        return
+      }
+      value.then(
+        (bytes) => {
+          reply.answer(appliedIndex, bytes)
+        },
+        (error: unknown) => {
+          reply.fail(error)
+        },
+      )
+    } catch (error) {
+      reply.fail(error)
+    }
+  }
+}
+
+/** What operators ask of one replica; docs/protocol.md §4 says what each does. */
+const operations: Readonly<Record<string, (replica: Replica) => Promise<unknown>>> = {
+  snapshot: ({ snapshots }) => snapshots.create(),
+  snapshots: ({ snapshots }) => snapshots.list(),
+  'verify-snapshots': ({ snapshots }) => snapshots.verify(),
+  backup: ({ snapshots }) => snapshots.backUp(),
+  compact: ({ snapshots }) => snapshots.compact(),
+}
+
+type Ask = (machine: StateMachine) => Uint8Array | Promise<Uint8Array>
+
+function answer(machine: StateMachine, request: Uint8Array): Uint8Array | Promise<Uint8Array> {
+  if (machine.query !== undefined) return machine.query(request)
+  throw new ClustorError(
+    'ERR_INVALID_ARGUMENT',
+    'the state machine of this partition takes no queries',
+  )
+}
+
+function answerProposal({ index, result }: ProposeResult, reply: Reply): void {
+  const bytes = bytesOfResult(result)
+  if (bytes === null) reply.fail(cannotTravel(index))
+  else reply.answer(index, bytes)
+}
+
+function bytesOfResult(result: unknown): Uint8Array | null {
+  if (result instanceof Uint8Array) return result
+  if (result === undefined || result === null) return noBytes
+  const text = jsonOf(result)
+  return text === null ? null : Buffer.from(text)
+}
+
+const cannotTravel = (index: LogIndex): ClustorError =>
+  new ClustorError(
+    'ERR_RESULT_GONE',
+    `the proposal was applied at index ${index}, but its result is neither bytes nor anything that JSON can hold, so it cannot travel`,
+    { outcome: 'unknown', fields: { appliedIndex: index } },
+  )

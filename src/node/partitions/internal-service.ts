@@ -1,0 +1,19 @@
+import { ClustorError } from '../../base/errors.js'
+import type { PartitionService, Reply } from '../../transport/client-service.js'
+
+/** A partition of the nodes' own, such as `_control`, as clients get it: to be looked at and operated, not to be written. */
+export const internalService = (service: PartitionService): PartitionService => ({
+  machine: service.machine,
+  propose: (_payload, _stamp, reply) => refuse(reply),
+  openSession: refuse,
+  query: (request, consistency, reply) => service.query(request, consistency, reply),
+  subscribe: (fromIndex, signal) => service.subscribe(fromIndex, signal),
+  status: () => service.status(),
+  operate: (operation) => service.operate(operation),
+})
+
+function refuse(reply: Reply): void {
+  const message =
+    'this partition belongs to the nodes: clustor nodes and clustor partitions change what it says'
+  reply.fail(new ClustorError('ERR_INVALID_ARGUMENT', message))
+}

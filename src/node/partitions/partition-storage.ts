@@ -1,0 +1,149 @@
+import type { StateMachine } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import { asIndex } from '../../base/ids.js'
+import type { LogIndex } from '../../base/ids.js'
+import type { Options } from '../../config/options.js'
+import type { HardState } from '../../raft/ready.js'
+import { restoreMachine } from '../../replica/replica-start.js'
+import type { RestoredSnapshot } from '../../replica/replica-start.js'
+import { diskFiles } from '../../snapshot/files.js'
+import type { Files } from '../../snapshot/files.js'
+import { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import type { KeyRing } from '../../wal/key-ring.js'
+import type { LogIdentity, OpenLogOptions } from '../../wal/log-settings.js'
+import { openReplicaLog } from '../../wal/native-replica-log.js'
+import { EarlyLog } from '../../wal/early-log.js'
+import { RenewableLog } from '../../wal/renewable-log.js'
+import type { BeginLog } from '../../wal/renewable-log.js'
+import type { ReplicaLog } from '../../wal/replica-log.js'
+
+/** What a partition has on disk: its log, open, and its snapshots. */
+export interface PartitionStorage {
+  readonly log: ReplicaLog
+  readonly snapshots: SnapshotStore
+}
+
+/** How to open it. */
+export interface StorageOptions extends Omit<OpenLogOptions, 'walDirectory' | 'startIndex'> {
+  readonly identity: LogIdentity
+  readonly snapshotsKept: number
+  /** Whether entries are answered before the disk has them. */
+  readonly answerBeforeSync: boolean
+  /** Asked whenever a snapshot is written or read. */
+  readonly currentKeys: () => KeyRing | undefined
+}
+
+/** What storage stands on: a disk, unless a simulation says otherwise. */
+export interface StorageHost {
+  readonly files: Files
+  /** Milliseconds since 1970. */
+  readonly nowMs: () => number
+  readonly openLog: (options: OpenLogOptions) => Promise<ReplicaLog>
+  /** Whether there is a log in a directory. */
+  readonly hasLog: (directory: string) => Promise<boolean>
+}
+
+const disk: StorageHost = {
+  files: diskFiles,
+  nowMs: Date.now,
+  openLog: (options) => openReplicaLog(options),
+  hasLog: async (directory) => (await diskFiles.list(directory)).length > 0,
+}
+
+/** Opens the log that counts, and removes what a crash left beside it.
+ *  @throws as `openReplicaLog` and `SnapshotStore.open`; ERR_LOG_CORRUPT when the log is gone and its snapshot is not. */
+export async function openStorage(
+  options: StorageOptions,
+  host: StorageHost = disk,
+): Promise<PartitionStorage> {
+  const { snapshotsKept, answerBeforeSync, currentKeys, ...logOptions } = options
+  const { directory, identity } = logOptions
+  const snapshots = await SnapshotStore.open({
+    directory,
+    owner: identity,
+    files: host.files,
+    keys: currentKeys,
+    nowMs: host.nowMs,
+    keptMax: snapshotsKept,
+  })
+  await assertLogThere(snapshots, host)
+  const openLog = (more: Partial<OpenLogOptions>): Promise<ReplicaLog> =>
+    host.openLog({ ...logOptions, ...more })
+  const log = await openLog({ walDirectory: snapshots.logDirectory })
+  try {
+    // The lock is held from here on. Whoever held it before may have changed what counts.
+    if (await snapshots.isCurrent()) {
+      await snapshots.sweep()
+      await snapshots.forgetOldTransfer(log.recovered.entries.lastIndex)
+      const begin: BeginLog = (at, hardState) => beginLog(openLog, snapshots, { at, hardState })
+      const Log = answerBeforeSync ? EarlyLog : RenewableLog
+      return { log: new Log(log, begin), snapshots }
+    }
+  } catch (error) {
+    await log.close()
+    throw error
+  }
+  await log.close()
+  return openStorage(options, host)
+}
+
+/** Cutting a log frees whole segments, and keeps a spare one: where a partition is to stay small, they have to be small. */
+export function segmentBytesFor({
+  segmentBytes,
+  snapshotLogBytes,
+  payloadBytesMax,
+}: Pick<Options, 'segmentBytes' | 'snapshotLogBytes' | 'payloadBytesMax'>): number {
+  const share = Math.ceil(snapshotLogBytes / 8 / pageBytes) * pageBytes
+  return Math.min(segmentBytes, Math.max(share, 4 * payloadBytesMax))
+}
+
+const pageBytes = 4096
+
+/** The state of the newest snapshot, which the machine has from here on. @throws as `restoreMachine`. */
+export async function restoreNewest(
+  machine: StateMachine,
+  { log, snapshots: { newest } }: PartitionStorage,
+): Promise<RestoredSnapshot | undefined> {
+  if (newest !== null) return restoreMachine(machine, newest)
+  // A machine with files of its own that outlived the log of its replica begins anew with it.
+  const isStale = log.recovered.entries.lastIndex === 0 && (machine.durableIndex?.() ?? 0) > 0
+  if (isStale) await machine.restore?.(nothing(), { index: asIndex(0) })
+  return undefined
+}
+
+async function* nothing(): AsyncGenerator<Uint8Array, void, undefined> {
+  // There is no state before the first entry.
+}
+
+/** Makes the log behind the snapshot that was received, and lets both count in one step. */
+async function beginLog(
+  openLog: (options: Partial<OpenLogOptions>) => Promise<ReplicaLog>,
+  snapshots: SnapshotStore,
+  { at, hardState }: { readonly at: LogIndex; readonly hardState: HardState },
+): Promise<ReplicaLog> {
+  const walDirectory = await snapshots.prepareLog(at)
+  const log = await openLog({ walDirectory, startIndex: at })
+  try {
+    await new Promise<void>((resolve, reject) => {
+      log.persist({ hardState }, (error) => {
+        if (error === null) resolve()
+        else reject(error)
+      })
+    })
+    await snapshots.install()
+    return log
+  } catch (error) {
+    await log.close()
+    throw error
+  }
+}
+
+/** An empty log in the place of a lost one would forget votes and entries. */
+async function assertLogThere(
+  { newest, logDirectory }: SnapshotStore,
+  { hasLog }: StorageHost,
+): Promise<void> {
+  if (newest === null || (await hasLog(logDirectory))) return
+  const message = `${logDirectory} is missing, and with it the log behind the snapshot of entry ${newest.index}`
+  throw new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: logDirectory } })
+}

@@ -1,0 +1,80 @@
+/** `replaced.json` in the directory of a partition whose log was lost to rot and begins anew (docs/wal-format.md §2.7). */
+import { join } from 'node:path'
+
+import { ClustorError } from '../../base/errors.js'
+import type { LogIndex } from '../../base/ids.js'
+import { asIndex } from '../../base/ids.js'
+import { diskFiles } from '../../snapshot/files.js'
+
+/** What the file says. */
+export interface ReplacedLog {
+  /** The replica votes for nobody before the entry at this index is back. */
+  readonly votesFrom: LogIndex
+  /** Where the damaged files are going, in the data directory; null when all of them are there. */
+  readonly moving: string | null
+}
+
+const format = 1
+const fileName = 'replaced.json'
+
+/** Puts what a partition has into `damaged-<ms>/` of the data directory, so that its log begins anew. Nobody may have it open.
+ *  @param votesFrom see ReplacedLog. @throws what the file system says; the next `readReplacedLog` goes on then. */
+export async function replaceLog(
+  dataDir: string,
+  partition: string,
+  votesFrom: LogIndex,
+): Promise<void> {
+  await write(join(dataDir, partition), { votesFrom, moving: `damaged-${Date.now()}` })
+  await readReplacedLog(dataDir, partition)
+}
+
+/** Reads the file, and ends a replacement that a crash has interrupted. Null for a log that was never replaced.
+ *  @throws ERR_LOG_CORRUPT when the file has not its form, ERR_FORMAT_NEWER; what the file system says. */
+export async function readReplacedLog(
+  dataDir: string,
+  partition: string,
+): Promise<ReplacedLog | null> {
+  const directory = join(dataDir, partition)
+  const path = join(directory, fileName)
+  const bytes = await diskFiles.read(path)
+  if (bytes === null) return null
+  const found = parse(bytes, path)
+  if (found.moving === null) return found
+  const aside = join(dataDir, found.moving)
+  await diskFiles.makeDirectory(aside)
+  await diskFiles.makeDirectory(join(aside, partition))
+  for (const name of await diskFiles.list(directory)) {
+    if (name !== fileName) await diskFiles.move(join(directory, name), join(aside, partition, name))
+  }
+  const moved = { ...found, moving: null }
+  await write(directory, moved)
+  return moved
+}
+
+const write = (directory: string, replaced: ReplacedLog): Promise<void> =>
+  diskFiles.replace(
+    join(directory, fileName),
+    `${JSON.stringify({ format, ...replaced }, null, 2)}\n`,
+  )
+
+function parse(bytes: Buffer, path: string): ReplacedLog {
+  const found = parseJson(bytes)
+  if (found.format !== undefined && found.format > format) {
+    const message = `${path} has format ${found.format}, known is ${format}; update clustor`
+    throw new ClustorError('ERR_FORMAT_NEWER', message, { fields: { path } })
+  }
+  const { votesFrom, moving = null } = found
+  const isAside = moving === null || /^damaged-\d+$/.test(moving)
+  if (isAside && Number.isSafeInteger(votesFrom)) {
+    return { votesFrom: asIndex(votesFrom ?? 0), moving }
+  }
+  throw new ClustorError('ERR_LOG_CORRUPT', `${path} does not have its form`, { fields: { path } })
+}
+
+function parseJson(bytes: Buffer): Partial<ReplacedLog & { readonly format: number }> {
+  try {
+    return (JSON.parse(bytes.toString()) as object | null) ?? {}
+  } catch {
+    return {}
+  }
+}

@@ -1,0 +1,202 @@
+import { existsSync } from 'node:fs'
+import { mkdir } from 'node:fs/promises'
+import path from 'node:path'
+
+import { ClustorError } from '../../base/errors.js'
+import type { LogIndex } from '../../base/ids.js'
+import { asIndex, noReplica } from '../../base/ids.js'
+import { openArchive } from '../../snapshot/archive.js'
+import { backupLines, chooseLine, PartitionBackup, planRestore } from '../../snapshot/backup.js'
+import type { ArchivedSnapshot, RestorePlan, RestoreTarget } from '../../snapshot/backup.js'
+import { diskFiles } from '../../snapshot/files.js'
+import { IncomingSnapshot, removeTransfers } from '../../snapshot/incoming-snapshot.js'
+import { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import type { SnapshotOwner, StoredSnapshot } from '../../snapshot/stored-snapshot.js'
+import { countWithin, sliceBatch } from '../../wal/frames.js'
+import type { KeyRing } from '../../wal/key-ring.js'
+import type { LogIdentity } from '../../wal/log-settings.js'
+import { openReplicaLog } from '../../wal/native-replica-log.js'
+import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
+import { forceRecovery } from './force-recovery.js'
+
+/** What to restore. */
+export interface RestoreSource extends RestoreTarget {
+  /** A directory, or `s3://bucket/prefix?endpoint=URL`. */
+  readonly from: string
+  /** Of the cluster that was backed up. */
+  readonly cluster: string
+  readonly partition: string
+  readonly keys?: KeyRing | undefined
+  readonly onProgress?: ((restoredIndex: number, lastIndex: number) => void) | undefined
+}
+
+/** What to restore, and where. */
+export interface RestoreOptions extends RestoreSource {
+  /** The data directory of a node that does not exist yet. */
+  readonly to: string
+  /** The name of the new cluster. */
+  readonly newCluster: string
+}
+
+export interface RestoredPartition {
+  readonly directory: string
+  readonly snapshotIndex: number
+  /** The last entry of the backup that is there again. */
+  readonly index: number
+}
+
+/** Makes the data directory of a node that begins a cluster of its own with the state of a partition. The old members belong to
+ *  another cluster and another epoch: they cannot join.
+ *  @throws ERR_BACKUP_INCOMPLETE when the backup does not reach there; ERR_INVALID_ARGUMENT when the partition is there already;
+ *  ERR_SNAPSHOT_CORRUPT, ERR_SNAPSHOT_REFUSED, ERR_KEY_UNKNOWN_EPOCH; what archive and file system say. */
+export async function restoreBackup(options: RestoreOptions): Promise<RestoredPartition> {
+  const { partition, to, keys, newCluster: cluster } = options
+  const directory = path.join(to, partition)
+  assertMissing(directory)
+  const restored = await restoreTo(options, directory, { cluster, partition, replica: 1 })
+  await forceRecovery(directory, { keys })
+  return restored
+}
+
+/** Makes the directory of a partition: a snapshot, and the log behind it. Its replica must be forced before it starts. */
+export async function restoreTo(
+  source: RestoreSource,
+  directory: string,
+  identity: LogIdentity,
+): Promise<RestoredPartition> {
+  const { plan, backup } = await findBackup(source)
+  await mkdir(directory, { recursive: true })
+  const place = { directory, identity, source }
+  if (plan.snapshot !== null) await restoreSnapshot(plan.snapshot, backup, place)
+  await restoreLog(plan, backup, place)
+  return { directory, snapshotIndex: plan.snapshot?.index ?? 0, index: plan.index }
+}
+
+/** Saves a node that is about to join its cluster the way of a snapshot: the newest one of the backup lies in the directory of the
+ *  partition as if its transfer had been interrupted. The node takes it only when its leader offers that very one, and
+ *  gets the rest, or a newer one, from the members.
+ *  @param options `to` is the data directory that the node will have. @throws as `restoreBackup`. */
+export async function rejoinFromBackup(
+  options: RestoreSource & Pick<RestoreOptions, 'to'>,
+): Promise<RestoredPartition> {
+  const { to, partition, cluster, keys } = options
+  const directory = path.join(to, partition)
+  assertMissing(directory)
+  const { plan, backup } = await findBackup(options)
+  if (plan.snapshot === null) {
+    const message = `the backup of ${partition} has no snapshot yet: start the node, it gets the log from the others`
+    throw new ClustorError('ERR_BACKUP_INCOMPLETE', message)
+  }
+  await mkdir(directory, { recursive: true })
+  const place = { directory, owner: { cluster, partition }, keys }
+  const { index } = await fetchSnapshot(plan.snapshot, backup, place)
+  return { directory, snapshotIndex: index, index }
+}
+
+function assertMissing(directory: string): void {
+  if (!existsSync(directory)) return
+  const message = `${directory} exists; restore into a directory that holds no node`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: directory } })
+}
+
+async function findBackup(
+  source: RestoreSource,
+): Promise<{ readonly plan: RestorePlan; readonly backup: PartitionBackup }> {
+  const { from, cluster, partition, keys } = source
+  const place = [await openArchive(from), { cluster, partition }, () => keys] as const
+  const lines = await backupLines(...place)
+  const catalogues = await Promise.all(lines.map((line) => line.catalogue()))
+  const chosen = chooseLine(catalogues, source)
+  const plan = planRestore(catalogues[chosen] ?? { snapshots: [], pieces: [] }, source)
+  const backup = lines[chosen] ?? new PartitionBackup(...place)
+  return { plan, backup }
+}
+
+interface Place {
+  readonly directory: string
+  readonly identity: LogIdentity
+  readonly source: RestoreSource
+}
+
+/** The snapshot is written anew, as one of the cluster that it comes to: nobody takes a foreign one. */
+async function restoreSnapshot(
+  archived: ArchivedSnapshot,
+  backup: PartitionBackup,
+  { directory, identity, source: { cluster, partition, keys } }: Place,
+): Promise<void> {
+  const owner = { cluster, partition }
+  const snapshot = await fetchSnapshot(archived, backup, { directory, owner, keys })
+  const store = await SnapshotStore.open({
+    directory,
+    owner: identity,
+    files: diskFiles,
+    keys: () => keys,
+    nowMs: Date.now,
+    keptMax: 1,
+  })
+  await store.take({
+    index: snapshot.index,
+    term: snapshot.term,
+    replicaState: [await snapshot.replicaState()],
+    machineState: snapshot.machineState(),
+  })
+  await removeTransfers(diskFiles, directory)
+}
+
+/** Leaves it where transfers from other members stand, too. */
+async function fetchSnapshot(
+  archived: ArchivedSnapshot,
+  backup: PartitionBackup,
+  place: Pick<RestoreSource, 'keys'> & {
+    readonly directory: string
+    readonly owner: SnapshotOwner
+  },
+): Promise<StoredSnapshot> {
+  const manifest = await backup.manifest(archived)
+  const incoming = { ...place, keys: place.keys, files: diskFiles }
+  const received = await IncomingSnapshot.begin(manifest, incoming)
+  for (const at of received.missing) await received.put(at, await backup.chunk(archived, at))
+  return await received.complete()
+}
+
+async function restoreLog(
+  { snapshot, pieces, index }: RestorePlan,
+  backup: PartitionBackup,
+  { directory, identity, source: { keys, onProgress } }: Place,
+): Promise<void> {
+  const startIndex = (snapshot?.index ?? 0) + 1
+  const log = await openReplicaLog({ directory, identity, keys, startIndex, durability: 'group' })
+  try {
+    let next = asIndex(startIndex)
+    for (const piece of pieces) {
+      const frames = log.decode(await backup.log(piece))
+      const count = Math.min(frames.range.lastIndex, index) - next + 1
+      next = await append(log, sliceBatch(frames, next, count))
+      onProgress?.(next - 1, index)
+    }
+  } finally {
+    await log.close()
+  }
+}
+
+/** @returns the index behind the entries. */
+async function append(log: ReplicaLog, frames: FrameBatch): Promise<LogIndex> {
+  const { lastIndex, byteLengths, firstIndex } = frames.range
+  for (let next = firstIndex; next <= lastIndex;) {
+    const position = next - firstIndex
+    const left = byteLengths.length - position
+    const { count } = countWithin(byteLengths, position, left, log.writeBytesMax)
+    const part = sliceBatch(frames, next, count)
+    const term = part.range.runs.at(-1)?.term
+    if (term === undefined) break
+    const hardState = { term, vote: noReplica, commitIndex: part.range.lastIndex }
+    await new Promise<void>((resolve, reject) => {
+      log.persist({ hardState, frames: part }, (error) => {
+        if (error === null) resolve()
+        else reject(error)
+      })
+    })
+    next = asIndex(part.range.lastIndex + 1)
+  }
+  return asIndex(lastIndex + 1)
+}

@@ -1,0 +1,156 @@
+/** The thread of a node that has one of its own: it opens the node, and answers what the program asks. */
+import { parentPort, workerData } from 'node:worker_threads'
+
+import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import type { MembershipChange } from '../../raft/membership.js'
+import type { Replica } from '../../replica/replica.js'
+import type { CallOptions } from '../../transport/call-options.js'
+import { Node } from '../node.js'
+import type { NodeOptions } from '../node-options.js'
+import { plainNodeStatus, plainStatus } from '../node-status.js'
+import { Outbox, packed, plainError } from './thread-messages.js'
+import type { Reply, Request } from './thread-messages.js'
+
+type Call = Extract<Request, { readonly kind: 'call' }>
+
+const { module, options } = workerData as { readonly module: string; readonly options: NodeOptions }
+const port = parentPort
+if (port === null) throw new Error('this module is the beginning of a thread')
+
+const outbox = new Outbox<Reply>(port, (reply, error) => {
+  if (reply.kind !== 'problem')
+    outbox.send({ kind: 'refusal', id: reply.id, error: plainError(uncrossable(error)) })
+})
+const aborts = new Map<number, AbortController>()
+let machines: Readonly<Record<string, unknown>> = {}
+let node: Node
+
+port.on('message', (requests: readonly Request[]) => {
+  for (const request of requests) {
+    if (request.kind === 'abort') aborts.get(request.id)?.abort()
+    else answer(request)
+  }
+})
+
+function answer(call: Call): void {
+  const { id } = call
+  const abort = call.mayEnd ? new AbortController() : null
+  if (abort !== null) aborts.set(id, abort)
+  const end = (reply: Reply): void => {
+    if (abort !== null) aborts.delete(id)
+    outbox.send(reply)
+  }
+  run(call, abort?.signal).then(
+    (value) => {
+      end({ kind: 'answer', id, value: packed(value) })
+    },
+    (error: unknown) => {
+      end({ kind: 'refusal', id, error: plainError(error) })
+    },
+  )
+}
+
+async function run(
+  { callee, method, ...call }: Call,
+  signal: AbortSignal | undefined,
+): Promise<unknown> {
+  const args = call.arguments.slice(0, -1)
+  if (callee === 'node') return nodeCalls[method]?.(...(args as string[]))
+  if (callee === 'cluster') {
+    const administration = node.cluster as unknown as Record<string, (request: unknown) => unknown>
+    return administration[method]?.(args[0])
+  }
+  const partition = node.partition(callee.partition)
+  if (partition === undefined) {
+    throw new ClustorError('ERR_CLOSED', `partition ${callee.partition} is not open`)
+  }
+  // The node holds replicas; programs see part of them.
+  const callOptions = { ...(call.arguments.at(-1) as CallOptions), signal }
+  return partitionCalls[method]?.(partition as Replica, args, callOptions)
+}
+
+const nodeCalls: Readonly<Record<string, (...names: string[]) => Promise<unknown>>> = {
+  open: async () => {
+    machines = (await import(module)) as Readonly<Record<string, unknown>>
+    const { machines: kinds } = machines as Pick<NodeOptions, 'machines'>
+    const onProblem = (error: ClustorError): void =>
+      outbox.send({ kind: 'problem', error: plainError(error) })
+    node = await Node.open({
+      ...options,
+      onProblem,
+      ...(kinds === undefined ? {} : { machines: kinds }),
+    })
+  },
+  openPartition: async (name = '', machine = '') => {
+    await node.openPartition(name, { stateMachine: factoryOf(machine) })
+  },
+  whenOpen: async (name = '') => {
+    await node.whenOpen(name)
+  },
+  closePartition: (name = '') => node.closePartition(name),
+  ready: () => node.ready(),
+  status: () => Promise.resolve(plainNodeStatus(node.status())),
+  drain: () => node.drain(),
+  close: () => node.close(),
+}
+
+type PartitionCall = (
+  partition: Replica,
+  args: readonly unknown[],
+  options: CallOptions,
+) => Promise<unknown>
+
+const partitionCalls: Readonly<Record<string, PartitionCall>> = {
+  propose: async (partition, [payload], callOptions) => {
+    const { result, ...applied } = await partition.propose(payload as Uint8Array, callOptions)
+    return { ...applied, result: packed(result) }
+  },
+  openSession: async (partition, _, callOptions) => (await partition.openSession(callOptions)).id,
+  closeSession: (partition, [session], callOptions) =>
+    partition.closeSession(session as LogIndex, callOptions),
+  read: async (partition, [method, args], callOptions) =>
+    partition.read((machine) => ask(machine, method, args), callOptions),
+  readAt: (partition, [index, method, args], callOptions) =>
+    partition.readAt(index as LogIndex, (machine) => ask(machine, method, args), callOptions),
+  readLocal: async (partition, [method, args]) => {
+    const { value, appliedIndex } = partition.readLocal((machine) => ask(machine, method, args))
+    return { value: packed(await value), appliedIndex }
+  },
+  changes: async (partition, [from], { signal }) => {
+    const pages = partition.subscribePages({ from: from as LogIndex, signal })
+    const page = await pages.next()
+    await pages.return()
+    return page.value?.map(({ payload, ...change }) => ({ ...change, payload: packed(payload) }))
+  },
+  changeMembership: (partition, [change], callOptions) =>
+    partition.changeMembership(change as MembershipChange, callOptions),
+  transferLeadership: (partition, [to], callOptions) =>
+    partition.transferLeadership(to as ReplicaId, callOptions),
+  snapshot: (partition) => partition.snapshot(),
+  compact: (partition) => partition.compact(),
+  status: (partition) => Promise.resolve(plainStatus(partition.status())),
+  nextChange: (partition) => partition.nextChange(),
+}
+
+/** Calls a method of a machine by its name. */
+function ask(machine: StateMachine, method: unknown, args: unknown): unknown {
+  const methods = machine as unknown as Record<string, unknown>
+  const called = methods[String(method)]
+  if (typeof called === 'function') return called.apply(machine, args) as unknown
+  const message = `the state machine has no method ${String(method)}`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+}
+
+function factoryOf(name: string): MachineFactory {
+  const factory = machines[name]
+  if (typeof factory === 'function') return factory as MachineFactory
+  const message = `${module} exports no function ${name} that makes a state machine`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+}
+
+const uncrossable = (cause: Error): ClustorError =>
+  new ClustorError('ERR_RESULT_GONE', `the answer cannot leave the thread: ${cause.message}`, {
+    outcome: 'unknown',
+  })

@@ -1,0 +1,115 @@
+import { pathToFileURL } from 'node:url'
+
+import type { StateMachine } from '../../apply/state-machine.js'
+import type { ClustorError } from '../../base/errors.js'
+import type { ClusterAdministration } from '../../control-plane/administration.js'
+import { administrationCalls } from '../../control-plane/administration.js'
+import { problemTeller } from '../../telemetry/logger.js'
+import type { Logger } from '../../telemetry/logger.js'
+import type { NodeStatus } from '../node-status.js'
+import { ThreadCalls } from './thread-calls.js'
+import { ThreadPartition } from './thread-partition.js'
+
+/** What a node in a thread of its own is opened with, besides what every node is. */
+export interface ThreadOptions {
+  /** The module of the state machines: a URL, or a path from the working directory. It exports `machines`, as the option of that name, or
+   *  functions that make a machine: `stateMachine`, or others by name. */
+  readonly thread: string | URL
+  readonly nodeId: string
+  readonly onProblem?: ((error: ClustorError) => void) | undefined
+  readonly logger?: Logger | undefined
+}
+
+/** Which machine a partition runs there. */
+export interface ThreadPartitionOptions {
+  /** The name under which the module exports the function that makes it; `stateMachine` unless given. */
+  readonly stateMachine?: string | undefined
+}
+
+/** A node that runs in a thread of its own, as the program sees it: a program that blocks its event loop neither loses a leadership nor holds the
+ *  others up. Methods are those of `Node`. */
+export class ThreadNode {
+  readonly nodeId: string
+  /** Nodes, members, leaderships and partitions of the cluster. */
+  readonly cluster: ClusterAdministration
+  readonly #calls: ThreadCalls
+  #closing: Promise<void> | null = null
+
+  /** @throws as Node.open; ERR_INVALID_ARGUMENT for options that hold functions, which cannot cross. */
+  static async open({ thread, onProblem, logger, ...options }: ThreadOptions): Promise<ThreadNode> {
+    const module = thread instanceof URL || isUrl(thread) ? String(thread) : pathToFileURL(thread)
+    const calls = new ThreadCalls(
+      { module: String(module), options },
+      problemTeller(onProblem, logger),
+    )
+    try {
+      await calls.call('node', 'open', [])
+      return new ThreadNode(options.nodeId, calls)
+    } catch (error) {
+      await calls.terminate()
+      throw error
+    }
+  }
+
+  private constructor(nodeId: string, calls: ThreadCalls) {
+    this.nodeId = nodeId
+    this.#calls = calls
+    const names = Object.keys(administrationCalls)
+    const ask = (name: string) => (request: unknown) => calls.call('cluster', name, [request])
+    this.cluster = Object.fromEntries(
+      names.map((name) => [name, ask(name)]),
+    ) as unknown as ClusterAdministration
+  }
+
+  /** As `Node.openPartition`, with a machine of the module. */
+  async openPartition<Machine extends StateMachine>(
+    name: string,
+    { stateMachine = 'stateMachine' }: ThreadPartitionOptions = {},
+  ): Promise<ThreadPartition<Machine>> {
+    await this.#calls.call('node', 'openPartition', [name, stateMachine])
+    return new ThreadPartition(name, this.#calls)
+  }
+
+  /** As `Node.whenOpen`. */
+  async whenOpen<Machine extends StateMachine>(name: string): Promise<ThreadPartition<Machine>> {
+    await this.#calls.call('node', 'whenOpen', [name])
+    return new ThreadPartition(name, this.#calls)
+  }
+
+  closePartition(name: string): Promise<void> {
+    return this.#calls.call('node', 'closePartition', [name])
+  }
+
+  ready(): Promise<void> {
+    return this.#calls.call('node', 'ready', [])
+  }
+
+  /** As `Node.status`, a moment old and without classes. */
+  status(): Promise<Omit<NodeStatus, 'partitions' | 'peers'> & { readonly partitions: unknown }> {
+    return this.#calls.call('node', 'status', [])
+  }
+
+  drain(): Promise<void> {
+    return this.#calls.call('node', 'drain', [])
+  }
+
+  /** Closes the node and ends its thread. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #close(): Promise<void> {
+    try {
+      await this.#calls.call('node', 'close', [])
+    } finally {
+      await this.#calls.terminate()
+    }
+  }
+}
+
+const isUrl = (text: string): boolean => /^[a-z]{2,}:/.test(text)

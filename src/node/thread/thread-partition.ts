@@ -1,0 +1,146 @@
+import type { SessionStamp } from '../../apply/command.js'
+import type { StateMachine } from '../../apply/state-machine.js'
+import type { LogIndex } from '../../base/ids.js'
+import { asIndex } from '../../base/ids.js'
+import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
+import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { ProposeResult } from '../../replica/proposals.js'
+import type {
+  LocalRead,
+  ProposeOptions,
+  ReadOptions,
+  SubscribeOptions,
+} from '../../replica/replica.js'
+import { Session } from '../../replica/session.js'
+import type { Compaction, SnapshotStatus } from '../../replica/snapshots.js'
+import type { Change } from '../../replica/subscription.js'
+import type { CallOptions } from '../../transport/call-options.js'
+import type { plainStatus } from '../node-status.js'
+import type { ThreadCalls } from './thread-calls.js'
+
+/** The names of a machine's methods. */
+export type MethodOf<Machine> = {
+  [Name in keyof Machine]-?: NonNullable<Machine[Name]> extends (...args: never[]) => unknown
+    ? Name
+    : never
+}[keyof Machine] &
+  string
+
+type MethodAt<Machine, Name extends keyof Machine> = Extract<
+  NonNullable<Machine[Name]>,
+  (...args: never[]) => unknown
+>
+/** What a method gets. */
+export type ArgumentsOf<Machine, Name extends keyof Machine> = Parameters<MethodAt<Machine, Name>>
+/** What it answers. */
+export type AnswerOf<Machine, Name extends keyof Machine> = Awaited<
+  ReturnType<MethodAt<Machine, Name>>
+>
+
+/** A partition of a node in a thread of its own: as `Partition`, but what reads call is a method of the machine, by name, since no function
+ *  crosses; and whatever is asked takes a moment, `status` and `readLocal` too. */
+export class ThreadPartition<Machine extends StateMachine = StateMachine> {
+  readonly name: string
+  readonly #calls: ThreadCalls
+
+  constructor(name: string, calls: ThreadCalls) {
+    this.name = name
+    this.#calls = calls
+  }
+
+  /** As `Partition.propose`. */
+  propose(payload: Uint8Array, options: ProposeOptions = {}): Promise<ProposeResult> {
+    return this.#call('propose', [payload], options)
+  }
+
+  /** As `Partition.openSession`. */
+  async openSession(options: CallOptions = {}): Promise<Session> {
+    return new Session(await this.#call<SessionStamp['session']>('openSession', [], options))
+  }
+
+  /** As `Partition.closeSession`. */
+  closeSession(session: LogIndex, options: CallOptions = {}): Promise<void> {
+    return this.#call('closeSession', [session], options)
+  }
+
+  /** Reads linearizably: calls a method of the machine there, between two batches.
+   *  @example await orders.read('total', ['shop 7']) */
+  read<Name extends MethodOf<Machine>>(
+    method: Name,
+    args: ArgumentsOf<Machine, Name>,
+    options: ReadOptions = {},
+  ): Promise<AnswerOf<Machine, Name>> {
+    return this.#call('read', [method, args], options)
+  }
+
+  /** As `Partition.readAt`: as soon as the entry at `index` is applied on this node. */
+  readAt<Name extends MethodOf<Machine>>(
+    index: LogIndex,
+    method: Name,
+    args: ArgumentsOf<Machine, Name>,
+    options: CallOptions = {},
+  ): Promise<AnswerOf<Machine, Name>> {
+    return this.#call('readAt', [index, method, args], options)
+  }
+
+  /** What is applied on this node, possibly stale. */
+  readLocal<Name extends MethodOf<Machine>>(
+    method: Name,
+    args: ArgumentsOf<Machine, Name>,
+  ): Promise<LocalRead<AnswerOf<Machine, Name>>> {
+    return this.#call('readLocal', [method, args])
+  }
+
+  /** As `Partition.subscribe`. */
+  async *subscribe({ from = 0, signal }: SubscribeOptions = {}): AsyncGenerator<
+    Change,
+    void,
+    undefined
+  > {
+    for (let next = from; ;) {
+      const page = await this.#call<readonly Change[]>('changes', [next], { signal })
+      yield* page
+      next = asIndex((page.at(-1)?.index ?? next) + 1)
+    }
+  }
+
+  /** As `Partition.changeMembership`. */
+  changeMembership(
+    change: MembershipChange,
+    options: CallOptions = {},
+  ): Promise<MembershipConfiguration> {
+    return this.#call('changeMembership', [change], options)
+  }
+
+  /** As `Partition.transferLeadership`; `to` is the id of a replica. */
+  transferLeadership(
+    to: PartitionStatus['replica'],
+    options: Pick<CallOptions, 'timeoutMs'> = {},
+  ): Promise<void> {
+    return this.#call('transferLeadership', [to], options)
+  }
+
+  /** As `Partition.snapshot`. */
+  snapshot(): Promise<SnapshotStatus> {
+    return this.#call('snapshot')
+  }
+
+  /** As `Partition.compact`. */
+  compact(): Promise<Compaction> {
+    return this.#call('compact')
+  }
+
+  /** As `Partition.status`, a moment old. */
+  status(): Promise<ReturnType<typeof plainStatus>> {
+    return this.#call('status')
+  }
+
+  /** As `Partition.nextChange`. */
+  nextChange(): Promise<void> {
+    return this.#call('nextChange')
+  }
+
+  #call<Value>(method: string, args: readonly unknown[] = [], options?: object): Promise<Value> {
+    return this.#calls.call({ partition: this.name }, method, args, options)
+  }
+}
