@@ -1,7 +1,7 @@
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { CratonError } from '../core/errors.js'
-import { readDuration } from '../server/config-keys.js'
+import { readDuration } from '../server/config/config-keys.js'
 import { segmentNames } from '../store/scan.js'
 import { isSealedName } from '../store/segments.js'
 import type { BackupManifest, BackupSegment } from './manifest.js'

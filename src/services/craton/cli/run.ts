@@ -3,8 +3,8 @@ import path from 'node:path'
 import type { Command } from 'commander'
 import { CratonClient } from '../client/client.js'
 import { CratonError } from '../core/errors.js'
-import { adminSocketName } from '../server/admin-socket.js'
-import { loadConfig } from '../server/config.js'
+import { adminSocketName } from '../server/api/admin-socket.js'
+import { loadConfig } from '../server/config/config.js'
 
 /** What every command of craton-admin understands. */
 export interface CommonOptions {

@@ -1,9 +1,9 @@
 import path from 'node:path'
 import { Command, Option } from 'commander'
 import { version } from '../core/version.js'
-import { ConfigError } from '../server/config-keys.js'
-import type { Config } from '../server/config.js'
-import { loadConfig } from '../server/config.js'
+import { ConfigError } from '../server/config/config-keys.js'
+import type { Config } from '../server/config/config.js'
+import { loadConfig } from '../server/config/config.js'
 import { startServer } from '../server/server.js'
 
 /** As sysexits.h has them. */

@@ -1,6 +1,6 @@
 import type { PageFacts, RowFacts, SectionFacts } from 'clustor/admin'
 import { canonicalText } from '../core/event.js'
-import type { ReadEvent } from './reader.js'
+import type { ReadEvent } from './events/reader.js'
 import type { Services } from './services.js'
 
 /** Events that the table shows. */

@@ -3,8 +3,8 @@ import { appendFileSync } from 'node:fs'
 import type { Command } from 'commander'
 import { CratonError } from '../../core/errors.js'
 import { createMasterKeyFile } from '../../keys/master-key.js'
-import type { Access, ApiKey } from '../../server/gate.js'
-import { accessLevels } from '../../server/gate.js'
+import type { Access, ApiKey } from '../../server/api/gate.js'
+import { accessLevels } from '../../server/api/gate.js'
 
 interface ApiKeyOptions {
   readonly file: string

@@ -2,12 +2,12 @@ import { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { isBackedUp } from '../../backup/source.js'
 import { version } from '../../core/version.js'
-import { clusterStatus } from '../cluster-status.js'
-import { readMasterKeyFile } from '../open-master-key.js'
+import { clusterStatus } from '../cluster/cluster-status.js'
+import { readMasterKeyFile } from '../cluster/open-master-key.js'
 import { repairLog } from '../../store/repair.js'
-import { segmentCopies } from '../fetch-segment.js'
+import { segmentCopies } from '../cluster/fetch-segment.js'
 import type { Services } from '../services.js'
-import { nodeStatus } from '../status.js'
+import { nodeStatus } from '../cluster/status.js'
 
 /** How the node and the cluster are. */
 export function adminRoutes(services: Services): (app: FastifyInstance) => Promise<void> {

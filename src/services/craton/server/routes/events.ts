@@ -4,7 +4,7 @@ import { CratonError } from '../../core/errors.js'
 import { parseJson } from '../../core/event.js'
 import { readCursor } from '../../core/state.js'
 import type { Services } from '../services.js'
-import type { AppendRequest } from '../writer.js'
+import type { AppendRequest } from '../events/writer.js'
 import { eventually, readBody, tenantOf } from './parameters.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
 

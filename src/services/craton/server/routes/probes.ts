@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { version } from '../../core/version.js'
 import type { Services } from '../services.js'
-import { nodeStatus } from '../status.js'
+import { nodeStatus } from '../cluster/status.js'
 
 const open = { config: { access: 'public' } } as const
 

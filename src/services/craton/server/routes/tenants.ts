@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import { CratonError } from '../../core/errors.js'
-import { residenceOf } from '../directory.js'
+import { residenceOf } from '../config/directory.js'
 import type { Services } from '../services.js'
 import { readBody } from './parameters.js'
 

@@ -1,5 +1,5 @@
-import type { Key } from '../../server/config-keys.js'
-import { configKeys } from '../../server/config-keys.js'
+import type { Key } from '../../server/config/config-keys.js'
+import { configKeys } from '../../server/config/config-keys.js'
 
 /** The reference of each section, as docs/configuration.md has it. */
 export const configurationTables = (): string[] =>

@@ -2,8 +2,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import { Metrics } from '../../server/metrics.js'
-import { configKeys } from '../../server/config-keys.js'
+import { Metrics } from '../../server/telemetry/metrics.js'
+import { configKeys } from '../../server/config/config-keys.js'
 import { configurationTables } from './configuration-tables.js'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))

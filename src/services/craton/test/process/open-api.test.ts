@@ -2,7 +2,7 @@ import path from 'node:path'
 import test from 'ava'
 import { fastify } from 'fastify'
 import { CratonClient } from '../../index.js'
-import { operations } from '../../server/operations.js'
+import { operations } from '../../server/api/operations.js'
 import { Bench, freePorts } from './harness.js'
 
 interface Described {

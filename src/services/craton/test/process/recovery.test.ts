@@ -2,7 +2,7 @@ import { readdir, rm } from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
 import { CratonClient } from '../../index.js'
-import type { ClusterStatus } from '../../server/cluster-status.js'
+import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
 import { Cluster } from './cluster.js'
 import { Bench } from './harness.js'
 

@@ -4,7 +4,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
-import type { NodeStatus } from '../../server/status.js'
+import type { NodeStatus } from '../../server/cluster/status.js'
 import { Bench, startServer } from './harness.js'
 
 const event = { subject: 'a', type: 'Added' }

@@ -5,7 +5,7 @@ import type { ExecutionContext } from 'ava'
 import test from 'ava'
 import { CratonClient } from '../../index.js'
 import { version } from '../../core/version.js'
-import type { ClusterStatus } from '../../server/cluster-status.js'
+import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
 import { Cluster, nodeIds } from './cluster.js'
 import { Bench, installed } from './harness.js'
 

@@ -6,7 +6,7 @@ import type { CommittedEntry } from 'clustor'
 import { ClustorError } from 'clustor'
 import type { Outcome } from '../../core/command.js'
 import { encodeCommand } from '../../core/command.js'
-import { LargeProposals } from '../../server/propose-parts.js'
+import { LargeProposals } from '../../server/cluster/propose-parts.js'
 import { EventLog } from '../../store/event-log.js'
 import { append, entries, founding } from '../store/commands.js'
 

@@ -1,0 +1,108 @@
+import { randomBytes, randomUUID } from 'node:crypto'
+import { ClustorError } from 'clustor'
+import type { Command, Founding } from '../../core/command.js'
+import { canonicalText } from '../../core/event.js'
+import { contentHash } from '../../core/record.js'
+import { readFounding, readTenant, restoredKey } from '../../core/state.js'
+import type { MasterKey } from '../../keys/master-key.js'
+import { TenantKeys, createSalt } from '../../keys/tenant-keys.js'
+import type { Replica } from './replica.js'
+
+const keyBytes = 32
+
+/** What agreeing needs of the node. */
+export interface FoundingParts {
+  readonly cluster: string
+  /** This node has just left its cluster to go on alone. */
+  readonly hasRecovered: boolean
+  /** Gets null when this node is to found the log. */
+  readonly openMaster: (founding: Founding | null) => Promise<MasterKey>
+}
+
+/** What the log was founded with, and the key that opens it. The leader of an empty log founds it, with a first tenant. That of a log that
+ *  was restored, or that lost its majority, begins a new origin: the old one may have signed what is not here. */
+export async function agreeOnFounding(
+  replica: Replica,
+  { cluster, hasRecovered, openMaster }: FoundingParts,
+): Promise<{ readonly founding: Founding; readonly master: MasterKey }> {
+  const { state } = replica.log
+  let isForced = hasRecovered
+  for (;;) {
+    const founding = readFounding(state)
+    const isRestored = state.get(restoredKey) !== undefined
+    const isLeader = replica.status().role === 'leader'
+    if (founding !== null && !isRestored && !isForced) {
+      return { founding, master: await openMaster(founding) }
+    }
+    if (!isLeader) await replica.changed(50)
+    else if (founding === null)
+      await proposeSometime(replica, await found(cluster, await openMaster(null)))
+    else {
+      const reason = isRestored ? 'restored' : 'majority-lost'
+      await proposeSometime(
+        replica,
+        await recover(replica, founding, await openMaster(founding), reason),
+      )
+      isForced = false
+    }
+  }
+}
+
+/** When the leadership is lost meanwhile, the next leader does it. */
+async function proposeSometime(replica: Replica, command: Command): Promise<void> {
+  try {
+    await replica.propose(command)
+  } catch (error) {
+    if (!(error instanceof ClustorError) || !error.retryable) throw error
+  }
+}
+
+async function found(cluster: string, master: MasterKey): Promise<Command> {
+  const [signingKey, key] = await Promise.all([
+    master.wrap(randomBytes(keyBytes)),
+    master.wrap(randomBytes(keyBytes)),
+  ])
+  const origin = `craton/${cluster}/${randomBytes(4).toString('hex')}`
+  return {
+    time: new Date().toISOString(),
+    tenant: 1,
+    events: [],
+    founding: { origin, signingKey },
+    newTenant: { id: 1, name: 'default', key },
+  }
+}
+
+/** Says in the log itself that it goes on from here. */
+async function recover(
+  { log }: Replica,
+  { origin: before }: Founding,
+  master: MasterKey,
+  reason: 'restored' | 'majority-lost',
+): Promise<Command> {
+  const root = log.root().toString('base64')
+  const origin = nextOrigin(before)
+  const time = new Date().toISOString()
+  const keys = new TenantKeys(await master.unwrap(readTenant(log.state, 1)?.key ?? ''))
+  const text = canonicalText({
+    specversion: '1.0',
+    id: randomUUID(),
+    source: '/craton',
+    type: 'craton.recovery',
+    subject: '$recovery',
+    time,
+    data: { reason, before, origin, position: String(log.size - 1), root },
+  })
+  const salt = createSalt()
+  const event = {
+    stream: keys.streamId('$recovery'),
+    stored: keys.seal(null, salt, text),
+    content: contentHash(salt, text),
+  }
+  return { time, tenant: 1, events: [event], recovery: { origin, size: log.size } }
+}
+
+/** `craton/shop/4f3ac2` is followed by `craton/shop/4f3ac2/2`. */
+export function nextOrigin(origin: string): string {
+  const [name = '', cluster = '', founded = '', count = '1'] = origin.split('/')
+  return [name, cluster, founded, Number(count) + 1].join('/')
+}

@@ -1,0 +1,51 @@
+import { version } from '../../core/version.js'
+import { writeIdentity } from '../../store/identity.js'
+import type { Services } from '../services.js'
+
+/** Keeps `meta/state.json` up to what is durable, so that the files can be checked without the server. */
+export class IdentityKeeper {
+  readonly #services: Services
+  readonly #apiAddress: string
+  #isStopped = false
+
+  /** @param apiAddress where this node's API listens. */
+  constructor(services: Services, apiAddress: string) {
+    this.#apiAddress = apiAddress.replace('0.0.0.0', '127.0.0.1')
+    this.#services = services
+    this.write()
+  }
+
+  /** Runs until `stop`. */
+  async run(): Promise<void> {
+    for (;;) {
+      await this.#services.replica.log.synced.next()
+      if (this.#isStopped) return
+      this.write()
+    }
+  }
+
+  write(): void {
+    const { config, members, notary, replica } = this.#services
+    const { size, index } = replica.log.durable
+    writeIdentity(config.storage.data_dir, {
+      format: 1,
+      version,
+      cluster_name: config.server.cluster_name,
+      node_id: members.self.id,
+      api_address: `http://${this.#apiAddress}`,
+      log_key: notary.verifier,
+      checkpoint: notary.checkpointAt(size),
+      commit_index: index,
+    })
+  }
+
+  /** Writes it for the last time. The log is still open. */
+  async stop(): Promise<void> {
+    const { log } = this.#services.replica
+    await log.flush().catch((error: unknown) => {
+      if (log.fault === null) throw error
+    })
+    this.#isStopped = true
+    if (log.fault === null) this.write()
+  }
+}

@@ -1,0 +1,106 @@
+import type { CloudEvent } from '../../core/event.js'
+import type { RecordHead } from '../../core/record.js'
+import { parseHead } from '../../core/record.js'
+import { keys, readHead } from '../../core/state.js'
+import type { TenantKeys } from '../../keys/tenant-keys.js'
+import type { EventLog } from '../../store/event-log.js'
+import type { RawRecord } from '../../store/segments.js'
+import type { Tenants } from './tenants.js'
+
+/** An event with its place. */
+export interface ReadEvent extends CloudEvent {
+  readonly position: string
+  readonly version: number
+}
+
+export interface EventQuery {
+  /** All streams when absent. */
+  readonly stream?: string | undefined
+  /** Positions above this one. */
+  readonly after: number
+  readonly limit: number
+}
+
+/** Events, and the position up to which everything was looked at. */
+export interface Page {
+  readonly events: readonly ReadEvent[]
+  readonly next: number
+}
+
+const scanRecords = 1000
+
+/** Reads events of a tenant. Those of erased streams are left out. */
+export class Reader {
+  readonly #log: EventLog
+  readonly #tenants: Tenants
+
+  constructor(log: EventLog, tenants: Tenants) {
+    this.#log = log
+    this.#tenants = tenants
+  }
+
+  async events(tenant: number, query: EventQuery): Promise<Page> {
+    const tenantKeys = await this.#tenants.keys(tenant)
+    return query.stream === undefined
+      ? this.#all(tenant, tenantKeys, query)
+      : this.#stream(tenant, tenantKeys, tenantKeys.streamId(query.stream), query)
+  }
+
+  #all(tenant: number, tenantKeys: TenantKeys, { after, limit }: EventQuery): Page {
+    const events: ReadEvent[] = []
+    let next = after + 1
+    while (events.length < limit) {
+      const records = this.#log.read(next, Math.min(scanRecords, limit - events.length))
+      if (records.length === 0) break
+      for (const record of records) {
+        const event = this.#open(record, tenant, tenantKeys)
+        if (event !== null) events.push(event)
+      }
+      next += records.length
+    }
+    return { events, next: next - 1 }
+  }
+
+  /** A stream's versions lead to its positions, so nothing else is read. */
+  #stream(
+    tenant: number,
+    tenantKeys: TenantKeys,
+    stream: string,
+    { after, limit }: EventQuery,
+  ): Page {
+    const last = readHead(this.#log.state, tenant, stream)?.version ?? 0
+    const positionOf = (version: number): number =>
+      Number(this.#log.state.get(keys.version(tenant, stream, version)))
+    let version = firstAbove(after, last, positionOf)
+    const events: ReadEvent[] = []
+    for (; version <= last && events.length < limit; version += 1) {
+      const [record] = this.#log.read(positionOf(version), 1)
+      const event = record === undefined ? null : this.#open(record, tenant, tenantKeys)
+      if (event !== null) events.push(event)
+    }
+    const next = version > last ? this.#log.size - 1 : positionOf(version - 1)
+    return { events, next: Math.max(next, after) }
+  }
+
+  #open(record: RawRecord, tenant: number, tenantKeys: TenantKeys): ReadEvent | null {
+    const head: RecordHead = parseHead(record.head)
+    if (head.tenant !== tenant) return null
+    const streamKeys = this.#log.state.get(keys.streamKeys(tenant, head.stream))
+    const opened = tenantKeys.open(streamKeys, record.stored)
+    if (opened === null) return null
+    const event = JSON.parse(opened.text) as CloudEvent
+    return { ...event, position: String(record.position), version: head.version }
+  }
+}
+
+/** The first version whose position is above `after`, by halving. */
+function firstAbove(after: number, last: number, positionOf: (version: number) => number): number {
+  let low = 1
+  let high = last + 1
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2)
+    if (positionOf(middle) > after) high = middle
+    else low = middle + 1
+  }
+  return low
+}

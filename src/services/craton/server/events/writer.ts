@@ -1,0 +1,395 @@
+import { createHash, randomUUID } from 'node:crypto'
+import type {
+  Command,
+  CursorMove,
+  Expected,
+  Outcome,
+  Refusal,
+  SealedEvent,
+} from '../../core/command.js'
+import { CratonError } from '../../core/errors.js'
+import type { CloudEvent } from '../../core/event.js'
+import { canonicalText, completeEvent } from '../../core/event.js'
+import { contentHash } from '../../core/record.js'
+import { erasedMark, erasureKey, keys, readHead } from '../../core/state.js'
+import type { MasterKey } from '../../keys/master-key.js'
+import type { TenantKeys } from '../../keys/tenant-keys.js'
+import { createSalt } from '../../keys/tenant-keys.js'
+import type { Config } from '../config/config.js'
+import type { Notary } from './notary.js'
+import type { ProposeOptions, Replica } from '../cluster/replica.js'
+import { walSegmentBytes } from '../cluster/replica.js'
+import type { Tenants } from './tenants.js'
+
+/** Less than what makes a command travel in parts. */
+const paddingBytes = 1000 * 1000
+
+/** What a client asks to be written. */
+export interface AppendRequest {
+  readonly events?: unknown
+  readonly expect?: unknown
+  readonly cursor?: unknown
+}
+
+export interface AppendAnswer {
+  readonly position: string
+  /** Of the streams that were written. */
+  readonly versions: Readonly<Record<string, number>>
+  /** The last event's; absent without events, and while `sync_mode` is async. */
+  readonly receipt?: string
+  readonly duplicate?: true
+}
+
+/** Events that are ready for the log, and what is needed to answer for them. */
+interface Sealed {
+  readonly events: SealedEvent[]
+  readonly newKeys: Record<string, string>
+  readonly lastSalt: Buffer
+}
+
+/** Takes events from clients: completes, seals and proposes them. Works on the leader. */
+export class Writer {
+  readonly #config: Config
+  readonly #replica: Replica
+  readonly #tenants: Tenants
+  readonly #notary: Notary
+  readonly #master: MasterKey
+  /** Keys of streams whose first event is on its way, so that all its company has the same one. */
+  readonly #newKeys = new Map<string, string>()
+
+  constructor(parts: {
+    readonly config: Config
+    readonly replica: Replica
+    readonly tenants: Tenants
+    readonly notary: Notary
+    readonly master: MasterKey
+  }) {
+    const { config, replica, tenants, notary, master } = parts
+    this.#master = master
+    this.#config = config
+    this.#replica = replica
+    this.#tenants = tenants
+    this.#notary = notary
+  }
+
+  /** Appends events of any streams, all of them or none.
+   *  @throws invalid_request, limit_exceeded, version_conflict, cursor_conflict, id_conflict, erased, unavailable. */
+  async append(
+    tenant: number,
+    request: AppendRequest,
+    traceparent?: unknown,
+  ): Promise<AppendAnswer> {
+    this.#replica.log.requireSpace()
+    const time = new Date().toISOString()
+    const given = readEvents(request.events)
+    const events = given.map((event, order) =>
+      completeEvent(event, order, { id: randomUUID(), source: `/tenants/${tenant}`, time }),
+    )
+    const hasId = given.map((event) => typeof (event as CloudEvent).id === 'string')
+    return this.#write(tenant, events, {
+      time,
+      hasId,
+      expect: readExpect(request.expect),
+      cursor: readCursorMove(request.cursor),
+      isRefusable: true,
+      traceparent,
+    })
+  }
+
+  /** Writes an event that craton itself makes: a migration, an erasure. */
+  writeSystem(
+    tenant: number,
+    subject: string,
+    type: string,
+    data: unknown,
+    command: Partial<Command> = {},
+  ): Promise<AppendAnswer> {
+    const time = new Date().toISOString()
+    const source = `/tenants/${tenant}`
+    const event = {
+      specversion: '1.0',
+      id: randomUUID(),
+      source,
+      type,
+      subject,
+      time,
+      data,
+    } as const
+    return this.#write(tenant, [event], { time, command })
+  }
+
+  /** Destroys the keys of a stream: nobody can read its events again, and every proof stays valid.
+   *  Calling it again finishes what a lost leader left undone.
+   *  @throws not_found; invalid_request when events are not encrypted. */
+  async erase(tenant: number, name: string): Promise<AppendAnswer> {
+    if (!this.#config.encryption.enabled) {
+      const message =
+        'events are not encrypted (encryption.enabled = false), so there is no key to destroy'
+      throw new CratonError('invalid_request', message)
+    }
+    const stream = (await this.#tenants.keys(tenant)).streamId(name)
+    const { state } = this.#replica.log
+    if (readHead(state, tenant, stream) === null) {
+      throw new CratonError('not_found', `there is no stream ${name}`)
+    }
+    const isErased = state.get(keys.streamKeys(tenant, stream)) === erasedMark
+    const answer = isErased
+      ? { position: state.get(erasureKey(tenant)) ?? '', versions: {} }
+      : await this.writeSystem(
+          tenant,
+          '$erasures',
+          'craton.erasure',
+          { stream },
+          { erase: { stream } },
+        )
+    await this.#coverKeys()
+    return answer
+  }
+
+  /** The replicated log removes whole segments only, so the one that holds an erased key must be full before it can go. */
+  async #coverKeys(): Promise<void> {
+    const nothing = { time: new Date().toISOString(), tenant: 1, events: [] }
+    const padding = ' '.repeat(paddingBytes)
+    for (let bytes = 0; bytes < walSegmentBytes; bytes += paddingBytes) {
+      await this.#propose({ ...nothing, padding })
+    }
+    await this.#propose({ ...nothing, forget: true })
+  }
+
+  /** Ends the current segment, so that a backup can have it. */
+  async sealSegment(): Promise<void> {
+    const { segment, segmentBytes } = this.#replica.log.end
+    if (segmentBytes === 0) return
+    await this.#propose({ time: new Date().toISOString(), tenant: 1, events: [], seal: segment })
+  }
+
+  /** Makes a tenant, with the key that its own keys hang on. */
+  async createTenant(id: number, name: string, key: Buffer): Promise<AppendAnswer> {
+    const wrapped = await this.#master.wrap(key)
+    const outcome = await this.#propose({
+      time: new Date().toISOString(),
+      tenant: id,
+      events: [],
+      newTenant: { id, name, key: wrapped },
+      limits: this.#limits(),
+    })
+    if (outcome.kind !== 'stored') throw refuse(outcome, new Map())
+    return this.writeSystem(id, '$tenants', 'craton.tenant', { id, name })
+  }
+
+  async #write(
+    tenant: number,
+    events: readonly CloudEvent[],
+    options: {
+      readonly time: string
+      readonly hasId?: readonly boolean[]
+      readonly expect?: Readonly<Record<string, Expected>>
+      readonly cursor?: CursorMove | undefined
+      readonly command?: Partial<Command>
+      readonly isRefusable?: boolean
+      readonly traceparent?: unknown
+    },
+  ): Promise<AppendAnswer> {
+    const {
+      time,
+      hasId = [],
+      expect = {},
+      cursor,
+      command = {},
+      isRefusable = false,
+      traceparent,
+    } = options
+    const tenantKeys = await this.#tenants.keys(tenant)
+    const names = new Map<string, string>()
+    const idOf = (name: string): string => {
+      const id = tenantKeys.streamId(name)
+      names.set(id, name)
+      return id
+    }
+    const sealed = this.#seal(tenant, events, { tenantKeys, hasId, idOf })
+    const expected = Object.entries(expect).map(([name, version]) => [idOf(name), version] as const)
+    const outcome = await this.#propose(
+      {
+        time,
+        tenant,
+        events: sealed.events,
+        limits: this.#limits(),
+        ...(expected.length > 0 ? { expect: Object.fromEntries(expected) } : {}),
+        ...(cursor === undefined ? {} : { cursor }),
+        ...(Object.keys(sealed.newKeys).length > 0 ? { keys: sealed.newKeys } : {}),
+        ...this.#sealSegment(),
+        ...command,
+      },
+      { isRefusable, traceparent },
+    )
+    return this.#answer(tenant, outcome, { names, sealed })
+  }
+
+  #limits(): NonNullable<Command['limits']> {
+    const { max_streams_per_tenant: streamsMax, max_tenants: tenantsMax } = this.#config.limits
+    return { streamsMax, tenantsMax }
+  }
+
+  async #propose(command: Command, options: ProposeOptions = {}): Promise<Outcome> {
+    try {
+      return await this.#replica.propose(command, options)
+    } finally {
+      for (const stream of Object.keys(command.keys ?? {})) {
+        this.#newKeys.delete(`${command.tenant}/${stream}`)
+      }
+    }
+  }
+
+  #seal(
+    tenant: number,
+    events: readonly CloudEvent[],
+    {
+      tenantKeys,
+      hasId,
+      idOf,
+    }: {
+      readonly tenantKeys: TenantKeys
+      readonly hasId: readonly boolean[]
+      readonly idOf: (name: string) => string
+    },
+  ): Sealed {
+    const { max_record_size: recordMax, max_batch_size: batchMax } = this.#config.limits
+    const newKeys: Record<string, string> = {}
+    let lastSalt: Buffer = Buffer.alloc(0)
+    let bytes = 0
+    const sealed = events.map((event, order) => {
+      const text = canonicalText(event)
+      bytes += text.length
+      if (text.length > recordMax)
+        throw tooLarge(`event ${order + 1}`, 'max_record_size', recordMax)
+      if (bytes > batchMax) throw tooLarge('the append', 'max_batch_size', batchMax)
+      const stream = idOf(event.subject)
+      const salt = createSalt()
+      lastSalt = salt
+      const key = this.#keyOf(tenant, { name: event.subject, stream }, tenantKeys, newKeys)
+      return {
+        stream,
+        stored: tenantKeys.seal(key, salt, text),
+        content: contentHash(salt, text),
+        ...(hasId[order] === true ? { id: idHash(event) } : {}),
+      }
+    })
+    return { events: sealed, newKeys, lastSalt }
+  }
+
+  /** The newest key of a stream; one that has none gets it with this command. */
+  #keyOf(
+    tenant: number,
+    { name, stream }: { readonly name: string; readonly stream: string },
+    tenantKeys: TenantKeys,
+    newKeys: Record<string, string>,
+  ): string | null {
+    if (!this.#config.encryption.enabled) return null
+    const known = this.#replica.log.state.get(keys.streamKeys(tenant, stream))
+    if (known === erasedMark) throw refuse({ kind: 'erased', stream }, new Map([[stream, name]]))
+    if (known !== undefined) return known.split(' ').at(-1) ?? null
+    const pending = `${tenant}/${stream}`
+    const key = this.#newKeys.get(pending) ?? tenantKeys.createStreamKey()
+    this.#newKeys.set(pending, key)
+    newKeys[stream] = key
+    return key
+  }
+
+  #sealSegment(): Pick<Command, 'seal'> {
+    const { segment, segmentBytes } = this.#replica.log.end
+    return segmentBytes >= this.#config.storage.segment_size ? { seal: segment } : {}
+  }
+
+  async #answer(
+    tenant: number,
+    outcome: Outcome,
+    { names, sealed }: { readonly names: ReadonlyMap<string, string>; readonly sealed: Sealed },
+  ): Promise<AppendAnswer> {
+    if (outcome.kind !== 'stored') throw refuse(outcome, names)
+    const { position, duplicate } = outcome
+    const versions = Object.fromEntries(
+      Object.entries(outcome.versions).map(([id, version]) => [names.get(id) ?? id, version]),
+    )
+    const answer = { position: String(position), versions }
+    if (duplicate) {
+      return { ...answer, duplicate, receipt: await this.#notary.receipt(tenant, position) }
+    }
+    if (sealed.events.length === 0 || this.#config.storage.sync_mode === 'async') return answer
+    const [record] = this.#replica.log.read(position, 1)
+    return { ...answer, receipt: this.#notary.prove(position, record?.head ?? '', sealed.lastSalt) }
+  }
+}
+
+function readEvents(given: unknown): readonly unknown[] {
+  if (given === undefined) return []
+  if (!Array.isArray(given)) throw new CratonError('invalid_request', 'events must be a list')
+  return given
+}
+
+function readExpect(given: unknown): Record<string, Expected> {
+  if (given === undefined) return {}
+  const entries = typeof given === 'object' && given !== null ? Object.entries(given) : null
+  const isExpected = (value: unknown): value is Expected =>
+    value === 'exists' || (Number.isSafeInteger(value) && Number(value) >= 0)
+  if (entries?.every(([, value]) => isExpected(value)) !== true) {
+    const message = 'expect must give each stream a version, 0 for none, or "exists"'
+    throw new CratonError('invalid_request', message)
+  }
+  return Object.fromEntries(entries)
+}
+
+function readCursorMove(given: unknown): CursorMove | undefined {
+  if (given === undefined) return undefined
+  const { name, from, to } = (given ?? {}) as Record<string, unknown>
+  const [before, after] = [Number(from), Number(to)]
+  if (
+    typeof name !== 'string' ||
+    name === '' ||
+    !Number.isSafeInteger(before) ||
+    !(after >= before)
+  ) {
+    const message = 'cursor must have a name, and from and to, two positions that do not fall'
+    throw new CratonError('invalid_request', message)
+  }
+  return { name, from: before, to: after }
+}
+
+const idHash = ({ source, id }: CloudEvent): string =>
+  createHash('sha256').update(`${source}\0${id}`).digest('base64url').slice(0, 22)
+
+const tooLarge = (what: string, limit: string, max: number): CratonError =>
+  new CratonError('limit_exceeded', `${what} is larger than limits.${limit}, ${max} bytes`, {
+    limit,
+    max,
+  })
+
+/** Says a refusal in the words and names of the client. */
+export function refuse(refusal: Refusal, names: ReadonlyMap<string, string>): CratonError {
+  const nameOf = (id: string): string => names.get(id) ?? id
+  switch (refusal.kind) {
+    case 'version-conflict': {
+      const { expected, actual } = refusal
+      const stream = nameOf(refusal.stream)
+      const message = `stream ${stream} is at version ${actual}, not ${expected}`
+      return new CratonError('version_conflict', message, { stream, expected, actual })
+    }
+    case 'cursor-conflict': {
+      const { actual } = refusal
+      return new CratonError('cursor_conflict', `the cursor is at ${actual}`, { actual })
+    }
+    case 'id-conflict': {
+      const message = `an event of this append is at position ${refusal.position} already, others are not`
+      return new CratonError('id_conflict', message, { position: refusal.position })
+    }
+    case 'erased':
+      return new CratonError('erased', `stream ${nameOf(refusal.stream)} was erased`)
+    case 'limit': {
+      const { limit, max } = refusal
+      return new CratonError('limit_exceeded', `limits.${limit} is ${max}`, { limit, max })
+    }
+    case 'no-tenant':
+      return new CratonError('not_found', `there is no tenant ${refusal.tenant}`)
+    case 'tenant-exists':
+      return new CratonError('already_exists', `tenant ${refusal.tenant} is there already`)
+  }
+}

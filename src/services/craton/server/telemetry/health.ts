@@ -1,0 +1,46 @@
+import { access, constants, statfs } from 'node:fs/promises'
+import type { Health } from 'clustor/admin'
+import type { Config } from '../config/config.js'
+import type { Databases } from '../tables/databases.js'
+
+const connectionsMany = 900
+const diskLow = 0.1
+const diskFull = 0.02
+
+/** What must be well for this node, beside what the engine looks at. */
+export function healthChecks(
+  { storage }: Config,
+  connections: () => Promise<number>,
+  databases: Databases,
+): Readonly<Record<string, () => Promise<Health>>> {
+  return {
+    disk: async () => {
+      const { bavail, blocks } = await statfs(storage.data_dir)
+      const free = bavail / blocks
+      const message = `${Math.round(free * 100)} % of the disk of ${storage.data_dir} are free`
+      if (free < diskFull) return { status: 'unhealthy', message }
+      return free < diskLow ? { status: 'degraded', message } : { status: 'ok' }
+    },
+    memory: async () => {
+      const open = await connections()
+      return open > connectionsMany
+        ? { status: 'degraded', message: `${open} connections are open` }
+        : { status: 'ok' }
+    },
+    data_dir: async () => {
+      await access(storage.data_dir, constants.W_OK)
+      return { status: 'ok' }
+    },
+    projections: async () => {
+      const failed = databases
+        .opened()
+        .flatMap(({ tenant, failed: tables }) =>
+          tables.map((table) => `${table} of tenant ${tenant}`),
+        )
+      await Promise.resolve()
+      return failed.length === 0
+        ? { status: 'ok' }
+        : { status: 'degraded', message: `stopped at an event: ${failed.join(', ')}` }
+    },
+  }
+}
