@@ -1,4 +1,4 @@
-// Builds the native tests and runs the campaign of crash images (docs/testing.md).
+// Builds the native tests and runs the campaign of crash images (docs/explanation/testing.md).
 //   npm run crash-images -- [--images N] [--seed S] [--json] [--replay RUN.POINT.IMAGE]
 
 import { runProof } from './toolchain.mjs'

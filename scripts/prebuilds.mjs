@@ -42,6 +42,6 @@ export function tooLarge(binaries) {
     .filter(({ bytes }) => bytes > binaryBytesMax)
     .map(
       ({ file, bytes }) =>
-        `${file} has ${String(bytes)} bytes, ${String(binaryBytesMax)} are allowed: docs/packaging.md, "Size", says how to bring it down`,
+        `${file} has ${String(bytes)} bytes, ${String(binaryBytesMax)} are allowed: docs/guide/packaging.md, "Size", says how to bring it down`,
     )
 }

@@ -31,7 +31,9 @@ if (complaints.length === 0) {
   stageRelease()
 } else {
   for (const complaint of complaints) console.error(`clustor: ${complaint}`)
-  console.error('clustor: nothing is staged; docs/packaging.md says where each binary comes from')
+  console.error(
+    'clustor: nothing is staged; docs/guide/packaging.md says where each binary comes from',
+  )
   process.exitCode = 1
 }
 

@@ -1,4 +1,4 @@
-// Builds the native tests and runs the tamper matrix (docs/tamper.md).
+// Builds the native tests and runs the tamper matrix (docs/reference/tamper.md).
 //   npm run tamper -- [--json | --markdown]
 
 import { runProof } from './toolchain.mjs'

@@ -2,7 +2,7 @@
 #
 # UNTESTED: nobody has run this workflow yet. The two linux-*-gnu binaries are built and tested by `npm run build:prebuilds --
 # --all` and `npm run test:runtimes` on a developer's machine; musl and macOS have never been compiled, and for Windows the
-# core does not compile yet (docs/native.md, "Operating systems"), so that job is expected to fail and fails nothing else.
+# core does not compile yet (docs/explanation/native.md, "Operating systems"), so that job is expected to fail and fails nothing else.
 name: prebuilds
 
 on:

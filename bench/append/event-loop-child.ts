@@ -1,5 +1,5 @@
 /** Measures the event loop of its own process: idle, under appends, while the disk hangs. Prints the figures as JSON.
- *  Its argument is an EventLoopChild; syncs wait while the file `hold` exists (docs/native.md). */
+ *  Its argument is an EventLoopChild; syncs wait while the file `hold` exists (docs/explanation/native.md). */
 import { rm, writeFile } from 'node:fs/promises'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as pause } from 'node:timers/promises'

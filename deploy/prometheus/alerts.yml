@@ -42,7 +42,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $value | humanize }} writes a second are not applied, more than 5 % of all.'
-          description: 'clustor_refusals_total counts them by error code; docs/errors.md says what each code means.'
+          description: 'clustor_refusals_total counts them by error code; docs/reference/errors.md says what each code means.'
 
       - alert: ClustorWritesSlow
         expr: histogram_quantile(0.99, sum by (job, le) (rate(clustor_raft_commit_latency_ms_bucket[5m]))) > 250

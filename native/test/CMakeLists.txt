@@ -39,7 +39,7 @@ set_tests_properties(copy_while_open_test inspect_test parallel_scan_test
 add_custom_target(threaded_tests DEPENDS copy_while_open_test inspect_test
   parallel_scan_test posix_test recycle_test rewrite_test)
 
-# The campaign of crash images (docs/testing.md): a program of its own, and a share of it as a test.
+# The campaign of crash images (docs/explanation/testing.md): a program of its own, and a share of it as a test.
 add_library(clustor_crash_images STATIC crash_images.cc crash_images_disk.cc crash_images_flip.cc
   crash_images_history.cc crash_images_judge.cc crash_images_workload.cc)
 target_link_libraries(clustor_crash_images PUBLIC clustor_test_support)
@@ -54,7 +54,7 @@ if(CMAKE_SYSTEM_NAME STREQUAL "Linux")
   add_library(hang_sync_preload MODULE hang_sync_preload.cc)
 endif()
 
-# The tamper matrix (docs/tamper.md), likewise.
+# The tamper matrix (docs/reference/tamper.md), likewise.
 add_library(clustor_tamper STATIC tamper.cc tamper_layout.cc tamper_world.cc)
 target_link_libraries(clustor_tamper PUBLIC clustor_crash_images)
 target_precompile_headers(clustor_tamper REUSE_FROM clustor_test_support)

@@ -16,7 +16,7 @@ TEST(Tamper, IsDetectedOrHarmlessInEveryCase) {
   for (const std::string& failure : result.failures) Fail(__FILE__, __LINE__, failure);
   CHECK_EQ(result.undetected, 0u);
   CHECK(result.cases > 10'000);
-  std::ifstream file(CLUSTOR_DOCS "/tamper.md");
+  std::ifstream file(CLUSTOR_DOCS "/reference/tamper.md");
   std::stringstream document;
   document << file.rdbuf();
   if (document.str() != TamperMarkdown(result)) {

@@ -36,7 +36,7 @@ export type Effect = keyof typeof effects
 interface CodeRow {
   readonly effect: Effect
   readonly retryable: boolean
-  /** What the code means to a caller; docs/errors.md repeats every row. */
+  /** What the code means to a caller; docs/reference/errors.md repeats every row. */
   readonly meaning: string
 }
 

@@ -1,4 +1,4 @@
-/** Little-endian integers in the bytes of commands, messages and snapshots. Positions are below 2^53 (docs/architecture.md, "Numbers, not
+/** Little-endian integers in the bytes of commands, messages and snapshots. Positions are below 2^53 (docs/explanation/architecture.md, "Numbers, not
  *  BigInt"), and stand in 64 bits: two halves, since a BigInt is an object on the hot path. Whoever reads has looked at the length. */
 
 export function writeUint64(bytes: Uint8Array, offset: number, value: number): void {

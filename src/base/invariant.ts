@@ -1,4 +1,4 @@
-/** A rule of docs/invariants.md does not hold: the replica that met it must stop, never continue. */
+/** A rule of docs/reference/invariants.md does not hold: the replica that met it must stop, never continue. */
 export class InvariantError extends Error {
   readonly code = 'ERR_INVARIANT'
   readonly invariant: string
@@ -13,7 +13,7 @@ export class InvariantError extends Error {
 }
 
 /** Asserts a numbered invariant, in every build.
- *  @param id the number under which docs/invariants.md states the rule.
+ *  @param id the number under which docs/reference/invariants.md states the rule.
  *  @throws InvariantError when the condition is false. */
 export function invariant(
   condition: boolean,

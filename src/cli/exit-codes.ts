@@ -1,6 +1,6 @@
 import { ClustorError } from '../base/errors.js'
 
-/** Exit codes of the command, by class. docs/cli.md lists them. */
+/** Exit codes of the command, by class. docs/reference/cli.md lists them. */
 export const exitCodes = {
   ok: 0,
   /** The command ran and did not succeed. */

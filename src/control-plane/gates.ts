@@ -1,4 +1,4 @@
-/** Gates: what a cluster does otherwise from the day on which every node knows how (docs/upgrade.md). */
+/** Gates: what a cluster does otherwise from the day on which every node knows how (docs/guide/upgrade.md). */
 import { ClustorError } from '../base/errors.js'
 import type { ControlChange } from './control-command.js'
 

@@ -52,7 +52,7 @@ export interface MembershipPorts {
 const callTimeoutMs = 1_000
 const askAgainMs = 250
 
-/** A node's place among the others: which cluster it belongs to, who else does, and the way to them (docs/members.md). */
+/** A node's place among the others: which cluster it belongs to, who else does, and the way to them (docs/guide/members.md). */
 export class Membership {
   /** Resolves when the node has found its cluster. */
   readonly found: Promise<void>

@@ -19,7 +19,7 @@ export interface MemberAddresses {
   readonly joins?: boolean
 }
 
-/** How to open a node. Besides these, every option of docs/configuration.md, under its name. */
+/** How to open a node. Besides these, every option of docs/reference/configuration.md, under its name. */
 export interface NodeOptions extends Partial<Options> {
   /** Name of the cluster; nodes of another cluster are refused. */
   readonly cluster: string
@@ -33,11 +33,11 @@ export interface NodeOptions extends Partial<Options> {
    *  `cluster`; the node opens them by itself (`whenOpen`). All nodes have them, or none. */
   readonly machines?: Machines
   /** With `machines`: names of changes of the program's own formats that this version of it can read. It writes them as soon as
-   *  `usesGate` says so (docs/upgrade.md). */
+   *  `usesGate` says so (docs/guide/upgrade.md). */
   readonly gates?: readonly string[]
   /** With `machines`: the partitions with which the cluster begins, of the first kind; `default` unless given. */
   readonly partitions?: readonly string[]
-  /** What tenants may write when they share a partition: by name (docs/replica.md). */
+  /** What tenants may write when they share a partition: by name (docs/explanation/replica.md). */
   readonly tenants?: Readonly<Record<string, TenantInput>>
   /** What this node may lose together with others of the same name, such as a data centre: partitions are spread over zones. */
   readonly zone?: string
@@ -69,7 +69,7 @@ export interface NodeOptions extends Partial<Options> {
   readonly registry?: MetricsRegistry
 }
 
-/** How to open a node in a thread of its own (docs/replica.md, "The program blocks its event loop"). What holds functions cannot cross and is
+/** How to open a node in a thread of its own (docs/explanation/replica.md, "The program blocks its event loop"). What holds functions cannot cross and is
  *  no option here: the machines are in a module, and keys in `keysFile`. */
 export interface ThreadNodeOptions extends Omit<
   NodeOptions,

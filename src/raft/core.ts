@@ -44,7 +44,7 @@ import { dispatch } from './transitions.js'
  *  Membership changes take effect when they are applied. Snapshots are made, sent and stored outside; the core decides who
  *  needs one and what the log is after it.
  *
- *  Every method throws InvariantError when a rule of docs/invariants.md is broken; the core must not be used after. */
+ *  Every method throws InvariantError when a rule of docs/reference/invariants.md is broken; the core must not be used after. */
 export class Core {
   readonly #state: CoreState
 

@@ -219,7 +219,7 @@ export const reasonTable = {
       when(eventLoopLagMs > lagMsMax, node, { lagMs: eventLoopLagMs }),
     sentence: ({ lagMs }, node) =>
       `The event loop of ${node} was up to ${lagMs} ms late within the last minute`,
-    help: 'Move heavy work to a worker thread, or give the node one of its own: docs/threads.md.',
+    help: 'Move heavy work to a worker thread, or give the node one of its own: docs/guide/threads.md.',
   }),
   'certificate-ends': row({
     meaning: "The node's certificate ends within 7 days.",
@@ -251,7 +251,7 @@ export const reasonTable = {
       when(riskyOptions.length > 0, node, { options: riskyOptions.join(' and ') }),
     sentence: ({ options }, node) =>
       `${node} may lose acknowledged writes when the power fails: ${options} is set`,
-    help: 'Leave it to data that can be had again; see docs/configuration.md.',
+    help: 'Leave it to data that can be had again; see docs/reference/configuration.md.',
   }),
 } as const
 

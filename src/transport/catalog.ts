@@ -1,4 +1,4 @@
-/** The wire for programs that speak it: docs/protocol.md says the same to people. Everything here is made by the code that speaks. */
+/** The wire for programs that speak it: docs/reference/protocol.md says the same to people. Everything here is made by the code that speaks. */
 import { ClustorError } from '../base/errors.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { writeUint64 } from '../base/integers.js'
@@ -145,7 +145,7 @@ async function bytesOf({ write }: Example): Promise<Buffer> {
   return Buffer.concat(written)
 }
 
-/** Behind the length, as docs/protocol.md counts. */
+/** Behind the length, as docs/reference/protocol.md counts. */
 function offsetOf(value: number, bytes: Buffer): number {
   const wanted = Buffer.alloc(8)
   writeUint64(wanted, 0, value)

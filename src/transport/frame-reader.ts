@@ -6,7 +6,7 @@ const eagerBytesMax = 64 * 1024
 
 /** Cuts a byte stream into frames. A body that lies within one chunk is handed out as a view of it; one that spans chunks is
  *  copied into memory that grows with what has arrived, so that a length alone costs its sender nothing and us nothing.
- *  docs/protocol.md §1. */
+ *  docs/reference/protocol.md §1. */
 export class FrameReader {
   readonly #onBody: (body: Buffer) => void
   #bodyBytesMax: number

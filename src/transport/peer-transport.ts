@@ -60,7 +60,7 @@ export interface PeerTransportOptions extends PeerIdentity {
 /** Connections that wait for their handshake, or are about to be replaced, beside two per peer. */
 const spareConnections = 16
 
-/** Connections to the other nodes over TCP: docs/protocol.md §1 to §3. */
+/** Connections to the other nodes over TCP: docs/reference/protocol.md §1 to §3. */
 export class TcpPeerTransport implements PeerTransport {
   #identity: PeerIdentity
   readonly #options: OptionsOf<'transport'>

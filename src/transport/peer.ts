@@ -27,7 +27,7 @@ export interface PeerContext {
 }
 
 /** Another node: dials it for as long as it is configured, and sends over whichever connection there is.
- *  docs/protocol.md §3. */
+ *  docs/reference/protocol.md §3. */
 export class Peer {
   #config: PeerConfig
   readonly #context: PeerContext

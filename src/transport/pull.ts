@@ -1,5 +1,5 @@
 /** Something large, pulled in pieces from another node over a connection of its own, so that heartbeats and appends never wait behind it:
- *  docs/protocol.md §2, Pulls. */
+ *  docs/reference/protocol.md §2, Pulls. */
 import type tls from 'node:tls'
 
 import { ClustorError } from '../base/errors.js'

@@ -3,7 +3,7 @@ import type { LogIndex } from '../base/ids.js'
 import type { EntryRange, EntryRun } from '../raft/entry-range.js'
 import type { FrameBatch } from './replica-log.js'
 
-/** Frame header (12 bytes), then term u64, index u64, kind u8: what stands before a payload (docs/wal-format.md). */
+/** Frame header (12 bytes), then term u64, index u64, kind u8: what stands before a payload (docs/reference/wal-format.md). */
 export const framePrefixBytes = 29
 /** The CRC32C behind a payload. */
 export const frameTrailerBytes = 4

@@ -16,7 +16,7 @@ export interface LogIdentity {
   readonly replica: number
 }
 
-/** Options of the log alone; defaults and bounds are in docs/configuration.md, group `log`. */
+/** Options of the log alone; defaults and bounds are in docs/reference/configuration.md, group `log`. */
 export type LogOptions = {
   readonly [Name in keyof OptionsOf<'log'>]?: OptionsOf<'log'>[Name] | undefined
 }
@@ -46,7 +46,7 @@ export interface OpenLogOptions extends LogOptions {
 }
 
 /** A point that a log is known to have reached, to be kept outside of its directory; `stats().anchor` gives one.
- *  Checksums chain, so one block stands for everything before it (docs/wal-format.md §8.2). */
+ *  Checksums chain, so one block stands for everything before it (docs/reference/wal-format.md §8.2). */
 export interface LogAnchor {
   /** Number of the block, at least 1. */
   readonly block: number
@@ -72,7 +72,7 @@ export interface LogSettings extends OptionsOf<'log'> {
 
 const localIdentity: LogIdentity = { cluster: 'local', partition: 'log', replica: 1 }
 
-/** Segment header, and what a block needs besides frames (docs/wal-format.md, kBlockOverheadBytesMax). */
+/** Segment header, and what a block needs besides frames (docs/reference/wal-format.md, kBlockOverheadBytesMax). */
 const segmentOverheadBytes = 4096 + 256
 
 /** Checks options and fills in defaults.

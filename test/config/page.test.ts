@@ -11,25 +11,25 @@ import { describeBounds, formatOption } from '../../src/config/resolve.js'
 
 let root = dirname(fileURLToPath(import.meta.url))
 while (!existsSync(join(root, 'package.json'))) root = dirname(root)
-const page = readFileSync(join(root, 'docs/configuration.md'), 'utf8')
+const page = readFileSync(join(root, 'docs/reference/configuration.md'), 'utf8')
 
-/** The row of docs/configuration.md that an option must have. */
+/** The row of docs/reference/configuration.md that an option must have. */
 function rowOf(name: string, row: OptionRow): string {
   const bounds = describeBounds(row)
   return `| \`${name}\` | ${formatOption(row, row.default)} | ${bounds} | ${row.doc} |`
 }
 
-test('docs/configuration.md has for every option the row that the table gives', (t) => {
+test('docs/reference/configuration.md has for every option the row that the table gives', (t) => {
   for (const name of optionNames) {
     t.true(page.includes(rowOf(name, optionTable[name])), rowOf(name, optionTable[name]))
   }
 })
 
-test('docs/configuration.md describes every setting', (t) => {
+test('docs/reference/configuration.md describes every setting', (t) => {
   for (const name of settingNames) t.regex(page, new RegExp(`^\\| \`${name}\` \\|`, 'm'))
 })
 
-test('the example file of docs/configuration.md is valid', (t) => {
+test('the example file of docs/reference/configuration.md is valid', (t) => {
   const [, example = ''] = /```toml\n([\s\S]*?)```/.exec(page) ?? []
 
   const config = resolveNodeConfig([fileLayer(example, 'n1.toml')])
@@ -37,7 +37,7 @@ test('the example file of docs/configuration.md is valid', (t) => {
   t.is(config.members.length, 3)
 })
 
-test('docs/configuration.md shows how flags and variables are named', (t) => {
+test('docs/reference/configuration.md shows how flags and variables are named', (t) => {
   t.true(page.includes(flagName('segmentBytes')))
   t.true(page.includes(environmentName('segmentBytes')))
 })

@@ -12,16 +12,14 @@ interface DocumentedCode {
   readonly remedy: string
 }
 
-/** Rows `| `ERR_X` | yes | meaning | remedy |` of docs/errors.md. */
+/** Rows `| `ERR_X` | yes | meaning | remedy |` of docs/reference/errors.md. */
 function documentedCodes(): DocumentedCode[] {
-  return [...readProjectFile('docs/errors.md').matchAll(/^\| `(ERR_\w+)` \|(.*)\|$/gm)].map(
-    ([, code = '', cells = '']) => {
-      const [retryable = '', meaning = '', remedy = ''] = cells
-        .split('|')
-        .map((cell) => cell.trim())
-      return { code, retryable: retryable === 'yes', meaning, remedy }
-    },
-  )
+  return [
+    ...readProjectFile('docs/reference/errors.md').matchAll(/^\| `(ERR_\w+)` \|(.*)\|$/gm),
+  ].map(([, code = '', cells = '']) => {
+    const [retryable = '', meaning = '', remedy = ''] = cells.split('|').map((cell) => cell.trim())
+    return { code, retryable: retryable === 'yes', meaning, remedy }
+  })
 }
 
 /** The codes of one commented group of the table in src/base/errors.ts. */
@@ -42,8 +40,8 @@ test('every error code is documented with a remedy, and nothing else is', (t) =>
   const documented = documentedCodes()
   const names = documented.map((row) => row.code)
 
-  t.deepEqual(missingFrom(codes, names), [], 'codes without a row in docs/errors.md')
-  t.deepEqual(missingFrom(names, codes), [], 'rows of docs/errors.md without a code')
+  t.deepEqual(missingFrom(codes, names), [], 'codes without a row in docs/reference/errors.md')
+  t.deepEqual(missingFrom(names, codes), [], 'rows of docs/reference/errors.md without a code')
   t.is(new Set(names).size, names.length, 'a code has two rows')
   t.deepEqual(
     documented.filter((row) => row.remedy.length < 10).map((row) => row.code),
@@ -52,7 +50,7 @@ test('every error code is documented with a remedy, and nothing else is', (t) =>
   )
 })
 
-test('docs/errors.md says of every code what the table says', (t) => {
+test('docs/reference/errors.md says of every code what the table says', (t) => {
   const wrong = documentedCodes().filter((row) => {
     const known = Object.entries(errorCodes).find(([code]) => code === row.code)?.[1]
     return known?.retryable !== row.retryable || known.meaning !== row.meaning

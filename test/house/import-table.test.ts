@@ -71,8 +71,8 @@ test('N-API stays in native/binding, and in the addon of simulations', (t) => {
   t.deepEqual(wrong, [])
 })
 
-test('docs/architecture.md names every room', (t) => {
-  const page = readProjectFile('docs/architecture.md')
+test('docs/explanation/architecture.md names every room', (t) => {
+  const page = readProjectFile('docs/explanation/architecture.md')
   const named = [...page.matchAll(/`(src|native)\/([\w-]+)`/g)].map(
     ([, side = '', room = '']) => `${side}/${room}`,
   )

@@ -8,11 +8,11 @@ const tests = projectFiles(['test', 'native/test'], ['.ts', '.cc']).filter(
   (file) => !file.startsWith('test/house'),
 )
 
-/** Rows `| R3 | rule | ... |` of docs/invariants.md. */
+/** Rows `| R3 | rule | ... |` of docs/reference/invariants.md. */
 function documentedInvariants(): string[] {
-  return [...readProjectFile('docs/invariants.md').matchAll(/^\| \**([A-Z]\d{1,2})\** \|/gm)].map(
-    ([, id = '']) => id,
-  )
+  return [
+    ...readProjectFile('docs/reference/invariants.md').matchAll(/^\| \**([A-Z]\d{1,2})\** \|/gm),
+  ].map(([, id = '']) => id)
 }
 
 /** Numbers asserted by `invariant(condition, 'R3', ...)`, `new InvariantError('R3', ...)` and `INVARIANT(W2, ...)`. */
@@ -32,15 +32,15 @@ function namedInTests(id: string): boolean {
   return tests.some((file) => name.test(readProjectFile(file)))
 }
 
-test('every invariant that the code asserts is stated in docs/invariants.md', (t) => {
+test('every invariant that the code asserts is stated in docs/reference/invariants.md', (t) => {
   t.deepEqual(missingFrom(assertedInvariants(), documentedInvariants()), [])
 })
 
-test('every invariant of docs/invariants.md is asserted in code', (t) => {
+test('every invariant of docs/reference/invariants.md is asserted in code', (t) => {
   t.deepEqual(missingFrom(documentedInvariants(), assertedInvariants()), [])
 })
 
-test('every invariant of docs/invariants.md is named in a test', (t) => {
+test('every invariant of docs/reference/invariants.md is named in a test', (t) => {
   t.deepEqual(
     documentedInvariants().filter((id) => !namedInTests(id)),
     [],

@@ -3,9 +3,11 @@ import { environmentName, flagName } from '../../src/config/option-names.js'
 import { optionNames } from '../../src/config/options.js'
 import { missingFrom, projectFiles, readProjectFile } from './project.js'
 
-/** Rows of docs/configuration.md whose first cell is an option's name in back quotes. */
+/** Rows of docs/reference/configuration.md whose first cell is an option's name in back quotes. */
 function documentedOptions(): Map<string, string> {
-  const rows = readProjectFile('docs/configuration.md').matchAll(/^\| `([a-z]\w*)` \|(.*)$/gm)
+  const rows = readProjectFile('docs/reference/configuration.md').matchAll(
+    /^\| `([a-z]\w*)` \|(.*)$/gm,
+  )
   return new Map([...rows].map(([, name = '', cells = '']) => [name, cells]))
 }
 

@@ -72,7 +72,7 @@ test('the tarball holds what a user needs and nothing else', (t) => {
     'README.md',
     'LICENSE',
     'CHANGELOG.md',
-    'docs/architecture.md',
+    'docs/explanation/architecture.md',
     'dist/src/index.js',
     'dist/src/index.d.ts',
     'dist/src/cli/main.js',

@@ -147,7 +147,7 @@ export class Cluster {
     await closing
   }
 
-  /** Channels are between logs, not between names: docs/raft.md, "Replicas that began anew". */
+  /** Channels are between logs, not between names: docs/explanation/raft.md, "Replicas that began anew". */
   #mayTalk(message: PeerMessage): boolean {
     const [from, to] = [this.node(message.message.from), this.node(message.message.to)]
     this.#logsOf.set(message, [from.incarnation, to.incarnation])

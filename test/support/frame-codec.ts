@@ -8,7 +8,7 @@ import { crc32c } from './crc32c.js'
 const headerBytes = 12
 const trailerBytes = 4
 
-/** Frames payloads in JavaScript: the layout of docs/wal-format.md written down a second time. */
+/** Frames payloads in JavaScript: the layout of docs/reference/wal-format.md written down a second time. */
 export function encodeFrames(
   term: Term,
   firstIndex: LogIndex,

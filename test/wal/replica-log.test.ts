@@ -37,7 +37,7 @@ const textsOf = (log: ReplicaLog, found: FrameBatch): string[] =>
 
 const index = (value: number): LogIndex => asIndex(value)
 
-test('frames made natively are those that docs/wal-format.md describes', async (t) => {
+test('frames made natively are those that docs/reference/wal-format.md describes', async (t) => {
   const log = await openLog(t, temporaryDirectory(t))
   const payloads = ['', 'a', 'bc'.repeat(500)].map((text) => Buffer.from(text))
 

@@ -90,7 +90,7 @@ function formatDetails(item: DumpItem): string {
   }
 }
 
-/** docs/wal-format.md, "Durability ledger". */
+/** docs/reference/wal-format.md, "Durability ledger". */
 function ledgerRecord({ kind, term, index, segment }: DumpItem): string {
   switch (kind) {
     case 0x10:
@@ -110,7 +110,7 @@ function ledgerRecord({ kind, term, index, segment }: DumpItem): string {
   }
 }
 
-/** Entry kinds by their number on disk: docs/wal-format.md. */
+/** Entry kinds by their number on disk: docs/reference/wal-format.md. */
 const kindNames = new Map([
   [0x00, 'normal'],
   [0x01, 'membership'],

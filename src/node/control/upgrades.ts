@@ -33,7 +33,7 @@ const leaderTimeoutMs = 2_000
 /** So many leaders are asked at a time. */
 const askedMax = 16
 
-/** Two versions in one cluster: how far the change from one to the other is, and its end (docs/upgrade.md). */
+/** Two versions in one cluster: how far the change from one to the other is, and its end (docs/guide/upgrade.md). */
 export class Upgrades {
   readonly #ports: UpgradePorts
 

@@ -21,7 +21,7 @@ export interface ClusterSearchPorts {
   readonly onProblem: (error: ClustorError) => void
 }
 
-/** How a node with an empty directory finds its cluster (docs/members.md). */
+/** How a node with an empty directory finds its cluster (docs/guide/members.md). */
 export class ClusterSearch {
   readonly #ports: ClusterSearchPorts
   /** Name or address → address. */

@@ -124,7 +124,7 @@ export class ReplicaService implements PartitionService {
   }
 }
 
-/** What operators ask of one replica; docs/protocol.md §4 says what each does. */
+/** What operators ask of one replica; docs/reference/protocol.md §4 says what each does. */
 const operations: Readonly<Record<string, (replica: Replica) => Promise<unknown>>> = {
   snapshot: ({ snapshots }) => snapshots.create(),
   snapshots: ({ snapshots }) => snapshots.list(),

@@ -15,7 +15,7 @@ interface Seen {
 }
 
 /** Watches a cluster from the outside and throws when a safety property of Raft is broken.
- *  The numbers are those of docs/invariants.md. */
+ *  The numbers are those of docs/reference/invariants.md. */
 export class SafetyChecker {
   readonly #leaders = new Map<number, number>()
   readonly #committed: (Committed | undefined)[] = []

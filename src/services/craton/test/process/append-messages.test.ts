@@ -11,7 +11,7 @@ import { Bench } from './harness.js'
 const entriesMax = 3
 const appends = 300
 
-// The engine's docs/protocol.md, §1 and §3, and docs/wal-format.md, "Frame".
+// The engine's docs/reference/protocol.md, §1 and §3, and docs/reference/wal-format.md, "Frame".
 const appendEntries = 0x14
 const appendHeadBytes = 36
 const frameHeadBytes = 12
