@@ -38,8 +38,8 @@ async function search(directory: string, depth: number): Promise<string[]> {
   return found.flat()
 }
 
-// A node's own directory may have an identity too; a log also has segments.
+// A node's own directory may have an identity too; a log also has segments, or a file that says where they are.
 async function hasLog(directory: string): Promise<boolean> {
   const names = await readdir(directory)
-  return names.some((name) => /^wal(-\d+)?$/.test(name))
+  return names.some((name) => name === 'current.json' || /^wal(-\d+)?$/.test(name))
 }

@@ -141,6 +141,8 @@ function nodeOptions({
   members,
   adminListen: _,
   options,
+  walDir,
+  snapshotDir,
   keysFile,
   backupTo,
   tls,
@@ -150,6 +152,8 @@ function nodeOptions({
 }: NodeConfig): NodeOptions {
   const named = members.map(({ name, ...addresses }) => [name, addresses] as const)
   const optional = {
+    ...(walDir === null ? {} : { walDir }),
+    ...(snapshotDir === null ? {} : { snapshotDir }),
     ...(keysFile === null ? {} : { keysFile }),
     ...(backupTo === null ? {} : { backupTo }),
     ...(tls === null ? {} : { tls }),

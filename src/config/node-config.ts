@@ -27,6 +27,9 @@ export interface NodeConfig {
   /** This node's name, one of the members. */
   readonly nodeId: string
   readonly dataDir: string
+  /** Where logs are, and where snapshots; null: in dataDir. */
+  readonly walDir: string | null
+  readonly snapshotDir: string | null
   /** File of the keys that encrypt the logs; null: they are not encrypted. */
   readonly keysFile: string | null
   /** Where partitions are backed up; null: nowhere. */
@@ -58,6 +61,8 @@ export const settingTable = {
   cluster: 'Name of the cluster; nodes of another cluster are refused.',
   nodeId: 'Name of this node, one of the members.',
   dataDir: 'Directory of this node; created when missing.',
+  walDir: 'Directory for the logs, on another volume; none: they are in dataDir.',
+  snapshotDir: 'Directory for the snapshots, on another volume; none: they are in dataDir.',
   keysFile:
     'File of the keys that encrypt and seal the logs, made by `clustor keys create`; none: plain logs.',
   backupTo:
@@ -120,6 +125,8 @@ export function resolveNodeConfig(layers: readonly ConfigLayer[]): NodeConfig {
     cluster: required(given, 'cluster', readName),
     nodeId,
     dataDir: required(given, 'dataDir', readDirectory),
+    walDir: optional(given, 'walDir', readDirectory) ?? null,
+    snapshotDir: optional(given, 'snapshotDir', readDirectory) ?? null,
     keysFile: optional(given, 'keysFile', readDirectory) ?? null,
     backupTo: optional(given, 'backupTo', readDirectory) ?? null,
     tls: readTls(

@@ -42,6 +42,8 @@ import { WriteTelemetry } from './observe/write-telemetry.js'
 export interface NodeView extends Pick<ClusterWatchPorts, 'cluster' | 'call' | 'wanted'> {
   readonly node: string
   readonly dataDir: string
+  /** That one, and those on other volumes. */
+  readonly directories: readonly string[]
   readonly members: Pick<ClusterMembers, 'peers' | 'knownGates' | 'addressOf'>
   /** Whether it listens beyond this machine without certificates. */
   readonly isInsecure: boolean
@@ -93,7 +95,7 @@ export class Administration {
     const { node, options, logger } = view
     const nameOf = (replica: ReplicaId): string | null =>
       view.members.addressOf(replica)?.node ?? null
-    this.#disk = new DiskSpace(view.dataDir)
+    this.#disk = new DiskSpace(...view.directories)
     this.#busiest = new BusiestPartitions(options.metricsPartitionsMax)
     this.writes = new WriteTelemetry({
       node,
@@ -104,7 +106,7 @@ export class Administration {
     this.watch = new ClusterWatch({
       cluster: view.cluster,
       node,
-      dataDir: view.dataDir,
+      disk: this.#disk,
       knownGates: view.members.knownGates,
       partitions: () => view.status().partitions,
       latencies: (partition) => this.writes.latencies(partition),

@@ -7,14 +7,14 @@ interface Space {
 
 const lookMs = 10_000
 
-/** Free space where the data are. A disk that hangs must not hold the event loop, so callers get what the last look found. */
+/** Free space where the data are: of several volumes, on the fullest. A disk that hangs must not hold the event loop, so callers get what the last look found. */
 export class DiskSpace {
-  readonly #directory: string
+  readonly #directories: readonly string[]
   #space: Space | null = null
   #lookedMs = -Infinity
 
-  constructor(directory: string) {
-    this.#directory = directory
+  constructor(...directories: readonly string[]) {
+    this.#directories = directories
   }
 
   /** What the last look found; null before the first one. It begins another one when that is old. */
@@ -34,8 +34,15 @@ export class DiskSpace {
 
   async look(): Promise<Space> {
     this.#lookedMs = performance.now()
-    const { bavail, blocks, bsize } = await statfs(this.#directory)
-    this.#space = { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+    const spaces = await Promise.all(this.#directories.map(spaceOf))
+    this.#space = spaces.reduce((a, b) => (freeShareOf(b) < freeShareOf(a) ? b : a))
     return this.#space
   }
 }
+
+async function spaceOf(directory: string): Promise<Space> {
+  const { bavail, blocks, bsize } = await statfs(directory)
+  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+}
+
+export const freeShareOf = ({ freeBytes, totalBytes }: Space): number => freeBytes / totalBytes

@@ -27,6 +27,10 @@ export interface NodeOptions extends Partial<Options> {
   readonly nodeId: string
   /** Made when missing. */
   readonly dataDir: string
+  /** Puts the logs on another volume; made when missing. Logs that are in `dataDir` are moved there when they are opened. */
+  readonly walDir?: string
+  /** The same for snapshots, and those that are being received. */
+  readonly snapshotDir?: string
   /** All members by name, this node among them. Absent: a cluster of this node alone. */
   readonly members?: Readonly<Record<string, MemberAddresses>>
   /** The state machines that this node can run, by kind. With them the cluster has a control plane: nodes come and go, and partitions are created, by

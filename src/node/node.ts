@@ -43,6 +43,7 @@ import { nodeService } from './node-service.js'
 import type { NodeStatus } from './node-status.js'
 import { LeftBehind } from './recovery/set-aside.js'
 import { PartitionHost } from './partitions/partition-host.js'
+import { directoriesOf } from './partitions/volumes.js'
 import { assertProtected } from './protection.js'
 
 /** The keys of a node's logs, and those of them that it disposes of itself. */
@@ -96,7 +97,7 @@ export class Node {
     const keys = given ?? keysOfFile(config)
     const ownKeys = given === undefined ? keys : undefined
     assertProtected(config)
-    await prepareDataDirectory(config.dataDir)
+    for (const directory of directoriesOf(config)) await prepareDataDirectory(directory)
     const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
     const knownGates = machines === undefined ? [] : [...ownGates, ...gates]
     const members = await ClusterMembers.open(config, knownGates)
@@ -188,6 +189,7 @@ export class Node {
       cluster: config.cluster,
       node: config.nodeId,
       dataDir: config.dataDir,
+      directories: directoriesOf(config),
       members,
       wanted: () => this.#membership.control?.state ?? emptyControlState,
       whyNotSettled: (partition) => this.#membership.whyNotSettled(partition),

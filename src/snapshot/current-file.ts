@@ -1,6 +1,6 @@
 /** Reads and replaces `current.json`. Replacing it is the one step by which a new snapshot, or a log that begins behind one, takes the
  *  place of what was before. */
-import { currentFileOf, currentFormat, firstLog, parseCurrent } from '../wal/current-log.js'
+import { currentFileOf, currentFormats, firstLog, parseCurrent } from '../wal/current-log.js'
 import type { Current } from '../wal/current-log.js'
 import type { Files } from './files.js'
 
@@ -14,8 +14,9 @@ export async function readCurrent(files: Files, directory: string): Promise<Curr
   return bytes === null ? { log: firstLog, snapshot: null } : parseCurrent(bytes, path)
 }
 
-export const writeCurrent = (files: Files, directory: string, current: Current): Promise<void> =>
-  files.replace(
-    currentFileOf(directory),
-    `${JSON.stringify({ format: currentFormat, ...current }, null, 2)}\n`,
-  )
+export function writeCurrent(files: Files, directory: string, current: Current): Promise<void> {
+  const hasVolumes = (current.walVolume ?? current.snapshotVolume) !== undefined
+  const format = hasVolumes ? currentFormats.withVolumes : currentFormats.withoutVolumes
+  const text = `${JSON.stringify({ format, ...current }, null, 2)}\n`
+  return files.replace(currentFileOf(directory), text)
+}

@@ -1,4 +1,5 @@
 import { basename, join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 
 import { ClustorError } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
@@ -17,7 +18,7 @@ import type { SnapshotOwner, StoredSnapshot } from './stored-snapshot.js'
 
 /** Where the snapshots of a partition are, and how they are kept. */
 export interface SnapshotStoreOptions {
-  /** Of the partition: `snapshots`, `incoming` and `current.json` stand in it. */
+  /** Of the partition: `current.json` stands in it, and everything else unless that names other volumes. */
   readonly directory: string
   readonly owner: SnapshotOwner
   readonly files: Files
@@ -35,6 +36,10 @@ export interface SnapshotStoreOptions {
  *  anything removed that it named before: a crash at any point leaves the old state or the new one. */
 export class SnapshotStore {
   readonly #options: SnapshotStoreOptions
+  /** Where the logs are. */
+  readonly #walVolume: string
+  /** Where `snapshots` and `incoming` are. */
+  readonly #snapshotVolume: string
   readonly #snapshots: string
   /** Names of snapshots that peers are pulling. */
   readonly #pinned = new Map<string, number>()
@@ -59,7 +64,9 @@ export class SnapshotStore {
 
   private constructor(options: SnapshotStoreOptions, current: Current) {
     this.#options = options
-    this.#snapshots = join(options.directory, 'snapshots')
+    this.#walVolume = current.walVolume ?? options.directory
+    this.#snapshotVolume = current.snapshotVolume ?? options.directory
+    this.#snapshots = join(this.#snapshotVolume, 'snapshots')
     this.#current = current
     this.#newest = null
   }
@@ -76,21 +83,21 @@ export class SnapshotStore {
 
   /** The directory of segments and ledger that counts. */
   get logDirectory(): string {
-    return join(this.#options.directory, this.#current.log)
+    return join(this.#walVolume, this.#current.log)
   }
 
   /** Whether `current.json` still says what it said when the store was opened. To be asked under the partition's lock. */
   async isCurrent(): Promise<boolean> {
-    const { log, snapshot } = await readCurrent(this.#options.files, this.#options.directory)
-    return log === this.#current.log && snapshot === this.#current.snapshot
+    const found = await readCurrent(this.#options.files, this.#options.directory)
+    return isDeepStrictEqual(found, this.#current)
   }
 
   /** Removes what a crash left behind and what nobody needs any more. Needs the partition's lock. */
   async sweep(): Promise<void> {
-    const { files, directory } = this.#options
-    for (const name of await files.list(directory)) {
+    const { files } = this.#options
+    for (const name of await files.list(this.#walVolume)) {
       const isOldLog = /^wal(-\d+)?$/.test(name) && name !== this.#current.log
-      if (isOldLog) await files.remove(join(directory, name))
+      if (isOldLog) await files.remove(join(this.#walVolume, name))
     }
     await this.#removeSnapshots()
   }
@@ -126,7 +133,7 @@ export class SnapshotStore {
         if (this.#newest?.name === name && !this.isDamaged) throw overtaken(written)
         const snapshot = await this.#succeed(written)
         await this.#authorize(snapshot)
-        await this.#flip({ log: this.#current.log, snapshot: name }, snapshot)
+        await this.#flip(this.#current.log, snapshot)
         return snapshot
       })
     } catch (error) {
@@ -146,29 +153,32 @@ export class SnapshotStore {
 
   /** Begins to receive a snapshot, or goes on; other transfers are forgotten. @throws as `openSnapshot`. */
   async receive(manifest: SnapshotManifest): Promise<IncomingSnapshot> {
-    const { files, directory, owner, keys } = this.#options
+    const { files, owner, keys } = this.#options
+    const directory = this.#snapshotVolume
     await removeTransfers(files, directory, manifest.content_hash)
     return await IncomingSnapshot.begin(manifest, { files, directory, owner, keys: keys() })
   }
 
   /** The transfer that was under way when the process ended; null without one, or when it is of no use any more. */
   async unfinished(): Promise<IncomingSnapshot | null> {
-    const { files, directory } = this.#options
-    const manifest = await unfinishedTransfer(files, directory).catch(() => null)
+    const manifest = await this.#unfinishedManifest()
     if (manifest === null || manifest.base_index <= (this.#newest?.index ?? 0)) return null
     return await this.receive(manifest)
   }
 
   /** Forgets what has come of a transfer when the log has those entries by now. To be called before a transfer begins. */
   async forgetOldTransfer(lastIndex: LogIndex): Promise<void> {
-    const { files, directory } = this.#options
-    const manifest = await unfinishedTransfer(files, directory).catch(() => null)
+    const manifest = await this.#unfinishedManifest()
     if (manifest !== null && manifest.base_index <= lastIndex) await this.forgetTransfer()
+  }
+
+  #unfinishedManifest(): Promise<SnapshotManifest | null> {
+    return unfinishedTransfer(this.#options.files, this.#snapshotVolume).catch(() => null)
   }
 
   /** What has come of a transfer is of no use: nobody has the rest. */
   forgetTransfer(): Promise<void> {
-    return removeTransfers(this.#options.files, this.#options.directory)
+    return removeTransfers(this.#options.files, this.#snapshotVolume)
   }
 
   /** Whether the log is about to begin behind a snapshot that was received: no other one may be received meanwhile. */
@@ -183,7 +193,7 @@ export class SnapshotStore {
 
   /** Where the log stands that begins at an index, behind the snapshot that is expected. Nothing is there. */
   async prepareLog(at: number): Promise<string> {
-    const directory = join(this.#options.directory, logBehind(at - 1))
+    const directory = join(this.#walVolume, logBehind(at - 1))
     await this.#options.files.remove(directory)
     return directory
   }
@@ -209,7 +219,7 @@ export class SnapshotStore {
       await files.move(received.directory, directory)
       const snapshot = await this.find(received.name)
       await this.#authorize(snapshot)
-      await this.#flip({ log: logBehind(snapshot.index), snapshot: received.name }, snapshot)
+      await this.#flip(logBehind(snapshot.index), snapshot)
       return snapshot
     })
   }
@@ -271,7 +281,8 @@ export class SnapshotStore {
     this.#authorizations = whole + line
   }
 
-  async #flip(next: Current, snapshot: StoredSnapshot): Promise<void> {
+  async #flip(log: string, snapshot: StoredSnapshot): Promise<void> {
+    const next = { ...this.#current, log, snapshot: snapshot.name }
     await writeCurrent(this.#options.files, this.#options.directory, next)
     this.#current = next
     this.#newest = snapshot

@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs'
+import { readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 
@@ -180,4 +180,30 @@ test('behind a cut a partition is still in the epoch that a recovery by force be
     readdirSync(directory).filter((name) => name.startsWith('wal')),
     ['wal'],
   )
+})
+
+test('log and snapshots go to their volumes, follow when those move, and are missed when they are gone', async (t) => {
+  const root = temporaryDirectory(t)
+  const dataDir = join(root, 'data')
+  const volumes = { walDir: join(root, 'wal'), snapshotDir: join(root, 'snapshots') }
+  const first = await start(t, dataDir)
+  await fill(first.partition)
+  await first.partition.snapshot()
+  await first.partition.propose(Buffer.alloc(1))
+  await t.throwsAsync(() => start(t, dataDir, volumes), { code: 'ERR_LOCKED' })
+  await first.node.close()
+
+  const second = await start(t, dataDir, volumes)
+  await second.partition.snapshot()
+  await second.partition.propose(Buffer.alloc(1))
+  await second.node.close()
+  t.notRegex(readdirSync(join(dataDir, 'p')).join(), /wal|snapshots/)
+  t.is((await verifyDirectory(join(dataDir, 'p'))).verdict, null)
+
+  const walDir = join(root, 'elsewhere')
+  await t.throwsAsync(() => start(t, dataDir, { walDir }), { message: /move the contents/ })
+  renameSync(volumes.walDir, walDir)
+  await t.throwsAsync(() => start(t, dataDir, volumes), { message: /is mounted/ })
+  const third = await start(t, dataDir, { walDir })
+  t.is(await third.partition.read(({ total }) => total), 40 * 8_000 + 2)
 })

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, rename, rm } from 'node:fs/promises'
+import { mkdir, readdir, rename } from 'node:fs/promises'
 import path from 'node:path'
 
 import type { MachineFactory } from '../../apply/state-machine.js'
@@ -7,6 +7,7 @@ import { ClustorError } from '../../base/errors.js'
 import { deletedMs } from '../../control-plane/apply-partition.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import type { HeldPartitions } from '../members/node-file.js'
+import { removeWithVolumes } from '../partitions/volumes.js'
 
 /** The machines that a node can run, by kind. */
 export type Machines = Readonly<Record<string, MachineFactory>>
@@ -145,7 +146,7 @@ async function restoreFromTrash(dataDir: string, { name, created }: Creation): P
 export async function emptyTrash(dataDir: string): Promise<void> {
   const names = await readdir(trashIn(dataDir)).catch(() => [])
   const old = names.filter((name) => Number(name.split('-')[0]) < Date.now() - trashMs)
-  for (const name of old) await rm(path.join(trashIn(dataDir), name), { recursive: true })
+  for (const name of old) await removeWithVolumes(path.join(trashIn(dataDir), name))
 }
 
 function ignoreMissing(error: unknown): void {

@@ -1,5 +1,3 @@
-import { statfs } from 'node:fs/promises'
-
 import type {
   ClusterFacts,
   MemberFacts,
@@ -17,12 +15,14 @@ import type { StageLatencies } from '../../telemetry/recent-writes.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import { clusterWork } from './cluster-work.js'
 import { StageHistory } from './stage-history.js'
+import { freeShareOf } from '../disk-space.js'
+import type { DiskSpace } from '../disk-space.js'
 
 /** What the watch of a cluster needs from the node that it runs in. */
 export interface ClusterWatchPorts {
   readonly cluster: string
   readonly node: string
-  readonly dataDir: string
+  readonly disk: DiskSpace
   readonly knownGates: readonly string[]
   partitions(): readonly PartitionStatus[]
   latencies(partition: string): StageLatencies | null
@@ -118,7 +118,7 @@ export class ClusterWatch {
   }
 
   async #ownReport(): Promise<Report> {
-    const { node, dataDir, knownGates } = this.#ports
+    const { node, disk, knownGates } = this.#ports
     const statuses = this.#ports.partitions()
     const shown = statuses.slice(0, partitionsMax)
     const facts: NodeFacts = {
@@ -126,7 +126,7 @@ export class ClusterWatch {
       silentSinceMs: null,
       version: packageVersion,
       gates: knownGates,
-      diskFree: await freeShare(dataDir),
+      diskFree: freeShareOf(await disk.look()),
       partitions: shown.map((status) => this.#partitionFacts(status)),
       partitionsLeftOut: statuses.length - shown.length,
     }
@@ -228,8 +228,3 @@ const unknownNode = (node: string): NodeFacts => ({
   partitions: [],
   partitionsLeftOut: 0,
 })
-
-async function freeShare(directory: string): Promise<number> {
-  const { bavail, blocks } = await statfs(directory)
-  return bavail / blocks
-}

@@ -33,12 +33,13 @@ import { machineDirectory } from '../data-directory.js'
 import { isDamage, LogRepairs } from '../recovery/log-repairs.js'
 import type { LogRepairPorts } from '../recovery/log-repairs.js'
 import { DiskSpace } from '../disk-space.js'
-import { groupOptions, retainOptions } from '../option-groups.js'
+import { retainOptions } from '../option-groups.js'
 import type { Retain } from '../option-groups.js'
-import { openStorage, restoreNewest, segmentBytesFor } from './partition-storage.js'
+import { openStorage, restoreNewest, storageSettings } from './partition-storage.js'
 import type { PartitionStorage } from './partition-storage.js'
 import { PeerRegister } from '../members/peer-register.js'
 import { StateBudget } from './state-budget.js'
+import { directoriesOf } from './volumes.js'
 
 /** What a host needs from its node. */
 export interface PartitionHostPorts {
@@ -115,7 +116,7 @@ export class PartitionHost {
   constructor(ports: PartitionHostPorts) {
     this.#ports = ports
     this.#keys = ports.keys
-    this.#disk = new DiskSpace(ports.config.dataDir)
+    this.#disk = new DiskSpace(...directoriesOf(ports.config))
     this.repairs = new LogRepairs({
       ...ports,
       dataDir: ports.config.dataDir,
@@ -422,11 +423,8 @@ export class PartitionHost {
   #openStorage(name: string): Promise<PartitionStorage> {
     const { config, members } = this.#ports
     return openStorage({
-      ...groupOptions(config.options, 'log'),
-      segmentBytes: segmentBytesFor(config.options),
+      ...storageSettings(config),
       ...(isInternal(name) ? smallLog : {}),
-      snapshotsKept: config.options.snapshotsKept,
-      answerBeforeSync: config.options.answerBeforeSync,
       keys: this.#keys,
       currentKeys: () => this.#keys,
       directory: this.#directoryOf(name),

@@ -2,6 +2,7 @@ import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import type { LogIndex } from '../../base/ids.js'
+import type { NodeConfig } from '../../config/node-config.js'
 import type { Options } from '../../config/options.js'
 import type { HardState } from '../../raft/ready.js'
 import { restoreMachine } from '../../replica/replica-start.js'
@@ -9,6 +10,7 @@ import type { RestoredSnapshot } from '../../replica/replica-start.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Files } from '../../snapshot/files.js'
 import { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import { currentLogDirectory } from '../../wal/current-log.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { LogIdentity, OpenLogOptions } from '../../wal/log-settings.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'
@@ -16,6 +18,9 @@ import { EarlyLog } from '../../wal/early-log.js'
 import { RenewableLog } from '../../wal/renewable-log.js'
 import type { BeginLog } from '../../wal/renewable-log.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
+import { groupOptions } from '../option-groups.js'
+import { placeOnVolumes } from './volumes.js'
+import type { Volumes } from './volumes.js'
 
 /** What a partition has on disk: its log, open, and its snapshots. */
 export interface PartitionStorage {
@@ -26,6 +31,8 @@ export interface PartitionStorage {
 /** How to open it. */
 export interface StorageOptions extends Omit<OpenLogOptions, 'walDirectory' | 'startIndex'> {
   readonly identity: LogIdentity
+  /** Where logs and snapshots belong; absent: they stay where they are. */
+  readonly volumes?: Volumes
   readonly snapshotsKept: number
   /** Whether entries are answered before the disk has them. */
   readonly answerBeforeSync: boolean
@@ -56,8 +63,16 @@ export async function openStorage(
   options: StorageOptions,
   host: StorageHost = disk,
 ): Promise<PartitionStorage> {
-  const { snapshotsKept, answerBeforeSync, currentKeys, ...logOptions } = options
+  const { snapshotsKept, answerBeforeSync, currentKeys, volumes, ...logOptions } = options
   const { directory, identity } = logOptions
+  if (volumes !== undefined) {
+    await placeOnVolumes(directory, volumes, async () => {
+      // Opening takes the lock, and refuses the log of another replica.
+      if (await host.hasLog(currentLogDirectory(directory))) {
+        await (await host.openLog(logOptions)).close()
+      }
+    })
+  }
   const snapshots = await SnapshotStore.open({
     directory,
     owner: identity,
@@ -87,8 +102,21 @@ export async function openStorage(
   return openStorage(options, host)
 }
 
+/** What the configuration of a node says about the storage of its partitions. */
+export const storageSettings = ({
+  options,
+  walDir,
+  snapshotDir,
+}: NodeConfig): Omit<StorageOptions, 'directory' | 'identity' | 'currentKeys'> => ({
+  ...groupOptions(options, 'log'),
+  segmentBytes: segmentBytesFor(options),
+  snapshotsKept: options.snapshotsKept,
+  answerBeforeSync: options.answerBeforeSync,
+  volumes: { walDir, snapshotDir },
+})
+
 /** Cutting a log frees whole segments, and keeps a spare one: where a partition is to stay small, they have to be small. */
-export function segmentBytesFor({
+function segmentBytesFor({
   segmentBytes,
   snapshotLogBytes,
   payloadBytesMax,

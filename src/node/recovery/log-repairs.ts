@@ -1,5 +1,5 @@
 /** Replaces logs that rotted by copies from the other members (docs/explanation/replica.md, "A log that rots"). */
-import { readdir, rm } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 
@@ -8,6 +8,7 @@ import type { ErrorCode } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import type { Partition } from '../../replica/replica.js'
 import { directoryBytes } from '../directory-bytes.js'
+import { removeWithVolumes, withVolumes } from '../partitions/volumes.js'
 import { readReplacedLog, replaceLog } from './replaced-log.js'
 import type { ReplacedLog } from './replaced-log.js'
 
@@ -159,7 +160,8 @@ export class LogRepairs {
     const names = (await readdir(dataDir)).filter((name) => /^damaged-\d+$/.test(name)).sort()
     const found = names.map(async (name) => {
       const directory = join(dataDir, name)
-      return { directory, bytes: await directoryBytes(directory) }
+      const sizes = await Promise.all((await withVolumes(directory)).map(directoryBytes))
+      return { directory, bytes: sizes.reduce((sum, bytes) => sum + bytes) }
     })
     return await Promise.all(found)
   }
@@ -170,7 +172,7 @@ export class LogRepairs {
     const open = this.list().find(({ state }) => state !== 'done')
     if (open !== undefined) throw notWhole(open)
     const found = await this.damagedFiles()
-    for (const { directory } of found) await rm(directory, { recursive: true, force: true })
+    for (const { directory } of found) await removeWithVolumes(directory)
     return found
   }
 }
