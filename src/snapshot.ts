@@ -11,6 +11,6 @@ export type {
   SnapshotStatus,
   SnapshotSummary,
   SnapshotVerdict,
-} from './replica/snapshots.js'
-export { listBackup, verifyBackup, type BackupContents } from './snapshot/inspect-backup.js'
+} from './replica/snapshots/snapshots.js'
+export { listBackup, verifyBackup, type BackupContents } from './snapshot/backup/inspect-backup.js'
 export type { ManifestChunk as SnapshotChunk, SnapshotManifest } from './snapshot/manifest.js'

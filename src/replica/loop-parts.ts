@@ -19,7 +19,7 @@ import { recoveredState } from './replica-start.js'
 import type { RestoredSnapshot } from './replica-start.js'
 import { coreOptions } from './settings.js'
 import type { ReplicaSettings } from './settings.js'
-import type { SnapshotTransfers } from './snapshot-transfers.js'
+import type { SnapshotTransfers } from './snapshots/snapshot-transfers.js'
 import type { TickDriver } from './ticks.js'
 import type { TransferRequest } from './transfers.js'
 

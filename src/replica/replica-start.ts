@@ -10,8 +10,8 @@ import type { RecoveredEntries, RecoveredState } from '../raft/core-options.js'
 import type { SnapshotDescription } from '../raft/snapshot-description.js'
 import type { StoredSnapshot } from '../snapshot/stored-snapshot.js'
 import type { RecoveredLog } from '../wal/replica-log.js'
-import { decodeReplicaState } from './replica-state.js'
-import type { ReplicaState } from './replica-state.js'
+import { decodeReplicaState } from './snapshots/replica-state.js'
+import type { ReplicaState } from './snapshots/replica-state.js'
 
 /** A snapshot whose state the machine has. */
 export interface RestoredSnapshot {

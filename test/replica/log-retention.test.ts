@@ -3,9 +3,9 @@ import test from 'ava'
 import { asIndex } from '../../src/base/ids.js'
 import { resolveOptions } from '../../src/config/resolve.js'
 import type { Options } from '../../src/config/options.js'
-import { LogMarks } from '../../src/replica/log-marks.js'
-import { LogRetention } from '../../src/replica/log-retention.js'
-import { SendRate } from '../../src/replica/send-rate.js'
+import { LogMarks } from '../../src/replica/snapshots/log-marks.js'
+import { LogRetention } from '../../src/replica/snapshots/log-retention.js'
+import { SendRate } from '../../src/replica/snapshots/send-rate.js'
 import { MemoryLog } from '../support/memory-log.js'
 
 const MiB = 2 ** 20

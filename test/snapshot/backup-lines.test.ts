@@ -1,7 +1,7 @@
 import test from 'ava'
 
-import { chooseLine } from '../../src/snapshot/backup.js'
-import type { Catalogue, RestoreTarget } from '../../src/snapshot/backup.js'
+import { chooseLine } from '../../src/snapshot/backup/partition-backup.js'
+import type { Catalogue, RestoreTarget } from '../../src/snapshot/backup/partition-backup.js'
 
 const line = (firstIndex: number, lastIndex: number, wholeMs: number | null): Catalogue => ({
   snapshots: firstIndex > 1 ? [{ key: '', index: firstIndex, term: 1 }] : [],

@@ -5,9 +5,18 @@ import path from 'node:path'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex, noReplica } from '../../base/ids.js'
-import { openArchive } from '../../snapshot/archive.js'
-import { backupLines, chooseLine, PartitionBackup, planRestore } from '../../snapshot/backup.js'
-import type { ArchivedSnapshot, RestorePlan, RestoreTarget } from '../../snapshot/backup.js'
+import { openArchive } from '../../snapshot/backup/archive.js'
+import {
+  backupLines,
+  chooseLine,
+  PartitionBackup,
+  planRestore,
+} from '../../snapshot/backup/partition-backup.js'
+import type {
+  ArchivedSnapshot,
+  RestorePlan,
+  RestoreTarget,
+} from '../../snapshot/backup/partition-backup.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { IncomingSnapshot, removeTransfers } from '../../snapshot/incoming-snapshot.js'
 import { SnapshotStore } from '../../snapshot/snapshot-store.js'

@@ -12,7 +12,7 @@ import type {
   SubscribeOptions,
 } from '../../replica/replica.js'
 import { Session } from '../../replica/session.js'
-import type { Compaction, SnapshotStatus } from '../../replica/snapshots.js'
+import type { Compaction, SnapshotStatus } from '../../replica/snapshots/snapshots.js'
 import type { Change } from '../../replica/subscription.js'
 import type { CallOptions } from '../../transport/call-options.js'
 import type { plainStatus } from '../node-status.js'

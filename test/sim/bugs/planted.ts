@@ -364,7 +364,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a snapshot lacks the sessions',
-    file: 'replica/snapshots.js',
+    file: 'replica/snapshots/snapshots.js',
     text: 'sessions: sessions.records()',
     replacement: 'sessions: []',
   },
@@ -376,7 +376,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a snapshot is ahead of its own log',
-    file: 'replica/snapshots.js',
+    file: 'replica/snapshots/snapshots.js',
     text: 'await this.#ports.whenDurable(snapshot.index);',
     replacement: '',
   },

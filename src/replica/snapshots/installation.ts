@@ -1,13 +1,13 @@
-import { ClustorError, errorCodes } from '../base/errors.js'
-import type { ReplicaId } from '../base/ids.js'
-import type { InstallSnapshot } from '../raft/messages.js'
-import type { IncomingSnapshot } from '../snapshot/incoming-snapshot.js'
-import type { SnapshotStore } from '../snapshot/snapshot-store.js'
-import { parseManifest } from '../snapshot/stored-snapshot.js'
-import type { StoredSnapshot } from '../snapshot/stored-snapshot.js'
-import type { PieceSource } from '../transport/pull.js'
+import { ClustorError, errorCodes } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import type { InstallSnapshot } from '../../raft/messages.js'
+import type { IncomingSnapshot } from '../../snapshot/incoming-snapshot.js'
+import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import { parseManifest } from '../../snapshot/stored-snapshot.js'
+import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
+import type { PieceSource } from '../../transport/pull.js'
 import { decodeReplicaState } from './replica-state.js'
-import { asClustorError } from './stop-errors.js'
+import { asClustorError } from '../stop-errors.js'
 
 /** What an installation needs of the replica. */
 export interface InstallationPorts {

@@ -1,7 +1,7 @@
-import type { LogIndex } from '../base/ids.js'
-import { asIndex } from '../base/ids.js'
+import type { LogIndex } from '../../base/ids.js'
+import { asIndex } from '../../base/ids.js'
 import type { LogMarks } from './log-marks.js'
-import type { ReplicaSettings } from './settings.js'
+import type { ReplicaSettings } from '../settings.js'
 
 /** Decides how much of a log stays before the newest snapshot: a little for members that lag, and what the partition is told to retain. */
 export class LogRetention {

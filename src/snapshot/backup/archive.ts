@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import type * as AwsSdk from '@aws-sdk/client-s3'
 import type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3'
 
-import { ClustorError } from '../base/errors.js'
+import { ClustorError } from '../../base/errors.js'
 
 /** Objects by key. An object is there as a whole or not at all. */
 export interface Archive {

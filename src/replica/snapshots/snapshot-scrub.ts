@@ -1,5 +1,5 @@
-import { asClustorError } from './stop-errors.js'
-import type { SnapshotStore } from '../snapshot/snapshot-store.js'
+import { asClustorError } from '../stop-errors.js'
+import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 
 /** A snapshot of 4 GiB is read once in three days, and a thousand partitions together read 17 MiB a second. */
 const stepMs = 60_000

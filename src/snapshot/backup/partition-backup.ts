@@ -8,13 +8,13 @@
 import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 
-import { ClustorError } from '../base/errors.js'
-import type { KeyRing } from '../wal/key-ring.js'
+import { ClustorError } from '../../base/errors.js'
+import type { KeyRing } from '../../wal/key-ring.js'
 import type { Archive } from './archive.js'
 import { openSealed, sealBytes } from './sealed-bytes.js'
-import type { SnapshotManifest } from './manifest.js'
-import { chunkFile, manifestFile, parseManifest } from './stored-snapshot.js'
-import type { SnapshotOwner, StoredSnapshot } from './stored-snapshot.js'
+import type { SnapshotManifest } from '../manifest.js'
+import { chunkFile, manifestFile, parseManifest } from '../stored-snapshot.js'
+import type { SnapshotOwner, StoredSnapshot } from '../stored-snapshot.js'
 
 /** Entries of the log in one object. */
 export interface LogPiece {

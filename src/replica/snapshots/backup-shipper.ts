@@ -1,10 +1,10 @@
-import { ClustorError } from '../base/errors.js'
-import type { LogIndex } from '../base/ids.js'
-import { asIndex } from '../base/ids.js'
-import type { PartitionBackup } from '../snapshot/backup.js'
-import type { SnapshotStore } from '../snapshot/snapshot-store.js'
-import type { FrameBatch } from '../wal/replica-log.js'
-import { asClustorError } from './stop-errors.js'
+import { ClustorError } from '../../base/errors.js'
+import type { LogIndex } from '../../base/ids.js'
+import { asIndex } from '../../base/ids.js'
+import type { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
+import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import type { FrameBatch } from '../../wal/replica-log.js'
+import { asClustorError } from '../stop-errors.js'
 
 /** What a shipper needs of its replica. */
 export interface BackupParts {

@@ -7,16 +7,16 @@
  *  with version 2 the fence: epoch u64, u8 1 while it is frozen
  *  sessions: as in src/apply/session-codec.ts, to the end
  */
-import { noFence } from '../apply/fence.js'
-import type { Fence } from '../apply/fence.js'
-import { decodeSessions, encodeSessions } from '../apply/session-codec.js'
-import type { SessionRecord } from '../apply/sessions.js'
-import { ClustorError } from '../base/errors.js'
-import type { LogIndex, ReplicaId } from '../base/ids.js'
-import { asIndex, asReplica } from '../base/ids.js'
-import { readUint64, writeUint64 } from '../base/integers.js'
-import { decodeConfiguration, encodeConfiguration } from '../raft/membership-codec.js'
-import type { MembershipConfiguration } from '../raft/membership.js'
+import { noFence } from '../../apply/fence.js'
+import type { Fence } from '../../apply/fence.js'
+import { decodeSessions, encodeSessions } from '../../apply/session-codec.js'
+import type { SessionRecord } from '../../apply/sessions.js'
+import { ClustorError } from '../../base/errors.js'
+import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import { asIndex, asReplica } from '../../base/ids.js'
+import { readUint64, writeUint64 } from '../../base/integers.js'
+import { decodeConfiguration, encodeConfiguration } from '../../raft/membership-codec.js'
+import type { MembershipConfiguration } from '../../raft/membership.js'
 
 export interface ReplicaState {
   /** In force after the last entry that the snapshot covers. */

@@ -1,4 +1,4 @@
-import type { ReplicaId } from '../base/ids.js'
+import type { ReplicaId } from '../../base/ids.js'
 
 /** A follower that has not begun to pull within this is offered a snapshot again: it may have restarted, or the offer was lost. */
 const unansweredMs = 2_000

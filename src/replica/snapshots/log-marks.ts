@@ -1,6 +1,6 @@
-import type { LogIndex } from '../base/ids.js'
-import { asIndex } from '../base/ids.js'
-import type { RecoveredLog } from '../wal/replica-log.js'
+import type { LogIndex } from '../../base/ids.js'
+import { asIndex } from '../../base/ids.js'
+import type { RecoveredLog } from '../../wal/replica-log.js'
 
 interface Mark {
   /** The last entry when the mark was made. */

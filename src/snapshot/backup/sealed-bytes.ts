@@ -2,10 +2,10 @@
  *  bytes, or AES-256-GCM of them with its tag behind. */
 import { randomBytes } from 'node:crypto'
 
-import type { KeyRing } from '../wal/key-ring.js'
-import { ChunkCipher } from './chunk-cipher.js'
-import { corrupt } from './manifest.js'
-import { chunkKey, snapshotKeys } from './snapshot-keys.js'
+import type { KeyRing } from '../../wal/key-ring.js'
+import { ChunkCipher } from '../chunk-cipher.js'
+import { corrupt } from '../manifest.js'
+import { chunkKey, snapshotKeys } from '../snapshot-keys.js'
 
 const magic = Buffer.from('CLSTRBK1')
 const headBytes = magic.length + 4 + 16

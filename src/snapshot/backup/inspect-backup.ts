@@ -1,10 +1,10 @@
-import type { KeyRing } from '../wal/key-ring.js'
+import type { KeyRing } from '../../wal/key-ring.js'
 import { openArchive } from './archive.js'
 import type { Archive } from './archive.js'
-import { backupLines, chooseLine, planRestore } from './backup.js'
-import type { PartitionBackup } from './backup.js'
-import { diskFiles } from './files.js'
-import { openSnapshot } from './stored-snapshot.js'
+import { backupLines, chooseLine, planRestore } from './partition-backup.js'
+import type { PartitionBackup } from './partition-backup.js'
+import { diskFiles } from '../files.js'
+import { openSnapshot } from '../stored-snapshot.js'
 
 /** What a backup has of one partition. */
 export interface BackupContents {

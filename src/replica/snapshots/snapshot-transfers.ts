@@ -1,14 +1,14 @@
-import type { LogIndex, ReplicaId } from '../base/ids.js'
-import { asIndex } from '../base/ids.js'
-import type { InstallSnapshot } from '../raft/messages.js'
-import type { SnapshotStore } from '../snapshot/snapshot-store.js'
-import type { StoredSnapshot } from '../snapshot/stored-snapshot.js'
-import type { PieceSource } from '../transport/pull.js'
+import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import { asIndex } from '../../base/ids.js'
+import type { InstallSnapshot } from '../../raft/messages.js'
+import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
+import type { PieceSource } from '../../transport/pull.js'
 import { Installation, piecesOf, unavailable } from './installation.js'
 import type { InstallationPorts, TransferStatus } from './installation.js'
 import { Offers } from './offers.js'
 import { SendRate } from './send-rate.js'
-import type { ReplicaSettings } from './settings.js'
+import type { ReplicaSettings } from '../settings.js'
 
 /** What the transfers of a replica need of it. */
 export interface TransferPorts extends InstallationPorts {
