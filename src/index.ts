@@ -35,6 +35,7 @@ export {
   type RestoredPartition,
 } from './node/recovery/restore-backup.js'
 export { listBackup, verifyBackup, type BackupContents } from './snapshot/backup/inspect-backup.js'
+export type { ChannelListener, NodeChannel } from './transport/datagrams.js'
 export { Node } from './node/node.js'
 export type { MemberAddresses, NodeOptions, ThreadNodeOptions } from './node/node-options.js'
 export type { ThreadNode } from './node/thread/thread-node.js'

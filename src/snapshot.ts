@@ -12,5 +12,6 @@ export type {
   SnapshotSummary,
   SnapshotVerdict,
 } from './replica/snapshots/snapshots.js'
+export { openArchive, type Archive } from './snapshot/backup/archive.js'
 export { listBackup, verifyBackup, type BackupContents } from './snapshot/backup/inspect-backup.js'
 export type { ManifestChunk as SnapshotChunk, SnapshotManifest } from './snapshot/manifest.js'

@@ -16,6 +16,7 @@ import { Credentials } from '../security/credentials.js'
 import { openArchive } from '../snapshot/backup/archive.js'
 import type { Archive } from '../snapshot/backup/archive.js'
 import type { ControlMap } from '../transport/control-codec.js'
+import type { ChannelListener, NodeChannel } from '../transport/datagrams.js'
 import type { PullHandler } from '../transport/pull.js'
 import type { TcpPeerTransport } from '../transport/peer-transport.js'
 import { KeyRing } from '../wal/key-ring.js'
@@ -309,6 +310,13 @@ export class Node {
    *  @returns whether there were any. */
   readCertificates(): boolean {
     return this.#credentials?.refresh() ?? false
+  }
+
+  /** Opens a channel for small messages that may be lost, such as gossip, to the channels of that name on the other nodes. It needs
+   *  no leader. @throws ERR_INVALID_ARGUMENT when the name is not valid, or open already. */
+  channel(name: string, listener: ChannelListener): NodeChannel {
+    readName('channel', name, 'channel')
+    return this.#transport.datagrams.open(name, listener)
   }
 
   /** An open partition, or undefined. */

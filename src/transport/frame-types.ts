@@ -7,6 +7,7 @@ export const frameTypes = {
   channelRefused: 0x05,
   ping: 0x06,
   pong: 0x07,
+  datagram: 0x08,
 
   preVote: 0x10,
   preVoteResponse: 0x11,

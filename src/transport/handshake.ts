@@ -93,6 +93,7 @@ export function peerHello(identity: PeerIdentity, peer: PeerConfig): Buffer {
     ...identity,
     purpose: 'peer',
     to: peer.replica,
+    datagrams: true,
   })
 }
 
@@ -116,7 +117,11 @@ export function acceptPeer<Peer extends PeerConfig>(
   const peer = findPeer(replica)
   if (peer === undefined) throw replicaMismatch(`replica ${replica} is no peer of this node`)
   assertNode(peer, readText(hello.map, 'node'))
-  const welcome = encodeGreeting('welcome', { ...identity, protocol: chosenVersion(hello) })
+  const welcome = encodeGreeting('welcome', {
+    ...identity,
+    protocol: chosenVersion(hello),
+    datagrams: true,
+  })
   return { peer, welcome }
 }
 
@@ -130,6 +135,10 @@ export function checkPeerWelcome(body: Buffer, identity: PeerIdentity, peer: Pee
   }
   assertNode(peer, readText(map, 'node'))
 }
+
+/** Whether the peer that sent this hello or welcome knows datagrams. One that does not would end the connection. */
+export const takesDatagrams = (greeting: Buffer): boolean =>
+  decodeControl(greeting, 1)['datagrams'] === true
 
 function readGreeting(body: Buffer, type: number): ControlMap {
   if (body[0] !== type) {

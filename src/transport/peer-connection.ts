@@ -32,6 +32,7 @@ export interface ConnectionOwner {
   /** The peer was not admitted here. */
   peerRefused(error: ClustorError): void
   messageReceived(): void
+  datagramReceived(body: Buffer): void
   /** Frames of an append did not verify. */
   framesCorrupt(): void
   connectionClosed(connection: PeerConnection, error: ClustorError): void
@@ -46,6 +47,7 @@ export interface ConnectionOptions {
   readonly sendQueueBytesMax: number
   /** Pause before a refused channel is opened again. */
   readonly channelRetryMs: number
+  readonly takesDatagrams: boolean
 }
 
 /** The way of a partition through a connection. */
@@ -97,6 +99,15 @@ export class PeerConnection {
     return frameBytes
   }
 
+  /** Queues a datagram. Half of the queue is kept for Raft. @returns whether it was queued. */
+  sendDatagram(body: Buffer): boolean {
+    const { writer } = this.socket
+    const { takesDatagrams, sendQueueBytesMax } = this.#options
+    if (!takesDatagrams || writer.queuedBytes + body.length > sendQueueBytesMax / 2) return false
+    writer.frame(body)
+    return true
+  }
+
   /** A partition left: nothing is sent for it any more, and what comes for it is refused. */
   forget(partition: AttachedPartition): void {
     this.#sendChannels.delete(partition)
@@ -143,6 +154,9 @@ export class PeerConnection {
         return
       case frameTypes.channelRefused:
         this.#onChannelRefused(body)
+        return
+      case frameTypes.datagram:
+        this.#owner.datagramReceived(body)
         return
       default:
         this.#onMessage(body)

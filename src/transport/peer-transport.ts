@@ -8,6 +8,7 @@ import { resolveGroup } from '../config/resolve.js'
 import type { Admitted } from '../security/admission.js'
 import type { Credentials } from '../security/credentials.js'
 import { admitOrRefuse, assertNode, assertSameNode } from './admit.js'
+import { Datagrams } from './datagrams.js'
 import { FramedSocket, silentChecksMax } from './framed-socket.js'
 import { acceptPeer, purposeOf } from './handshake.js'
 import type { PeerConfig, PeerIdentity } from './handshake.js'
@@ -62,6 +63,12 @@ const spareConnections = 16
 
 /** Connections to the other nodes over TCP: docs/reference/protocol.md §1 to §3. */
 export class TcpPeerTransport implements PeerTransport {
+  readonly datagrams = new Datagrams({
+    send: (to, body) =>
+      [...this.#peers.values()].find(({ config }) => config.node === to)?.sendDatagram(body) ??
+      false,
+    onProblem: (error) => this.#onProblem(error),
+  })
   #identity: PeerIdentity
   readonly #options: OptionsOf<'transport'>
   readonly #timers: Timers
@@ -114,6 +121,7 @@ export class TcpPeerTransport implements PeerTransport {
       random: options.random,
       decodeFrames: options.decodeFrames,
       partitions: this.#partitions,
+      datagrams: this.datagrams,
       onProblem: this.#onProblem,
     }
     this.#silenceCheck = this.#scheduleSilenceCheck()
@@ -261,7 +269,7 @@ export class TcpPeerTransport implements PeerTransport {
         this.#greeting.delete(socket)
         const { peer, welcome } = this.#acceptPeer(body, caller)
         socket.writer.frame(welcome)
-        peer.accept(socket)
+        peer.accept(socket, body)
       },
       onClose: (error) => {
         deadline.cancel()

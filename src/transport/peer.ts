@@ -3,8 +3,9 @@ import type { Random } from '../base/random.js'
 import type { OptionsOf } from '../config/options.js'
 import type { Credentials } from '../security/credentials.js'
 import { Backoff } from './backoff.js'
+import type { Datagrams } from './datagrams.js'
 import { connectionLost, FramedSocket } from './framed-socket.js'
-import { checkPeerWelcome, peerHello } from './handshake.js'
+import { checkPeerWelcome, peerHello, takesDatagrams } from './handshake.js'
 import type { PeerConfig, PeerIdentity } from './handshake.js'
 import type { DecodeFrames } from './message-codec.js'
 import { PeerConnection } from './peer-connection.js'
@@ -23,6 +24,7 @@ export interface PeerContext {
   readonly random: Random
   readonly decodeFrames: DecodeFrames
   readonly partitions: ReadonlyMap<string, AttachedPartition>
+  readonly datagrams: Datagrams
   readonly onProblem: (error: ClustorError) => void
 }
 
@@ -86,10 +88,14 @@ export class Peer {
     }
   }
 
+  sendDatagram(body: Buffer): boolean {
+    return this.#active?.sendDatagram(body) ?? false
+  }
+
   /** The peer dialed this node and was let in: it lives, so a pause before dialing it ends. */
-  accept(socket: FramedSocket): void {
+  accept(socket: FramedSocket, greeting: Buffer): void {
     this.#incoming?.socket.close(connectionLost('the peer dialed again'))
-    this.#incoming = this.#connect(socket)
+    this.#incoming = this.#connect(socket, greeting)
     this.#chooseActive()
     if (this.#retry === null) return
     this.#retry.cancel()
@@ -154,7 +160,7 @@ export class Peer {
         deadline.cancel()
         checkPeerWelcome(body, identity, this.#config)
         endWhenRevoked(raw, socket, credentials)
-        this.#dialed(socket)
+        this.#dialed(socket, body)
       },
       onClose: (error) => {
         deadline.cancel()
@@ -168,10 +174,10 @@ export class Peer {
     this.#dialing = socket
   }
 
-  #dialed(socket: FramedSocket): void {
+  #dialed(socket: FramedSocket, greeting: Buffer): void {
     this.#dialing = null
     this.#backoff.reset()
-    this.#outgoing = this.#connect(socket)
+    this.#outgoing = this.#connect(socket, greeting)
     this.#chooseActive()
   }
 
@@ -184,7 +190,7 @@ export class Peer {
     this.#retry = this.#context.timers.after(pauseMs, () => this.#dial())
   }
 
-  #connect(socket: FramedSocket): PeerConnection {
+  #connect(socket: FramedSocket, greeting: Buffer): PeerConnection {
     const { identity, decodeFrames, timers, options, partitions } = this.#context
     const { sendQueueBytesMax, reconnectMsMin } = options
     this.#counts.connects += 1
@@ -196,6 +202,7 @@ export class Peer {
         timers,
         sendQueueBytesMax,
         channelRetryMs: reconnectMsMin,
+        takesDatagrams: takesDatagrams(greeting),
       },
       {
         findPartition: (name) => partitions.get(name),
@@ -207,6 +214,7 @@ export class Peer {
         messageReceived: () => {
           this.#counts.receivedMessages += 1
         },
+        datagramReceived: (body) => this.#context.datagrams.receive(this.#config.node, body),
         framesCorrupt: () => {
           this.#counts.corruptMessages += 1
         },
@@ -225,6 +233,8 @@ export class Peer {
     if (wasActive) for (const each of this.#context.partitions.values()) this.#reportLost(each)
     if (wasOutgoing) this.#dialAgain(error)
     else this.#noteProblem(error)
+    if (this.#active === null && !this.#closed)
+      this.#context.datagrams.disconnected(this.#config.node)
   }
 
   // Both ends choose the same one, so that acknowledgements ride on data.
