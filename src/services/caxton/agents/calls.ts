@@ -2,8 +2,8 @@ import type { Answer, Command } from '../state/commands.js'
 import type { Resident } from '../state/agents.js'
 import type { Message, Waiting } from '../state/types.js'
 import { keyOf } from './effects.js'
-import type { Ran, WorkerPool } from './pool.js'
-import type { Call, Progress } from './protocol.js'
+import type { Ran, WorkerPool } from '../sandbox/pool.js'
+import type { Call, Progress } from '../sandbox/protocol.js'
 
 /** What the calls of agents need of their node. */
 export interface CallPorts {

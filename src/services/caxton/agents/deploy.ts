@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { AgentKind, AgentPlan, Limits, Tool } from '../state/types.js'
 import { priorities } from '../state/types.js'
-import { limitMemory } from './memory-limit.js'
-import type { WorkerPool } from './pool.js'
-import type { SandboxPlan } from './protocol.js'
+import { limitMemory } from '../sandbox/memory-limit.js'
+import type { WorkerPool } from '../sandbox/pool.js'
+import type { SandboxPlan } from '../sandbox/protocol.js'
 
 const MiB = 1024 * 1024
 

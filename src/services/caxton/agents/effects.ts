@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { Agent, Message } from '../state/types.js'
-import type { Call, Sent } from './protocol.js'
+import type { Call, Sent } from '../sandbox/protocol.js'
 
 /** The largest content of a message, as JSON text. */
 export const contentCharactersMax = 1024 * 1024

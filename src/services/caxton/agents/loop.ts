@@ -6,8 +6,8 @@ import { nextReady } from '../state/mailbox.js'
 import type { Waiting } from '../state/types.js'
 import type { Calls } from './calls.js'
 import { messagesOf, seedOf } from './effects.js'
-import type { Ran, WorkerPool } from './pool.js'
-import type { Progress, SandboxPlan } from './protocol.js'
+import type { Ran, WorkerPool } from '../sandbox/pool.js'
+import type { Progress, SandboxPlan } from '../sandbox/protocol.js'
 
 /** What a loop needs of its node. */
 export interface LoopPorts {

@@ -7,7 +7,7 @@ import type { Message } from '../state/types.js'
 import { Calls } from './calls.js'
 import { AgentLoop } from './loop.js'
 import type { LoopPorts } from './loop.js'
-import type { WorkerPool } from './pool.js'
+import type { WorkerPool } from '../sandbox/pool.js'
 
 interface LoopsPorts {
   readonly node: string

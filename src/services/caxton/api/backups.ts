@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { BackupManifest } from '../control/backup.js'
 import { catalogPrefix, createBackup, readBackup } from '../control/backup.js'
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { needed } from './operations.js'
 

@@ -4,7 +4,7 @@ import { clusterStatus } from '../control/status.js'
 import { comparePartition, detectPartition } from '../control/partition.js'
 import { performanceRows } from '../control/performance.js'
 import { verifyCluster } from '../control/verify.js'
-import type { Notice } from '../host/event-board.js'
+import type { Notice } from '../observe/event-board.js'
 
 /** The cluster as this node sees it. */
 export function clusterRoutes(host: Host, app: FastifyInstance): void {

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { deadLetterRow } from '../control/queues.js'
 import type { QueueRow } from '../control/queues.js'
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import type { LatencySummary } from '../observe/latency.js'
 import type { Resources } from '../observe/resources.js'

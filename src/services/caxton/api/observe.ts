@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { analyzeMessages, findCascades } from '../observe/analysis.js'
 import { maskedConfig } from '../observe/bundle.js'

@@ -3,11 +3,10 @@ import { rebalance } from '../control/balance.js'
 import { membersOf } from '../control/nodes.js'
 import { changeMember } from '../control/raft-member.js'
 import type { MemberAction } from '../control/raft-member.js'
-import { runHook } from '../host/hooks.js'
-import type { HookRequest } from '../host/hooks.js'
+import { runHook } from '../control/hooks.js'
+import type { HookRequest } from '../control/hooks.js'
 import type { Host } from '../host/host.js'
-import type { Query } from '../host/reports.js'
-import type { SwimMessage } from '../membership/swim.js'
+import type { Query } from '../network/reports.js'
 
 /** What nodes ask each other. */
 export function peerRoutes(host: Host, app: FastifyInstance): void {
@@ -16,10 +15,6 @@ export function peerRoutes(host: Host, app: FastifyInstance): void {
   )
   app.post<{ Body: { node: string } }>('/v1/peer/lease', async ({ body }) => {
     await host.placement.grant(body.node)
-    return {}
-  })
-  app.post<{ Body: SwimMessage }>('/v1/peer/gossip', ({ body }) => {
-    host.gossip.receive(body)
     return {}
   })
   app.post<{ Body: { name: string; query: Query } }>('/v1/peer/report', ({ body }) =>

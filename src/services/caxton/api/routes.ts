@@ -1,7 +1,7 @@
 import type { AdminRoutes } from 'clustor/admin'
 import { ClustorError } from 'clustor'
 import type { FastifyInstance } from 'fastify'
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { a2aRoutes } from './a2a.js'
 import { agentRoutes } from './agents.js'

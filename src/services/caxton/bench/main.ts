@@ -3,12 +3,13 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { Node } from 'clustor'
+import { Registry } from 'prom-client'
 import { defaultLimits } from '../agents/deploy.js'
-import { JavaScriptSandbox } from '../agents/javascript.js'
-import { ModuleSandbox } from '../agents/module.js'
-import { WorkerPool } from '../agents/pool.js'
-import type { Sandbox, SandboxPlan } from '../agents/protocol.js'
-import { resolveConfig } from '../host/config.js'
+import { JavaScriptSandbox } from '../sandbox/javascript.js'
+import { ModuleSandbox } from '../sandbox/module.js'
+import { WorkerPool } from '../sandbox/pool.js'
+import type { Sandbox, SandboxPlan } from '../sandbox/protocol.js'
+import { resolveConfig } from '../config/config.js'
 import { Host } from '../host/host.js'
 import { deploy } from '../api/agents.js'
 import type { Message } from '../state/types.js'
@@ -128,7 +129,7 @@ async function measureTurns(folder: string): Promise<void> {
     'coordination.cluster.bind_addr': '127.0.0.1:0',
   })
   const host = new Host(config, {}, { standBy: nothing, rebuild: () => Promise.resolve('') })
-  await host.open([])
+  await host.open([], new Registry())
   while (!host.lease.held) await new Promise((resolve) => setTimeout(resolve, 20))
   const names = Array.from({ length: 8 }, (_, position) => `echo-${position}`)
   const code = Buffer.from(echo).toString('base64')

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { readApp } from './app-files.js'
+import type { DeployFlags } from './app-files.js'
 import { ApiClient } from './api-client.js'
 import { duration, print, printSilent, printTable } from './output.js'
 import type { Silent } from './output.js'
@@ -122,13 +123,6 @@ function watching(agent: Command): void {
         printSilent(silent)
       })
     })
-}
-
-export interface DeployFlags {
-  readonly name?: string
-  readonly priority?: string
-  readonly capabilities?: string
-  readonly header?: readonly string[]
 }
 
 function printAgents({ agents }: { readonly agents: readonly AgentRow[] }): void {

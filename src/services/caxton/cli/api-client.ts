@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import type { ClientTls } from '../host/http-call.js'
-import { reasonOf } from '../host/peers.js'
+import type { ClientTls } from '../network/http-call.js'
+import { reasonOf } from '../network/peers.js'
 import type { ApiAnswer, IdentityFlags } from './request.js'
 import { readIdentity, Requests } from './request.js'
 

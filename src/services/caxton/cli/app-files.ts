@@ -2,10 +2,16 @@ import { readFile, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { parse } from 'yaml'
 import type { GivenAgent } from '../agents/deploy.js'
-import { ConfigError } from '../host/config.js'
-import type { DeployFlags } from './agent.js'
+import { ConfigError } from '../config/config.js'
 import { bundle } from './bundle.js'
 import { isRemote, readRemote } from './remote-agent.js'
+
+export interface DeployFlags {
+  readonly name?: string
+  readonly priority?: string
+  readonly capabilities?: string
+  readonly header?: readonly string[]
+}
 
 /** What `app.yaml` says: agents by name, each with its file. */
 interface AppFile {

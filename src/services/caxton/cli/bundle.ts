@@ -1,6 +1,6 @@
 import type { BuildOptions } from 'esbuild'
 import { build } from 'esbuild'
-import { ConfigError } from '../host/config.js'
+import { ConfigError } from '../config/config.js'
 
 /** Makes one script of another one and what it imports, as agents run it, in base64.
  *  @param name what messages call it. */

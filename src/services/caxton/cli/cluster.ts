@@ -134,7 +134,7 @@ function connectivity(cluster: Command): void {
 
 async function watch(flags: { readonly for?: string }, command: Command): Promise<void> {
   if (flags.for !== undefined) {
-    const { durationMs } = await import('../host/config.js')
+    const { durationMs } = await import('../config/config.js')
     setTimeout(() => process.exit(0), durationMs(flags.for) ?? 0)
   }
   for await (const line of ApiClient.of(command).lines('/v1/cluster/events')) {

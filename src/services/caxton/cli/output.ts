@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { ConfigError } from '../host/config.js'
-import { CaxtonError } from '../host/errors.js'
+import { ConfigError } from '../config/config.js'
+import { CaxtonError } from '../base/errors.js'
 import { ApiError } from './api-client.js'
 
 /** Prints rows under their headings, in columns as wide as they need. */

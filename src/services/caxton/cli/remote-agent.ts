@@ -1,17 +1,19 @@
 import { fileURLToPath } from 'node:url'
 import type { GivenAgent } from '../agents/deploy.js'
-import { ConfigError } from '../host/config.js'
-import { reasonOf } from '../host/peers.js'
+import { ConfigError } from '../config/config.js'
+import { reasonOf } from '../network/peers.js'
 import type { Remote, RemoteAnswer, RemoteFetch } from '../remote/http.js'
 import { listTools } from '../remote/mcp.js'
-import type { DeployFlags } from './agent.js'
 import { bundle } from './bundle.js'
 
 export const isRemote = (source: string): boolean => /^https?:\/\//.test(source)
 
 /** Makes an agent of an A2A agent or an MCP server that answers at a URL. It runs as any other agent does, and may reach that host
  *  alone. */
-export async function readRemote(url: string, flags: DeployFlags): Promise<GivenAgent> {
+export async function readRemote(
+  url: string,
+  flags: { readonly name?: string; readonly header?: readonly string[] },
+): Promise<GivenAgent> {
   const headers = readHeaders(flags.header ?? [])
   const card = await findCard(url, headers)
   const { host, hostname } = new URL(card ?? url)

@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import http from 'node:http'
 import https from 'node:https'
 import { json } from 'node:stream/consumers'
-import { ConfigError } from '../host/config.js'
-import type { ClientTls } from '../host/http-call.js'
+import { ConfigError } from '../config/config.js'
+import type { ClientTls } from '../network/http-call.js'
 
 /** An answer of the API. Its body is read once, by `json` or as a stream. */
 export interface ApiAnswer {

@@ -1,7 +1,7 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { Command } from 'commander'
-import { ConfigError } from '../host/config.js'
+import { ConfigError } from '../config/config.js'
 import {
   createAuthority,
   createRequest,

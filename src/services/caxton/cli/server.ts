@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import type { Command } from 'commander'
-import { resolveConfig } from '../host/config.js'
-import type { Settings } from '../host/settings.js'
+import { resolveConfig } from '../config/config.js'
+import type { Settings } from '../config/settings.js'
 
 interface StartFlags {
   readonly config?: string
@@ -30,7 +30,7 @@ const usualFile = (): string | null => (existsSync(usualConfig) ? usualConfig : 
 async function start(flags: StartFlags): Promise<void> {
   const config = resolveConfig(flags.config ?? usualFile(), settingsOf(flags))
   // A node takes a second to load, and no other command needs it.
-  const { Server } = await import('../host/server.js')
+  const { Server } = await import('../server/server.js')
   const server = await Server.start(config, { bootstrap: flags.bootstrap === true })
   console.log(`${config.values['node.id']} answers at ${server.url}`)
   let ending = false

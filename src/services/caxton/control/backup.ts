@@ -1,9 +1,11 @@
 import { createHash } from 'node:crypto'
-import { gunzipSync, gzipSync } from 'node:zlib'
-import { CaxtonError } from '../host/errors.js'
+import path from 'node:path'
+import { promisify } from 'node:util'
+import { gunzip, gzip } from 'node:zlib'
+import { openArchive } from 'clustor/snapshot'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { version } from '../version.js'
-import { openPlace } from './backup-place.js'
 
 /** What is written beside a backup, and kept in the catalog. */
 export interface BackupManifest {
@@ -32,7 +34,7 @@ export async function createBackup(
 ): Promise<BackupManifest> {
   const { index, digest, state, agents } = await readState(host)
   const id = freeId(host, new Date())
-  const bytes = given.compress ? gzipSync(state, { level: 1 }) : state
+  const bytes = given.compress ? await promisify(gzip)(state, { level: 1 }) : state
   const manifest: BackupManifest = {
     id,
     type: 'full',
@@ -40,17 +42,20 @@ export async function createBackup(
     version,
     index,
     digest,
-    destination: given.destination,
+    // A restore runs in another working directory than the node.
+    destination: given.destination.startsWith('s3://')
+      ? given.destination
+      : path.resolve(given.destination),
     file: given.compress ? 'state.bin.gz' : 'state.bin',
     bytes: bytes.length,
     sha256: sha256(bytes),
     compressed: given.compress,
     agents,
   }
-  const place = await openPlace(given.destination, id)
-  await place.write(manifest.file, bytes)
+  const archive = await openArchive(manifest.destination)
+  await archive.put(`${id}/${manifest.file}`, bytes)
   // The manifest is last: a backup without one is not whole.
-  await place.write(manifestName, Buffer.from(JSON.stringify(manifest, null, 2)))
+  await archive.put(`${id}/${manifestName}`, Buffer.from(JSON.stringify(manifest, null, 2)))
   await host.proposals.settle({
     kind: 'set',
     at: Date.now(),
@@ -103,9 +108,16 @@ export async function readBackup(
   destination: string,
   id: string,
 ): Promise<{ manifest: BackupManifest; state: Buffer }> {
-  const place = await openPlace(destination, id)
-  const manifest = JSON.parse((await place.read(manifestName)).toString()) as BackupManifest
-  const bytes = await place.read(manifest.file)
+  const archive = await openArchive(destination)
+  const read = async (name: string): Promise<Buffer> => {
+    const found = await archive.get(`${id}/${name}`)
+    if (found !== null) return found
+    throw new CaxtonError('ERR_NO_BACKUP', 404, `there is no ${id}/${name} in ${destination}`, {
+      help: 'a backup in a folder is on the node that took it; see `caxton backup list`',
+    })
+  }
+  const manifest = JSON.parse((await read(manifestName)).toString()) as BackupManifest
+  const bytes = await read(manifest.file)
   if (bytes.length !== manifest.bytes || sha256(bytes) !== manifest.sha256) {
     throw new CaxtonError(
       'ERR_BACKUP_DAMAGED',
@@ -114,5 +126,5 @@ export async function readBackup(
       { help: 'take another backup' },
     )
   }
-  return { manifest, state: manifest.compressed ? gunzipSync(bytes) : bytes }
+  return { manifest, state: manifest.compressed ? await promisify(gunzip)(bytes) : bytes }
 }

@@ -1,6 +1,6 @@
 import { access, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import type { WorkerPool } from '../agents/pool.js'
+import type { WorkerPool } from '../sandbox/pool.js'
 
 const flagName = 'emergency-stop'
 

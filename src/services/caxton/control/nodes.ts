@@ -1,6 +1,6 @@
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
-import type { Members } from '../host/members.js'
+import type { Members } from '../config/members.js'
 import type { NodeRecord } from '../state/types.js'
 import type { Job, JobRow } from './job.js'
 import { waitUntil } from './job.js'

@@ -1,5 +1,5 @@
 import type { ReplicaId } from 'clustor'
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 
 export const memberActions = ['remove', 'demote', 'promote'] as const

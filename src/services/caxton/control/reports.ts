@@ -1,4 +1,4 @@
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { ownBundle } from '../observe/bundle.js'
 import { hostsOf } from '../security/credentials.js'

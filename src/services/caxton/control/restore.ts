@@ -1,6 +1,7 @@
-import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
+import { readFile, rename, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { CaxtonError } from '../host/errors.js'
+import { openArchive } from 'clustor/snapshot'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import type { BackupManifest } from './backup.js'
 import { catalogPrefix, readBackup, sha256 } from './backup.js'
@@ -27,8 +28,8 @@ export async function prepareRestore(given: {
   const destination = source ?? (await lookUp(id, target))
   const { manifest, state } = await readBackup(destination, id)
   const folder = path.join(path.resolve(target), folderName)
-  await mkdir(folder, { recursive: true })
-  await writeFile(path.join(folder, 'state.bin'), state)
+  // An archive has a file as a whole or not at all: half of a state must never reach the log.
+  await (await openArchive(folder)).put('state.bin', state)
   return manifest
 }
 
@@ -57,7 +58,7 @@ export async function applyRestore(host: Host): Promise<boolean> {
     await host.proposals.storeCode({ sha256: id, offset, totalBytes: state.length, bytes })
   }
   const answer = await host.proposals.settle({ kind: 'restore', at: Date.now(), sha256: id })
-  if (answer.kind !== 'done' || answer.count === 0) throw new Error('the state did not arrive')
+  if (answer.kind !== 'done' || answer.count < 0) throw new Error('the state did not arrive')
   await rename(folder, `${folder}d-${Date.now()}`)
   host.events.tell('info', `Restored ${answer.count} agents from a backup`)
   return true

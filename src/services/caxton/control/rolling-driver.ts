@@ -1,5 +1,5 @@
 import type { Host } from '../host/host.js'
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import { waitUntil } from './job.js'
 import { drain } from './nodes.js'
 import { nextStep, rollbackOf } from './rolling.js'

@@ -1,6 +1,6 @@
 import path from 'node:path'
 import { verifyDirectory } from 'clustor/log'
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 
 interface DigestRow {

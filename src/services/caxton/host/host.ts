@@ -4,17 +4,13 @@ import path from 'node:path'
 import { Node } from 'clustor'
 import type { ClustorError, Partition } from 'clustor'
 import type { AdminRoutes } from 'clustor/admin'
+import type { Registry } from 'prom-client'
 import { Emergency } from '../control/emergency.js'
-import { addReports } from '../control/reports.js'
-import { applyRestore, saveCatalog } from '../control/restore.js'
-import { RollingDriver } from '../control/rolling-driver.js'
 import { AgentLoops } from '../agents/loops.js'
-import { WorkerPool } from '../agents/pool.js'
+import { WorkerPool } from '../sandbox/pool.js'
 import { Outbox } from '../messages/outbox.js'
 import { AgentLogs } from '../observe/agent-logs.js'
 import { Measures } from '../observe/measures.js'
-import { consolePage } from '../observe/console-page.js'
-import { createMetrics } from '../observe/metrics.js'
 import { ResourceMeter } from '../observe/resources.js'
 import { TraceStore } from '../observe/trace-store.js'
 import { Credentials } from '../security/credentials.js'
@@ -23,21 +19,21 @@ import { breakerOf } from '../state/admission.js'
 import { AgentMachine } from '../state/machine.js'
 import type { Message } from '../state/types.js'
 import { version } from '../version.js'
-import { AnswerBoard } from './answers.js'
-import type { Config } from './config.js'
-import { Digests } from './digests.js'
-import { EndedNodes } from './ended-nodes.js'
-import { EventBoard } from './event-board.js'
-import { FrontDoor, callerOf } from './front-door.js'
-import { Gossip } from './gossip.js'
-import { Healing } from './healing.js'
+import { AnswerBoard } from '../messages/answers.js'
+import type { Config } from '../config/config.js'
+import { Digests } from '../observe/digests.js'
+import { EndedNodes } from '../network/ended-nodes.js'
+import { EventBoard } from '../observe/event-board.js'
+import { FrontDoor, callerOf } from '../network/front-door.js'
+import type { MemberMeta } from '../membership/member.js'
+import { Gossip } from '../membership/gossip.js'
 import { Lease } from './leases.js'
-import { advertisedApi, advertisedCluster, memberTable } from './members.js'
-import type { Members } from './members.js'
-import { Peers } from './peers.js'
+import { advertisedApi, advertisedCluster, memberTable } from '../config/members.js'
+import type { Members } from '../config/members.js'
+import { Peers } from '../network/peers.js'
 import { Placement } from './placement.js'
 import { Proposals } from './proposals.js'
-import { Reports } from './reports.js'
+import { Reports } from '../network/reports.js'
 
 const partitionName = 'caxton'
 const proposeTimeoutMs = 15_000
@@ -81,10 +77,11 @@ export class Host {
   lease!: Lease
   loops!: AgentLoops
   gossip!: Gossip
+  /** Resolves when the cluster knows this start of the node. */
+  registered!: Promise<void>
   isOpen = false
   #doors: readonly FrontDoor[] = []
-  #healing!: Healing
-  #rolling!: RollingDriver
+  readonly #listeners: ((events: readonly AppliedEvent[]) => void)[] = []
   readonly #ended: EndedNodes
 
   constructor(config: Config, members: Members, life: Life) {
@@ -106,7 +103,7 @@ export class Host {
   }
 
   /** Opens the node's part of the cluster, and its listeners with these routes. */
-  async open(routes: readonly AdminRoutes[]): Promise<void> {
+  async open(routes: readonly AdminRoutes[], registry: Registry): Promise<void> {
     const { values } = this.config
     await mkdir(this.directory, { recursive: true })
     this.credentials = await Credentials.open(values)
@@ -132,7 +129,7 @@ export class Host {
         routes,
         authenticate: (request) => callerOf(request.raw, values['security.api.keys']),
       },
-      registry: createMetrics(this),
+      registry,
       onProblem: reportProblem,
     })
     await this.#openDoors()
@@ -140,11 +137,16 @@ export class Host {
       stateMachine: () => {
         const machine = new AgentMachine()
         // From the first entry on: what is applied while the node opens belongs to the trace too.
-        machine.onApplied = (events) => this.trace.hear(events)
+        machine.onApplied = (events) => this.#hear(events)
         return machine
       },
     })
     this.#begin()
+  }
+
+  /** Tells what is applied here, for as long as the node is open. */
+  listen(listener: (events: readonly AppliedEvent[]) => void): void {
+    this.#listeners.push(listener)
   }
 
   /** Where the API listens. */
@@ -197,8 +199,6 @@ export class Host {
       this.placement.close()
       this.lease.close()
       this.gossip.close()
-      this.#healing.close()
-      this.#rolling.close()
       this.loops.close()
     }
     this.#ended.close()
@@ -257,29 +257,23 @@ export class Host {
       answerTo: (message, timeoutMs) => this.answerTo(message, timeoutMs),
     })
     this.gossip = new Gossip({
-      peers,
+      node: this.node,
       settings: this.config.values,
       known: () => this.nodes(),
       describe: () => this.#describe(),
       onChange: (id, status) => this.events.tell('info', `${id} is ${status}`),
     })
-    machine.onApplied = (events) => this.#hear(events)
-    addReports(this)
-    this.node.pages.add({ name: 'caxton', key: 'x' }, (about) => consolePage(this, about))
     this.isOpen = true
-    this.#healing = new Healing(this)
-    this.#rolling = new RollingDriver(this)
-    this.#register().catch(() => undefined)
+    this.registered = this.#register()
   }
 
   #hear(events: readonly AppliedEvent[]): void {
     this.trace.hear(events)
+    if (!this.isOpen) return
     this.loops.hear(events)
     this.answers.hear(events)
     this.digests.hear(events)
-    if (events.some((event) => event.kind === 'changed' && event.key?.startsWith('backup:'))) {
-      saveCatalog(this).catch(() => undefined)
-    }
+    for (const listener of this.#listeners) listener(events)
   }
 
   #mayAct(): boolean {
@@ -293,7 +287,7 @@ export class Host {
     return answer.refused.filter((why) => why !== null && why !== 'duplicate').length
   }
 
-  #describe(): ReturnType<ConstructorParameters<typeof Gossip>[0]['describe']> {
+  #describe(): MemberMeta {
     this.resources.sample()
     const { cpuPercent, memoryBytes, memoryLimitBytes } = this.resources.read()
     const agents = this.agentsHere().length
@@ -303,7 +297,7 @@ export class Host {
       cpuPercent,
       memoryBytes,
       memoryLimitBytes,
-      certificateExpiresAt: null,
+      certificateExpiresAt: this.credentials?.expiresAt ?? null,
     }
   }
 
@@ -318,10 +312,7 @@ export class Host {
         () => true,
         () => false,
       )
-      if (done) {
-        await applyRestore(this)
-        return
-      }
+      if (done) return
       await new Promise((resolve) => setTimeout(resolve, 500))
     }
   }

@@ -1,6 +1,6 @@
 import type { Partition } from 'clustor'
 import type { AgentMachine } from '../state/machine.js'
-import type { Peers } from './peers.js'
+import type { Peers } from '../network/peers.js'
 
 /** From the moment of asking a node may act for its agents so long; the leader gives them away only later than that. */
 export const leaseMs = 10_000

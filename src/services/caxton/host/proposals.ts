@@ -3,8 +3,8 @@ import type { LogIndex, Partition } from 'clustor'
 import type { Answer, CodePart, Command } from '../state/commands.js'
 import { decodeAnswer, encodeCode, encodeCommand } from '../state/commands.js'
 import type { AgentMachine } from '../state/machine.js'
-import { CaxtonError, noLeader } from './errors.js'
-import type { Peers } from './peers.js'
+import { CaxtonError, noLeader } from '../base/errors.js'
+import type { Peers } from '../network/peers.js'
 
 /** An answer with the index of its entry: a read there sees the change. */
 export interface Proposed {

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { contentCharactersMax } from '../agents/effects.js'
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import { performatives } from '../state/types.js'
 import type { Message, Performative } from '../state/types.js'
 

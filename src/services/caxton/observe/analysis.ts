@@ -1,4 +1,4 @@
-import { CaxtonError } from '../host/errors.js'
+import { CaxtonError } from '../base/errors.js'
 import { stepOf } from './timeline.js'
 import type { Step } from './timeline.js'
 import type { TraceStore, Traced } from './trace-store.js'

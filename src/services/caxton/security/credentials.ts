@@ -3,8 +3,8 @@ import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { createSecureContext } from 'node:tls'
 import type { SecureContext } from 'node:tls'
-import { CaxtonError } from '../host/errors.js'
-import type { Settings } from '../host/settings.js'
+import { CaxtonError } from '../base/errors.js'
+import type { Settings } from '../config/settings.js'
 import { createRequest, expiryOf, signRequest } from './certificates.js'
 
 /** The certificate with which a node is a server and a client to the others; it can change while the node runs. */

@@ -27,8 +27,6 @@ export class AgentMachine implements StateMachine {
   readonly post = new Post(this.residents, this.settings, (event) => this.#tell(event))
   /** Hears what a batch did, on this node, after it is applied. Not part of the state. */
   onApplied: (events: readonly AppliedEvent[]) => void = () => undefined
-  /** Answers a remote query; the node that hosts the machine sets it, because leases need a clock. */
-  onQuery: (request: Uint8Array) => Uint8Array = () => new Uint8Array()
   #events: AppliedEvent[] = []
   #index = 0
 
@@ -38,10 +36,6 @@ export class AgentMachine implements StateMachine {
     this.#events = []
     this.onApplied(events)
     return answers
-  }
-
-  query(request: Uint8Array): Uint8Array {
-    return this.onQuery(request)
   }
 
   agents(): Agent[] {
@@ -82,16 +76,20 @@ export class AgentMachine implements StateMachine {
   }
 
   /** Takes the state of a backup in place of this one. Nodes stay who they are; agents get epochs above all earlier ones, so that
-   *  nothing from before the restore can have an effect after it. */
+   *  nothing from before the restore can have an effect after it.
+   *  @returns the number of agents; -1 when the state was not stored. */
   #restoreFrom(sha256: string): number {
     const saved = this.codes.get(sha256)
-    if (saved === undefined) return 0
+    if (saved === undefined) return -1
     const nodes = [...this.nodes]
+    const removed = [...this.removed]
     const backups = [...this.settings].filter(([key]) => key.startsWith('backup:'))
     const epochs = new Map(this.agents().map(({ name, epoch }) => [name, epoch]))
     this.#clear()
     for (const record of readAllRecords(saved)) this.#read(record)
     this.nodes.clear()
+    this.removed.clear()
+    for (const id of removed) this.removed.add(id)
     for (const [id, node] of nodes) this.nodes.set(id, node)
     for (const [key, value] of backups) this.settings.set(key, value)
     for (const agent of this.residents.values()) {

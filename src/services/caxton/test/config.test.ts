@@ -2,8 +2,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
-import { durationMs, resolveConfig } from '../host/config.js'
-import { settings } from '../host/settings.js'
+import { durationMs, resolveConfig } from '../config/config.js'
+import { settings } from '../config/settings.js'
 
 const folder = mkdtempSync(path.join(tmpdir(), 'caxton-config-'))
 let count = 0

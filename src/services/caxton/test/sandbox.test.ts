@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { defaultLimits } from '../agents/deploy.js'
-import { limitMemory } from '../agents/memory-limit.js'
-import { WorkerPool } from '../agents/pool.js'
-import type { Ran } from '../agents/pool.js'
-import type { Progress, SandboxPlan } from '../agents/protocol.js'
+import { limitMemory } from '../sandbox/memory-limit.js'
+import { WorkerPool } from '../sandbox/pool.js'
+import type { Ran } from '../sandbox/pool.js'
+import type { Progress, SandboxPlan } from '../sandbox/protocol.js'
 import type { Message } from '../state/types.js'
 
 const turnMs = 1_000

@@ -8,7 +8,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { stringify } from 'yaml'
-import { HttpCaller } from '../../host/http-call.js'
+import { HttpCaller } from '../../network/http-call.js'
 
 const main = fileURLToPath(new URL('../../cli/main.js', import.meta.url))
 const names = ['node-1', 'node-2', 'node-3'] as const

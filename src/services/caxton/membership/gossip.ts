@@ -1,16 +1,16 @@
-import type { MemberMeta } from '../membership/member.js'
-import { Swim } from '../membership/swim.js'
-import type { Member, SwimMessage, SwimOutput } from '../membership/swim.js'
+import type { Node, NodeChannel } from 'clustor'
+import type { MemberMeta } from './member.js'
+import { Swim } from './swim.js'
+import type { Member, SwimMessage, SwimOutput } from './swim.js'
 import { Latency } from '../observe/latency.js'
-import type { Peers } from './peers.js'
-import type { Settings } from './settings.js'
+import type { Settings } from '../config/settings.js'
 
 const tickMs = 100
 const describeEveryMs = 2_000
 const helpers = 3
 
 interface GossipPorts {
-  readonly peers: Peers
+  readonly node: Node
   readonly settings: Settings
   /** Nodes that the cluster knows, with their addresses. */
   readonly known: () => readonly { readonly id: string; readonly address: string }[]
@@ -18,20 +18,23 @@ interface GossipPorts {
   readonly onChange: (id: string, status: Member['status']) => void
 }
 
-/** Gives the membership its clock and its network: messages travel as calls between nodes. */
+/** Gives the membership its clock and its network: messages travel over the engine's authenticated connections. */
 export class Gossip {
   readonly #ports: GossipPorts
   readonly #swim: Swim
+  readonly #channel: NodeChannel
+  /** The latest ping to each node. */
+  readonly #pings = new Map<string, { probe: number; sentAt: number }>()
   readonly #timer: NodeJS.Timeout
   readonly #roundTrips = new Latency()
   #describedAt = 0
 
   constructor(ports: GossipPorts) {
-    const { peers, settings } = ports
+    const { node, settings } = ports
     this.#ports = ports
     this.#swim = new Swim(
       // Seconds since 1970: a node that starts again is news to who saw its earlier life fail.
-      { id: peers.self, address: '', incarnation: Math.floor(Date.now() / 1_000) },
+      { id: node.nodeId, address: '', incarnation: Math.floor(Date.now() / 1_000) },
       {
         probeIntervalMs: settings['coordination.cluster.probe_interval'],
         probeTimeoutMs: settings['coordination.cluster.probe_timeout'],
@@ -42,6 +45,12 @@ export class Gossip {
       },
       Math.random,
     )
+    this.#channel = node.channel('caxton-gossip', {
+      // The connection says who speaks, whatever the message claims.
+      receive: (from, payload) =>
+        this.#receive({ ...(JSON.parse(String(payload)) as SwimMessage), from }),
+      disconnected: (id) => this.#execute(this.#swim.probeNow(Date.now(), id)),
+    })
     this.#timer = setInterval(() => this.#tick(), tickMs)
   }
 
@@ -54,12 +63,17 @@ export class Gossip {
     return this.#roundTrips.read()?.averageMs ?? 0
   }
 
-  receive(message: SwimMessage): void {
-    this.#execute(this.#swim.receive(Date.now(), message))
-  }
-
   close(): void {
     clearInterval(this.#timer)
+    this.#channel.close()
+  }
+
+  #receive(message: SwimMessage): void {
+    const ping = this.#pings.get(message.from)
+    if (message.kind === 'ack' && message.probe === ping?.probe) {
+      this.#roundTrips.record(performance.now() - ping.sentAt)
+    }
+    this.#execute(this.#swim.receive(Date.now(), message))
   }
 
   #tick(): void {
@@ -67,7 +81,7 @@ export class Gossip {
     const known = this.#ports.known()
     for (const member of known) this.#swim.introduce(now, member)
     for (const { id } of this.members()) {
-      if (id !== this.#ports.peers.self && !known.some((member) => member.id === id)) {
+      if (id !== this.#ports.node.nodeId && !known.some((member) => member.id === id)) {
         this.#swim.forget(id)
       }
     }
@@ -87,11 +101,8 @@ export class Gossip {
 
   /** A message that does not arrive is what the protocol is made for. */
   #send(to: string, message: SwimMessage): void {
-    const sentAt = performance.now()
-    const timeoutMs = this.#ports.settings['coordination.cluster.probe_timeout']
-    this.#ports.peers.call(to, 'gossip', message, { timeoutMs }).then(
-      () => this.#roundTrips.record(performance.now() - sentAt),
-      () => undefined,
-    )
+    if (message.kind === 'ping')
+      this.#pings.set(to, { probe: message.probe, sentAt: performance.now() })
+    this.#channel.send(to, Buffer.from(JSON.stringify(message)))
   }
 }

@@ -1,18 +1,21 @@
 import { rename } from 'node:fs/promises'
 import path from 'node:path'
 import { apiRoutes } from '../api/routes.js'
-import type { Config } from './config.js'
+import type { Config } from '../config/config.js'
+import { createMetrics } from '../observe/metrics.js'
+import { beginDuties } from './duties.js'
 import { findMembers } from './founding.js'
-import { Host } from './host.js'
-import { HttpCaller } from './http-call.js'
-import { IdleListener } from './idle-listener.js'
-import type { Members } from './members.js'
+import { Host } from '../host/host.js'
+import { HttpCaller } from '../network/http-call.js'
+import { IdleListener } from '../network/idle-listener.js'
+import type { Members } from '../config/members.js'
 
 /** The life of a node's process: open, or standing by with everything closed but a small listener. */
 export class Server {
   readonly #config: Config
   readonly #members: Members
   #host: Host | null = null
+  #endDuties: (() => void) | null = null
   #idle: IdleListener | null = null
 
   private constructor(config: Config, members: Members) {
@@ -31,6 +34,7 @@ export class Server {
   }
 
   async close(): Promise<void> {
+    this.#endDuties?.()
     await this.#idle?.close()
     await this.#host?.close()
     this.#idle = null
@@ -42,7 +46,8 @@ export class Server {
       standBy: () => this.#standBy(),
       rebuild: () => this.#rebuild(),
     })
-    await host.open([apiRoutes(host)])
+    await host.open([apiRoutes(host)], createMetrics(host))
+    this.#endDuties = beginDuties(host)
     this.#host = host
   }
 

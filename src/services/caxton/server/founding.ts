@@ -1,12 +1,12 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { Credentials } from '../security/credentials.js'
-import { CaxtonError } from './errors.js'
-import { HttpCaller } from './http-call.js'
-import { IdleListener } from './idle-listener.js'
-import { advertisedApi, advertisedCluster } from './members.js'
-import type { Members } from './members.js'
-import type { MemberSetting, Settings } from './settings.js'
+import { CaxtonError } from '../base/errors.js'
+import { HttpCaller } from '../network/http-call.js'
+import { IdleListener } from '../network/idle-listener.js'
+import { advertisedApi, advertisedCluster } from '../config/members.js'
+import type { Members } from '../config/members.js'
+import type { MemberSetting, Settings } from '../config/settings.js'
 
 const fileName = 'members.json'
 const pollMs = 1_000

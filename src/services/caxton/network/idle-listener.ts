@@ -4,7 +4,7 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { json } from 'node:stream/consumers'
 import type { Socket } from 'node:net'
 import type { Credentials } from '../security/credentials.js'
-import { CaxtonError } from './errors.js'
+import { CaxtonError } from '../base/errors.js'
 import { FrontDoor, callerOf, isOfThisMachine } from './front-door.js'
 
 type Handler = (body: Record<string, unknown>) => unknown

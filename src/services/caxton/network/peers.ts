@@ -1,4 +1,4 @@
-import { CaxtonError } from './errors.js'
+import { CaxtonError } from '../base/errors.js'
 import { HttpCaller } from './http-call.js'
 import type { ClientTls } from './http-call.js'
 

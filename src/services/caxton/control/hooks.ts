@@ -1,7 +1,7 @@
 import { exec } from 'node:child_process'
 import { promisify } from 'node:util'
-import { CaxtonError } from './errors.js'
-import type { Settings } from './settings.js'
+import { CaxtonError } from '../base/errors.js'
+import type { Settings } from '../config/settings.js'
 
 export interface HookRequest {
   readonly hook: 'restart' | 'upgrade'

@@ -1,0 +1,32 @@
+import { catalogPrefix } from '../control/backup.js'
+import { Healing } from '../control/healing.js'
+import { addReports } from '../control/reports.js'
+import { applyRestore, saveCatalog } from '../control/restore.js'
+import { RollingDriver } from '../control/rolling-driver.js'
+import type { Host } from '../host/host.js'
+import { consolePage } from '../observe/console-page.js'
+import type { AppliedEvent } from '../state/events.js'
+
+/** Begins what an open node does for its operators, beside running agents. @returns ends it. */
+export function beginDuties(host: Host): () => void {
+  const warn = (what: string) => (error: unknown) => {
+    const text = `${what}: ${(error as Error).message}`
+    host.events.tell('warning', text)
+    console.error(text)
+  }
+  addReports(host)
+  host.node.pages.add({ name: 'caxton', key: 'x' }, (about) => consolePage(host, about))
+  host.listen((events) => {
+    if (events.some(changesCatalog))
+      saveCatalog(host).catch(warn('The list of backups was not saved'))
+  })
+  host.registered.then(() => applyRestore(host)).catch(warn('The backup was not restored'))
+  const running = [new Healing(host), new RollingDriver(host)]
+  return () => {
+    for (const duty of running) duty.close()
+  }
+}
+
+const changesCatalog = (event: AppliedEvent): boolean =>
+  event.kind === 'restored' ||
+  (event.kind === 'changed' && event.key?.startsWith(catalogPrefix) === true)
