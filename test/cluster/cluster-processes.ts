@@ -1,152 +1,101 @@
 import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
-import { once } from 'node:events'
-import path from 'node:path'
-import { fileURLToPath } from 'node:url'
+import type { Serializable } from 'node:child_process'
 
-import { Client } from '../../src/client.js'
-import type { MemberAddresses, NodeOptions } from '../../src/index.js'
-import { freeAddresses } from '../support/free-addresses.js'
+import type { NodeOptions } from '../../src/index.js'
+import { Loopback } from './network/loopback.js'
+import type { Hosts } from './network/network.js'
+import { Processes } from './processes.js'
 
-const programOf = (name: string): string => fileURLToPath(new URL(name, import.meta.url))
-const names = ['n1', 'n2', 'n3'] as const
-
-/** What a node says about its partition, as far as the tests look. */
-export interface SeenStatus {
-  readonly role: string
-  readonly term: number
-  readonly leader: string | null
-  readonly appliedIndex: number
-  readonly lastIndex: number
+interface Plan {
+  /** Nodes that found the cluster, `n1` and so on. Default: 3. */
+  readonly founderCount: number
+  /** Further nodes in the table of members, which a test starts and adds itself. */
+  readonly joinerCount: number
+  /** What each runs, a file beside this one. */
+  readonly program: string
+  /** Default: loopback. A network stays its owner's, and is closed after the cluster. */
+  readonly hosts: Hosts
 }
 
-/** Three node processes on loopback that can be killed and started again. */
-export class ClusterProcesses {
-  readonly #directory: string
-  readonly #members: Readonly<Record<string, MemberAddresses>>
-  readonly #running = new Map<string, ChildProcess>()
+/** Programs that embed a node each, and have no control plane. */
+export class ClusterProcesses extends Processes {
   readonly #options: Partial<NodeOptions>
-  readonly #program: string
+  readonly #plan: Plan
 
-  /** Each node has its data in a folder of its name.
-   *  @param program what each runs; it says `ready` to its parent. */
+  /** Resolves when all founders have recovered their logs and listen. */
   static async start(
     directory: string,
     options: Partial<NodeOptions> = {},
-    program = 'cluster-node.js',
+    given: Partial<Plan> = {},
   ): Promise<ClusterProcesses> {
-    const addresses = await freeAddresses(2 * names.length)
-    const members = Object.fromEntries(
-      names.map((name, at) => [
-        name,
-        { listen: addresses[2 * at] ?? '', clientListen: addresses[2 * at + 1] ?? '' },
-      ]),
-    )
-    const cluster = new ClusterProcesses(directory, members, options, program)
-    await Promise.all(names.map((name) => cluster.startNode(name)))
-    return cluster
+    const plan = { founderCount: 3, joinerCount: 0, program: 'cluster-node.js', ...given }
+    const hosts = given.hosts ?? (await Loopback.open(plan.founderCount + plan.joinerCount))
+    const cluster = new ClusterProcesses(directory, options, { ...plan, hosts })
+    const founders = cluster.names.slice(0, plan.founderCount)
+    try {
+      await Promise.all(founders.map((name) => cluster.startNode(name)))
+      return cluster
+    } catch (error) {
+      await cluster.killAll()
+      throw error
+    }
   }
 
-  private constructor(
-    directory: string,
-    members: Readonly<Record<string, MemberAddresses>>,
-    options: Partial<NodeOptions>,
-    program: string,
-  ) {
-    this.#directory = directory
-    this.#members = members
+  private constructor(directory: string, options: Partial<NodeOptions>, plan: Plan) {
+    const length = plan.founderCount + plan.joinerCount
+    const names = Array.from({ length }, (_, at) => `n${at + 1}`)
+    super(directory, names, plan.hosts)
     this.#options = options
-    this.#program = programOf(program)
-  }
-
-  get names(): readonly string[] {
-    return names
-  }
-
-  get endpoints(): readonly string[] {
-    return names.map((name) => this.endpoint(name))
-  }
-
-  endpoint(name: string): string {
-    return this.#members[name]?.clientListen ?? ''
+    this.#plan = plan
   }
 
   /** Resolves when the node has recovered its log and listens. */
   async startNode(name: string): Promise<void> {
-    const options = {
+    const { program, before } = this.#plan.hosts.launcher(this.names.indexOf(name))
+    const file = new URL(this.#plan.program, import.meta.url)
+    const child = fork(file, [JSON.stringify(this.#optionsOf(name))], {
+      execPath: program,
+      execArgv: [...before],
+      stdio: ['ignore', 2, 2, 'ipc'],
+      // Ctrl-C is for this process, which ends the run in good order.
+      detached: true,
+    })
+    await this.adopt(name, child).heard((message) => message === 'ready')
+  }
+
+  /** Sends the program of a node a message, and resolves with its answer. */
+  tell(name: string, message: Serializable): Promise<unknown> {
+    this.process(name).child.send(message)
+    return this.process(name).heard((said) => problemIn(said) === undefined)
+  }
+
+  /** Resolves when a node has reported a problem with this code. */
+  async untilProblem(name: string, code: string): Promise<void> {
+    await this.process(name).heard((said) => problemIn(said) === code)
+  }
+
+  /** Asks the node to close and waits for the process to end by itself; returns its exit code. */
+  close(name: string): Promise<number | null> {
+    this.process(name).child.send('close')
+    return this.process(name).ended()
+  }
+
+  #optionsOf(name: string): NodeOptions {
+    const members = Object.entries(this.membersFor(name)).map(
+      ([peer, addresses], at) =>
+        [peer, { ...addresses, replica: at + 1, joins: at >= this.#plan.founderCount }] as const,
+    )
+    return {
       cluster: 'kill',
       nodeId: name,
-      dataDir: path.join(this.#directory, name),
-      members: this.#members,
+      dataDir: this.dataDir(name),
+      members: Object.fromEntries(members),
       durability: 'group',
       segmentBytes: 4 * 1024 * 1024,
       ...this.#options,
     }
-    const child = fork(this.#program, [JSON.stringify(options)], { stdio: ['ignore', 2, 2, 'ipc'] })
-    this.#running.set(name, child)
-    const [outcome] = (await Promise.race([
-      once(child, 'message'),
-      once(child, 'exit'),
-    ])) as unknown[]
-    if (outcome !== 'ready')
-      throw new Error(`${name} ended with ${String(outcome)} before it was ready`)
-  }
-
-  /** Says something to the program of a node, and resolves with what it says next. */
-  async ask(name: string, message: string): Promise<unknown> {
-    const child = this.#running.get(name)
-    if (child === undefined) throw new Error(`${name} does not run`)
-    const answered = once(child, 'message')
-    child.send(message)
-    const [answer] = (await answered) as unknown[]
-    return answer
-  }
-
-  signal(name: string, signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#running.get(name)?.kill(signal)
-  }
-
-  /** SIGKILL: nothing of it runs on. */
-  async kill(name: string): Promise<void> {
-    const child = this.#running.get(name)
-    if (child === undefined) return
-    this.#running.delete(name)
-    const gone = once(child, 'exit')
-    child.kill('SIGKILL')
-    await gone
-  }
-
-  /** Asks the node to close and waits for the process to end by itself; returns its exit code. */
-  async close(name: string): Promise<number | null> {
-    const child = this.#running.get(name)
-    if (child === undefined) return null
-    this.#running.delete(name)
-    const gone = once(child, 'exit')
-    child.send('close')
-    const [code] = (await gone) as [number | null]
-    return code
-  }
-
-  async killAll(): Promise<void> {
-    for (const name of names) await this.kill(name)
-  }
-
-  /** The leader's name, as soon as the cluster agrees on one. */
-  async leader(): Promise<string> {
-    for (;;) {
-      for (const name of this.#running.keys()) {
-        const status = await this.status(name)
-        if (status.role === 'leader') return name
-      }
-    }
-  }
-
-  async status(name: string): Promise<SeenStatus> {
-    const client = await Client.connect({ endpoints: [this.endpoint(name)] })
-    try {
-      return (await client.status({ partition: 'default' })) as SeenStatus
-    } finally {
-      await client.close()
-    }
   }
 }
+
+const problemIn = (message: unknown): string | undefined =>
+  (message as { readonly problem?: string }).problem

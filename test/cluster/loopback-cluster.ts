@@ -5,10 +5,11 @@ import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { decodeCommand, encodeCommand } from '../../src/key-value/codec.js'
 import type { ClustorError } from '../../src/base/errors.js'
 import { Node } from '../../src/node/node.js'
-import type { MemberAddresses, NodeOptions } from '../../src/node/node-options.js'
+import type { NodeOptions } from '../../src/node/node-options.js'
 import type { Partition } from '../../src/replica/replica.js'
-import { freeAddresses } from '../support/free-addresses.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
+import { Layout } from './layout.js'
+import { Loopback } from './network/loopback.js'
 
 export const partitionName = 'default'
 
@@ -16,43 +17,25 @@ export const partitionName = 'default'
 const segmentBytes = 1024 * 1024
 
 /** Three nodes in this process, on real logs and loopback connections. */
-export class LoopbackCluster {
-  readonly #directory: string
-  readonly #members: Readonly<Record<string, MemberAddresses>>
+export class LoopbackCluster extends Layout {
   readonly #open = new Map<string, Node>()
   readonly problems: ClustorError[] = []
 
   static async create(names: readonly string[] = ['n1', 'n2', 'n3']): Promise<LoopbackCluster> {
     const directory = await mkdtemp(path.join(directoryOnDisk(), 'clustor-node-'))
-    const addresses = await freeAddresses(2 * names.length)
-    const members = Object.fromEntries(
-      names.map((name, at) => [
-        name,
-        { listen: addresses[2 * at] ?? '', clientListen: addresses[2 * at + 1] ?? '' },
-      ]),
-    )
-    return new LoopbackCluster(directory, members)
-  }
-
-  private constructor(directory: string, members: Readonly<Record<string, MemberAddresses>>) {
-    this.#directory = directory
-    this.#members = members
-  }
-
-  get names(): readonly string[] {
-    return Object.keys(this.#members)
+    return new LoopbackCluster(directory, names, await Loopback.open(names.length))
   }
 
   get clientAddresses(): readonly string[] {
-    return Object.values(this.#members).map(({ clientListen }) => clientListen)
+    return this.endpoints
   }
 
   options(name: string, more: Partial<NodeOptions> = {}): NodeOptions {
     return {
       cluster: 'test',
       nodeId: name,
-      dataDir: path.join(this.#directory, name),
-      members: this.#members,
+      dataDir: this.dataDir(name),
+      members: this.membersFor(name),
       segmentBytes,
       onProblem: (error) => this.problems.push(error),
       ...more,
@@ -106,7 +89,7 @@ export class LoopbackCluster {
 
   async remove(): Promise<void> {
     for (const name of [...this.#open.keys()]) await this.stop(name)
-    await rm(this.#directory, { recursive: true, force: true })
+    await rm(this.directory, { recursive: true, force: true })
   }
 }
 

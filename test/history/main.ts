@@ -6,7 +6,7 @@ import path from 'node:path'
 import { parseArgs } from 'node:util'
 
 import { isNemesis } from './nemesis.js'
-import { networkNames } from './network.js'
+import { networkNames } from '../cluster/network/network.js'
 import { runHistory } from './run-history.js'
 
 const { values } = parseArgs({

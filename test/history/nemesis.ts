@@ -2,8 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 import { integerBetween } from '../../src/base/random.js'
 import type { Random } from '../../src/base/random.js'
-import type { Cluster } from './cluster.js'
-import type { SmallDisk } from './small-disk.js'
+import type { ClusterProcesses } from '../cluster/cluster-processes.js'
+import type { Network } from '../cluster/network/network.js'
+import type { SmallDisk } from '../cluster/small-disk.js'
 
 export const nemesisNames = ['kill', 'pause', 'partition', 'disk-full'] as const
 export type NemesisName = (typeof nemesisNames)[number]
@@ -11,21 +12,29 @@ export type NemesisName = (typeof nemesisNames)[number]
 export const isNemesis = (name: string): name is NemesisName =>
   (nemesisNames as readonly string[]).includes(name)
 
+/** What faults are made on. */
+export interface Victims {
+  readonly cluster: ClusterProcesses
+  readonly network: Network
+  /** Of the nodes that have one that can be filled. */
+  readonly disks: ReadonlyMap<string, SmallDisk>
+}
+
 /** Makes one fault after the other on a real cluster, and undoes each before the next. */
 export class Nemesis {
   readonly counts: Record<NemesisName, number> = { kill: 0, pause: 0, partition: 0, 'disk-full': 0 }
-  readonly #cluster: Cluster
+  readonly #cluster: ClusterProcesses
+  readonly #network: Network
   readonly #disks: ReadonlyMap<string, SmallDisk>
   readonly #random: Random
   readonly #kinds: readonly NemesisName[]
 
-  /** @param disks of the nodes that have one that can be filled. */
   constructor(
-    cluster: Cluster,
-    disks: ReadonlyMap<string, SmallDisk>,
+    { cluster, network, disks }: Victims,
     { random, kinds }: { readonly random: Random; readonly kinds: readonly NemesisName[] },
   ) {
     this.#cluster = cluster
+    this.#network = network
     this.#disks = disks
     this.#random = random
     this.#kinds = kinds
@@ -54,9 +63,12 @@ export class Nemesis {
         this.#cluster.signal(name, 'SIGCONT')
         break
       case 'partition':
-        this.#cluster.isolate(name, this.#anyOf(this.#cluster.directions))
+        this.#network.isolate(
+          this.#cluster.names.indexOf(name),
+          this.#anyOf(this.#network.directions),
+        )
         await sleep(durationMs)
-        this.#cluster.heal()
+        this.#network.heal()
         break
       case 'disk-full': {
         const disk = this.#disks.get(name)

@@ -2,13 +2,13 @@ import { SeededRandom } from '../../src/base/random.js'
 import { checkLinearizability } from '../sim/checkers/linearizability.js'
 import type { Verdict } from '../sim/checkers/linearizability.js'
 import type { Operation } from '../sim/history.js'
-import { Cluster } from './cluster.js'
+import { ClusterProcesses } from '../cluster/cluster-processes.js'
 import { Nemesis } from './nemesis.js'
-import type { NemesisName } from './nemesis.js'
-import { openNetwork } from './network.js'
-import type { NetworkName } from './network.js'
+import type { NemesisName, Victims } from './nemesis.js'
+import { openNetwork } from '../cluster/network/open-network.js'
+import type { NetworkName } from '../cluster/network/network.js'
 import { Recorder } from './recorder.js'
-import { SmallDisk } from './small-disk.js'
+import { SmallDisk } from '../cluster/small-disk.js'
 
 export interface HistoryOptions {
   readonly nodeCount: number
@@ -33,6 +33,14 @@ export interface HistoryReport {
 
 const clientCount = 6
 
+const settings = {
+  segmentBytes: 1024 * 1024,
+  // A disk that can be filled is small: it lasts eight times as long with small blocks.
+  blockAlignmentBytes: 512,
+  // A disk that can be filled is a file system in memory; processes die here, machines do not.
+  unsafeFileSystem: true,
+}
+
 /** Lets clients work on a cluster of real processes under faults, and judges what they saw. */
 export async function runHistory(options: HistoryOptions): Promise<HistoryReport> {
   const { nodeCount, kinds, directory } = options
@@ -40,11 +48,12 @@ export async function runHistory(options: HistoryOptions): Promise<HistoryReport
   try {
     const network = await openNetwork(nodeCount, options.network)
     try {
-      const cluster = await Cluster.start(directory, nodeCount, network)
+      const plan = { founderCount: nodeCount, hosts: network }
+      const cluster = await ClusterProcesses.start(directory, settings, plan)
       try {
-        return { ...(await record(cluster, disks, options)), network: network.name }
+        return { ...(await record({ cluster, network, disks }, options)), network: network.name }
       } finally {
-        await cluster.close()
+        await cluster.killAll()
       }
     } finally {
       network.close()
@@ -55,13 +64,12 @@ export async function runHistory(options: HistoryOptions): Promise<HistoryReport
 }
 
 async function record(
-  cluster: Cluster,
-  disks: ReadonlyMap<string, SmallDisk>,
+  victims: Victims,
   { seconds, kinds, seed, signal }: HistoryOptions,
 ): Promise<Omit<HistoryReport, 'network'>> {
   const random = new SeededRandom(seed)
-  const nemesis = new Nemesis(cluster, disks, { random, kinds })
-  const { endpoints } = cluster
+  const nemesis = new Nemesis(victims, { random, kinds })
+  const { endpoints } = victims.cluster
   const startedNs = process.hrtime.bigint()
   const recorders = Array.from({ length: clientCount }, (_, at) => {
     const own = new SeededRandom(random.nextUint32())

@@ -4,10 +4,11 @@ import { Client } from '../../src/client.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
+const threaded = { program: 'thread-node-child.js' }
 const patient = { timeoutMs: 60_000 }
 
 test('a program that blocks its event loop for two seconds keeps the leadership of its node, which goes on', async (t) => {
-  const cluster = await ClusterProcesses.start(temporaryDirectory(t), {}, 'thread-node-child.js')
+  const cluster = await ClusterProcesses.start(temporaryDirectory(t), {}, threaded)
   t.teardown(() => cluster.killAll())
   const client = await Client.connect({ endpoints: cluster.endpoints })
   t.teardown(() => client.close())
@@ -16,7 +17,7 @@ test('a program that blocks its event loop for two seconds keeps the leadership 
   const { term } = await cluster.status(leader)
 
   let isBlocked = true
-  const blocked = cluster.ask(leader, 'block').finally(() => (isBlocked = false))
+  const blocked = cluster.tell(leader, 'block').finally(() => (isBlocked = false))
   let writes = 0
   while (isBlocked) {
     await client.propose('default', Buffer.from('meanwhile'), patient)
@@ -31,20 +32,20 @@ test('a program that blocks its event loop for two seconds keeps the leadership 
 test('a leader that stood still as a whole, its thread too, reads nothing that its successor has replaced', async (t) => {
   const settings = { leaseMs: 400, electionTimeoutMsMin: 600, electionTimeoutMsMax: 900 }
   const directory = temporaryDirectory(t)
-  const cluster = await ClusterProcesses.start(directory, settings, 'thread-node-child.js')
+  const cluster = await ClusterProcesses.start(directory, settings, threaded)
   t.teardown(() => cluster.killAll())
   const client = await Client.connect({ endpoints: cluster.endpoints })
   await client.propose('default', Buffer.from('new'), patient)
   await client.close()
   const leader = await cluster.leader()
-  t.is(await cluster.ask(leader, 'read'), 1)
+  t.is(await cluster.tell(leader, 'read'), 1)
 
   cluster.signal(leader, 'SIGSTOP')
   const others = cluster.names.filter((name) => name !== leader).map((n) => cluster.endpoint(n))
   const successor = await Client.connect({ endpoints: others })
   t.teardown(() => successor.close())
   await successor.propose('default', Buffer.from('new'), patient)
-  const read = cluster.ask(leader, 'read')
+  const read = cluster.tell(leader, 'read')
   cluster.signal(leader, 'SIGCONT')
 
   t.true([2, 'ERR_NOT_LEADER'].includes((await read) as number | string), String(await read))

@@ -6,7 +6,7 @@ import type { Browser, Page } from 'playwright-core'
 
 import { Client } from '../../src/client.js'
 import { createAuthority, issueCertificate } from '../../src/security.js'
-import { SmallDisk } from '../history/small-disk.js'
+import { SmallDisk } from '../cluster/small-disk.js'
 import { LoopbackCluster } from '../cluster/loopback-cluster.js'
 import { findProgram } from '../support/find-program.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import test from 'ava'
-import { SmallDisk } from '../history/small-disk.js'
+import { SmallDisk } from '../cluster/small-disk.js'
 import { clustor, startCommand, withDirectory } from '../cluster/command.js'
 
 test('a full disk is told by the node and by status, which does not end with 0', async (t) => {

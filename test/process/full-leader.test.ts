@@ -2,7 +2,7 @@ import path from 'node:path'
 import test from 'ava'
 
 import { Client } from '../../src/client.js'
-import { SmallDisk } from '../history/small-disk.js'
+import { SmallDisk } from '../cluster/small-disk.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
 

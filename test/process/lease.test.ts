@@ -2,8 +2,8 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { Client } from '../../src/client.js'
-import { Cluster } from '../history/cluster.js'
-import { LinkNetwork } from '../history/link-network.js'
+import { ClusterProcesses } from '../cluster/cluster-processes.js'
+import { LinkNetwork } from '../cluster/network/link-network.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 /** A leader that stood still keeps its leadership here: what it answers is left to its lease. */
@@ -28,22 +28,27 @@ test('L03: a leader that was stopped for longer than its lease answers no read, 
   t.teardown(() => {
     network.close()
   })
-  const cluster = await Cluster.start(temporaryDirectory(t), nodeCount, network, settings)
-  t.teardown(() => cluster.close())
-  for (let round = 1; round <= roundCount; round++) await stopAndRead(t, cluster, round)
+  const cluster = await ClusterProcesses.start(temporaryDirectory(t), settings, { hosts: network })
+  t.teardown(() => cluster.killAll())
+  for (let round = 1; round <= roundCount; round++) await stopAndRead(t, cluster, network, round)
 })
 
-async function stopAndRead(t: ExecutionContext, cluster: Cluster, round: number): Promise<void> {
+async function stopAndRead(
+  t: ExecutionContext,
+  cluster: ClusterProcesses,
+  network: LinkNetwork,
+  round: number,
+): Promise<void> {
   const leader = await leaseHolder(cluster)
-  const ofLeader = await connect(t, [endpointOf(cluster, leader)])
+  const ofLeader = await connect(t, [cluster.endpoint(leader)])
   const ofOthers = await connect(
     t,
-    cluster.endpoints.filter((endpoint) => endpoint !== endpointOf(cluster, leader)),
+    cluster.endpoints.filter((endpoint) => endpoint !== cluster.endpoint(leader)),
   )
   await ofLeader.keyValue('default').put('key', `old ${round}`, patient)
   await until(() => holdsLease(ofLeader))
 
-  cluster.isolate(leader, 'both')
+  network.isolate(cluster.names.indexOf(leader))
   cluster.signal(leader, 'SIGSTOP')
   await ofOthers.keyValue('default').put('key', `new ${round}`, patient)
   const reads = Array.from({ length: readCount }, () => valueOf(ofLeader))
@@ -52,7 +57,7 @@ async function stopAndRead(t: ExecutionContext, cluster: Cluster, round: number)
   cluster.signal(leader, 'SIGCONT')
   // It has nobody to ask before it has answered for itself.
   await statusOf(ofLeader)
-  cluster.heal()
+  network.heal()
 
   t.deepEqual(new Set(await Promise.all(reads)), new Set([`new ${round}`]))
 }
@@ -63,10 +68,10 @@ async function connect(t: ExecutionContext, endpoints: readonly string[]): Promi
   return client
 }
 
-async function leaseHolder(cluster: Cluster): Promise<string> {
+async function leaseHolder(cluster: ClusterProcesses): Promise<string> {
   for (;;) {
     for (const name of cluster.names) {
-      const client = await Client.connect({ endpoints: [endpointOf(cluster, name)] })
+      const client = await Client.connect({ endpoints: [cluster.endpoint(name)] })
       const holds = await holdsLease(client)
       await client.close()
       if (holds) return name
@@ -90,6 +95,3 @@ async function valueOf(client: Client): Promise<string> {
 async function until(condition: () => Promise<boolean>): Promise<void> {
   while (!(await condition()));
 }
-
-const endpointOf = ({ names, endpoints }: Cluster, name: string): string =>
-  endpoints[names.indexOf(name)] ?? ''

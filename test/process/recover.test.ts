@@ -1,127 +1,37 @@
 import { cpSync, rmSync } from 'node:fs'
-import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
-import { Client } from '../../src/client.js'
+import type { Client } from '../../src/client.js'
 import { KeyValueMachine, Node } from '../../src/index.js'
-import type {
-  MemberAddresses,
-  MembershipChange,
-  NodeOptions,
-  ReplicaChange,
-  Survivor,
-} from '../../src/index.js'
+import type { MembershipChange, NodeOptions, ReplicaChange, Survivor } from '../../src/index.js'
 import { asReplica } from '../../src/base/ids.js'
 import { encodeCommand } from '../../src/key-value/codec.js'
 import { createKeyFile } from '../../src/log.js'
 import { freeAddresses } from '../support/free-addresses.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { clustor, ended, startCommand } from '../cluster/command.js'
-import type { NodeMessage } from '../cluster/member-node.js'
+import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
-const program = fileURLToPath(new URL('../cluster/member-node.js', import.meta.url))
 const founders = ['n1', 'n2', 'n3'] as const
 const putCount = 200
 
-/** A node process and what it has said. */
-class MemberProcess {
-  readonly child: ChildProcess
-  readonly #said: NodeMessage[] = []
-  #heard: () => void = () => undefined
-
-  constructor(options: object) {
-    this.child = fork(program, [JSON.stringify(options)], { stdio: ['ignore', 2, 2, 'ipc'] })
-    this.child.on('message', (message) => {
-      this.#said.push(message as NodeMessage)
-      this.#heard()
-    })
-    this.child.once('exit', () => this.#heard())
-  }
-
-  /** Resolves with the first message that is as wanted, said before or after the call, and forgets it. */
-  async heard(isWanted: (message: NodeMessage) => boolean): Promise<NodeMessage> {
-    for (;;) {
-      const at = this.#said.findIndex(isWanted)
-      if (at >= 0) return this.#said.splice(at, 1)[0] as NodeMessage
-      if (this.child.exitCode !== null || this.child.signalCode !== null)
-        throw new Error('it ended')
-      await new Promise<void>((resolve) => {
-        this.#heard = resolve
-      })
-    }
-  }
-
-  async change(kind: ReplicaChange['kind'], id: number): Promise<NodeMessage> {
-    const change: MembershipChange = { transition: 'auto', changes: [{ kind, id: asReplica(id) }] }
-    this.child.send(change)
-    return this.heard((message) => message.kind === 'changed')
-  }
-
-  async kill(): Promise<void> {
-    const gone = once(this.child, 'exit')
-    this.child.kill('SIGKILL')
-    await gone
-  }
-}
-
-/** Three founders and one that may join, on loopback. */
-class Members {
-  readonly #directory: string
-  readonly #table: Readonly<Record<string, MemberAddresses>>
-
-  static async create(directory: string): Promise<Members> {
-    const addresses = await freeAddresses(8)
-    const names = [...founders, 'n4']
-    const table = names.map((name, at) => {
-      const listen = addresses[2 * at] ?? ''
-      const clientListen = addresses[2 * at + 1] ?? ''
-      return [name, { listen, clientListen, replica: at + 1, joins: name === 'n4' }] as const
-    })
-    return new Members(directory, Object.fromEntries(table))
-  }
-
-  private constructor(directory: string, table: Readonly<Record<string, MemberAddresses>>) {
-    this.#directory = directory
-    this.#table = table
-  }
-
-  dataDir(name: string): string {
-    return join(this.#directory, name)
-  }
-
-  async start(name: string): Promise<MemberProcess> {
-    const options = { cluster: 'c1', nodeId: name, members: this.#table, durability: 'group' }
-    const small = { segmentBytes: 1024 * 1024, dataDir: this.dataDir(name) }
-    const started = new MemberProcess({ ...options, ...small })
-    await started.heard(({ kind }) => kind === 'ready')
-    return started
-  }
-
-  client(...names: string[]): Promise<Client> {
-    const endpoints = names.map((name) => this.#table[name]?.clientListen ?? '')
-    return Client.connect({ endpoints })
-  }
-}
+const change = (kind: ReplicaChange['kind'], id: number): MembershipChange => ({
+  transition: 'auto',
+  changes: [{ kind, id: asReplica(id) }],
+})
 
 test('M15: a majority is lost; the most advanced survivor is forced and serves what was acknowledged, old members are fenced, new ones join', async (t) => {
-  const members = await Members.create(temporaryDirectory(t))
-  const running = new Map<string, MemberProcess>()
-  t.teardown(async () => {
-    for (const each of running.values()) if (each.child.connected) await each.kill()
-  })
-  const started = founders.map(async (name) => running.set(name, await members.start(name)))
-  await Promise.all(started)
+  const members = await ClusterProcesses.start(temporaryDirectory(t), {}, { joinerCount: 1 })
+  t.teardown(() => members.killAll())
   await writeAll(members)
 
   const inUse = await clustor(['recover', 'force', members.dataDir('n1'), '--yes'])
   t.is(inUse.code, 1)
   t.regex(inUse.stderr, /ERR_LOCKED/)
-  for (const name of founders) await running.get(name)?.kill()
+  await members.killAll()
 
   const directories = founders.map((name) => members.dataDir(name))
   const compared = await clustor(['recover', 'compare', ...directories, '--json'])
@@ -138,9 +48,8 @@ test('M15: a majority is lost; the most advanced survivor is forced and serves w
 
   await forceAsTold(t, members.dataDir(survivor), Number(best.lastIndex))
 
-  const leader = await members.start(survivor)
-  running.set(survivor, leader)
-  const client = await members.client(survivor)
+  await members.startNode(survivor)
+  const client = await members.client([survivor])
   t.teardown(() => client.close())
   for (let at = 0; at < putCount; at++) {
     const row = await client.keyValue('default').get(`k${at}`)
@@ -148,29 +57,28 @@ test('M15: a majority is lost; the most advanced survivor is forced and serves w
   }
   const { term } = (await client.status({ partition: 'default' })) as { term: number }
 
-  const returned = await members.start(old)
-  running.set(old, returned)
-  await returned.heard(
-    (message) => message.kind === 'problem' && message.code === 'ERR_EPOCH_MISMATCH',
-  )
+  await members.startNode(old)
+  await members.untilProblem(old, 'ERR_EPOCH_MISMATCH')
   await client.keyValue('default').put('after', 'the recovery')
   t.like(await client.status({ partition: 'default' }), { term, role: 'leader' })
-  const outside = await members.client(old)
+  const outside = await members.client([old])
   t.teardown(() => outside.close())
   t.is(await outside.keyValue('default').get('after', { consistency: 'local' }), null)
 
-  running.set('n4', await members.start('n4'))
-  await leader.change('add-learner', 4)
-  t.like(await leader.change('add-voter', 4), { incoming: [Number(best.replica), 4] })
-  const joined = await members.client('n4')
+  await members.startNode('n4')
+  await members.tell(survivor, change('add-learner', 4))
+  t.like(await members.tell(survivor, change('add-voter', 4)), {
+    incoming: [Number(best.replica), 4],
+  })
+  const joined = await members.client(['n4'])
   t.teardown(() => joined.close())
   await client.keyValue('default').put('with', 'two')
   t.is(await countOf(joined, putCount + 2), putCount + 2)
 })
 
 /** Writes what the cluster must not lose, and waits until all of it is acknowledged. */
-async function writeAll(members: Members): Promise<void> {
-  const client = await members.client(...founders)
+async function writeAll(members: ClusterProcesses): Promise<void> {
+  const client = await members.client(founders)
   for (let at = 0; at < putCount; at++) {
     await client.keyValue('default').put(`k${at}`, `v${at}`)
   }

@@ -1,10 +1,5 @@
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
-import { once } from 'node:events'
 import path from 'node:path'
-import { createInterface } from 'node:readline'
 import { setTimeout as pause } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
@@ -15,31 +10,24 @@ import {
   issueCertificate,
   rotateAuthority,
 } from '../../src/security.js'
-import { freeAddresses } from '../support/free-addresses.js'
-import { temporaryDirectory } from '../support/temporary-directory.js'
+import { StartedNodes } from '../cluster/started-nodes.js'
+import type { Name } from '../cluster/started-nodes.js'
 
-const command = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url))
-const names = ['n1', 'n2', 'n3']
+const names = ['n1', 'n2', 'n3'] as const
 const hourMs = 3_600_000
 /** Nodes look at their files every ten seconds. */
 const noticedMs = 12_000
 
 /** Three processes with certificates, each of which can be replaced. */
 class Shop {
-  readonly endpoints: readonly string[]
-  readonly #directory: string
-  readonly #members: string
-  readonly #running = new Map<string, ChildProcess>()
+  readonly nodes: StartedNodes
 
-  constructor(directory: string, addresses: readonly string[]) {
-    this.#directory = directory
-    const pairs = names.map((name, i) => [name, addresses[2 * i], addresses[2 * i + 1]])
-    this.#members = pairs.map(([name, listen, client]) => `${name}=${listen}/${client}`).join(',')
-    this.endpoints = pairs.map(([, , client]) => client ?? '')
+  constructor(nodes: StartedNodes) {
+    this.nodes = nodes
   }
 
   at(name: string): string {
-    return path.join(this.#directory, name)
+    return path.join(this.nodes.directory, `${name}-identity`)
   }
 
   async issue(kind: 'node' | 'client', name: string, validMs = hourMs): Promise<void> {
@@ -52,28 +40,13 @@ class Shop {
     await this.issue('client', 'till')
   }
 
-  async start(name: string): Promise<void> {
-    const flags = ['--cluster=shop', `--node-id=${name}`, `--data-dir=${this.at(`data-${name}`)}`]
-    const certified = [`--members=${this.#members}`, `--identity=${this.at(name)}`]
-    const rest = ['--admin-listen=none', '--segment-bytes=1MiB', '--durability=group']
-    const child = spawn(process.execPath, [command, 'start', ...flags, ...certified, ...rest], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
-    this.#running.set(name, child)
-    await once(createInterface({ input: child.stdout }), 'line')
-  }
-
-  async stop(name: string, signal: NodeJS.Signals): Promise<void> {
-    const child = this.#running.get(name)
-    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
-    const gone = once(child, 'exit')
-    child.kill(signal)
-    await gone
+  start(name: Name): Promise<void> {
+    return this.nodes.start(name, names, [`--identity=${this.at(name)}`])
   }
 
   /** Resolves when a node follows or leads again with everything that was committed before. */
   async whole(name: string): Promise<void> {
-    const endpoints = [this.endpoints[names.indexOf(name)] ?? '']
+    const endpoints = [this.nodes.endpoint(name)]
     const client = await Client.connect({ endpoints, identity: this.at('till') })
     try {
       for (;;) {
@@ -120,8 +93,7 @@ function load(client: Client, count: number) {
 }
 
 async function open(t: ExecutionContext): Promise<Shop> {
-  const shop = new Shop(temporaryDirectory(t), await freeAddresses(6))
-  t.teardown(() => Promise.all(names.map((name) => shop.stop(name, 'SIGKILL'))))
+  const shop = new Shop(await StartedNodes.create(t, ['--cluster=shop']))
   await createAuthority(shop.at('ca'), { cluster: 'shop', days: 1 })
   await shop.issueAll()
   await Promise.all(names.map((name) => shop.start(name)))
@@ -131,7 +103,7 @@ async function open(t: ExecutionContext): Promise<Shop> {
 test('certificates, their authority and each process are replaced under load, and no error reaches a caller', async (t) => {
   const shop = await open(t)
   await shop.issue('client', 'till', 10_000)
-  const { endpoints } = shop
+  const endpoints = names.map((name) => shop.nodes.endpoint(name))
   const identity = shop.at('till')
   const client = await Client.connect({ endpoints, identity, requestTimeoutMs: 30_000 })
   t.teardown(() => client.close())
@@ -141,14 +113,14 @@ test('certificates, their authority and each process are replaced under load, an
   await shop.issueAll()
   await pause(noticedMs)
   for (const name of names) {
-    await shop.stop(name, name === 'n2' ? 'SIGKILL' : 'SIGTERM')
+    await shop.nodes.kill(name, name === 'n2' ? 'SIGKILL' : 'SIGTERM')
     await shop.start(name)
     await shop.whole(name)
   }
   await finishAuthorityRotation(shop.at('ca'))
   await shop.issueAll()
   await pause(noticedMs)
-  await shop.stop('n1', 'SIGTERM')
+  await shop.nodes.kill('n1', 'SIGTERM')
   await shop.start('n1')
   await shop.whole('n1')
   await end()
