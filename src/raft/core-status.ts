@@ -23,6 +23,8 @@ export interface ProgressStatus {
   readonly paused: boolean
   /** Whether it was heard of in the current check-quorum interval. */
   readonly recentActive: boolean
+  /** Whether it was heard of in the interval before. */
+  readonly previouslyActive: boolean
   /** The average round trip of heartbeats in this leadership; null before the first is answered. */
   readonly roundTripTicks: number | null
 }

@@ -31,6 +31,8 @@ export class Progress {
   #paused = false
   /** Whether the replica was heard of since the last check-quorum. */
   recentActive = false
+  /** The same for the interval before. */
+  previouslyActive = false
   /** Check-quorum intervals on end in which this learner kept up. */
   keptUpRounds = 0
 
@@ -155,6 +157,7 @@ export class Progress {
     this.#nextIndex = nextIndex
     this.#sentCommitIndex = 0
     this.recentActive = false
+    this.previouslyActive = false
     this.keptUpRounds = 0
     this.roundTrip.reset()
     this.#clear('probe')
@@ -180,6 +183,7 @@ export class Progress {
       pendingSnapshotIndex: this.#pendingSnapshotIndex as LogIndex,
       paused: this.paused,
       recentActive: this.recentActive,
+      previouslyActive: this.previouslyActive,
       roundTripTicks: this.roundTrip.averageTicks,
       learner,
     }

@@ -96,7 +96,10 @@ export class Tracker {
       this.#configuration,
       (id) => this.#progress.get(id)?.recentActive === true,
     )
-    for (const [id, progress] of this.#progress) progress.recentActive = id === self
+    for (const [id, progress] of this.#progress) {
+      progress.previouslyActive = progress.recentActive
+      progress.recentActive = id === self
+    }
     return result === 'vote-won'
   }
 

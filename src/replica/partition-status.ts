@@ -12,7 +12,12 @@ import type { LogStatus } from '../wal/log-report.js'
 import type { SnapshotStatus } from './snapshots/snapshots.js'
 
 /** What a leader knows of one replica. */
-export interface PeerProgress extends Omit<ProgressStatus, 'id' | 'roundTripTicks'> {
+export interface PeerProgress extends Omit<
+  ProgressStatus,
+  'id' | 'roundTripTicks' | 'previouslyActive'
+> {
+  /** Whether it was heard of in this check-quorum interval or the one before: at the start of an interval nobody has answered yet. */
+  readonly recentActive: boolean
   readonly replica: ReplicaId
   /** The node's name; null when it is not configured. */
   readonly node: string | null
@@ -166,7 +171,7 @@ function peerProgress(peer: ProgressStatus, { nameOf, tickMs }: StatusParts): Pe
     pendingSnapshotIndex: peer.pendingSnapshotIndex,
     learner: peer.learner,
     paused: peer.paused,
-    recentActive: peer.recentActive,
+    recentActive: peer.recentActive || peer.previouslyActive,
   }
 }
 

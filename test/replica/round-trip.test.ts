@@ -21,3 +21,14 @@ test('the status tells how far the peers are, and a follower that it is far away
   t.like(cluster.status(1), { role: 'leader', highRoundTrip: false, highRoundTripCount: 0 })
   await cluster.closeAll()
 })
+
+test('followers that answer every heartbeat are shown as active at every moment', async (t) => {
+  const cluster = new SimulatedCluster(1, 3)
+  await cluster.elect(1)
+  await cluster.steps(20)
+
+  for (let step = 0; step < 60; step++) {
+    await cluster.steps(1)
+    t.true(cluster.status(1).peers.every(({ recentActive }) => recentActive))
+  }
+})

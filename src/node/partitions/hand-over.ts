@@ -35,10 +35,12 @@ async function handOverOne(partition: Partition, signal: AbortSignal): Promise<v
 const pauseAfter = ({ fields: { remainingMs } }: ClustorError): number =>
   typeof remainingMs === 'number' ? remainingMs : 10
 
-/** The voter that has most of the log, of those that answer; null when this node does not lead, or nobody could. */
+/** The other voter that has most of the log, of those that answer; null when this node does not lead, or nobody could. */
 function heirOf(partition: Partition): ReplicaId | null {
-  const { role, peers } = partition.status()
+  const { role, peers, replica: self } = partition.status()
   if (role !== 'leader') return null
-  const able = peers.filter(({ learner, recentActive }) => !learner && recentActive)
+  const able = peers.filter(
+    ({ replica, learner, recentActive }) => replica !== self && !learner && recentActive,
+  )
   return able.toSorted((a, b) => b.matchIndex - a.matchIndex)[0]?.replica ?? null
 }
