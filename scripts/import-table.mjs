@@ -110,7 +110,7 @@ export const rooms = {
     pure: false,
     imports: ['base', 'config', 'public', 'bench'],
     importsFiles: ['src/key-value/codec.ts', 'src/transport/catalog.ts'],
-    packages: ['commander', 'cli-progress', 'cli-table3'],
+    packages: ['commander', 'cli-progress', 'string-width'],
   },
 }
 

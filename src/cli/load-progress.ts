@@ -1,5 +1,5 @@
 import { performance } from 'node:perf_hooks'
-import { Presets, SingleBar } from 'cli-progress'
+import type { SingleBar } from 'cli-progress'
 import type { LoadedSoFar } from './loader.js'
 import type { Output } from './output.js'
 
@@ -12,11 +12,16 @@ export class LoadProgress {
   #shownAt = this.#startedAt
   #loaded: LoadedSoFar = { lines: 0, bytes: 0, malformed: 0 }
 
-  constructor(output: Output, totalBytes: number | null) {
+  static async start(output: Output, totalBytes: number | null): Promise<LoadProgress> {
+    const bar = output.interactive && totalBytes !== null ? await createBar(output) : null
+    bar?.start(totalBytes ?? 0, 0, { lines: 0, rate: 0 })
+    return new LoadProgress(output, bar)
+  }
+
+  private constructor(output: Output, bar: SingleBar | null) {
     this.#output = output
-    this.#bar = output.interactive && totalBytes !== null ? createBar(output) : null
+    this.#bar = bar
     this.#intervalMs = this.#bar === null ? lineIntervalMs : barIntervalMs
-    this.#bar?.start(totalBytes ?? 0, 0, { lines: 0, rate: 0 })
   }
 
   update(loaded: LoadedSoFar): void {
@@ -52,8 +57,11 @@ export class LoadProgress {
   }
 }
 
-function createBar(output: Output): SingleBar {
-  return new SingleBar(
+/** Null in an installation without optional packages. */
+async function createBar(output: Output): Promise<SingleBar | null> {
+  const bars = await import('cli-progress').catch(() => null)
+  if (bars === null) return null
+  return new bars.SingleBar(
     {
       format: '{bar} {percentage}% | {lines} lines | {rate} lines/s | {eta_formatted} left',
       stream: output.progressStream,
@@ -61,7 +69,7 @@ function createBar(output: Output): SingleBar {
       hideCursor: true,
       clearOnComplete: true,
     },
-    Presets.shades_classic,
+    bars.Presets.shades_classic,
   )
 }
 

@@ -1,7 +1,7 @@
-import Table from 'cli-table3'
+import stringWidth from 'string-width'
 import type { Output } from './output.js'
 
-/** A table without colour codes of its own, so that `NO_COLOR` and pipes get plain text.
+/** Columns separated by spaces: readable, and easy to cut with awk.
  *  @param rightAligned columns that hold numbers. */
 export function formatTable(
   head: readonly string[],
@@ -9,31 +9,18 @@ export function formatTable(
   output: Output,
   rightAligned: readonly string[] = [],
 ): string {
-  const table = new Table({
-    head: head.map((title) => output.bold(title)),
-    colAligns: head.map((title) => (rightAligned.includes(title) ? 'right' : 'left')),
-    style: { head: [], border: [], compact: true },
-    chars: plainBorders,
+  const lines = [head.map((title) => output.bold(title)), ...rows]
+  const columns = head.map((title, column) => {
+    const cells = lines.map((line) => line[column] ?? '')
+    return align(cells, rightAligned.includes(title) ? 'right' : 'left')
   })
-  table.push(...rows.map((row) => [...row]))
-  return table.toString()
+  return lines.map((_, row) => ` ${columns.map((cells) => cells[row]).join('   ')} `).join('\n')
 }
 
-/** Columns by space, a line under the head: readable, and easy to cut with awk. */
-const plainBorders = {
-  top: '',
-  'top-mid': '',
-  'top-left': '',
-  'top-right': '',
-  bottom: '',
-  'bottom-mid': '',
-  'bottom-left': '',
-  'bottom-right': '',
-  left: '',
-  'left-mid': '',
-  mid: '',
-  'mid-mid': '',
-  right: '',
-  'right-mid': '',
-  middle: ' ',
+function align(cells: readonly string[], side: 'left' | 'right'): string[] {
+  const width = cells.reduce((widest, cell) => Math.max(widest, stringWidth(cell)), 0)
+  return cells.map((cell) => {
+    const gap = ' '.repeat(width - stringWidth(cell))
+    return side === 'left' ? cell + gap : gap + cell
+  })
 }

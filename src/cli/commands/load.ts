@@ -52,7 +52,7 @@ export function addLoad(program: Command, context: CommandContext): void {
 async function load(file: string, flags: LoadFlags, context: CommandContext): Promise<void> {
   const totalBytes = file === '-' ? null : (await stat(file)).size
   await using client = await connect(flags, context)
-  using progress = new LoadProgress(context.output, totalBytes)
+  using progress = await LoadProgress.start(context.output, totalBytes)
   const summary = await loadLines({
     // Opened when somebody reads it: an error that nobody hears ends the process.
     stream: file === '-' ? process.stdin : createReadStream(file, { highWaterMark: 256 * 1024 }),
