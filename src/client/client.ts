@@ -190,6 +190,7 @@ export class Client {
     const { payload } = await this.#anyQueue.send(
       {
         partition: partition ?? '',
+        isRetriedByNode: partition === null,
         write: (writer, tag) => writeOperate(writer, tag, operation, on),
       },
       options,

@@ -24,6 +24,8 @@ export interface RepeatableRequest {
   readonly partition: string
   /** It changes something: it goes to another node only after a refusal, and what the leader refuses for a while is told. */
   readonly isOnce?: boolean
+  /** The node itself tries until the deadline: what it refuses for a while is told, under the node's own code. */
+  readonly isRetriedByNode?: boolean
   write(writer: FrameWriter, tag: RequestTag): void
 }
 
@@ -101,7 +103,8 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
       request.end(withOutcome(error, 'unknown'))
       return
     }
-    if (next === 'nobody' || (request.isOnce && !isElsewhere(error))) {
+    const hasGivenUp = request.isRetriedByNode && next === 'here' && !connection.ended
+    if (next === 'nobody' || hasGivenUp || (request.isOnce && !isElsewhere(error))) {
       request.end(error)
       return
     }
@@ -183,6 +186,10 @@ class Request implements PendingRequest {
 
   get isOnce(): boolean {
     return this.#repeatable.isOnce ?? false
+  }
+
+  get isRetriedByNode(): boolean {
+    return this.#repeatable.isRetriedByNode ?? false
   }
 
   /** Whether it may take effect although nobody waits for it any more. */

@@ -98,7 +98,10 @@ export interface ClusterAdministration {
     } & AdministrationOptions,
   ): Promise<{ readonly leader: string }>
   /** Who holds a partition. */
-  members(request: { readonly partition: string }): Promise<readonly MemberRow[]>
+  members(request: {
+    readonly partition: string
+    readonly timeoutMs?: number
+  }): Promise<readonly MemberRow[]>
   partitions(): Promise<readonly PartitionRow[]>
   roles(): Promise<RoleTable>
   /** Gives a name in a certificate, `DNS:…` or `URI:…`, a role on every node; `none` takes it away. */

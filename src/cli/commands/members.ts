@@ -13,7 +13,7 @@ export function addMembers(program: Command, context: CommandContext): void {
   addClientFlags(command, context).action(async (flags: ClientFlags) => {
     const { partition } = flags
     await administer(flags, context, async (cluster) => {
-      const members = await cluster.members({ partition })
+      const members = await cluster.members({ partition, timeoutMs: flags.timeout })
       const head = ['node', 'id', 'role', 'lag', '']
       return { table: { head, rows: members.map(cellsOf) }, json: { partition, members } }
     })

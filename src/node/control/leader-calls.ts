@@ -21,6 +21,8 @@ export interface LeaderCallPorts {
 }
 
 const defaultTimeoutMs = 10_000
+/** Time for an election, once the nodes are back. */
+const retryAfterMs = 1_000
 const tryAgainMs = 50
 const askAllAgainMs = 250
 /** A leader that has lost its majority answers nothing. */
@@ -44,7 +46,7 @@ export class LeaderCalls {
         return await this.#runOnce(name, request, Math.max(1, endMs - performance.now()))
       } catch (error) {
         if (!isPassing(error)) throw error
-        if (performance.now() >= endMs) throw unanswered(name, timeoutMs, error)
+        if (performance.now() >= endMs) throw this.#unanswered(name, timeoutMs, error)
         await pause(tryAgainMs)
       }
     }
@@ -93,6 +95,17 @@ export class LeaderCalls {
     return this.#askHolders(name, wanted, timeoutMs)
   }
 
+  #unanswered(partition: string, timeoutMs: number, cause: ClustorError): ClustorError {
+    const ageMs = Math.round(this.#ports.partition(partition)?.status().leaderlessMs ?? 0)
+    const message = `no leader of ${partition} has answered within ${timeoutMs} ms: ${cause.message}; a majority of its nodes has to run, and clustor why names those that do not`
+    const fields = { partition, ageMs, retryAfterMs }
+    return new ClustorError('ERR_CONTROL_UNAVAILABLE', message, {
+      cause,
+      outcome: 'unknown',
+      fields,
+    })
+  }
+
   /** By the address in this node's own table; where nobody listens any more, by the one that the leader has told the cluster. */
   async #callLeader(
     { replica, address }: PeerConfig,
@@ -130,10 +143,3 @@ const isPassing = (error: unknown): error is ClustorError =>
 
 const noHandler = ({ call }: ControlMap): ClustorError =>
   new ClustorError('ERR_PROTOCOL', `no leader answers ${String(call)}`)
-
-const unanswered = (name: string, timeoutMs: number, cause: ClustorError): ClustorError =>
-  new ClustorError(
-    'ERR_CONTROL_UNAVAILABLE',
-    `no leader of ${name} has answered within ${timeoutMs} ms: ${cause.message}`,
-    { cause, outcome: 'unknown', fields: { partition: name } },
-  )

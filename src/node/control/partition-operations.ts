@@ -93,7 +93,7 @@ export class PartitionOperations {
     ...options
   }: Request<'movePartition'>): Promise<void> {
     const control = this.control()
-    await control.decide({ kind: 'move-partition', name, from, to }, options)
+    await control.decide({ kind: 'move-partition', name, from, to }, { ...options, timeoutMs })
     await until(
       async () => (await control.hearsAll()) && control.isSettled(name),
       timeoutMs,
