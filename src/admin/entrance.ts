@@ -8,7 +8,7 @@ import { isLoopback } from '../transport/sockets.js'
 import { anybody, assertRole, callerOf } from './gate.js'
 import type { Authenticate, Door } from './gate.js'
 import type { AdminRequest, AdminRole } from './http.js'
-import { bodyOf } from './request-body.js'
+import { bodyOf, idempotencyKeyOf } from './request-body.js'
 
 /** What an address serves: everything, nothing that administers the node, or probes and metrics alone. */
 export const serveKinds = ['all', 'product', 'probes'] as const
@@ -76,13 +76,18 @@ function isServed(serve: Serve, { url }: AdminRequest, { role, isOwn }: RouteCon
 }
 
 const unserved = ({ method, url }: AdminRequest): ClustorError =>
-  new ClustorError('ERR_NOT_FOUND', `there is no ${method} ${url} at this address`)
+  new ClustorError(
+    'ERR_NOT_FOUND',
+    `there is no ${method} ${url} at this address; a node with certificates serves only probes and metrics without https`,
+  )
 
-const guarded = (request: AdminRequest, call: string, needed: AdminRole): GuardedCall => ({
-  call,
-  needed,
-  arguments: { ...(request.params as object), ...bodyOf(request) },
-})
+/** The arguments are those that the handler acts on: a body cannot name another node than the path, nor claim to be a repetition. */
+function guarded(request: AdminRequest, call: string, needed: AdminRole): GuardedCall {
+  const { idempotencyKey: _, ...body } = bodyOf(request)
+  const idempotencyKey = idempotencyKeyOf(request)
+  const key = idempotencyKey === null ? {} : { idempotencyKey }
+  return { call, needed, arguments: { ...body, ...(request.params as object), ...key } }
+}
 
 const doorOf = (socket: Socket, credentials: Credentials | undefined): Door => ({
   local: isLoopback(socket.localAddress ?? ''),

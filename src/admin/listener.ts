@@ -1,6 +1,6 @@
 import { createServer } from 'node:http'
 import { createServer as createSecureServer } from 'node:https'
-import type { RequestListener, Server } from 'node:http'
+import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { ClustorError } from '../base/errors.js'
 import { isLoopback, listeningAddress, parseAddress, startListening } from '../transport/sockets.js'
@@ -13,6 +13,7 @@ import type { Serve } from './entrance.js'
 import type { Authenticate } from './gate.js'
 import type { AdminRoutes } from './http.js'
 import type { AdminSubject } from './subject.js'
+import { divertPlain } from '../transport/plain-connections.js'
 
 /** The listener by which people, probes and programs administer a node. */
 export interface AdminOptions {
@@ -40,6 +41,7 @@ export const adminListenDefault = '127.0.0.1:26020'
 
 /** How long answers that are under way may still take when the listener closes. */
 const closeGraceMs = 500
+const plainRequestMsMax = 10_000
 
 /** An open admin listener: one application behind any number of addresses. */
 export class AdminListener {
@@ -57,14 +59,11 @@ export class AdminListener {
     const servers: Server[] = []
     const listener = new AdminListener(app, servers)
     try {
-      if (listen === undefined) servers.push(await listenByDefault(app.handle('all')))
+      if (listen === undefined) servers.push(await listenByDefault(app))
       else {
         for (const each of [listen].flat()) {
           const [address = '', serve = 'all'] = each.split('/')
-          const handle = app.handle(readServe(serve))
-          servers.push(
-            await listenOn(address, handle, serve === 'probes' ? undefined : credentials),
-          )
+          servers.push(await listenOn(address, app, readServe(serve), credentials))
         }
       }
       return listener
@@ -117,25 +116,43 @@ async function closeServer(server: Server): Promise<void> {
  *  certificate to ask the node at hand. */
 function listenOn(
   address: string,
-  handle: RequestListener,
+  app: App,
+  serve: Serve,
   credentials?: Credentials,
 ): Promise<Server> {
   const parsed = parseAddress(address)
-  if (credentials === undefined || isLoopback(parsed.host)) {
+  const handle = app.handle(serve)
+  if (credentials === undefined || serve === 'probes' || isLoopback(parsed.host)) {
     return startListening(createServer(handle), parsed)
   }
   const server = createSecureServer(credentials.listenOptions(), handle)
   credentials.follow(server)
   server.on('secureConnection', (socket) => credentials.watch(socket))
+  divertPlain(server, plainProbes(app))
   return startListening(server, parsed)
 }
 
+/** Kubelets and Prometheus speak plain HTTP unless told otherwise: they get probes and metrics, one request a connection. */
+function plainProbes(app: App): (socket: Socket) => void {
+  const handle = app.handle('probes')
+  const server = createServer((request, response) => {
+    response.setHeader('connection', 'close')
+    handle(request, response)
+  })
+  return (socket) => {
+    // A server that does not listen itself keeps no deadlines.
+    const deadline = setTimeout(() => socket.destroy(), plainRequestMsMax)
+    socket.once('close', () => clearTimeout(deadline))
+    server.emit('connection', socket)
+  }
+}
+
 /** A second node of the machine finds the usual port taken, and gets another one. */
-async function listenByDefault(handle: RequestListener): Promise<Server> {
+async function listenByDefault(app: App): Promise<Server> {
   try {
-    return await listenOn(adminListenDefault, handle)
+    return await listenOn(adminListenDefault, app, 'all')
   } catch (error) {
     if (!(error instanceof ClustorError) || error.fields.errno !== 'EADDRINUSE') throw error
-    return listenOn('127.0.0.1:0', handle)
+    return listenOn('127.0.0.1:0', app, 'all')
   }
 }

@@ -9,7 +9,12 @@ import type { Route } from './route.js'
 import type { AdminSubject } from './subject.js'
 
 /** What a kubelet and a Prometheus ask for, without a certificate. */
-export function probeRoutes({ health, why, registry }: AdminSubject): readonly Route[] {
+export function probeRoutes({
+  health,
+  why,
+  registry,
+  metricsRole = 'none',
+}: AdminSubject): readonly Route[] {
   // An answer proves that the event loop moves. Neither quorum nor disk belongs here: a restart mends neither.
   const live = (path: string): Route => ({
     method: 'get',
@@ -45,8 +50,9 @@ export function probeRoutes({ health, why, registry }: AdminSubject): readonly R
     {
       method: 'get',
       path: '/metrics',
-      role: 'none',
-      summary: 'All metrics, as Prometheus reads them.',
+      role: metricsRole,
+      summary:
+        'All metrics, as Prometheus reads them. With `metricsPlain = false` for observers only.',
       handle: (_, reply) => {
         reply.type(registry.contentType)
         return registry.metrics()

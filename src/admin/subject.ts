@@ -13,6 +13,8 @@ export interface AdminSubject {
   /** What the program around the node adds to the console. */
   readonly pages: ConsolePages
   readonly registry: MetricsRegistry
+  /** Who may read the metrics; everybody by default. */
+  readonly metricsRole?: 'none' | 'observer'
   /** The node without its partitions. */
   status(): Readonly<Record<string, unknown>>
   partitions(): readonly PlainPartition[]

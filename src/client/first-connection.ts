@@ -5,7 +5,7 @@ import type { Route, RouteUser } from './route.js'
 
 /** Resolves when a route has its first connection.
  *  @throws ERR_UNAVAILABLE when every endpoint was tried in vain, or requestTimeoutMs has passed; the refusal itself when it
- *  is about cluster or version; ERR_ABORTED. */
+ *  is about cluster, version or certificate; ERR_ABORTED. */
 export async function firstConnection(
   route: Route,
   endpoints: readonly string[],
@@ -43,7 +43,7 @@ export async function firstConnection(
 }
 
 function unavailable(endpoints: readonly string[], error: ClustorError | null): ClustorError {
-  if (error?.effect === 'stranger') return error
+  if (error?.effect === 'stranger' || error?.code === 'ERR_CERTIFICATE') return error
   const reason = error === null ? 'no answer came in time' : error.message
   return new ClustorError('ERR_UNAVAILABLE', `no node at ${endpoints.join(', ')}: ${reason}`, {
     cause: error ?? undefined,

@@ -64,6 +64,11 @@ export const nodeRows = {
     100_000,
     'Partitions with metrics of their own; those with the most writes come first.',
   ),
+  metricsPlain: switched(
+    'node',
+    true,
+    'Whether everybody may read /metrics; otherwise it needs the role observer.',
+  ),
   anchorWaitMs: milliseconds(
     'node',
     2_000,

@@ -86,6 +86,9 @@ export interface ControlState {
   readonly answers: readonly KeptAnswer[]
 }
 
+/** What a node obeys from its start on, before it has replayed `_control`. */
+export type ClusterRules = Pick<ControlState, 'roles' | 'revoked'>
+
 /** Before anything was decided. */
 export const emptyControlState: ControlState = {
   version: 0,

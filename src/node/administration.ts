@@ -253,6 +253,7 @@ export class Administration {
       why,
       pages,
       registry,
+      metricsRole: this.#view.options.metricsPlain ? 'none' : 'observer',
       status: () => {
         const { partitions, peers, ...status } = this.#view.status()
         return {

@@ -105,9 +105,9 @@ export class Membership {
       handlers: { ...leaderHandlers(() => this.#source.idle()), decide: decideHere },
     })
     this.#leaderCalls = leaderCalls
-    const obey: ControlPlanePorts['obey'] = ({ roles, revoked }) => {
-      credentials?.setRoles(new Map(Object.entries(roles)))
-      credentials?.setRevoked(Object.keys(revoked))
+    const obey: ControlPlanePorts['obey'] = (rules) => {
+      credentials?.obey(rules)
+      members.keepRules(rules).catch(onProblem)
     }
     this.control =
       machines === undefined

@@ -107,6 +107,7 @@ export class Node {
     const onPull: PullHandler = (request) => node.#partitions.serveSnapshot(request)
     const { tls, cluster } = config
     const credentials = tls === null ? undefined : await Credentials.open(tls, cluster, onProblem)
+    credentials?.obey(members.rules)
     const transport = await listenForPeers(config, members, {
       onCall,
       onPull,

@@ -8,7 +8,7 @@ import { ClustorError } from '../base/errors.js'
 import { loadOptional } from '../telemetry/optional-package.js'
 import { breakGlassMsMax, breakGlassSkewMs, formatBreakGlass } from './break-glass.js'
 import type { BreakGlass } from './break-glass.js'
-import { namesOf, plainSerial } from './certificate.js'
+import { namesOf, plainSerial, readSerial } from './certificate.js'
 import { filesIn } from './credentials.js'
 import type { Identity } from './identity.js'
 import { formatIdentity } from './identity.js'
@@ -149,11 +149,7 @@ async function issue(
 /** Adds a serial number to the authority's list, which nodes read as `revokedFile`. */
 export async function revokeCertificate(authority: string, serial: string): Promise<string> {
   await readFileOf(authority, 'ca.pem')
-  const plain = plainSerial(serial)
-  if (!/^[0-9A-F]+$/.test(plain)) {
-    const message = `"${serial}" is no serial number; clustor security status shows them`
-    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { serial } })
-  }
+  const plain = readSerial(serial)
   const file = path.join(authority, 'revoked.txt')
   await appendFile(file, `${plain}\n`)
   return file

@@ -53,3 +53,11 @@ export function identityOf(certificate: X509Certificate): Identity | null {
 /** Serial numbers as people copy them: upper case, with or without colons and leading zeros. */
 export const plainSerial = (serial: string): string =>
   serial.replaceAll(':', '').toUpperCase().replace(/^0+/, '')
+
+/** The same for what somebody typed. @throws ERR_INVALID_ARGUMENT */
+export function readSerial(serial: string): string {
+  const plain = plainSerial(serial)
+  if (/^[0-9A-F]+$/.test(plain)) return plain
+  const message = `"${serial}" is no serial number; clustor security status shows them`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { serial } })
+}

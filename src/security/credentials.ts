@@ -90,6 +90,15 @@ export class Credentials {
     return Date.parse(this.certificate.validTo)
   }
 
+  /** Takes what the cluster has decided: roles by name, and revoked certificates by serial number. */
+  obey(rules: {
+    readonly roles: Readonly<Record<string, CallerRole>>
+    readonly revoked: object
+  }): void {
+    this.setRoles(new Map(Object.entries(rules.roles)))
+    this.setRevoked(Object.keys(rules.revoked))
+  }
+
   /** Takes the roles of names that are none of the cluster's own. */
   setRoles(roles: ReadonlyMap<string, CallerRole>): void {
     this.#roles = roles

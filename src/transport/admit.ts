@@ -7,6 +7,7 @@ import type { Admitted } from '../security/admission.js'
 import type { Credentials } from '../security/credentials.js'
 import type { FramedSocket } from './framed-socket.js'
 import type { Timer, Timers } from '../base/timers.js'
+import { speaksNoTls } from './plain-connections.js'
 
 /** Without certificates whoever reaches the port may do everything; a node listens so on its own machine only. */
 export const trusted: Admitted = {
@@ -26,8 +27,8 @@ export function admitOrRefuse(
   timers: Timers,
 ): Admitted | null {
   if (credentials === undefined) return trusted
-  if (!(raw instanceof TLSSocket)) throw new TypeError('a listener with credentials speaks TLS')
   try {
+    if (!(raw instanceof TLSSocket)) throw speaksNoTls()
     const caller = credentials.admit(raw)
     const ending = endWithCertificate(socket, caller, timers)
     raw.once('close', () => ending.cancel())

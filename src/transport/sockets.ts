@@ -4,6 +4,7 @@ import tls from 'node:tls'
 
 import { ClustorError } from '../base/errors.js'
 import type { Credentials } from '../security/credentials.js'
+import { divertPlain } from './plain-connections.js'
 
 /** A host and a port. */
 export interface Address {
@@ -112,7 +113,9 @@ function listenSecurely(
 ): tls.Server {
   const server = tls.createServer({ ...credentials.listenOptions(), noDelay: true }, onSocket)
   credentials.follow(server)
-  // Whoever speaks no TLS, or an older one, is gone already; there is nobody to tell.
+  // The gate refuses plain connections, in words that they can read.
+  divertPlain(server, onSocket)
+  // Whoever speaks an older TLS is gone already; there is nobody to tell.
   server.on('tlsClientError', (_error, socket) => socket.destroy())
   return server
 }

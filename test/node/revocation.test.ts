@@ -1,3 +1,4 @@
+import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
 
@@ -26,4 +27,26 @@ test('a revoked certificate ends the connections that it has opened, and opens n
   await t.throwsAsync(Client.connect({ endpoints, identity: till }), { message: /revoked/ })
   await other.keyValue('default').put('b', 'three')
   t.is(Buffer.from((await other.keyValue('default').get('a'))?.value ?? []).toString(), 'one')
+})
+
+test('a node that starts refuses a revoked certificate before it has read its control plane', async (t) => {
+  const { open, issue } = await shop(t)
+  const identity = await issue('admin', 'eve')
+  const { serial } = await readCertificate(path.join(identity, 'cert.pem'), Date.now())
+  const untilMs = Date.now() + 3_600_000
+  const first = await open({ machines: { 'key-value': () => new KeyValueMachine() } })
+  await first.ready()
+  const mistyped = first.cluster.revokeCertificate({ serial: 'eve', untilMs })
+  await t.throwsAsync(mistyped, { code: 'ERR_INVALID_ARGUMENT' })
+  await first.cluster.revokeCertificate({ serial, untilMs })
+  await first.close()
+
+  // Nothing of `_control` is there to be replayed, as when its log has to come back from the others.
+  const dataDir = path.join(identity, '..', 'data')
+  await writeFile(path.join(dataDir, '_control', 'identity.json'), 'damaged')
+  const node = await open({ machines: { 'key-value': () => new KeyValueMachine() } })
+  t.teardown(() => node.close())
+
+  const endpoints = [node.status().clientListen]
+  await t.throwsAsync(Client.connect({ endpoints, identity }), { message: /revoked/ })
 })

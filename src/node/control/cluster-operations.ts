@@ -10,7 +10,7 @@ import type {
 } from '../../control-plane/administration.js'
 import type { ControlNode } from '../../control-plane/control-state.js'
 import { readList } from '../../control-plane/known-member.js'
-import { certificateName } from '../../security/certificate.js'
+import { certificateName, readSerial } from '../../security/certificate.js'
 import { readWhereabouts } from '../members/cluster-search.js'
 import { longTimeoutMs, PartitionOperations, until } from './partition-operations.js'
 import type { ClusterOperationsPorts } from './partition-operations.js'
@@ -64,7 +64,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     const control = this.control()
     const leaving = control.state.nodes.filter((each) => each.node === node).at(-1)
     const views = await this.#ports.views.nodes()
-    await control.decide({ kind: 'remove-node', node, views }, options)
+    await control.decide({ kind: 'remove-node', node, views }, { ...options, timeoutMs })
     // Who leaves does not hear the end of it.
     if (node === members.own.node) return
     const isGone = (): boolean =>
@@ -89,7 +89,10 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     timeoutMs = longTimeoutMs,
     ...options
   }: { readonly node: string } & AdministrationOptions): Promise<void> {
-    await this.control().decide({ kind: 'set-node-state', node, state: 'drained' }, options)
+    await this.control().decide(
+      { kind: 'set-node-state', node, state: 'drained' },
+      { ...options, timeoutMs },
+    )
     const leadsNothing = async (): Promise<boolean> => {
       const led = [...(await this.#ports.views.leaders()).values()]
       const own = this.#ports.host.all().map((partition) => partition.status())
@@ -122,9 +125,12 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     return { leader: members.get(replica)?.node ?? String(replica) }
   }
 
-  async members({ partition }: { readonly partition: string }): Promise<readonly MemberRow[]> {
+  async members({
+    partition,
+    timeoutMs,
+  }: Parameters<ClusterAdministration['members']>[0]): Promise<readonly MemberRow[]> {
     this.#assertPartition(partition)
-    const answer = await this.#ports.leaderCalls.run(partition, { call: 'members' })
+    const answer = await this.#ports.leaderCalls.run(partition, { call: 'members' }, timeoutMs)
     // Another node of this cluster made them.
     return readList(answer['members']) as readonly MemberRow[]
   }
@@ -163,7 +169,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     untilMs,
     ...options
   }: Parameters<ClusterAdministration['revokeCertificate']>[0]): Promise<void> {
-    await this.control().decide({ kind: 'revoke', serial, untilMs }, options)
+    await this.control().decide({ kind: 'revoke', serial: readSerial(serial), untilMs }, options)
   }
 
   #assertPartition(name: string): void {

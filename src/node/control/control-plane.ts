@@ -9,6 +9,7 @@ import type { ControlChange } from '../../control-plane/control-command.js'
 import { readControlCommand } from '../../control-plane/control-command.js'
 import { isAsKnown } from '../../control-plane/apply-control.js'
 import type {
+  ClusterRules,
   ControlNode,
   ControlPartition,
   ControlResult,
@@ -45,7 +46,7 @@ export interface ControlPlanePorts extends AdmissionPorts {
   readonly machines: Machines
   readonly leaderCalls: LeaderCalls
   /** Roles and revoked certificates apply here from now on. */
-  readonly obey: (state: Pick<ControlState, 'roles' | 'revoked'>) => void
+  readonly obey: (rules: ClusterRules) => void
   readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
 }
 
@@ -59,6 +60,8 @@ const tendMs = 200
 /** Only a cluster that is just being founded is looked at. */
 const readyLookMs = 10
 const enterTimeoutMs = 5_000
+/** A decision takes an election at most, however long the work behind it may take. */
+const decideMsMax = 10_000
 
 /** A node's copy of `_control`, its way to decide something there, and what follows from it here. */
 export class ControlPlane implements MembershipSource {
@@ -137,7 +140,8 @@ export class ControlPlane implements MembershipSource {
   async decide(change: ControlChange, options: DecideOptions = {}): Promise<unknown> {
     const key = { id: options.idempotencyKey ?? randomUUID(), digest: digestOf(change) }
     const request = { call: 'decide', command: { atMs: 0, key, change } }
-    const answer = await this.#ports.leaderCalls.run(controlPartition, request, options.timeoutMs)
+    const timeoutMs = Math.min(options.timeoutMs ?? Infinity, decideMsMax)
+    const answer = await this.#ports.leaderCalls.run(controlPartition, request, timeoutMs)
     return answer['value']
   }
 

@@ -1,6 +1,6 @@
 import type { ReplicaId } from '../../base/ids.js'
 import { asReplica, noReplica } from '../../base/ids.js'
-import type { ControlState } from '../../control-plane/control-state.js'
+import type { ClusterRules, ControlState } from '../../control-plane/control-state.js'
 import { assertGatesKnown } from '../../control-plane/gates.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { NodeAddress } from '../../replica/replica-options.js'
@@ -163,6 +163,18 @@ export class ClusterMembers {
     const { belonging } = this.#record
     if (belonging === null) return
     await this.#replace({ ...belonging, gates: [...new Set([...belonging.gates, ...gates])] })
+  }
+
+  get rules(): ClusterRules {
+    return this.#record.rules ?? { roles: {}, revoked: {} }
+  }
+
+  /** Keeps the rules of `_control` for the next start. */
+  async keepRules({ roles, revoked }: ClusterRules): Promise<void> {
+    const rules = { roles, revoked }
+    if (JSON.stringify(rules) === JSON.stringify(this.rules)) return
+    this.#record = { ...this.#record, rules }
+    await this.#write()
   }
 
   /** Notes which creations the directories here belong to. */

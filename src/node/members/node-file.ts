@@ -18,7 +18,7 @@ import {
   readWords,
 } from '../../control-plane/known-member.js'
 import { readControlPartition } from '../../control-plane/control-command.js'
-import type { ControlPartition } from '../../control-plane/control-state.js'
+import type { ClusterRules, ControlPartition } from '../../control-plane/control-state.js'
 
 /** A node's place in its cluster. It never changes, but for the members. */
 export interface Belonging {
@@ -48,6 +48,8 @@ export interface NodeRecord {
   readonly belonging: Belonging | null
   /** The partitions that `_control` had opened here. */
   readonly held: HeldPartitions
+  /** As `_control` said last; absent until it says any. */
+  readonly rules?: ClusterRules
 }
 
 /** Gates are written as format 2, so that versions from before there were any refuse the file as well. */
@@ -105,6 +107,7 @@ function parse(file: string): NodeRecord {
       directory: readWord(map, 'directory'),
       belonging: map['belonging'] === null ? null : readBelonging(map['belonging']),
       held: readHeld(map['held']),
+      ...(map['rules'] === undefined ? {} : { rules: readRules(map['rules']) }),
     }
   } catch (cause) {
     if (cause instanceof ClustorError && cause.code === 'ERR_FORMAT_NEWER') throw cause
@@ -124,6 +127,15 @@ export function readBelonging(value: unknown): Belonging {
     partitions: readRows(map['partitions'], readControlPartition),
     gates: readWords(map, 'gates'),
   }
+}
+
+function readRules(value: unknown): ClusterRules {
+  const map = readRecord(value)
+  return {
+    ...map,
+    roles: readRecord(map['roles']),
+    revoked: readRecord(map['revoked']),
+  } as ClusterRules
 }
 
 const readHeld = (value: unknown): HeldPartitions =>

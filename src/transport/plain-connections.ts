@@ -1,0 +1,45 @@
+import type net from 'node:net'
+import type tls from 'node:tls'
+
+import { ClustorError } from '../base/errors.js'
+
+/** A TLS connection begins with a handshake record of major version 3 (RFC 8446 §5.1). */
+const tlsHead = Buffer.of(0x16, 0x03)
+/** In each of our protocols the caller speaks first. */
+const silentMsMax = 5_000
+
+/** Lets a TLS server hand connections that speak no TLS to somebody who can answer them: a failed handshake explains nothing. */
+export function divertPlain(server: tls.Server, onPlain: (socket: net.Socket) => void): void {
+  const handshakes = server.listeners('connection')
+  server.removeAllListeners('connection')
+  server.on('connection', (socket: net.Socket) => {
+    peek(socket, (head) => {
+      if (head.equals(tlsHead.subarray(0, head.length))) {
+        for (const handshake of handshakes) Reflect.apply(handshake, server, [socket])
+      } else {
+        onPlain(socket)
+        socket.resume()
+      }
+    })
+  })
+}
+
+/** The refusal of a caller who speaks no TLS where a certificate is needed. */
+export const speaksNoTls = (): ClustorError =>
+  new ClustorError(
+    'ERR_CERTIFICATE',
+    'the node asks for TLS and a certificate, and the caller showed none: make one with clustor security issue, and pass it with --identity',
+    { fields: { check: 'missing' } },
+  )
+
+function peek(socket: net.Socket, onHead: (head: Buffer) => void): void {
+  const silence = setTimeout(() => socket.destroy(), silentMsMax)
+  socket.on('error', () => socket.destroy())
+  socket.once('close', () => clearTimeout(silence))
+  socket.once('data', (chunk: Buffer) => {
+    clearTimeout(silence)
+    socket.pause().unshift(chunk)
+    onHead(chunk.subarray(0, tlsHead.length))
+  })
+  socket.resume()
+}
