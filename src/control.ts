@@ -12,4 +12,13 @@ export type {
   RoleTable,
   UpgradeReport,
 } from './control-plane/administration.js'
+export type {
+  Barrier,
+  BarrierStatus,
+  Cutover,
+  Routing,
+  Warmup,
+  WarmupRecord,
+} from './control-plane/feeds.js'
+export type { ControlFeeds } from './node/control/control-feeds.js'
 export type { Credits, Throttle, ThrottleReason } from './flow/throttle.js'

@@ -1,6 +1,7 @@
 import { clusterRoutes } from './cluster-routes.js'
 import { consoleRoutes } from './console-routes.js'
 import { eventRoutes } from './event-routes.js'
+import { feedRoutes } from './feed-routes.js'
 import { openApi } from './open-api.js'
 import { operationRoutes } from './operation-routes.js'
 import { probeRoutes } from './probe-routes.js'
@@ -21,6 +22,7 @@ export function ownRoutes(subject: AdminSubject): readonly Route[] {
     ...securityRoutes(subject),
     ...operationRoutes(subject),
     ...eventRoutes(subject),
+    ...feedRoutes(subject),
     ...consoleRoutes(subject),
     ...seedRoutes(subject),
     ...seedAdminRoutes(subject),

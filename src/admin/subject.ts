@@ -1,5 +1,6 @@
 import type { CallGuard } from '../security/call-guard.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
+import type { FeedViews } from '../control-plane/feeds.js'
 import type { Explanations } from '../telemetry/explanations.js'
 import type { HealthChecks } from '../telemetry/health.js'
 import type { MetricsRegistry } from '../telemetry/registry.js'
@@ -22,6 +23,7 @@ export interface AdminSubject {
   controlAgeMs(): number
   /** Moves, adds and removes nodes and partitions. */
   readonly administration: ClusterAdministration
+  readonly feeds: FeedViews
   /** Who may change what. */
   readonly guard: CallGuard
   /** The option of that name. */

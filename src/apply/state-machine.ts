@@ -63,6 +63,8 @@ export interface StateMachine {
 
 /** What a machine is made with. */
 export interface MachineContext {
+  /** The name of its partition. */
+  readonly partition: string
   /** A directory of this machine alone, for a machine that keeps files. It is there, and survives restarts. */
   readonly directory: string
 }

@@ -133,6 +133,7 @@ export const errorCodes = {
   ),
   ERR_MEMBERSHIP_REFUSED: row('refused', 'the configuration in force does not admit the change'),
   ERR_NODE_UNKNOWN: row('refused', 'the cluster has no node of that name'),
+  ERR_BARRIER: row('refused', 'the state of the activation barrier does not permit that'),
   ERR_FENCE_EPOCH: row('refused', 'the partition was frozen with another fence epoch'),
   ERR_FROZEN: row('refused', 'the partition is frozen; nothing was applied'),
   ERR_ROUTING_EPOCH: row(

@@ -330,6 +330,13 @@ export const optionTable = {
     60_000,
     'Time a connection attempt may take, handshake included.',
   ),
+  unreachableFailures: count(
+    'transport',
+    1,
+    1,
+    100,
+    'Failed connections in a row after which a peer is reported as unreachable. Attempts go on regardless.',
+  ),
   reconnectMsMin: milliseconds(
     'transport',
     20,

@@ -1,6 +1,7 @@
 /** The rules of `_control`: a state and a command make the next state and an answer. Pure, and the same on every node. */
 import { asReplica } from '../base/ids.js'
 import type { ControlChange, ControlCommand } from './control-command.js'
+import { applyFeedChange } from './apply-feeds.js'
 import {
   createPartition,
   deletePartition,
@@ -25,7 +26,8 @@ const answersMax = 10_000
 /** Applies a command. A repetition, known by its key, hears the first answer and changes nothing. */
 export function applyControl(before: ControlState, command: ControlCommand): ControlOutcome {
   const { atMs, key, change } = command
-  const gate = gateOfChange[change.kind]
+  const isNodeRole = change.kind === 'set-role' && change.role === 'node'
+  const gate = isNodeRole ? 'feeds' : gateOfChange[change.kind]
   // Versions that do not know the change leave the state as it is: the answer is not kept either.
   if (gate !== null && !isOpen(before, gate)) return refuse(before, ...gateClosed(gate))
   if (key === undefined) return applyChange(before, command)
@@ -64,6 +66,8 @@ function applyChange(state: ControlState, { change, atMs }: ControlCommand): Con
       return movePartition(state, change)
     case 'note-holders':
       return noteHolders(state, change)
+    case 'feeds':
+      return applyFeedChange(state, change.change, atMs)
     case 'set-role':
       return setRole(state, change)
     case 'revoke':

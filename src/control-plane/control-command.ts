@@ -1,6 +1,8 @@
 /** What can be asked of `_control`, and its form of bytes: JSON, checked when it is read. */
 import { ClustorError } from '../base/errors.js'
 import type { ControlPartition, Holders, Role } from './control-state.js'
+import { readFeedChange } from './feeds.js'
+import type { FeedChange } from './feeds.js'
 import type { KnownMember } from './known-member.js'
 import type { NodeView } from './placement.js'
 import {
@@ -53,6 +55,7 @@ export type ControlChange =
     }
   /** Leaders tell who belongs to their partitions. */
   | { readonly kind: 'note-holders'; readonly partitions: readonly HoldersNote[] }
+  | { readonly kind: 'feeds'; readonly change: FeedChange }
   /** Null takes the role away. */
   | { readonly kind: 'set-role'; readonly name: string; readonly role: Role | null }
   | { readonly kind: 'revoke'; readonly serial: string; readonly untilMs: number }
@@ -74,7 +77,7 @@ export interface ControlCommand {
   readonly change: ControlChange
 }
 
-const roles = ['client', 'observer', 'operator', 'admin'] as const
+const roles = ['client', 'observer', 'operator', 'admin', 'node'] as const
 
 /** Reads a command from parsed JSON. @throws ERR_PROTOCOL naming what has not its form. */
 export function readControlCommand(value: unknown): ControlCommand {
@@ -125,6 +128,8 @@ function readChange(value: unknown): ControlChange {
       }
     case 'note-holders':
       return { kind, partitions: readRows(map['partitions'], readHoldersNote) }
+    case 'feeds':
+      return { kind, change: readFeedChange(map['change']) }
     case 'set-role': {
       const role = map['role'] === null ? null : readOne(map, 'role', roles)
       return { kind, name: readWord(map, 'name'), role }

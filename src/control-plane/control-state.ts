@@ -1,5 +1,6 @@
 /** What `_control` holds: who belongs to the cluster, which partitions there are, and what applies to all nodes alike. */
 import type { ReplicaId } from '../base/ids.js'
+import type { FeedState } from './feeds.js'
 import type { KnownMember } from './known-member.js'
 
 /** A node of the cluster. */
@@ -39,8 +40,8 @@ export interface DeletedPartition extends ControlPartition {
   readonly deletedMs: number
 }
 
-/** What the owner of a certificate may do. */
-export type Role = 'client' | 'observer' | 'operator' | 'admin'
+/** What the owner of a certificate may do. A `node` may do everything, and speak for any node. */
+export type Role = 'client' | 'observer' | 'operator' | 'admin' | 'node'
 
 /** The answer to a command that came with a key of its sender. */
 export interface KeptAnswer {
@@ -58,6 +59,8 @@ export type ControlResult =
 
 /** Why a command has no effect. */
 export type ControlRefusalCode =
+  | 'ERR_BARRIER'
+  | 'ERR_FENCE_EPOCH'
   | 'ERR_GATE_CLOSED'
   | 'ERR_IDEMPOTENCY_KEY_REUSED'
   | 'ERR_INVALID_ARGUMENT'
@@ -77,6 +80,8 @@ export interface ControlState {
   readonly partitions: readonly ControlPartition[]
   /** Those of the last day. */
   readonly deleted: readonly DeletedPartition[]
+  /** Absent until something is kept there, so that snapshots before the gate `feeds` stay as they were. */
+  readonly feeds?: FeedState
   /** Name in a certificate → role. */
   readonly roles: Readonly<Record<string, Role>>
   /** Serial number of a revoked certificate → when it ends anyway, in ms since 1970. */

@@ -7,6 +7,7 @@ import type { ControlChange } from './control-command.js'
 export const gateTable = {
   'session-owners': 'Sessions belong to the name that opened them, in the log and in snapshots.',
   'ended-revocations': '`_control` forgets a revoked certificate that has ended anyway.',
+  feeds: '`_control` holds warm-ups, barriers, cutovers, chosen voters, and the role `node`.',
   placement:
     'Partitions have nodes of their own, move, can be frozen, and come back after they were deleted; nodes have zones.',
 } as const satisfies Readonly<Record<string, string>>
@@ -27,6 +28,7 @@ export const gateOfChange: Readonly<Record<ControlChange['kind'], Gate | null>> 
   'undelete-partition': 'placement',
   'move-partition': 'placement',
   'note-holders': 'placement',
+  feeds: 'feeds',
   'set-role': null,
   revoke: null,
   'open-gate': null,

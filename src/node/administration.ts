@@ -9,6 +9,7 @@ import type { ReplicaId } from '../base/ids.js'
 import type { Options } from '../config/options.js'
 import type { TimeCount } from '../native/log-stats.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
+import type { FeedViews } from '../control-plane/feeds.js'
 import type { Partition } from '../replica/replica.js'
 import type { Logger } from '../telemetry/logger.js'
 import type { Samples } from '../telemetry/metrics.js'
@@ -54,6 +55,7 @@ export interface NodeView extends Pick<ClusterWatchPorts, 'cluster' | 'call' | '
   /** Why the members of a partition that this node leads are not as wanted yet; null when they are. */
   whyNotSettled(partition: string): string | null
   administration(): ClusterAdministration
+  readonly feeds: FeedViews
   /** Who may change what. */
   readonly guard: CallGuard
   /** Partitions whose logs are being recovered. */
@@ -270,6 +272,7 @@ export class Administration {
       cluster: async () => ({ ...(await this.watch.facts()), pages: pages.links }),
       past: () => this.watch.past,
       administration: this.#view.administration(),
+      feeds: this.#view.feeds,
       guard: this.#view.guard,
       durability: this.#view.options.durability,
       auditFile: auditFileIn(this.#view.dataDir),

@@ -32,6 +32,7 @@ import { Administration } from './administration.js'
 import { ClientListeners } from './client-listeners.js'
 import { ClusterMembers } from './members/cluster-members.js'
 import { prepareDataDirectory } from './data-directory.js'
+import { ControlFeeds } from './control/control-feeds.js'
 import type { Machines } from './control/keeper.js'
 import type { NodeOptions, ThreadNodeOptions } from './node-options.js'
 import { ThreadNode } from './thread/thread-node.js'
@@ -187,7 +188,13 @@ export class Node {
       facts: () => this.#administration.watch.facts(),
       onProblem,
     })
-    this.#administration = new Administration({
+    this.#administration = this.#administer(logger)
+  }
+
+  #administer(logger: Logger | undefined): Administration {
+    const config = this.#config
+    const members = this.#members
+    return new Administration({
       cluster: config.cluster,
       node: config.nodeId,
       dataDir: config.dataDir,
@@ -202,6 +209,7 @@ export class Node {
       status: () => this.status(),
       partition: (name) => this.partition(name),
       administration: () => this.cluster,
+      feeds: this.control,
       guard: this.#guard,
       opening: () => this.#partitions.opening(),
       repairs: () => this.#partitions.repairs.list(),
@@ -289,6 +297,12 @@ export class Node {
     return this.#membership.operations
   }
 
+  /** The feeds of `_control`, and what a program keeps there: warm-ups, barriers, cutovers. Needs `machines`. */
+  get control(): ControlFeeds {
+    const { control } = this.#membership
+    return new ControlFeeds({ control, members: this.#members, host: this.#partitions })
+  }
+
   /** Whether every node of the cluster knows a gate, its own or one of option `gates`, and `clustor upgrade finalize` was said since. */
   usesGate(gate: string): boolean {
     return this.#membership.control?.state.gates.includes(gate) ?? false
@@ -318,6 +332,11 @@ export class Node {
   channel(name: string, listener: ChannelListener): NodeChannel {
     readName('channel', name, 'channel')
     return this.#transport.datagrams.open(name, listener)
+  }
+
+  /** Adds a name to `tls.nodes` until this node closes: whoever has a certificate for it may speak for any node. */
+  trustNode(name: string): void {
+    this.#credentials?.addNode(name)
   }
 
   /** An open partition, or undefined. */

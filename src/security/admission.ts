@@ -18,7 +18,7 @@ export interface AdmissionRules {
   /** Names that nodes have whose certificates come from elsewhere. */
   readonly nodes: ReadonlySet<string>
   /** The role of a name that is none of ours, `DNS:…` or `URI:…`; null when nobody gave it one. */
-  roleOf(name: string): CallerRole | null
+  roleOf(name: string): CallerRole | 'node' | null
 }
 
 /** A certificate from elsewhere may be the same for all nodes. No node has such a name. */
@@ -68,8 +68,8 @@ function callerOf(certificate: X509Certificate, rules: AdmissionRules): Admitted
     return { name, role: 'observer', breakGlass, node: null, validUntilMs }
   }
   for (const name of namesOf(certificate)) {
-    if (rules.nodes.has(name)) return { name, role: 'admin', node: anyNode, validUntilMs }
-    const role = rules.roleOf(name)
+    const role = rules.nodes.has(name) ? 'node' : rules.roleOf(name)
+    if (role === 'node') return { name, role: 'admin', node: anyNode, validUntilMs }
     if (role !== null) return { name, role, node: null, validUntilMs }
   }
   return null
@@ -92,6 +92,6 @@ function unknownName(
   { cluster }: AdmissionRules,
 ): CertificateProblem {
   const names = namesOf(certificate).join(', ') || 'nobody'
-  const message = `the certificate is for ${names}; cluster ${cluster} gave that name no role`
+  const message = `the certificate is for ${names}; cluster ${cluster} gave that name no role: clustor roles set NAME ROLE gives it one, such as client or node`
   return { check: 'identity', certificate, message }
 }

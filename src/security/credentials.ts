@@ -42,11 +42,11 @@ export class Credentials {
   readonly #renewed = new Set<() => void>()
   readonly #watched = new Set<WatchedConnection>()
   /** Names of other nodes that are none of the cluster's own. */
-  readonly #nodes: ReadonlySet<string>
+  readonly #nodes: Set<string>
   readonly #timer: NodeJS.Timeout
   #material: Material
   /** Roles of names that are no SPIFFE names of the cluster. */
-  #roles: ReadonlyMap<string, CallerRole> = new Map()
+  #roles: ReadonlyMap<string, CallerRole | 'node'> = new Map()
   /** Serial numbers that the cluster revoked, beside those of the file. */
   #revoked: ReadonlySet<string> = new Set()
 
@@ -92,7 +92,7 @@ export class Credentials {
 
   /** Takes what the cluster has decided: roles by name, and revoked certificates by serial number. */
   obey(rules: {
-    readonly roles: Readonly<Record<string, CallerRole>>
+    readonly roles: Readonly<Record<string, CallerRole | 'node'>>
     readonly revoked: object
   }): void {
     this.setRoles(new Map(Object.entries(rules.roles)))
@@ -100,8 +100,13 @@ export class Credentials {
   }
 
   /** Takes the roles of names that are none of the cluster's own. */
-  setRoles(roles: ReadonlyMap<string, CallerRole>): void {
+  setRoles(roles: ReadonlyMap<string, CallerRole | 'node'>): void {
     this.#roles = roles
+  }
+
+  /** Takes one more name for that of a node. */
+  addNode(name: string): void {
+    this.#nodes.add(certificateName(name))
   }
 
   /** Takes the serial numbers that the cluster revoked. */
@@ -192,8 +197,7 @@ export class Credentials {
   }
 }
 
-const nodeNames = ({ nodes = [] }: TlsSettings): ReadonlySet<string> =>
-  new Set(nodes.map(certificateName))
+const nodeNames = ({ nodes = [] }: TlsSettings): Set<string> => new Set(nodes.map(certificateName))
 
 /** Whose certificate a connection to a node accepts. */
 interface WantedNode {

@@ -42,6 +42,9 @@ export class Peer {
   #retry: Timer | null = null
   #closed = false
   #lastError: ClustorError | null = null
+  /** What was told last, and the connections that were lost or not made since one was. */
+  #toldCode: string | null = null
+  #failures = 0
   readonly #lostPartitions = new Set<AttachedPartition>()
   readonly #counts = {
     sentMessages: 0,
@@ -176,12 +179,14 @@ export class Peer {
 
   #dialed(socket: FramedSocket, greeting: Buffer): void {
     this.#dialing = null
+    this.#failures = 0
     this.#backoff.reset()
     this.#outgoing = this.#connect(socket, greeting)
     this.#chooseActive()
   }
 
   #dialAgain(error: ClustorError): void {
+    this.#failures += 1
     this.#noteProblem(error)
     if (this.#closed) return
     // Only a change of configuration heals these.
@@ -246,8 +251,12 @@ export class Peer {
   }
 
   #noteProblem(error: ClustorError): void {
-    const isNews = this.#lastError?.code !== error.code
     this.#lastError = error
+    const isUnreachable = error.code === 'ERR_CONNECTION_LOST' || error.code === 'ERR_TIMEOUT'
+    const failures = Math.max(1, this.#failures)
+    if (isUnreachable && failures < this.#context.options.unreachableFailures) return
+    const isNews = this.#toldCode !== error.code
+    this.#toldCode = error.code
     if (!isNews || this.#closed || error.code === 'ERR_UNAVAILABLE') return
     const { node, address } = this.#config
     const message = `peer ${node} at ${address}: ${error.message}`

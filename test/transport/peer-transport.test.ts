@@ -161,6 +161,19 @@ test('a peer that is not there is tried again after pauses that grow', async (t)
   await closeAll(one)
 })
 
+test('a peer is told as unreachable after so many failures in a row', async (t) => {
+  const timers = new ManualTimers()
+  const one = await startNode(1, { timers, options: { unreachableFailures: 3 } })
+  introduce(one, { replica: 2, address: '127.0.0.1:1' })
+
+  for (const toldCount of [0, 0, 1, 1]) {
+    await eventually(() => one.transport.status()[0]!.state === 'waiting')
+    t.is(one.problems.length, toldCount)
+    timers.advance(200)
+  }
+  await closeAll(one)
+})
+
 test('a silent peer counts as lost', async (t) => {
   const timers = new ManualTimers()
   const mute = net.createServer()

@@ -5,7 +5,7 @@ import type { ClientFlags } from '../flags.js'
 import { addClientFlags } from '../flags.js'
 import { administer } from './nodes.js'
 
-const roleNames = ['observer', 'client', 'operator', 'admin'] as const
+const roleNames = ['observer', 'client', 'operator', 'admin', 'node'] as const
 
 /** `clustor roles`: what holders of certificates may do that do not name a role themselves. */
 export function addRoles(program: Command, context: CommandContext): void {

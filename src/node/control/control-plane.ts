@@ -145,6 +145,12 @@ export class ControlPlane implements MembershipSource {
     return answer['value']
   }
 
+  /** The same for a change that may be applied twice: its answer is not kept, so frequent ones push no others out. */
+  async decideRepeatably(change: ControlChange): Promise<void> {
+    const request = { call: 'decide', command: { atMs: 0, change } }
+    await this.#ports.leaderCalls.run(controlPartition, request)
+  }
+
   /** Asks the members, one after the other, until one has let this node in. */
   async enter(cluster: Belonging, found: readonly string[]): Promise<Belonging> {
     const { members, call, signal, onProblem } = this.#ports

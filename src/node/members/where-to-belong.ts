@@ -34,19 +34,29 @@ export async function whereToBelong(
 ): Promise<Exclude<FoundingStep, { kind: 'wait' }>> {
   let told = ''
   for (let round = 0; ; round++) {
-    const step = nextFoundingStep({ ...ports, answers: await askAll(ports) })
+    const refusals: string[] = []
+    const step = nextFoundingStep({ ...ports, answers: await askAll(ports, refusals) })
     if (step.kind !== 'wait') return step
-    if (round >= quietRounds && step.why !== told) {
-      told = step.why
-      ports.onWait(new ClustorError('ERR_UNAVAILABLE', `node ${ports.self} waits: ${step.why}`))
+    const why = [step.why, ...refusals.sort()].join('; ')
+    if (round >= quietRounds && why !== told) {
+      told = why
+      ports.onWait(new ClustorError('ERR_UNAVAILABLE', `node ${ports.self} waits: ${why}`))
     }
     await pause(pauseMs, undefined, { signal: ports.signal })
   }
 }
 
-async function askAll({ others, ask }: SearchPorts): Promise<Map<string, Whereabouts | null>> {
+/** @param refusals gets what was said against a certificate: waiting does not mend that. */
+async function askAll(
+  { others, ask }: SearchPorts,
+  refusals: string[],
+): Promise<Map<string, Whereabouts | null>> {
   const asked = [...others].map(async ([name, address]) => {
-    const answer = await ask(address).catch(() => null)
+    const answer = await ask(address).catch((error: unknown) => {
+      const isRefusal = error instanceof ClustorError && error.code === 'ERR_CERTIFICATE'
+      if (isRefusal) refusals.push(`${name}: ${error.message}`)
+      return null
+    })
     return [name, answer] as const
   })
   return new Map(await Promise.all(asked))

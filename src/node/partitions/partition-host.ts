@@ -320,7 +320,7 @@ export class PartitionHost {
       const { epoch } = register
       this.#ports.assertNewest({ partition: name, incarnation, epoch, entries })
       const directory = await machineDirectory(this.#directoryOf(name))
-      const machine = await options.stateMachine({ directory })
+      const machine = await options.stateMachine({ partition: name, directory })
       const restored = await restoreNewest(machine, storage)
       this.#assertOpen()
       const identity = { name, created: options.created ?? 0, founders }
