@@ -1,4 +1,4 @@
-// Tests that start, kill and watch processes: three files beside each other, each in a process of its own, with time to spare.
+// Tests that start, kill and watch processes: one after the other, each file in a process of its own, with time to spare.
 import { shareOf } from './scripts/test-share.mjs'
 
 const all = [
@@ -19,7 +19,6 @@ const long = [
 export default {
   files: shareOf(all, long),
   workerThreads: false,
-  concurrency: 3,
   serial: true,
   timeout: '10m',
 }

@@ -40,7 +40,7 @@ const closingLines = [
 
 /**
  * Runs all steps, also after a failure, and sets the exit code.
- * @param {Step[]} steps
+ * @param {(Step | Step[])[]} steps those in a list of their own run beside each other, all but one of them quietly
  * @param {number} atOnce how many run beside each other; more than one only for quiet ones
  */
 export async function runSteps(steps, atOnce = 1) {
@@ -49,9 +49,11 @@ export async function runSteps(steps, atOnce = 1) {
   const waiting = steps.values()
   const work = async () => {
     for (const step of waiting) {
-      const result = Promise.resolve(ended.get(step.after)).then(() => runStep(step))
+      const result = Promise.resolve(ended.get(step.after)).then(() =>
+        Promise.all([step].flat().map(runStep)),
+      )
       ended.set(step.name, result)
-      results.push(await result)
+      results.push(...(await result))
     }
   }
   await Promise.all(Array.from({ length: atOnce }, work))

@@ -11,11 +11,25 @@ const ava = (share) => ({
   command: ['ava'],
   environment: { CLUSTOR_TESTS: share },
 })
-const processes = (share) => ({
-  name: 'tests that start processes',
-  command: ['ava', '--config', 'ava.process.config.js'],
-  environment: { CLUSTOR_TESTS: share },
-})
+
+/** These wait for elections and disks much of the time, so the engine's and the products' run side by side. */
+const processes = (share) => {
+  const command = ['ava', '--config', 'ava.process.config.js']
+  const environment = { CLUSTOR_TESTS: share }
+  return [
+    {
+      name: 'processes of the engine',
+      command: [...command, 'dist/**', 'examples/**'],
+      environment,
+    },
+    {
+      name: 'processes of the products',
+      command: [...command, 'src/**'],
+      environment,
+      quiet: true,
+    },
+  ]
+}
 
 const parts = {
   build: [

@@ -57,8 +57,6 @@ export class ClusterProcesses extends Processes {
       execPath: program,
       execArgv: [...before],
       stdio: ['ignore', 2, 2, 'ipc'],
-      // Ctrl-C is for this process, which ends the run in good order.
-      detached: true,
     })
     await this.adopt(name, child).heard((message) => message === 'ready')
   }

@@ -54,7 +54,7 @@ export abstract class Processes extends Layout {
   /** A client of some nodes, which the caller closes. */
   client(of = this.names): Promise<Client> {
     const endpoints = of.map((name) => this.endpoint(name))
-    return Client.connect({ endpoints, requestTimeoutMs: 20_000 })
+    return Client.connect({ endpoints, connectTimeoutMs: 10_000, requestTimeoutMs: 20_000 })
   }
 
   /** Runs something with a client of some nodes. */

@@ -2,7 +2,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { encodeCommand, decodeCommand } from '../../src/key-value/codec.js'
-import { Client } from '../../src/client.js'
+import type { Client } from '../../src/client.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
@@ -69,7 +69,7 @@ class Load {
 test('W01: leader and follower are killed in turn under load, and every acknowledged proposal is on all three, once and in order', async (t) => {
   const cluster = await ClusterProcesses.start(temporaryDirectory(t))
   t.teardown(() => cluster.killAll())
-  const client = await Client.connect({ endpoints: cluster.endpoints })
+  const client = await cluster.client()
   t.teardown(() => client.close())
   const load = new Load(client)
 
@@ -84,7 +84,8 @@ test('W01: leader and follower are killed in turn under load, and every acknowle
   await load.stop()
 
   t.deepEqual(load.failures, [])
-  const histories = await Promise.all(cluster.names.map((name) => history(cluster, name, load)))
+  const histories = []
+  for (const name of cluster.names) histories.push(await history(cluster, name, load))
   for (const [at, seen] of histories.entries()) {
     checkHistory(t, cluster.names[at] ?? '', seen, load)
     t.deepEqual(seen, histories[0], `${cluster.names[at]} and ${cluster.names[0]} differ`)
@@ -114,7 +115,7 @@ async function history(
   { acknowledged }: Load,
 ): Promise<readonly string[]> {
   const last = Math.max(...acknowledged.map(({ index }) => index))
-  const client = await Client.connect({ endpoints: [cluster.endpoint(name)] })
+  const client = await cluster.client([name])
   const seen: string[] = []
   try {
     for await (const { index, payload } of client.subscribe('default')) {
