@@ -30,7 +30,13 @@ export type {
 export type { Mark, MarkKind, Message, Picture, Track } from './console/picture.js'
 export type { Caller } from './security/identity.js'
 export type { Explain, Explanations, Reason } from './telemetry/explanations.js'
-export type { Health, HealthCheck, HealthChecks, HealthState } from './telemetry/health.js'
+export type {
+  Health,
+  HealthCheck,
+  HealthChecks,
+  HealthState,
+  HealthReport,
+} from './telemetry/health.js'
 export { createLogger, type Logger } from './telemetry/logger.js'
 export type { Operation, OperationStep, RunningWork, TellWork } from './telemetry/running-work.js'
 export type { MetricsRegistry } from './telemetry/registry.js'

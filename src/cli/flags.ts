@@ -23,7 +23,13 @@ export interface ClientFlags {
 
 /** Adds the flags of a command that talks to a cluster. */
 export function addClientFlags(command: Command, context: CommandContext): Command {
-  const { environment } = context
+  return addConnectionFlags(command, context).hook('preAction', (_, action) =>
+    useLocalNode(action, context),
+  )
+}
+
+/** The same for a command that looks for the node of this machine itself. */
+export function addConnectionFlags(command: Command, { environment }: CommandContext): Command {
   const {
     CLUSTOR_ENDPOINTS: endpoints,
     CLUSTOR_PARTITION: partition,
@@ -49,13 +55,10 @@ export function addClientFlags(command: Command, context: CommandContext): Comma
     )
     .option('--timeout <duration>', 'deadline of a request', readDuration, 10_000)
     .option('--json', 'print JSON')
-    .hook('preAction', async (_, action) => {
-      await useLocalNode(action, context)
-    })
 }
 
 /** Without an address and a certificate the node of this machine shows the way, if there is one. */
-async function useLocalNode(command: Command, context: CommandContext): Promise<void> {
+export async function useLocalNode(command: Command, context: CommandContext): Promise<void> {
   const { environment, signal } = context
   const names = ['endpoints', 'identity'] as const
   const isNamed = names.some((name) => command.getOptionValueSource(name) === 'cli')

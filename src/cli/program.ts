@@ -28,6 +28,7 @@ import { addStart } from './commands/start.js'
 import { addStatus } from './commands/status.js'
 import { addTail } from './commands/tail.js'
 import { addUpgrade } from './commands/upgrade.js'
+import { addWait } from './commands/wait.js'
 import { addWhy } from './commands/why.js'
 import type { CommandContext } from './context.js'
 import { addExamples } from './examples.js'
@@ -72,6 +73,7 @@ const commands = [
   addPartitions,
   addUpgrade,
   addWhy,
+  addWait,
   addConsole,
   addSnapshot,
   addRepair,

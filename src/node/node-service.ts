@@ -41,6 +41,11 @@ export const nodeService = (
   guard,
   operate: async (operation, caller) => {
     const entrance = { caller, guard }
+    if (operation.operation === 'why' || operation.operation === 'readiness') {
+      await guard.pass(caller, { call: operation.operation, needed: 'observer', arguments: {} })
+      const { why, health } = administration
+      return operation.operation === 'why' ? why.reasons() : health.report()
+    }
     if (operation.operation === 'diagnostics') {
       await guard.pass(caller, { call: 'diagnostics', needed: 'admin', arguments: {} })
       return administration.diagnostics()

@@ -1,5 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { Client } from '../../client.js'
+import type { ClientOptions, NodeRow } from '../../client.js'
 import type { NodeView } from '../cluster-view.js'
 import { leaderOf, viewCluster } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
@@ -30,7 +32,7 @@ export function addStatus(program: Command, context: CommandContext): void {
 async function status(flags: StatusFlags, context: CommandContext): Promise<void> {
   const { signal, output } = context
   for (;;) {
-    const nodes = await viewCluster(flags.endpoints, flags.partition, signal, flags.identity)
+    const nodes = await viewWithLeader(flags, signal)
     if (flags.watch !== undefined) output.clearScreen()
     show(nodes, flags, output)
     context.exitCode = isWell(nodes) ? exitCodes.ok : exitCodes.notReady
@@ -42,6 +44,28 @@ async function status(flags: StatusFlags, context: CommandContext): Promise<void
       return
     }
   }
+}
+
+/** When the leader is none of the endpoints, the other nodes of the cluster are asked as well. */
+async function viewWithLeader(
+  { endpoints, partition, identity }: ClientFlags,
+  signal: AbortSignal,
+): Promise<NodeView[]> {
+  const views = await viewCluster(endpoints, partition, signal, identity)
+  const guide = views.find((view) =>
+    view.reachable ? view.leader !== null : view.code === 'ERR_PARTITION_UNKNOWN',
+  )
+  if (guide === undefined || leaderOf(views) !== null) return views
+  const isAsked = ({ node, clientListen }: NodeRow): boolean =>
+    views.some((view) => view.endpoint === clientListen || (view.reachable && view.nodeId === node))
+  const rows = await nodesAt({ endpoints: [guide.endpoint], identity, signal }).catch(() => [])
+  const others = rows.filter((row) => !isAsked(row)).map(({ clientListen }) => clientListen)
+  return [...views, ...(await viewCluster(others, partition, signal, identity))]
+}
+
+async function nodesAt(options: ClientOptions): Promise<readonly NodeRow[]> {
+  await using client = await Client.connect({ ...options, requestTimeoutMs: watchMsDefault })
+  return (await client.operate(null, { operation: 'nodes' })) as readonly NodeRow[]
 }
 
 function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): void {
@@ -64,7 +88,8 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
 
 /** What is not as it should be: a node that stopped, a disk that is full or does not answer. */
 function remarksOf(node: NodeView): string[] {
-  if (!node.reachable) return []
+  if (!node.reachable)
+    return node.code.startsWith('ERR_CERTIFICATE') ? [`${node.endpoint}: ${node.reason}`] : []
   // That somebody else leads is how it should be.
   const reasons = node.role === 'follower' && node.leader !== null ? node.why.slice(1) : node.why
   return reasons.map((reason) => `${node.nodeId}: ${reason}`)
