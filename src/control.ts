@@ -6,6 +6,7 @@ export type {
   AdministrationCall,
   AdministrationOptions,
   ClusterAdministration,
+  KeyRow,
   MemberRow,
   NodeRow,
   PartitionRow,

@@ -53,13 +53,8 @@ export type {
 } from './raft/membership.js'
 export type { ProposeResult } from './replica/proposals.js'
 export type { PartitionStatus, PeerProgress } from './replica/partition-status.js'
-export type {
-  LocalRead,
-  Partition,
-  ProposeOptions,
-  ReadOptions,
-  SubscribeOptions,
-} from './replica/replica.js'
+export type { LocalRead, ReadOptions } from './replica/read-gate.js'
+export type { Partition, ProposeOptions, SubscribeOptions } from './replica/replica.js'
 export { Session } from './replica/session.js'
 export type { Change } from './replica/subscription.js'
 export { KeyRing, type KeyRingOptions } from './wal/key-ring.js'

@@ -48,6 +48,7 @@ export function securityRoutes(subject: AdminSubject): readonly Route[] {
         return { serial, untilMs }
       },
     },
+    ...keyRoutes(subject),
     {
       ...{ method: 'get', path: '/v1/audit', role: 'admin' },
       summary: 'Who changed what through this node, the newest last.',
@@ -60,6 +61,24 @@ export function securityRoutes(subject: AdminSubject): readonly Route[] {
     },
   ]
 }
+
+const keyRoutes = ({ administration }: AdminSubject): readonly Route[] => [
+  {
+    ...{ method: 'get', path: '/v1/keys', role: administrationCalls.keys },
+    summary: 'The key epochs that each node holds, and the one that it writes with.',
+    handle: async () => ({ nodes: await administration.keys() }),
+  },
+  {
+    ...{ method: 'post', path: '/v1/keys/activate', role: 'admin', call: 'activateKeys' },
+    summary:
+      'Lets all nodes write with the key epoch `epoch`, by default the newest, once all hold it.',
+    handle: (request) => {
+      const { epoch } = bodyOf(request)
+      const asked = epoch === undefined ? {} : { epoch: Number(epoch) }
+      return administration.activateKeys({ ...asked, ...optionsOf(request) })
+    },
+  },
+]
 
 function endOf(request: AdminRequest): number {
   const { untilMs } = bodyOf(request)

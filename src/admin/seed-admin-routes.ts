@@ -81,7 +81,8 @@ const report = (
     if (partition === undefined) {
       throw new ClustorError('ERR_INVALID_ARGUMENT', 'the query lacks partition_id')
     }
-    return { partition_id: partition, ...answer(partitionOf(subject, partition)) }
+    const routing = { routing_epoch: String(subject.routingEpochOf(partition)) }
+    return { partition_id: partition, ...routing, ...answer(partitionOf(subject, partition)) }
   },
 })
 
@@ -102,7 +103,6 @@ function durabilityOf(subject: AdminSubject, request: AdminRequest): object {
 }
 
 const throttleOf = ({ flow, pending }: PlainPartition): object => ({
-  routing_epoch: '0',
   envelope:
     flow === null
       ? null

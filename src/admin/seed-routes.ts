@@ -1,3 +1,4 @@
+import type { ProofFacts } from '../telemetry/facts.js'
 import { parameter } from './route.js'
 import type { Route } from './route.js'
 import { partitionOf } from './status-routes.js'
@@ -13,18 +14,19 @@ export function seedRoutes(subject: AdminSubject): readonly Route[] {
     summary: 'One question about a partition, in an older form than `/v1/why`.',
     handle: (request) => {
       const status = partitionOf(subject, parameter(request, 'partition'))
-      return { header: headerOf(status), ...answer(status), runtime_terms: [] }
+      return { header: headerOf(status, subject), ...answer(status), runtime_terms: [] }
     },
   })
   return [
     why('not-leader', (status) => ({
       ...whyNotLeader(status),
+      ...strictFallback(subject.proofOf(status.partition)),
       cp_cache_state: cacheState(subject.controlAgeMs()),
     })),
     why('snapshot-blocked', ({ snapshots }) => ({
       manifest_id: snapshots === null ? null : String(snapshots.index),
       delta_chain: null,
-      error: snapshots?.lastError ?? null,
+      error: snapshots?.lastError ?? snapshots?.pausedFor ?? null,
     })),
     why('credit-zero', ({ pending, diskFull, flow }) => ({
       ingest_status: ingestStatus(diskFull, flow),
@@ -48,11 +50,11 @@ function ingestStatus(diskFull: string | null, flow: PlainPartition['flow']): st
   return flow?.entryCredits === 0 || flow?.byteCredits === 0 ? 'TransientBackpressure' : 'Healthy'
 }
 
-const headerOf = ({ partition }: PlainPartition): object => ({
+const headerOf = ({ partition }: PlainPartition, subject: AdminSubject): object => ({
   schema_version: 1,
   generated_at_ms: String(Date.now()),
   partition_id: partition,
-  routing_epoch: '0',
+  routing_epoch: String(subject.routingEpochOf(partition)),
   durability_mode_epoch: '0',
 })
 
@@ -79,19 +81,29 @@ const readyWhy = (subject: AdminSubject): Route => ({
 
 const roles: Readonly<Record<string, string>> = { leader: 'Leader', follower: 'Follower' }
 
-/** A node never falls back to another way of syncing, so that state is constant. */
+const strictFallback = (proof: ProofFacts | undefined): object => ({
+  strict_state: proof?.state ?? 'Healthy',
+  strict_fallback_why:
+    proof?.state === 'LocalOnly'
+      ? {
+          operation: 'ReadIndex',
+          state: proof.state,
+          pending_entries: String(proof.pendingEntries),
+          blocking_reason: 'NeededForReadIndex',
+        }
+      : null,
+})
+
 function whyNotLeader(status: PlainPartition): object {
   const { leader, role, term, commitIndex, lastIndex, voters } = status
   return {
     leader_id: leader,
     local_role: roles[role] ?? 'Candidate',
-    strict_state: 'Healthy',
     quorum_status: {
       committed_index: String(commitIndex),
       committed_term: String(term),
       quorum_size: Math.floor(voters.length / 2) + 1,
     },
     pending_entries: String(lastIndex - commitIndex),
-    strict_fallback_why: null,
   }
 }

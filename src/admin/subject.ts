@@ -2,6 +2,7 @@ import type { CallGuard } from '../security/call-guard.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
 import type { FeedViews } from '../control-plane/feeds.js'
 import type { Explanations } from '../telemetry/explanations.js'
+import type { ProofFacts } from '../telemetry/facts.js'
 import type { HealthChecks } from '../telemetry/health.js'
 import type { MetricsRegistry } from '../telemetry/registry.js'
 
@@ -19,6 +20,10 @@ export interface AdminSubject {
   /** The node without its partitions. */
   status(): Readonly<Record<string, unknown>>
   partitions(): readonly PlainPartition[]
+  /** Undefined without a control plane. */
+  proofOf(partition: string): ProofFacts | undefined
+  /** 0 without a control plane. */
+  routingEpochOf(partition: string): number
   /** How long ago the node heard the leader of the control plane; 0 while it does. */
   controlAgeMs(): number
   /** Moves, adds and removes nodes and partitions. */
@@ -60,7 +65,11 @@ export interface PlainPartition {
     readonly byteCredits: number
     readonly creditHint: string
   } | null
-  readonly snapshots: { readonly index: number; readonly lastError: string | null } | null
+  readonly snapshots: {
+    readonly index: number
+    readonly lastError: string | null
+    readonly pausedFor: string | null
+  } | null
   readonly log: { readonly quarantined: { readonly message: string } | null }
   readonly why: readonly string[]
 }

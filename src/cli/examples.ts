@@ -52,6 +52,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'upgrade next': ['clustor upgrade next', 'clustor upgrade next --to 0.1.0'],
   'upgrade finalize': ['clustor upgrade finalize'],
   selftest: ['clustor selftest', 'clustor selftest --out artifacts'],
+  wait: ['clustor wait --ready', 'clustor wait --ready --data-dir data/n1 --timeout 2min'],
   why: ['clustor why', 'clustor why n2', 'clustor why orders'],
   console: ['clustor console', 'clustor console --endpoints 10.0.0.1:26031 --identity me'],
   shell: ['clustor shell', 'clustor shell < commands.txt'],
@@ -79,6 +80,8 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'recover compare': ['clustor recover compare data/n1 data/n3'],
   'recover force': ['clustor recover force data/n1'],
   'keys create': ['clustor keys create keys.json'],
+  'keys status': ['clustor keys status'],
+  'keys activate': ['clustor keys activate', 'clustor keys activate 2 --timeout 5min'],
   'keys rotate': ['clustor keys rotate keys.json'],
   'security init-ca': ['clustor security init-ca --cluster shop --out ca'],
   'security issue': [

@@ -4,6 +4,7 @@ import type {
   AdministrationCall,
   AdministrationOptions,
   ClusterAdministration,
+  KeyRow,
   MemberRow,
   NodeRow,
   PartitionRow,
@@ -84,6 +85,14 @@ export class ClusterClient implements ClusterAdministration {
 
   deletePartition(request: Request<'deletePartition'>): Promise<void> {
     return this.#change('deletePartition', request)
+  }
+
+  keys(): Promise<readonly KeyRow[]> {
+    return this.#ask('keys')
+  }
+
+  activateKeys(request: Request<'activateKeys'> = {}): Promise<{ readonly epoch: number }> {
+    return this.#change('activateKeys', request)
   }
 
   roles(): Promise<RoleTable> {

@@ -76,6 +76,19 @@ export const nodeRows = {
     600_000,
     'How long a node that starts with data asks silent members how far its logs had come, before it takes part without their word.',
   ),
+  readGate: choice(
+    'node',
+    'quorum',
+    ['quorum', 'proven'],
+    'What a linearizable read waits for: a quorum of its partition, or also a durability proof in `_control` of all that it shows.',
+  ),
+  proofMs: milliseconds(
+    'node',
+    10_000,
+    50,
+    3_600_000,
+    'Pause between two durability proofs of a partition that is written to.',
+  ),
   drainDelayMs: milliseconds(
     'node',
     0,

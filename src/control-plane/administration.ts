@@ -63,6 +63,17 @@ export interface UpgradeReport {
   readonly closedGates: readonly string[]
 }
 
+/** The keys of a node, as `keys status` shows them. */
+export interface KeyRow {
+  readonly node: string
+  /** The epoch that it writes with; 0 without keys, null when it cannot tell. */
+  readonly active: number | null
+  /** Epoch → fingerprint, of what its key file or ring holds. */
+  readonly fingerprints: Readonly<Record<string, string>>
+  /** Why it cannot tell, or does not use the epoch of the cluster. */
+  readonly problem: string | null
+}
+
 /** What the names in certificates may do that are not the cluster's own. */
 export type RoleTable = Readonly<Record<string, Role>>
 
@@ -103,6 +114,13 @@ export interface ClusterAdministration {
     readonly timeoutMs?: number
   }): Promise<readonly MemberRow[]>
   partitions(): Promise<readonly PartitionRow[]>
+  keys(): Promise<readonly KeyRow[]>
+  /** Waits until every node holds the same keys under an epoch, then lets all of them write with it.
+   *  @param request.epoch by default the newest that a node holds.
+   *  @throws ERR_KEY_UNKNOWN_EPOCH naming each node that is not ready at the deadline; ERR_INVALID_ARGUMENT for an older epoch. */
+  activateKeys(
+    request?: { readonly epoch?: number } & AdministrationOptions,
+  ): Promise<{ readonly epoch: number }>
   roles(): Promise<RoleTable>
   /** Gives a name in a certificate, `DNS:…` or `URI:…`, a role on every node; `none` takes it away. */
   setRole(
@@ -167,6 +185,8 @@ export const administrationCalls = {
   nodes: 'observer',
   members: 'observer',
   partitions: 'observer',
+  keys: 'observer',
+  activateKeys: 'admin',
   roles: 'observer',
   setRole: 'admin',
   revokeCertificate: 'admin',

@@ -17,6 +17,7 @@ import type { ControlNode, ControlState } from './control-state.js'
 import type { KnownMember } from './known-member.js'
 import { gateClosedText, gateOfChange } from './gates.js'
 import type { Gate } from './gates.js'
+import { noteProofs } from './proofs.js'
 
 /** How long the answer to a command with a key is kept. */
 const answerMs = 24 * 60 * 60 * 1000
@@ -68,6 +69,10 @@ function applyChange(state: ControlState, { change, atMs }: ControlCommand): Con
       return noteHolders(state, change)
     case 'feeds':
       return applyFeedChange(state, change.change, atMs)
+    case 'note-proofs':
+      return noteProofs(state, change.proofs)
+    case 'activate-keys':
+      return activateKeys(state, change)
     case 'set-role':
       return setRole(state, change)
     case 'revoke':
@@ -136,6 +141,17 @@ function setNodeState(
   if (nodes.some(mayLead)) return accept(state, { nodes })
   const message = `${node} is the last node that may lead: resume another one first`
   return refuse(state, 'ERR_MEMBERSHIP_REFUSED', message)
+}
+
+function activateKeys(state: ControlState, { epoch }: ChangeOf<'activate-keys'>): ControlOutcome {
+  const { keyEpoch = 0 } = state
+  if (epoch === keyEpoch) return unchanged(state)
+  if (epoch > keyEpoch) return accept(state, { keyEpoch: epoch })
+  return refuse(
+    state,
+    'ERR_INVALID_ARGUMENT',
+    `key epochs only rise, and the cluster uses ${keyEpoch}`,
+  )
 }
 
 function setRole(state: ControlState, { name, role }: ChangeOf<'set-role'>): ControlOutcome {

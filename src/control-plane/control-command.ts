@@ -16,6 +16,8 @@ import {
   readWord,
   readWords,
 } from './known-member.js'
+import { readProofNote } from './proofs.js'
+import type { ProofNote } from './proofs.js'
 
 /** A change of what the cluster is to be. */
 export type ControlChange =
@@ -56,6 +58,8 @@ export type ControlChange =
   /** Leaders tell who belongs to their partitions. */
   | { readonly kind: 'note-holders'; readonly partitions: readonly HoldersNote[] }
   | { readonly kind: 'feeds'; readonly change: FeedChange }
+  | { readonly kind: 'note-proofs'; readonly proofs: readonly ProofNote[] }
+  | { readonly kind: 'activate-keys'; readonly epoch: number }
   /** Null takes the role away. */
   | { readonly kind: 'set-role'; readonly name: string; readonly role: Role | null }
   | { readonly kind: 'revoke'; readonly serial: string; readonly untilMs: number }
@@ -130,6 +134,10 @@ function readChange(value: unknown): ControlChange {
       return { kind, partitions: readRows(map['partitions'], readHoldersNote) }
     case 'feeds':
       return { kind, change: readFeedChange(map['change']) }
+    case 'note-proofs':
+      return { kind, proofs: readRows(map['proofs'], readProofNote) }
+    case 'activate-keys':
+      return { kind, epoch: readCount(map['epoch'], 'epoch') }
     case 'set-role': {
       const role = map['role'] === null ? null : readOne(map, 'role', roles)
       return { kind, name: readWord(map, 'name'), role }

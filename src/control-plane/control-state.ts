@@ -40,6 +40,15 @@ export interface DeletedPartition extends ControlPartition {
   readonly deletedMs: number
 }
 
+/** An entry that a partition has committed. */
+export interface DurabilityProof {
+  /** Of the partition: a forced recovery raises it. */
+  readonly epoch: number
+  readonly index: number
+  /** Of the entry's term and payload; null when a snapshot had replaced the entry already. */
+  readonly digest: string | null
+}
+
 /** What the owner of a certificate may do. A `node` may do everything, and speak for any node. */
 export type Role = 'client' | 'observer' | 'operator' | 'admin' | 'node'
 
@@ -86,13 +95,17 @@ export interface ControlState {
   readonly roles: Readonly<Record<string, Role>>
   /** Serial number of a revoked certificate → when it ends anyway, in ms since 1970. */
   readonly revoked: Readonly<Record<string, number>>
+  /** The newest proof of each partition (proofs.ts); absent before the first. */
+  readonly proofs?: Readonly<Record<string, DurabilityProof>>
+  /** The epoch of the keys that all nodes write with; absent until one is activated. */
+  readonly keyEpoch?: number | undefined
   /** The gates in use: every node knows them (gates.ts). */
   readonly gates: readonly string[]
   readonly answers: readonly KeptAnswer[]
 }
 
 /** What a node obeys from its start on, before it has replayed `_control`. */
-export type ClusterRules = Pick<ControlState, 'roles' | 'revoked'>
+export type ClusterRules = Pick<ControlState, 'roles' | 'revoked' | 'keyEpoch'>
 
 /** Before anything was decided. */
 export const emptyControlState: ControlState = {

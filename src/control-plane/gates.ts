@@ -8,6 +8,8 @@ export const gateTable = {
   'session-owners': 'Sessions belong to the name that opened them, in the log and in snapshots.',
   'ended-revocations': '`_control` forgets a revoked certificate that has ended anyway.',
   feeds: '`_control` holds warm-ups, barriers, cutovers, chosen voters, and the role `node`.',
+  proofs: '`_control` keeps a durability proof of each partition.',
+  'key-epochs': '`_control` says which key epoch all nodes write with.',
   placement:
     'Partitions have nodes of their own, move, can be frozen, and come back after they were deleted; nodes have zones.',
 } as const satisfies Readonly<Record<string, string>>
@@ -29,6 +31,8 @@ export const gateOfChange: Readonly<Record<ControlChange['kind'], Gate | null>> 
   'move-partition': 'placement',
   'note-holders': 'placement',
   feeds: 'feeds',
+  'note-proofs': 'proofs',
+  'activate-keys': 'key-epochs',
   'set-role': null,
   revoke: null,
   'open-gate': null,

@@ -15,10 +15,11 @@ import type { Logger } from '../telemetry/logger.js'
 import type { Samples } from '../telemetry/metrics.js'
 import { Explanations } from '../telemetry/explanations.js'
 import type { Reason } from '../telemetry/explanations.js'
-import type { Facts } from '../telemetry/facts.js'
+import type { Facts, StandingFacts } from '../telemetry/facts.js'
 import { HealthChecks } from '../telemetry/health.js'
 import { packageVersion } from '../telemetry/package-version.js'
-import { checkNames, explain } from '../telemetry/reasons.js'
+import { checkNames } from '../telemetry/reason-row.js'
+import { explain } from '../telemetry/reasons.js'
 import { RunningWork } from '../telemetry/running-work.js'
 import { createRegistry, registerMetrics } from '../telemetry/registry.js'
 import type { MetricsRegistry } from '../telemetry/registry.js'
@@ -32,6 +33,7 @@ import { EventLoopLag } from './observe/event-loop-lag.js'
 import { factsOf } from './observe/facts.js'
 import type { LogRepair } from './recovery/log-repairs.js'
 import { BusiestPartitions, nodeSamples } from './observe/node-metrics.js'
+import { findUnsafeMounts } from './observe/mounts.js'
 import { partitionMoves } from './observe/partition-moves.js'
 import { partitionWork } from './observe/partition-work.js'
 import { plainPeers, plainStatus } from './node-status.js'
@@ -51,6 +53,7 @@ export interface NodeView extends Pick<ClusterWatchPorts, 'cluster' | 'call' | '
   readonly options: Options
   readonly logger: Logger | undefined
   status(): NodeStatus
+  standing(): StandingFacts
   partition(name: string): Partition | undefined
   /** Why the members of a partition that this node leads are not as wanted yet; null when they are. */
   whyNotSettled(partition: string): string | null
@@ -84,6 +87,7 @@ export class Administration {
   readonly #busiest: BusiestPartitions
   readonly #eventLoop = new EventLoopLag()
   readonly #disk: DiskSpace
+  readonly #unsafeMounts: Facts['unsafeMounts']
   #credentials: Credentials | undefined
   #isStopping = false
   #present: Facts | null = null
@@ -98,6 +102,7 @@ export class Administration {
     const nameOf = (replica: ReplicaId): string | null =>
       view.members.addressOf(replica)?.node ?? null
     this.#disk = new DiskSpace(...view.directories)
+    this.#unsafeMounts = findUnsafeMounts(view.directories)
     this.#busiest = new BusiestPartitions(options.metricsPartitionsMax)
     this.writes = new WriteTelemetry({
       node,
@@ -212,7 +217,10 @@ export class Administration {
         .opening()
         .filter((name) => !repairing.some((each) => each.partition === name)),
       repairing,
-      ...factsOf(status),
+      ...factsOf(status, (name) => this.#view.whyNotSettled(name)),
+      ...this.#view.standing(),
+      readGate: this.#view.options.readGate,
+      unsafeMounts: this.#unsafeMounts,
       slowWrites: this.writes.slowWrites(slowWritesMs),
       refusedWrites: this.writes.refusedWrites(slowWritesMs),
       controlAgeMs: this.#controlAgeMs(),
@@ -234,6 +242,7 @@ export class Administration {
 
   async #samples(): Promise<Samples> {
     const status = this.#status()
+    const { proofs } = this.#facts()
     const health = await this.health.report()
     const gauges = nodeSamples({
       status,
@@ -242,6 +251,7 @@ export class Administration {
       eventLoopLagMs: this.#eventLoop.lagMs,
       controlAgeMs: this.#controlAgeMs(),
       certificateMs: this.#certificateMs(),
+      isInStrictFallback: proofs.some(({ state }) => state === 'LocalOnly'),
       syncTimes: this.#view.syncTimes(),
       shown: this.#busiest.of(status.partitions),
     })
@@ -268,6 +278,9 @@ export class Administration {
         }
       },
       partitions: () => this.#view.status().partitions.map(plainStatus),
+      proofOf: (name) => this.#view.standing().proofs.find(({ partition }) => partition === name),
+      routingEpochOf: (partition) =>
+        this.#view.wanted().partitions.find(({ name }) => name === partition)?.routingEpoch ?? 0,
       controlAgeMs: () => this.#controlAgeMs(),
       cluster: async () => ({ ...(await this.watch.facts()), pages: pages.links }),
       past: () => this.watch.past,

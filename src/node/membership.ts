@@ -8,7 +8,7 @@ import type { ClusterFacts } from '../console/facts.js'
 import { readList, readWords } from '../control-plane/known-member.js'
 import type { MembershipChange, MembershipConfiguration } from '../raft/membership.js'
 import type { Credentials } from '../security/credentials.js'
-import { readInteger } from '../transport/control-codec.js'
+import { asClustorError, readInteger } from '../transport/control-codec.js'
 import type { ControlMap } from '../transport/control-codec.js'
 import { callPeer } from '../transport/peer-call.js'
 import type { TcpPeerTransport } from '../transport/peer-transport.js'
@@ -32,6 +32,9 @@ import type { LeftBehind } from './recovery/set-aside.js'
 import type { PartitionHost } from './partitions/partition-host.js'
 import type { Partition } from '../replica/replica.js'
 import { Upgrades } from './control/upgrades.js'
+import type { StandingFacts } from '../telemetry/facts.js'
+import { ClusterKeys } from './keys/cluster-keys.js'
+import type { NodeKeys } from './keys/node-keys.js'
 
 /** What the membership of a node needs from it. */
 export interface MembershipPorts {
@@ -39,6 +42,7 @@ export interface MembershipPorts {
   readonly members: ClusterMembers
   readonly transport: TcpPeerTransport
   readonly credentials: Credentials | undefined
+  readonly keys: NodeKeys
   readonly host: PartitionHost
   /** Absent: a cluster without a control plane. */
   readonly machines: Machines | undefined
@@ -69,11 +73,13 @@ export class Membership {
   readonly #search: ClusterSearch
   readonly #steward: MembershipSteward
   readonly #anchors: AnchorExchange
+  readonly #keys: ClusterKeys
   readonly #views: PlacementViews
   readonly #leftBehind: MembershipPorts['leftBehind']
   readonly #onProblem: MembershipPorts['onProblem']
   readonly #started: Promise<void>
   readonly #ending = new AbortController()
+  #startWaitsFor: string | null = 'it waits for the other nodes of its cluster'
 
   constructor(ports: MembershipPorts) {
     const { config, members, transport, credentials, host, machines, facts, onProblem } = ports
@@ -88,13 +94,7 @@ export class Membership {
       partitions,
       signal: this.#ending.signal,
       isConnected: (replica: ReplicaId): boolean => this.isConnected(replica),
-      call: (address: string, request: ControlMap, timeoutMs = callTimeoutMs) =>
-        callPeer(address, request, {
-          cluster: config.cluster,
-          timers: systemTimers,
-          timeoutMs,
-          secure: credentials?.dialOptions(),
-        }),
+      call: peerCaller(ports),
       onProblem,
     }
     this.call = common.call
@@ -107,6 +107,7 @@ export class Membership {
     this.#leaderCalls = leaderCalls
     const obey: ControlPlanePorts['obey'] = (rules) => {
       credentials?.obey(rules)
+      ports.keys.follow(rules.keyEpoch)
       members.keepRules(rules).catch(onProblem)
     }
     this.control =
@@ -122,7 +123,8 @@ export class Membership {
     })
     const views = this.#views
     const upgrades = new Upgrades({ ...common, control, leaderCalls, host, facts })
-    const parts = { leaderCalls, host, views, upgrades }
+    this.#keys = new ClusterKeys({ ...common, keys: ports.keys })
+    const parts = { leaderCalls, host, views, upgrades, keys: this.#keys }
     this.operations = new ClusterOperations({ ...common, control, ...parts })
     const source = this.control ?? new Admission(common)
     this.#source = source
@@ -136,8 +138,20 @@ export class Membership {
     // Nothing may be voted before it is known whether the logs here are the newest ones of this node.
     this.found = this.#search.run().then(() => this.#anchors.ask())
     this.#started = this.found.then(() => this.control?.start())
-    // Who opens a partition, or waits for the node to be ready, hears of a failure.
-    this.#started.catch(() => undefined)
+    this.#followStart()
+  }
+
+  /** How this node stands in its cluster. */
+  standing(): Omit<StandingFacts, 'keyProblem'> {
+    const { control } = this
+    const { self, knownGates, version } = this.#members
+    return {
+      startWaitsFor: this.#startWaitsFor,
+      state: control?.state.nodes.find(({ replica }) => replica === self)?.state ?? 'active',
+      closedGates:
+        version === 0 ? [] : knownGates.filter((gate) => control?.gates.includes(gate) === false),
+      proofs: control?.proofs.facts() ?? [],
+    }
   }
 
   /** See Node.ready. */
@@ -164,6 +178,7 @@ export class Membership {
       default:
         return (
           this.#anchors.answer(request) ??
+          this.#keys.answer(request) ??
           this.#views.answer(request) ??
           this.#source.answer(request) ??
           this.#leaderCalls.answer(request)
@@ -250,6 +265,18 @@ export class Membership {
     }
   }
 
+  #followStart(): void {
+    this.ready().then(
+      () => (this.#startWaitsFor = null),
+      (error: unknown) => {
+        this.#startWaitsFor = asClustorError(error).message
+        // The keeper tries again what it could not open.
+        if (!this.#ending.signal.aborted)
+          setTimeout(() => this.#followStart(), callTimeoutMs).unref()
+      },
+    )
+  }
+
   #addressesOf(partition: string): readonly string[] {
     const names = this.control?.holdersOf(partition).map(({ node }) => node) ?? []
     return this.#members.peers.flatMap(({ node, address }) =>
@@ -264,3 +291,13 @@ export class Membership {
     this.#transport.setPeers(this.#members.peers)
   }
 }
+
+const peerCaller =
+  ({ config, credentials }: MembershipPorts) =>
+  (address: string, request: ControlMap, timeoutMs = callTimeoutMs): Promise<ControlMap> =>
+    callPeer(address, request, {
+      cluster: config.cluster,
+      timers: systemTimers,
+      timeoutMs,
+      secure: credentials?.dialOptions(),
+    })

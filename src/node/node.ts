@@ -19,7 +19,7 @@ import type { ControlMap } from '../transport/control-codec.js'
 import type { ChannelListener, NodeChannel } from '../transport/datagrams.js'
 import type { PullHandler } from '../transport/pull.js'
 import type { TcpPeerTransport } from '../transport/peer-transport.js'
-import { KeyRing } from '../wal/key-ring.js'
+import type { KeyRing } from '../wal/key-ring.js'
 import type { AdminListener } from '../admin/listener.js'
 import type { ConsolePages } from '../admin/pages.js'
 import type { Explanations } from '../telemetry/explanations.js'
@@ -37,6 +37,7 @@ import type { Machines } from './control/keeper.js'
 import type { NodeOptions, ThreadNodeOptions } from './node-options.js'
 import { ThreadNode } from './thread/thread-node.js'
 import { handOver } from './partitions/hand-over.js'
+import { NodeKeys } from './keys/node-keys.js'
 import { listenForPeers } from './listen-for-peers.js'
 import { Membership } from './membership.js'
 import type { Retain } from './option-groups.js'
@@ -47,12 +48,6 @@ import { LeftBehind } from './recovery/set-aside.js'
 import { PartitionHost } from './partitions/partition-host.js'
 import { directoriesOf } from './partitions/volumes.js'
 import { assertProtected } from './protection.js'
-
-/** The keys of a node's logs, and those of them that it disposes of itself. */
-interface NodeKeys {
-  readonly keys: KeyRing | undefined
-  readonly ownKeys: KeyRing | undefined
-}
 
 /** What a node is made of, opened before it. */
 interface NodeParts {
@@ -68,8 +63,7 @@ interface NodeParts {
 /** A process of the cluster: it listens for its peers and for clients, and holds partitions. */
 export class Node {
   readonly #config: NodeConfig
-  /** Read from keysFile: to be zeroed at the end. */
-  readonly #ownKeys: KeyRing | undefined
+  readonly #keys: NodeKeys
   readonly #onProblem: (error: ClustorError) => void
   readonly #members: ClusterMembers
   readonly #membership: Membership
@@ -96,8 +90,9 @@ export class Node {
     const { onProblem: tell, ...rest } = others
     const onProblem = problemTeller(tell, logger)
     const config = readConfig(rest)
-    const keys = given ?? keysOfFile(config)
-    const ownKeys = given === undefined ? keys : undefined
+    const install = (ring: KeyRing): Promise<void> => node.#partitions.rotateKeys(ring)
+    const keys = new NodeKeys({ config, given, install })
+    if (machines === undefined && config.options.readGate === 'proven') throw provesNothing()
     assertProtected(config)
     for (const directory of directoriesOf(config)) await prepareDataDirectory(directory)
     const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
@@ -119,7 +114,7 @@ export class Node {
       credentials,
     })
     const parts = { members, transport, credentials, machines, logger, leftBehind, archive }
-    const node = new Node(config, { keys, ownKeys }, parts, onProblem)
+    const node = new Node(config, keys, parts, onProblem)
     try {
       const parts = {
         partitions: node.#partitions,
@@ -140,12 +135,12 @@ export class Node {
 
   private constructor(
     config: NodeConfig,
-    { keys, ownKeys }: NodeKeys,
+    keys: NodeKeys,
     { members, transport, credentials, machines, logger, leftBehind, archive }: NodeParts,
     onProblem: (error: ClustorError) => void,
   ) {
     this.#config = config
-    this.#ownKeys = ownKeys
+    this.#keys = keys
     this.#transport = transport
     this.#credentials = credentials
     this.#onProblem = onProblem
@@ -154,7 +149,7 @@ export class Node {
     this.#leftBehind = leftBehind
     this.#partitions = new PartitionHost({
       config,
-      keys,
+      keys: keys.start(members.rules.keyEpoch),
       members,
       transport,
       archive,
@@ -173,6 +168,7 @@ export class Node {
       membershipApplied: (change) => {
         this.#membership.applied(change)
       },
+      readGateOf: (name) => this.#membership.control?.proofs.gateOf(name),
       observerOf: (name) => this.#administration.writes.observerOf(name),
       release: (name, options) => this.#membership.release(name, options),
       onProblem,
@@ -182,6 +178,7 @@ export class Node {
       members,
       transport,
       credentials,
+      keys,
       host: this.#partitions,
       machines,
       leftBehind,
@@ -203,6 +200,7 @@ export class Node {
       wanted: () => this.#membership.control?.state ?? emptyControlState,
       whyNotSettled: (partition) => this.#membership.whyNotSettled(partition),
       call: (address, request) => this.#membership.call(address, request),
+      standing: () => ({ ...this.#membership.standing(), keyProblem: this.#keys.problem }),
       isInsecure: config.insecure && config.tls === null,
       options: config.options,
       logger,
@@ -315,10 +313,10 @@ export class Node {
   }
 
   /** Takes other keys for all partitions, those opened later included: the next write of each begins a segment under the
-   *  active epochs. The ring must hold every epoch that a segment still needs.
+   *  active epochs, or under the one that the cluster has activated. The ring must hold every epoch that a segment still needs.
    *  @throws (rejects) as DurableLog.rotateKeys; partitions before the one that refused have the new keys. */
   rotateKeys(ring: KeyRing): Promise<void> {
-    return this.#partitions.rotateKeys(ring)
+    return this.#keys.replace(ring)
   }
 
   /** Looks at once for new certificates in their files, which happens every ten seconds anyway.
@@ -382,7 +380,7 @@ export class Node {
     await this.#membership.close()
     await closed
     await this.#membership.farewell()
-    this.#ownKeys?.dispose()
+    await this.#keys.close()
     this.#credentials?.close()
     await Promise.all([
       this.#clients?.close(),
@@ -398,11 +396,6 @@ export class Node {
     return this.#membership.answer(request) ?? Promise.reject(unknownCall(request))
   }
 }
-
-const keysOfFile = ({ keysFile, options }: NodeConfig): KeyRing | undefined =>
-  keysFile === null
-    ? undefined
-    : KeyRing.fromFile(keysFile, { allowPlain: options.allowPlainSegments })
 
 type ConfigInput = Omit<
   NodeOptions,
@@ -422,6 +415,12 @@ function readConfig(given: ConfigInput): NodeConfig {
     },
   ])
 }
+
+const provesNothing = (): ClustorError =>
+  new ClustorError(
+    'ERR_INVALID_ARGUMENT',
+    'readGate "proven" needs a control plane: open the node with machines',
+  )
 
 const unknownCall = ({ call }: ControlMap): ClustorError =>
   new ClustorError('ERR_PROTOCOL', `this node knows no call ${String(call)}`)

@@ -26,7 +26,7 @@ export async function operate(
 const isCall = (name: string): name is AdministrationCall =>
   Object.hasOwn(administrationCalls, name)
 
-const isNumber = (argument: string): boolean => /Ms$|^replicas$|^fenceEpoch$/.test(argument)
+const isNumber = (argument: string): boolean => /Ms$|^replicas$|^fenceEpoch$|^epoch$/.test(argument)
 
 /** What each call needs; all of it is text. */
 const needs: Readonly<Record<AdministrationCall, readonly string[]>> = {
@@ -45,6 +45,8 @@ const needs: Readonly<Record<AdministrationCall, readonly string[]>> = {
   thawPartition: ['partition'],
   deletePartition: ['partition'],
   undeletePartition: ['partition'],
+  keys: [],
+  activateKeys: [],
   roles: [],
   setRole: ['name', 'role'],
   revokeCertificate: ['serial'],

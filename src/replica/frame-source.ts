@@ -1,3 +1,5 @@
+import { createHash } from 'node:crypto'
+
 import { ClustorError } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
@@ -31,6 +33,18 @@ export class FrameSource {
     await this.whenDurable(firstIndex)
     const lastReadable = Math.min(lastIndex, this.#executor.readableIndex)
     return await this.#log.read(firstIndex, asIndex(lastReadable), bytesMax)
+  }
+
+  /** What tells an entry from another one at its index; null when a snapshot has replaced it. @throws as `read`. */
+  async digest(index: LogIndex): Promise<string | null> {
+    try {
+      const batch = this.recent(index, index, 1) ?? (await this.read(index, index, 1))
+      const hash = createHash('sha256').update(`${batch.range.runs[0]?.term} `)
+      return hash.update(this.#log.payload(batch, 0)).digest('base64url')
+    } catch (error) {
+      if (error instanceof ClustorError && error.code === 'ERR_INDEX_COMPACTED') return null
+      throw error
+    }
   }
 
   /** Resolves when an entry is on stable storage. @throws ERR_CLOSED when the replica stops first. */

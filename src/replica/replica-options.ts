@@ -12,6 +12,7 @@ import type { PartitionLink, PeerMessage } from '../transport/transport.js'
 import type { ReplicaLog } from '../wal/replica-log.js'
 import type { RestoredSnapshot } from './replica-start.js'
 import type { ReplicaObserver } from './proposal-times.js'
+import type { ReadGate } from './read-gate.js'
 import type { ReplicaSettings } from './settings.js'
 import type { TickDriver } from './ticks.js'
 
@@ -57,6 +58,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly settings: ReplicaSettings
   /** What tenants may write; all the same by default. */
   readonly tenants?: ReadonlyMap<string, TenantLimits>
+  /** What linearizable reads wait for besides a quorum; nothing by default. */
+  readonly readGate?: ReadGate | undefined
   /** Hears how long proposals took, and which were refused. */
   readonly observer?: ReplicaObserver
   /** How much memory the machines of this process may still take; without a bound by default. */

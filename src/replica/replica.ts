@@ -20,6 +20,8 @@ import { assertMembers, membershipPayload } from './membership-entry.js'
 import { noObserver } from './proposal-times.js'
 import { tooLarge } from './proposals.js'
 import type { ProposeResult } from './proposals.js'
+import { withIndex } from './read-gate.js'
+import type { LocalRead, ReadOptions } from './read-gate.js'
 import type { ReadRequest } from './reads.js'
 import { buildStatus } from './partition-status.js'
 import type { PartitionStatus } from './partition-status.js'
@@ -35,11 +37,6 @@ import { createSnapshots } from './snapshots/create-snapshots.js'
 import type { Compaction, Snapshots, SnapshotStatus } from './snapshots/snapshots.js'
 import { changePages, changes } from './subscription.js'
 import type { Change, ChangeFeed, ChangeStart } from './subscription.js'
-
-export interface ReadOptions extends CallOptions {
-  /** Whether a follower or learner may answer, having asked its leader; false by default. */
-  readonly anywhere?: boolean | undefined
-}
 
 /** How to propose. */
 export interface ProposeOptions extends CallOptions {
@@ -59,13 +56,6 @@ export interface SubscribeOptions {
   /** The first index wanted; by default the first of the log. */
   readonly from?: number
   readonly signal?: AbortSignal | undefined
-}
-
-/** What a read saw. */
-export interface LocalRead<Value> {
-  readonly value: Value
-  /** The state is that after this entry. */
-  readonly appliedIndex: LogIndex
 }
 
 /** This node's part in one partition, as programs see it; the node ends it. */
@@ -255,9 +245,10 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     query: (machine: Machine, appliedIndex: LogIndex) => Value,
     options: ReadOptions = {},
   ): Promise<Awaited<Value>> {
-    return this.#read(query, options, (request) => {
-      this.#loop.reads.add(request)
-    })
+    const add = (request: ReadRequest): void => this.#loop.reads.add(request)
+    const { readGate } = this.#options
+    if (!readGate || options.readGate === 'quorum') return this.#read(query, options, add)
+    return readGate(this.#read(withIndex(query), options, add), options)
   }
 
   /** Reads here, on a leader, follower or learner, as soon as the entry at `index` is applied. With the index that a proposal was
@@ -361,6 +352,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
       diskError,
       nameOf: (replica) => addressOf(replica)?.node ?? null,
     })
+  }
+
+  /** See FrameSource.digest. */
+  digestOf(index: LogIndex): Promise<string | null> {
+    return this.#loop.source.digest(index)
   }
 
   /** New segments of the log take the active epochs of these keys. */

@@ -1,7 +1,7 @@
 import type { ThrottleReason } from '../flow/throttle.js'
 
 /** What a node knows of itself and its neighbours at one moment: all that reasons are found in. Plain data. */
-export interface Facts {
+export interface Facts extends StandingFacts {
   readonly node: string
   /** It is closing, or about to. */
   readonly isStopping: boolean
@@ -17,6 +17,11 @@ export interface Facts {
   readonly refusedWrites: readonly RefusedWriteFacts[]
   /** How long ago the node heard the leader of `_control`, whose copy it holds; 0 while it does, and without one. */
   readonly controlAgeMs: number
+  readonly readGate: 'quorum' | 'proven'
+  /** Average time of a sync of the logs; 0 until there were enough to tell. */
+  readonly syncMs: number
+  /** Mount options below the node's directories by which a sync promises nothing. */
+  readonly unsafeMounts: readonly { readonly mountPoint: string; readonly option: string }[]
   readonly eventLoopLagMs: number
   /** Where the data are; null while nobody has looked. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | null
@@ -26,6 +31,18 @@ export interface Facts {
   readonly isInsecure: boolean
   /** Options by which an acknowledged write can be lost: `answerBeforeSync`, `unsafeFileSystem`. */
   readonly riskyOptions: readonly string[]
+}
+
+/** How a node stands in its cluster. */
+export interface StandingFacts {
+  /** Why it has not opened its partitions yet; null once it has. */
+  readonly startWaitsFor: string | null
+  readonly state: 'active' | 'drained' | 'leaving'
+  /** Gates that this version knows and the cluster does not use. */
+  readonly closedGates: readonly string[]
+  /** Why it does not write with the key epoch of the cluster. */
+  readonly keyProblem: string | null
+  readonly proofs: readonly ProofFacts[]
 }
 
 export interface RepairFacts {
@@ -53,6 +70,11 @@ export interface PartitionFacts {
   readonly unapplied: number
   /** Why the last snapshot failed. */
   readonly snapshotError: string | null
+  /** Why somebody has paused its snapshots. */
+  readonly snapshotsPaused: string | null
+  /** On a leader: the fence epoch with which it is frozen, and why its members are not as wanted. */
+  readonly frozen: number | null
+  readonly placementWaitsFor: string | null
 }
 
 /** What a replica lacks. */
@@ -61,6 +83,8 @@ export interface LagFacts {
   readonly entries: number
   /** About as much of the log. */
   readonly bytes: number
+  /** Whether the log has been cut behind what it has. */
+  readonly needsSnapshot: boolean
 }
 
 /** Writes to a partition that were refused for a while. */
@@ -90,4 +114,15 @@ export interface SlowWriteFacts {
   /** The node whose disk, answer or state machine it waited for. */
   readonly node: string
   readonly isDisk: boolean
+}
+
+/** How far `_control` vouches for the log of a partition here. */
+export interface ProofFacts {
+  readonly partition: string
+  /** `ProofPublished`: all that is applied is proven. `LocalOnly`: no proof can be stored, which is called strict fallback. */
+  readonly state: 'Healthy' | 'ProofPublished' | 'LocalOnly'
+  readonly provenIndex: number
+  readonly pendingEntries: number
+  /** Which committed entry the partition has lost; null for none. */
+  readonly loss: string | null
 }

@@ -22,6 +22,9 @@ export const metricTable = {
   clustor_control_age_ms: gauge(
     'How long ago the node heard the leader of `_control`; 0 while it does.',
   ),
+  clustor_strict_fallback_state: gauge(
+    '1 while a partition of this node gets no durability proof stored in `_control`.',
+  ),
   clustor_wal_fsync_latency_ms: histogram('Time of the syncs of log segments on this node.'),
   clustor_raft_commit_latency_ms: histogram(
     'Time from the call of a proposal on the leader until a quorum has it.',

@@ -1,35 +1,16 @@
-import type { ErrorCode } from '../base/errors.js'
 import { formatBytes } from '../config/units.js'
 import type { Reason } from './explanations.js'
 import { throttleReasons } from '../flow/throttle.js'
-import { controlState } from './control-age.js'
-import type { Facts, PartitionFacts, SlowWriteFacts } from './facts.js'
-
-/** What one reason is about, and its figures. */
-type Found<Evidence> = readonly { readonly subject: string; readonly evidence: Evidence }[]
-
-/** The readiness checks of a node itself. */
-export const checkNames = ['lifecycle', 'partitions', 'disks', 'certificate'] as const
-export type CheckName = (typeof checkNames)[number]
-
-interface ReasonRow<Evidence> {
-  /** The readiness check that it counts for; null for none. */
-  readonly check: CheckName | null
-  /** Refusals that this reason explains: they get its help. */
-  readonly errors: readonly ErrorCode[]
-  readonly find: (facts: Facts) => Found<Evidence>
-  readonly sentence: (evidence: Evidence, node: string) => string
-  readonly help: string
-  /** When it is told, for the documentation. */
-  readonly meaning: string
-}
-
-const row = <Evidence>(reason: ReasonRow<Evidence>): ReasonRow<Evidence> => reason
+import { controlReasons } from './control-reasons.js'
+import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
+import { inPartitions, row, when } from './reason-row.js'
+import type { ReasonRow } from './reason-row.js'
 
 const mib = 1024 * 1024
 /** Free space below which a node is told to be short of it: a few segments, or a twentieth of a small disk. */
 const freeBytesMin = 1024 * mib
 const lagMsMax = 250
+const syncMsMax = 20
 const dayMs = 86_400_000
 /** Committed entries that may wait for a state machine before it is worth a word. */
 const unappliedMax = 10_000
@@ -39,6 +20,15 @@ const transientLagBytesMax = 64 * mib
 /** Every reason for which something is not as it should be: how it is found, said and mended. Status, readiness, `clustor why`, the help of
  *  refusals and docs/management.md all read this table. */
 export const reasonTable = {
+  starting: row({
+    meaning: 'The node has not found its cluster, or not opened its partitions yet.',
+    check: 'lifecycle',
+    errors: [],
+    find: ({ startWaitsFor, opening, node }) =>
+      when(startWaitsFor !== null && opening.length === 0, node, { startWaitsFor }),
+    sentence: ({ startWaitsFor }, node) => `${node} has not started: ${startWaitsFor}`,
+    help: 'A new cluster needs all its founders at once: `clustor status`. A node that waits for an invitation needs `clustor nodes add`.',
+  }),
   stopping: row({
     meaning: 'The node was told to stop.',
     check: 'lifecycle',
@@ -113,6 +103,23 @@ export const reasonTable = {
       `${node} has ${formatBytes(Math.floor(freeBytes / mib) * mib)} left for its data`,
     help: 'Make space before writes are refused. `clustor log compact` frees what a snapshot covers.',
   }),
+  'disk-slow': row({
+    meaning: 'The syncs of the logs take more than 20 ms on average.',
+    check: null,
+    errors: [],
+    find: ({ syncMs, node }) => when(syncMs > syncMsMax, node, { syncMs }),
+    sentence: ({ syncMs }, node) => `The disk of ${node} takes ${syncMs} ms for a sync on average`,
+    help: 'Measure it there with `clustor bench fsync`, and put `walDir` on a faster one.',
+  }),
+  'disk-unsafe': row({
+    meaning: 'A file system of the node is mounted so that a sync does not reach the device.',
+    check: null,
+    errors: [],
+    find: ({ unsafeMounts, node }) => unsafeMounts.map((evidence) => ({ subject: node, evidence })),
+    sentence: ({ mountPoint, option }, node) =>
+      `${node} may lose acknowledged writes when the power fails: ${mountPoint} is mounted with ${option}`,
+    help: 'Mount it without that option and restart the node; `clustor bench fsync` shows what a real sync costs.',
+  }),
   'slow-writes': row({
     meaning: 'A write of the last minute took longer than `slowMs`.',
     check: null,
@@ -145,21 +152,9 @@ export const reasonTable = {
         .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, count, tenant }) =>
       `${tenant ?? 'A tenant'} has used up its rate on ${partition}: ${count} writes were refused`,
-    help: 'Raise `perSecondMax` of the tenant, or let it send less.',
+    help: 'Let the tenant send less, or raise its `perSecondMax`: check the file with `clustor start --config FILE --validate`, and restart the nodes in turn.',
   }),
-  'control-plane-silent': row({
-    meaning:
-      'No leader of `_control` has been heard for a minute: the copy of it here is `Cached`, `Stale` after 150 s, `Expired` after 300 s.',
-    check: null,
-    errors: ['ERR_CONTROL_UNAVAILABLE'],
-    find: ({ controlAgeMs, node }) => {
-      const { state } = controlState(controlAgeMs)
-      return when(state !== 'Fresh', node, { ageMs: controlAgeMs, state })
-    },
-    sentence: ({ ageMs }, node) =>
-      `${node} has heard no leader of the control plane for ${Math.round(ageMs / 1_000)} s; writes and reads go on, changes of nodes and partitions wait`,
-    help: 'See that a majority of the nodes that vote on `_control` runs: `clustor status`. When it is lost for good: `clustor recover compare`.',
-  }),
+  ...controlReasons,
   'state-machine-behind': row({
     meaning: 'A state machine lacks 10,000 committed entries or more.',
     check: null,
@@ -189,17 +184,19 @@ export const reasonTable = {
     help: 'Start it again (`clustor start`); until then fewer further losses are survived.',
   }),
   'replica-behind': row({
-    meaning: 'A replica lacks 10,000 entries or more.',
+    meaning:
+      'A replica lacks 10,000 entries or more. Its lag is `Structural` when that is more than 64 MiB or takes a snapshot, else `Transient`.',
     check: null,
     errors: [],
     find: ({ partitions }) =>
       partitions.flatMap(({ partition, behind }) =>
         behind.map((lag) => ({
           subject: partition,
-          evidence: { ...lag, partition, lagClass: lagClassOf(lag.bytes) },
+          evidence: { ...lag, partition, lagClass: lagClassOf(lag) },
         })),
       ),
-    sentence: ({ node, entries, partition }) => `${node} lacks ${entries} entries of ${partition}`,
+    sentence: ({ node, entries, partition, lagClass }) =>
+      `${node} lacks ${entries} entries of ${partition} (lag class ${lagClass})`,
     help: 'Wait while `clustor status` shows that it catches up; else look at the disk and the network of that node.',
   }),
   'snapshot-failed': row({
@@ -211,6 +208,15 @@ export const reasonTable = {
       `No snapshot of ${partition} could be taken on ${node}, and its log grows: ${value}`,
     help: 'Mend the cause, then take one with `clustor snapshot create`.',
   }),
+  'snapshots-paused': row({
+    meaning: 'Somebody has paused the snapshots of a partition on this node.',
+    check: null,
+    errors: [],
+    find: inPartitions(({ snapshotsPaused }) => snapshotsPaused),
+    sentence: ({ partition, value }, node) =>
+      `Snapshots of ${partition} are paused on ${node}, and its log grows: ${value}`,
+    help: 'Enable them at `/admin/snapshot-throttle`, or take one with `clustor snapshot create --partition PARTITION`.',
+  }),
   'event-loop-lag': row({
     meaning: 'The event loop was more than 250 ms late within the last minute.',
     check: null,
@@ -219,7 +225,7 @@ export const reasonTable = {
       when(eventLoopLagMs > lagMsMax, node, { lagMs: eventLoopLagMs }),
     sentence: ({ lagMs }, node) =>
       `The event loop of ${node} was up to ${lagMs} ms late within the last minute`,
-    help: 'Move heavy work to a worker thread, or give the node one of its own: docs/guide/threads.md.',
+    help: 'Let others lead with `clustor nodes drain NODE`. Move heavy work to a worker thread, or give the node one of its own: docs/guide/threads.md.',
   }),
   'certificate-ends': row({
     meaning: "The node's certificate ends within 7 days.",
@@ -251,7 +257,7 @@ export const reasonTable = {
       when(riskyOptions.length > 0, node, { options: riskyOptions.join(' and ') }),
     sentence: ({ options }, node) =>
       `${node} may lose acknowledged writes when the power fails: ${options} is set`,
-    help: 'Leave it to data that can be had again; see docs/reference/configuration.md.',
+    help: 'Unless the data can be had again, remove the option, check the file with `clustor start --config FILE --validate`, and restart the node.',
   }),
 } as const
 
@@ -285,34 +291,14 @@ const reasonsOf = (
     code,
     subject,
     sentence: asSentence(sentence(evidence, facts.node)),
-    help,
+    help: help.replace(/NODE|PARTITION/g, (word) => (word === 'NODE' ? facts.node : subject)),
     evidence: { ...evidence },
   }))
 
-const lagClassOf = (bytes: number): 'Transient' | 'Structural' =>
-  bytes <= transientLagBytesMax ? 'Transient' : 'Structural'
+const lagClassOf = ({ bytes, needsSnapshot }: LagFacts): 'Transient' | 'Structural' =>
+  bytes <= transientLagBytesMax && !needsSnapshot ? 'Transient' : 'Structural'
 
 const asSentence = (text: string): string => (text.endsWith('.') ? text : `${text}.`)
-
-const when = <Evidence>(holds: boolean, subject: string, evidence: Evidence): Found<Evidence> =>
-  holds ? [{ subject, evidence }] : []
-
-interface OfPartition {
-  readonly partition: string
-  readonly value: string | number
-}
-
-/** Finds what a partition has against itself; null for nothing. */
-function inPartitions(
-  look: (partition: PartitionFacts) => string | number | null,
-): (facts: Facts) => Found<OfPartition> {
-  return ({ partitions }) =>
-    partitions.flatMap((facts) => {
-      const value = look(facts)
-      const { partition } = facts
-      return value === null ? [] : [{ subject: partition, evidence: { partition, value } }]
-    })
-}
 
 /** `A write to orders took 412 ms, 398 ms of them for the disk of n2`. */
 export function slowSentence({

@@ -7,6 +7,9 @@ import { HeldKeys, type KeyRingKeys } from './keys.js'
 type KeySource =
   | { readonly kind: 'held'; readonly keys: HeldKeys }
   | { readonly kind: 'provider'; readonly load: () => Promise<KeyRingKeys> }
+  | { readonly kind: 'view'; readonly ring: KeyRing; readonly active: ActiveEpochs }
+
+type ActiveEpochs = Pick<KeyRingKeys, 'activeDek' | 'activeMac'>
 
 /** What a log under a ring may hold. */
 export interface KeyRingOptions {
@@ -59,6 +62,11 @@ export class KeyRing {
     throw new ClustorError('ERR_INVALID_ARGUMENT', 'KeyRing.fromProvider needs a function')
   }
 
+  /** The same keys with other active epochs, where the ring holds them; a kind of key that is off stays off. It lasts as long as this ring. */
+  withActive(active: ActiveEpochs): KeyRing {
+    return new KeyRing({ kind: 'view', ring: this, active }, { allowPlain: this.#allowPlain })
+  }
+
   /** Zeroes the keys. Logs that are open go on; the ring opens no more. Idempotent. */
   dispose(): void {
     if (this.#source?.kind === 'held') this.#source.keys.wipe()
@@ -72,12 +80,26 @@ export class KeyRing {
   async #load(): Promise<NativeKeys> {
     if (this.#source === null) throw new ClustorError('ERR_CLOSED', 'the key ring was disposed of')
     if (this.#source.kind === 'held') return this.#source.keys.toNative(this.#allowPlain)
+    if (this.#source.kind === 'view') {
+      const { ring, active } = this.#source
+      return activate(await ring.#load(), active)
+    }
     const keys = new HeldKeys(await provided(this.#source.load), 'the answer of the key provider')
     try {
       return keys.toNative(this.#allowPlain)
     } finally {
       keys.wipe()
     }
+  }
+}
+
+function activate(keys: NativeKeys, { activeDek, activeMac }: ActiveEpochs): NativeKeys {
+  const choose = (own: number, wanted: number, held: Uint32Array): number =>
+    own !== 0 && held.includes(wanted) ? wanted : own
+  return {
+    ...keys,
+    activeDek: choose(keys.activeDek, activeDek, keys.dekEpochs),
+    activeMac: choose(keys.activeMac, activeMac, keys.macEpochs),
   }
 }
 

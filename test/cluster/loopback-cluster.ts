@@ -13,6 +13,9 @@ import { Loopback } from './network/loopback.js'
 
 export const partitionName = 'default'
 
+/** With this option the nodes have a control plane. */
+export const machines = { 'key-value': () => new KeyValueMachine() }
+
 /** Small segments, so that a test does not wait for zeroes. */
 const segmentBytes = 1024 * 1024
 
@@ -45,6 +48,7 @@ export class LoopbackCluster extends Layout {
   async start(name: string, more: Partial<NodeOptions> = {}): Promise<Partition<KeyValueMachine>> {
     const node = await Node.open(this.options(name, more))
     this.#open.set(name, node)
+    if (more.machines !== undefined) return node.ready().then(() => node.whenOpen(partitionName))
     return node.openPartition(partitionName, { stateMachine: () => new KeyValueMachine() })
   }
 

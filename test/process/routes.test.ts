@@ -28,8 +28,9 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['DELETE /v1/nodes/{node}', '/v1/nodes/n3'],
 ]
 
-/** These need a fourth node or a leader that has led for a while: members.test.ts and test/admin/cluster-routes.test.ts have them. */
+/** These need keys, a fourth node or a leader that has led for a while: admin-tables.test.ts, members.test.ts and test/admin/cluster-routes.test.ts have them. */
 const elsewhere = [
+  'POST /v1/keys/activate',
   'POST /v1/nodes',
   'POST /v1/nodes/{node}:replace',
   'POST /v1/partitions/{partition}:transfer',

@@ -1,7 +1,7 @@
 import type { SessionStamp } from '../../src/apply/command.js'
 import type { ClustorError } from '../../src/base/errors.js'
 import type { LogIndex } from '../../src/base/ids.js'
-import type { ReadOptions } from '../../src/replica/replica.js'
+import type { ReadOptions } from '../../src/replica/read-gate.js'
 import type { CallOptions } from '../../src/transport/call-options.js'
 import type { Attempt, RecordingMachine, SimulatedCluster } from '../cluster/simulated-cluster.js'
 

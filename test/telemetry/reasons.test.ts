@@ -3,6 +3,7 @@ import { errorCodes } from '../../src/base/errors.js'
 import type { Facts, PartitionFacts } from '../../src/telemetry/facts.js'
 import { explain, helpFor, reasonCodes, reasonTable } from '../../src/telemetry/reasons.js'
 import type { ReasonCode } from '../../src/telemetry/reasons.js'
+import { unsafeMountsIn } from '../../src/node/observe/mounts.js'
 import { checkHealth } from '../../src/node/observe/readiness.js'
 
 const fineOrders: PartitionFacts = {
@@ -17,6 +18,9 @@ const fineOrders: PartitionFacts = {
   behind: [],
   unapplied: 0,
   snapshotError: null,
+  snapshotsPaused: null,
+  frozen: null,
+  placementWaitsFor: null,
 }
 
 const fine: Facts = {
@@ -29,6 +33,14 @@ const fine: Facts = {
   slowWrites: [],
   refusedWrites: [],
   controlAgeMs: 0,
+  startWaitsFor: null,
+  state: 'active',
+  closedGates: [],
+  keyProblem: null,
+  proofs: [],
+  readGate: 'quorum',
+  syncMs: 1,
+  unsafeMounts: [],
   riskyOptions: [],
   eventLoopLagMs: 3,
   disk: { freeBytes: 2 ** 40, totalBytes: 2 ** 41 },
@@ -39,11 +51,55 @@ const fine: Facts = {
 const orders = (facts: Partial<PartitionFacts>): Partial<Facts> => ({
   partitions: [{ ...fineOrders, ...facts }],
 })
+const unproven = {
+  partition: 'orders',
+  state: 'LocalOnly',
+  provenIndex: 4,
+  pendingEntries: 3,
+  loss: null,
+} as const
 const hourMs = 3_600_000
 const refused = { partition: 'orders', count: 7, waitingEntries: 2_000, entriesPerSecond: 20_000 }
 
 /** For every reason what brings it about, and what is said then. */
 const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
+  starting: [{ startWaitsFor: 'it waits' }, 'n1 has not started: it waits.'],
+  'disk-slow': [{ syncMs: 31 }, 'The disk of n1 takes 31 ms for a sync on average.'],
+  'disk-unsafe': [
+    {
+      unsafeMounts: unsafeMountsIn(
+        'a / ext4 rw,nobarrier 0 0\nb /data ext4 rw,barrier=0 0 0\nc /data/w xfs rw 0 0\n',
+        ['/data/wal', '/data/w'],
+      ),
+    },
+    'n1 may lose acknowledged writes when the power fails: /data is mounted with barrier=0.',
+  ],
+  'snapshots-paused': [
+    orders({ snapshotsPaused: 'a sale' }),
+    'Snapshots of orders are paused on n1, and its log grows: a sale.',
+  ],
+  'strict-fallback': [
+    { proofs: [unproven, { ...unproven, partition: 'stock' }] },
+    'n1 gets no durability proof of orders and 1 more stored; writes go on, and so do reads.',
+  ],
+  'history-lost': [
+    { proofs: [{ ...unproven, loss: 'entry 9 is gone' }] },
+    'n1 finds acknowledged writes lost: entry 9 is gone.',
+  ],
+  'key-epoch-missing': [
+    { keyProblem: 'its keys lack epoch 2' },
+    'n1 does not write with the keys of the cluster: its keys lack epoch 2.',
+  ],
+  'upgrade-unfinished': [
+    { closedGates: ['proofs'] },
+    'An upgrade is not finalized: the cluster does not use proofs yet.',
+  ],
+  'placement-waits': [
+    orders({ placementWaitsFor: 'n4 has not caught up' }),
+    'orders is not where it is wanted: n4 has not caught up.',
+  ],
+  'node-idle': [{ state: 'drained' }, 'n1 is drained, and leads nothing.'],
+  frozen: [orders({ frozen: 3 }), 'orders refuses all writes: it is frozen with fence epoch 3.'],
   stopping: [{ isStopping: true }, 'n1 is stopping and hands over what it leads.'],
   'partition-opening': [
     { opening: ['orders'] },
@@ -92,7 +148,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'control-plane-silent': [
     { controlAgeMs: 72_000 },
-    'n1 has heard no leader of the control plane for 72 s; writes and reads go on, changes of nodes and partitions wait.',
+    'n1 has heard no leader of the control plane for 72 s (its copy is Cached); nodes, partitions, keys and roles cannot be changed.',
   ],
   'state-machine-behind': [
     orders({ unapplied: 50_000 }),
@@ -111,8 +167,8 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     'The leader of orders, n1, hears nothing of n2 and n3.',
   ],
   'replica-behind': [
-    orders({ behind: [{ node: 'n3', entries: 12_000, bytes: 1e6 }] }),
-    'n3 lacks 12000 entries of orders.',
+    orders({ behind: [{ node: 'n3', entries: 12_000, bytes: 1e6, needsSnapshot: true }] }),
+    'n3 lacks 12000 entries of orders (lag class Structural).',
   ],
   'snapshot-failed': [
     orders({ snapshotError: 'no space' }),
@@ -142,7 +198,8 @@ for (const code of reasonCodes) {
       reasons.map((reason) => [reason.code, reason.sentence]),
       [[code, sentence]],
     )
-    t.is(reasons[0]?.help, reasonTable[code].help)
+    t.regex(reasons[0]?.help ?? '', /`clustor [a-z]/)
+    t.notRegex(reasons[0]?.help ?? '', /NODE|PARTITION/)
   })
 }
 
@@ -164,8 +221,10 @@ test('a certificate that has ended takes a node out of service, one that will en
 
 test('a replica that lacks much is told apart from one that catches up', (t) => {
   const lagClass = (bytes: number): unknown =>
-    explain({ ...fine, ...orders({ behind: [{ node: 'n3', entries: 12_000, bytes }] }) })[0]
-      ?.evidence?.['lagClass']
+    explain({
+      ...fine,
+      ...orders({ behind: [{ node: 'n3', entries: 12_000, bytes, needsSnapshot: false }] }),
+    })[0]?.evidence?.['lagClass']
 
   t.deepEqual([lagClass(2 ** 20), lagClass(2 ** 30)], ['Transient', 'Structural'])
 })
@@ -175,4 +234,11 @@ test('a refusal has the help of the reason behind it', (t) => {
   t.is(helpFor('ERR_INVALID_ARGUMENT'), null)
   const named = Object.values(reasonTable).flatMap(({ errors }) => errors as readonly string[])
   t.true(named.every((code) => code in errorCodes))
+})
+
+test('a partition that is being opened keeps a node out of service at its start only', (t) => {
+  const state = (startWaitsFor: string | null): string =>
+    checkHealth('partitions', { ...fine, opening: ['stock'], startWaitsFor }).status
+
+  t.deepEqual([state('its logs'), state(null)], ['unhealthy', 'degraded'])
 })

@@ -1,6 +1,10 @@
 import type { Command } from 'commander'
+import type { KeyRow } from '../../control.js'
 import { createKeyFile, rotateKeyFile, type KeyFileSummary } from '../../log.js'
 import type { CommandContext } from '../context.js'
+import { addClientFlags, readPositive } from '../flags.js'
+import type { ClientFlags } from '../flags.js'
+import { administer } from './nodes.js'
 
 interface KeysFlags {
   readonly json?: true
@@ -8,7 +12,9 @@ interface KeysFlags {
 
 /** `clustor keys`: makes the files that `--keys` and the setting keysFile name. */
 export function addKeys(program: Command, context: CommandContext): void {
-  const keys = program.command('keys').description('make key files for encrypted logs')
+  const keys = program
+    .command('keys')
+    .description('make key files for encrypted logs, and change the keys of a cluster')
   const file = 'the key file; only its owner may read it'
   keys
     .command('create')
@@ -26,6 +32,41 @@ export function addKeys(program: Command, context: CommandContext): void {
     .action((path: string, flags: KeysFlags) => {
       print('rotated', rotateKeyFile(path), flags, context)
     })
+  addStatus(keys, context)
+  addActivate(keys, context)
+}
+
+function addStatus(keys: Command, context: CommandContext): void {
+  const command = keys.command('status').description('show the key epochs of every node')
+  addClientFlags(command, context).action((flags: ClientFlags) =>
+    administer(flags, context, async (cluster) => {
+      const nodes = await cluster.keys()
+      const head = ['node', 'writes with', 'holds', 'newest fingerprint', '']
+      return { table: { head, rows: nodes.map(cellsOf) }, json: { nodes } }
+    }),
+  )
+}
+
+const cellsOf = ({ node, active, fingerprints, problem }: KeyRow): string[] => [
+  node,
+  active === 0 ? 'no keys' : String(active ?? '-'),
+  Object.keys(fingerprints).join(','),
+  Object.values(fingerprints).at(-1) ?? '',
+  problem ?? '',
+]
+
+function addActivate(keys: Command, context: CommandContext): void {
+  const command = keys
+    .command('activate')
+    .description('let all nodes write with a key epoch, once every key file holds it')
+    .argument('[epoch]', 'by default the newest that a node holds', readPositive)
+  addClientFlags(command, context).action((epoch: number | undefined, flags: ClientFlags) =>
+    administer(flags, context, async (cluster) => {
+      const asked = epoch === undefined ? {} : { epoch }
+      const json = await cluster.activateKeys({ ...asked, timeoutMs: flags.timeout })
+      return { line: `every node writes with key epoch ${json.epoch}`, json }
+    }),
+  )
 }
 
 function print(
@@ -41,6 +82,8 @@ function print(
   const { path, activeDek, activeMac, dekEpochs, macEpochs } = found
   output.line(`${done} ${path}: new segments use data key ${activeDek} and MAC key ${activeMac}`)
   if (done === 'made') output.line('Keep a copy of it elsewhere: without its keys a log is lost.')
-  else
+  else {
     output.line(`It holds data keys ${dekEpochs.join(', ')} and MAC keys ${macEpochs.join(', ')}.`)
+    output.line('For a cluster: copy it to every node, then run clustor keys activate.')
+  }
 }

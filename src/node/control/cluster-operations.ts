@@ -3,6 +3,7 @@ import { asReplica } from '../../base/ids.js'
 import type {
   AdministrationOptions,
   ClusterAdministration,
+  KeyRow,
   MemberRow,
   NodeRow,
   RoleTable,
@@ -146,6 +147,16 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     options: AdministrationOptions = {},
   ): Promise<{ readonly gates: readonly string[] }> {
     return { gates: await this.#ports.upgrades.finalize(this.control(), options) }
+  }
+
+  keys(): Promise<readonly KeyRow[]> {
+    return this.#ports.keys.rows()
+  }
+
+  async activateKeys(
+    request?: Parameters<ClusterAdministration['activateKeys']>[0],
+  ): Promise<{ readonly epoch: number }> {
+    return { epoch: await this.#ports.keys.activate(this.control(), request) }
   }
 
   roles(): Promise<RoleTable> {

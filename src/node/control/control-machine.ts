@@ -26,8 +26,10 @@ export class ControlMachine implements StateMachine {
   }
 
   apply(batch: CommittedBatch): readonly ControlResult[] {
-    const results = batch.map(({ payload }) => this.#applyOne(payload))
-    this.#changed()
+    const commands = batch.map(({ payload }) => decodeControlCommand(payload))
+    const results = commands.map((command) => this.#applyOne(command))
+    // Proofs may come with every read, and nothing follows from them.
+    if (commands.some((command) => command?.change.kind !== 'note-proofs')) this.#changed()
     return results
   }
 
@@ -45,8 +47,7 @@ export class ControlMachine implements StateMachine {
     this.#changed()
   }
 
-  #applyOne(payload: Uint8Array): ControlResult {
-    const command = decodeControlCommand(payload)
+  #applyOne(command: ControlCommand | null): ControlResult {
     if (command === null) {
       return { ok: false, code: 'ERR_INVALID_ARGUMENT', message: 'the entry holds no command' }
     }

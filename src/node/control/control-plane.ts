@@ -35,6 +35,7 @@ import type { Belonging } from '../members/node-file.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
+import { ProofCoordinator } from '../proofs/proof-coordinator.js'
 
 /** The partition that holds what applies to the whole cluster. */
 export const controlPartition = '_control'
@@ -65,6 +66,7 @@ const decideMsMax = 10_000
 
 /** A node's copy of `_control`, its way to decide something there, and what follows from it here. */
 export class ControlPlane implements MembershipSource {
+  readonly proofs: ProofCoordinator
   readonly #ports: ControlPlanePorts
   #machine: ControlMachine
   readonly #keeper: Keeper
@@ -84,6 +86,18 @@ export class ControlPlane implements MembershipSource {
     const { members, config, host, machines, onProblem } = ports
     this.#ports = ports
     this.#machine = this.#newMachine()
+    this.proofs = new ProofCoordinator({
+      options: config.options,
+      proofs: () => host.ofUser().flatMap(({ name }) => host.proofOf(name) ?? []),
+      proofOf: (name) => host.proofOf(name),
+      isInUse: () => this.state.gates.includes('proofs'),
+      tell: async (change, timeoutMs) => {
+        // Without a key: a repetition does no harm, and kept answers would crowd out those of operators.
+        const request = { call: 'decide', command: { atMs: 0, change } }
+        return (await ports.leaderCalls.run(controlPartition, request, timeoutMs))['value']
+      },
+      onProblem,
+    })
     this.#keeper = new Keeper({
       dataDir: config.dataDir,
       machines,
@@ -131,6 +145,7 @@ export class ControlPlane implements MembershipSource {
 
   async close(): Promise<void> {
     if (this.#timer !== null) clearInterval(this.#timer)
+    this.proofs.close()
     await this.#keeper.close()
   }
 

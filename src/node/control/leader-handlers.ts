@@ -19,7 +19,7 @@ export const leaderHandlers = (
 ): Readonly<Record<string, LeaderHandler>> => ({
   transfer: (partition, request) => transfer(partition, request, idle()),
   confirm: async (partition) => {
-    await partition.read(() => null)
+    await partition.read(() => null, { readGate: 'quorum' })
     return {}
   },
   release: (partition, { replica }) => release(partition, readReplica(replica)),
@@ -54,7 +54,7 @@ export async function release(
     await partition.changeMembership({ transition: 'auto', changes })
   } else {
     // It may have left long ago, or joined since somebody else leads.
-    await partition.read(() => undefined)
+    await partition.read(() => undefined, { readGate: 'quorum' })
   }
   return { index: partition.status().appliedIndex }
 }

@@ -11,6 +11,7 @@ import type {
 import { gateClosedText } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ControlMap } from '../../transport/control-codec.js'
+import type { ClusterKeys } from '../keys/cluster-keys.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { ControlPlane } from './control-plane.js'
 import type { LeaderCalls } from './leader-calls.js'
@@ -27,6 +28,7 @@ export interface ClusterOperationsPorts {
   readonly host: PartitionHost
   readonly views: PlacementViews
   readonly upgrades: Upgrades
+  readonly keys: ClusterKeys
   readonly isConnected: (replica: ReplicaId) => boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
 }

@@ -170,8 +170,8 @@ export class ClusterMembers {
   }
 
   /** Keeps the rules of `_control` for the next start. */
-  async keepRules({ roles, revoked }: ClusterRules): Promise<void> {
-    const rules = { roles, revoked }
+  async keepRules({ roles, revoked, keyEpoch }: ClusterRules): Promise<void> {
+    const rules = { roles, revoked, keyEpoch }
     if (JSON.stringify(rules) === JSON.stringify(this.rules)) return
     this.#record = { ...this.#record, rules }
     await this.#write()

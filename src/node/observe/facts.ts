@@ -4,22 +4,38 @@ import type { NodeStatus } from '../node-status.js'
 
 /** Entries that a replica may lack before it is worth a word: less than a second of a busy partition. */
 const behindEntriesMin = 10_000
+/** Fewer syncs say too little about a disk. */
+const syncsMin = 128
 
 /** What a status says of partitions and neighbours. */
-export function factsOf({
-  partitions,
-  peers,
-}: NodeStatus): Pick<Facts, 'partitions' | 'unreachable'> {
+export function factsOf(
+  { partitions, peers }: NodeStatus,
+  whyNotSettled: (partition: string) => string | null,
+): Pick<Facts, 'partitions' | 'unreachable' | 'syncMs'> {
   const connected = new Set(peers.flatMap(({ state, node }) => (state === 'connected' ? node : [])))
   return {
-    partitions: partitions.map((status) => partitionFacts(status, connected)),
+    partitions: partitions.map((status) => ({
+      ...partitionFacts(status, connected),
+      placementWaitsFor: status.role === 'leader' ? whyNotSettled(status.partition) : null,
+    })),
+    syncMs: averageSyncMs(partitions),
     unreachable: peers
       .filter(({ state, lastError }) => state !== 'connected' && lastError !== null)
       .map(({ node, address, lastError }) => ({ node, address, error: lastError?.message ?? '' })),
   }
 }
 
-function partitionFacts(status: PartitionStatus, connected: ReadonlySet<string>): PartitionFacts {
+function averageSyncMs(partitions: readonly PartitionStatus[]): number {
+  const syncs = partitions.map(({ log }) => log.stages.sync)
+  const count = syncs.reduce((sum, each) => sum + each.count, 0)
+  const totalUs = syncs.reduce((sum, each) => sum + each.totalUs, 0)
+  return count < syncsMin ? 0 : Math.round(totalUs / count / 1_000)
+}
+
+function partitionFacts(
+  status: PartitionStatus,
+  connected: ReadonlySet<string>,
+): Omit<PartitionFacts, 'placementWaitsFor'> {
   const { partition, role, term, leader, log, troubles, peers, lastIndex, snapshots } = status
   const named = peers.map((peer) => ({ ...peer, node: peer.node ?? `replica ${peer.replica}` }))
   return {
@@ -38,6 +54,8 @@ function partitionFacts(status: PartitionStatus, connected: ReadonlySet<string>)
       .filter(({ matchIndex }) => lastIndex - matchIndex >= behindEntriesMin)
       .map(({ node, matchIndex }) => lagFacts(node, lastIndex - matchIndex, log)),
     unapplied: status.commitIndex - status.appliedIndex,
+    frozen: role === 'leader' && status.fence.isFrozen ? status.fence.epoch : null,
+    snapshotsPaused: snapshots?.pausedFor ?? null,
     snapshotError: snapshots?.lastError ?? null,
   }
 }
@@ -46,5 +64,5 @@ function partitionFacts(status: PartitionStatus, connected: ReadonlySet<string>)
 function lagFacts(node: string, entries: number, log: PartitionStatus['log']): LagFacts {
   const { firstIndex, lastIndex, diskBytes } = log
   const bytes = Math.round((diskBytes * entries) / Math.max(1, lastIndex - firstIndex + 1))
-  return { node, entries, bytes }
+  return { node, entries, bytes, needsSnapshot: lastIndex - entries < firstIndex - 1 }
 }

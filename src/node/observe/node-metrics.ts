@@ -12,6 +12,7 @@ export interface MetricParts {
   readonly diskFreeBytes: number
   readonly eventLoopLagMs: number
   readonly controlAgeMs: number
+  readonly isInStrictFallback: boolean
   /** Until the node's certificate ends; null without one. */
   readonly certificateMs: number | null
   readonly syncTimes: Iterable<readonly TimeCount[]>
@@ -28,6 +29,7 @@ export function nodeSamples(parts: MetricParts): Samples {
     clustor_ready: single(Number(parts.isReady)),
     clustor_event_loop_lag_ms: single(parts.eventLoopLagMs),
     clustor_control_age_ms: single(parts.controlAgeMs),
+    clustor_strict_fallback_state: single(Number(parts.isInStrictFallback)),
     clustor_wal_fsync_latency_ms: single(syncHistogram(parts)),
     clustor_partitions_not_shown: single(partitions.length - parts.shown.length),
     clustor_disk_free_bytes: single(parts.diskFreeBytes),

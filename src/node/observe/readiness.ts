@@ -1,7 +1,7 @@
 import type { Facts } from '../../telemetry/facts.js'
 import type { Health } from '../../telemetry/health.js'
 import { explain, reasonTable } from '../../telemetry/reasons.js'
-import type { CheckName } from '../../telemetry/reasons.js'
+import type { CheckName } from '../../telemetry/reason-row.js'
 
 /** Whether a node should get traffic, as far as one check can say: the reasons that count for it are its message. */
 export function checkHealth(check: CheckName, facts: Facts): Health {
@@ -15,10 +15,10 @@ export function checkHealth(check: CheckName, facts: Facts): Health {
   }
 }
 
-/** A single partition without a leader must not take a node with many others out of service, nor a certificate that is yet to end. */
+/** A single partition without a leader must not take a node with many others out of service, nor one that is created on all nodes at once, nor a certificate that is yet to end. */
 function stillTakesTraffic(check: CheckName, facts: Facts, count: number): boolean {
   if (check === 'certificate') return (facts.certificateMs ?? 0) > 0
-  return (
-    check === 'partitions' && facts.opening.length === 0 && count <= facts.partitions.length / 2
-  )
+  const { partitions, opening, startWaitsFor } = facts
+  const isServing = startWaitsFor === null && partitions.length > 0
+  return check === 'partitions' && isServing && count - opening.length <= partitions.length / 2
 }

@@ -7,9 +7,8 @@ import { asReplica } from '../../base/ids.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { SeededRandom } from '../../base/random.js'
 import type { NodeConfig } from '../../config/node-config.js'
-import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
+import type { MembershipConfiguration } from '../../raft/membership.js'
 import type { TimeCount } from '../../native/log-stats.js'
-import type { ReplicaObserver } from '../../replica/proposal-times.js'
 import type { RestoredSnapshot } from '../../replica/replica-start.js'
 import { Replica } from '../../replica/replica.js'
 import type { Partition } from '../../replica/replica.js'
@@ -18,51 +17,25 @@ import { formatIdentity, sessionOwnerOf } from '../../security/identity.js'
 import { asClustorError, readInteger, readText } from '../../transport/control-codec.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import type { PieceSource } from '../../transport/pull.js'
-import type { Archive } from '../../snapshot/backup/archive.js'
 import { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
 import type { PartitionService } from '../../transport/client-service.js'
-import type { PeerTransport } from '../../transport/transport.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
-import type { FoundLog } from '../members/anchor-exchange.js'
 import type { AnchorRow } from '../members/anchors.js'
 import { ReplicaService } from './client-service.js'
-import type { ClusterMembers } from '../members/cluster-members.js'
+import type { PartitionHostPorts } from './host-ports.js'
 import { internalService } from './internal-service.js'
 import { machineDirectory } from '../data-directory.js'
 import { isDamage, LogRepairs } from '../recovery/log-repairs.js'
-import type { LogRepairPorts } from '../recovery/log-repairs.js'
 import { DiskSpace } from '../disk-space.js'
 import { retainOptions } from '../option-groups.js'
 import type { Retain } from '../option-groups.js'
 import { openStorage, restoreNewest, storageSettings } from './partition-storage.js'
 import type { PartitionStorage } from './partition-storage.js'
 import { PeerRegister } from '../members/peer-register.js'
+import { PartitionProof } from '../proofs/partition-proof.js'
 import { StateBudget } from './state-budget.js'
 import { directoriesOf } from './volumes.js'
-
-/** What a host needs from its node. */
-export interface PartitionHostPorts {
-  readonly config: NodeConfig
-  readonly keys: KeyRing | undefined
-  readonly members: ClusterMembers
-  readonly transport: PeerTransport
-  /** Where partitions are backed up; null: nowhere. */
-  readonly archive: Archive | null
-  /** Nothing may be voted or stored before it is known whose votes count. */
-  readonly found: () => Promise<void>
-  /** Whether every node can read whom a session belongs to. */
-  readonly mayOwnSessions: () => boolean
-  readonly opened: (partition: Partition) => void
-  /** @throws ERR_LOG_ROLLED_BACK when an older copy of the log was put back. */
-  readonly assertNewest: (log: FoundLog) => void
-  readonly membershipApplied: (change: MembershipChange) => void
-  /** A configuration came with a snapshot. */
-  readonly membershipRestored: (configuration: MembershipConfiguration) => void
-  readonly observerOf: (partition: string) => ReplicaObserver
-  readonly release: LogRepairPorts['release']
-  readonly onProblem: (error: ClustorError) => void
-}
 
 /** How to open a partition. */
 export interface OpenPartitionOptions<Machine extends StateMachine> {
@@ -97,6 +70,7 @@ interface OpenPartition {
   readonly register: PeerRegister
   readonly replica: Replica
   readonly service: ReplicaService
+  readonly proof: PartitionProof
 }
 
 /** The partitions of a node: their logs, replicas and machines, from opening to closing. */
@@ -143,6 +117,10 @@ export class PartitionHost {
 
   get(name: string): Partition | undefined {
     return this.#open.get(name)?.replica
+  }
+
+  proofOf(name: string): PartitionProof | undefined {
+    return this.#open.get(name)?.proof
   }
 
   /** What clients get. */
@@ -244,7 +222,9 @@ export class PartitionHost {
   /** @throws as Node.rotateKeys. */
   async rotateKeys(ring: KeyRing): Promise<void> {
     this.#assertOpen()
-    for (const { replica } of this.#open.values()) await replica.rotateKeys(ring)
+    for (const { replica } of this.#open.values()) {
+      if (replica.status().role !== 'stopped') await replica.rotateKeys(ring)
+    }
     this.#keys = ring
   }
 
@@ -310,6 +290,7 @@ export class PartitionHost {
   ): Promise<Partition<Machine>> {
     await this.#belong()
     const replaced = await this.repairs.replacedLog(name)
+    const keys = this.#keys
     const storage = await this.#openStorage(name)
     const { log } = storage
     try {
@@ -322,6 +303,8 @@ export class PartitionHost {
       const directory = await machineDirectory(this.#directoryOf(name))
       const machine = await options.stateMachine({ partition: name, directory })
       const restored = await restoreNewest(machine, storage)
+      // A rotation passes over logs that are still being opened.
+      if (this.#keys !== keys && this.#keys !== undefined) await log.rotateKeys(this.#keys)
       this.#assertOpen()
       const identity = { name, created: options.created ?? 0, founders }
       const stored = { ...storage, restored, abstainBefore: replaced?.votesFrom }
@@ -350,7 +333,9 @@ export class PartitionHost {
     const { register, machine, stored, options } = parts
     const service = new ReplicaService(plain)
     const { log } = stored
-    this.#open.set(identity.name, { options, log, machine, register, replica: plain, service })
+    const proof = new PartitionProof(plain, identity.created, register)
+    const open = { options, log, machine, register, replica: plain, service, proof }
+    this.#open.set(identity.name, open)
     this.#ports.opened(plain)
     if (plain.status().abstains) this.repairs.follow(plain)
     return replica
@@ -387,6 +372,7 @@ export class PartitionHost {
       settings: { ...config.options, ...retainOptions(options.retain) },
       tenants: new Map(Object.entries(config.tenants)),
       observer: observerOf(name),
+      readGate: isInternal(name) ? undefined : this.#ports.readGateOf(name),
       connect: (receive, unreachable) => {
         const link = transport.attach({ name, id }, receive, unreachable, register)
         register.onReadmission((peer) => {
@@ -425,7 +411,6 @@ export class PartitionHost {
     return openStorage({
       ...storageSettings(config),
       ...(isInternal(name) ? smallLog : {}),
-      keys: this.#keys,
       currentKeys: () => this.#keys,
       directory: this.#directoryOf(name),
       identity: { cluster: config.cluster, partition: name, replica: members.self },

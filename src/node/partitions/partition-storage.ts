@@ -36,7 +36,7 @@ export interface StorageOptions extends Omit<OpenLogOptions, 'walDirectory' | 's
   readonly snapshotsKept: number
   /** Whether entries are answered before the disk has them. */
   readonly answerBeforeSync: boolean
-  /** Asked whenever a snapshot is written or read. */
+  /** Asked whenever a log is opened, and a snapshot is written or read. */
   readonly currentKeys: () => KeyRing | undefined
 }
 
@@ -83,7 +83,7 @@ export async function openStorage(
   })
   await assertLogThere(snapshots, host)
   const openLog = (more: Partial<OpenLogOptions>): Promise<ReplicaLog> =>
-    host.openLog({ ...logOptions, ...more })
+    host.openLog({ ...logOptions, keys: currentKeys() ?? logOptions.keys, ...more })
   const log = await openLog({ walDirectory: snapshots.logDirectory })
   try {
     // The lock is held from here on. Whoever held it before may have changed what counts.

@@ -5,12 +5,8 @@ import { asIndex } from '../../base/ids.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { ProposeResult } from '../../replica/proposals.js'
-import type {
-  LocalRead,
-  ProposeOptions,
-  ReadOptions,
-  SubscribeOptions,
-} from '../../replica/replica.js'
+import type { LocalRead, ReadOptions } from '../../replica/read-gate.js'
+import type { ProposeOptions, SubscribeOptions } from '../../replica/replica.js'
 import { Session } from '../../replica/session.js'
 import type { Compaction, SnapshotStatus } from '../../replica/snapshots/snapshots.js'
 import type { Change } from '../../replica/subscription.js'

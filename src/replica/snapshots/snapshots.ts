@@ -57,6 +57,8 @@ export interface SnapshotStatus {
   readonly logBytes: number
   /** Why the last attempt failed; null after one that did not. */
   readonly lastError: string | null
+  /** Why somebody has paused them; null while they are taken. */
+  readonly pausedFor: string | null
   /** A sentence: what keeps the log from being cut further. */
   readonly keepsLog: string
   /** How far the transfer of a snapshot to this replica is; null while there is none. */
@@ -228,6 +230,7 @@ export class Snapshots {
       taking: this.#taking !== null,
       logBytes: Math.round(this.#marks.bytesSince(index)),
       lastError: this.#lastError?.message ?? null,
+      pausedFor: this.#pausedFor,
       keepsLog: this.#whatKeepsLog(),
       incoming: this.transfers.incoming,
       backup: this.#shipper?.status() ?? null,

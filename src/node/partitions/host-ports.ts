@@ -1,0 +1,36 @@
+import type { ClustorError } from '../../base/errors.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
+import type { ReplicaObserver } from '../../replica/proposal-times.js'
+import type { ReadGate } from '../../replica/read-gate.js'
+import type { Partition } from '../../replica/replica.js'
+import type { Archive } from '../../snapshot/backup/archive.js'
+import type { PeerTransport } from '../../transport/transport.js'
+import type { KeyRing } from '../../wal/key-ring.js'
+import type { FoundLog } from '../members/anchor-exchange.js'
+import type { ClusterMembers } from '../members/cluster-members.js'
+import type { LogRepairPorts } from '../recovery/log-repairs.js'
+
+/** What a host needs from its node. */
+export interface PartitionHostPorts {
+  readonly config: NodeConfig
+  readonly keys: KeyRing | undefined
+  readonly members: ClusterMembers
+  readonly transport: PeerTransport
+  /** Where partitions are backed up; null: nowhere. */
+  readonly archive: Archive | null
+  /** Nothing may be voted or stored before it is known whose votes count. */
+  readonly found: () => Promise<void>
+  /** Whether every node can read whom a session belongs to. */
+  readonly mayOwnSessions: () => boolean
+  readonly opened: (partition: Partition) => void
+  /** @throws ERR_LOG_ROLLED_BACK when an older copy of the log was put back. */
+  readonly assertNewest: (log: FoundLog) => void
+  readonly membershipApplied: (change: MembershipChange) => void
+  /** A configuration came with a snapshot. */
+  readonly membershipRestored: (configuration: MembershipConfiguration) => void
+  readonly readGateOf: (partition: string) => ReadGate | undefined
+  readonly observerOf: (partition: string) => ReplicaObserver
+  readonly release: LogRepairPorts['release']
+  readonly onProblem: (error: ClustorError) => void
+}

@@ -1,0 +1,99 @@
+import { controlState } from './control-age.js'
+import { inPartitions, row, when } from './reason-row.js'
+
+/** Longer than any election. */
+const silentMsMin = 3_000
+
+/** The rows of the table in reasons.ts that are about the control plane and what it decides. */
+export const controlReasons = {
+  'control-plane-silent': row({
+    meaning:
+      'No leader of `_control` has been heard for 3 s. The copy of it here is `Fresh`, `Cached` after 60 s, `Stale` after 150 s, `Expired` after 300 s.',
+    check: null,
+    errors: ['ERR_CONTROL_UNAVAILABLE'],
+    find: ({ controlAgeMs, node }) => {
+      const { state } = controlState(controlAgeMs)
+      return when(controlAgeMs >= silentMsMin, node, { ageMs: controlAgeMs, state })
+    },
+    sentence: ({ ageMs, state }, node) =>
+      `${node} has heard no leader of the control plane for ${Math.round(ageMs / 1_000)} s (its copy is ${state}); nodes, partitions, keys and roles cannot be changed`,
+    help: 'See that a majority of the nodes that vote on `_control` runs: `clustor status`. When it is lost for good: `clustor recover compare`.',
+  }),
+  'strict-fallback': row({
+    meaning:
+      'No durability proof could be stored for six times `proofMs`; with `readGate = "proven"`, at the last attempt.',
+    check: null,
+    errors: [],
+    find: ({ proofs, readGate }) => {
+      // The cause is the same for all of them, and there may be thousands.
+      const [first, ...others] = proofs.filter(
+        ({ state, loss }) => state === 'LocalOnly' && loss === null,
+      )
+      if (first === undefined) return []
+      return [
+        {
+          subject: first.partition,
+          evidence: { ...first, otherPartitions: others.length, readGate },
+        },
+      ]
+    },
+    sentence: ({ partition, otherPartitions, readGate }, node) =>
+      `${node} gets no durability proof of ${partition}${otherPartitions > 0 ? ` and ${otherPartitions} more` : ''} stored; writes go on, and ${readGate === 'proven' ? 'reads of what is not proven are refused' : 'so do reads'}`,
+    help: 'See that a majority of the nodes that vote on `_control` runs: `clustor nodes list`.',
+  }),
+  'history-lost': row({
+    meaning: 'A partition goes on without an entry that `_control` holds a durability proof of.',
+    check: null,
+    errors: [],
+    find: ({ proofs }) =>
+      proofs
+        .filter(({ loss }) => loss !== null)
+        .map((evidence) => ({ subject: evidence.partition, evidence })),
+    sentence: ({ loss }, node) => `${node} finds acknowledged writes lost: ${loss}`,
+    help: 'Stop the nodes and find the newest copy with `clustor recover compare`. Go on from it with `clustor recover force`, or from a backup.',
+  }),
+  'key-epoch-missing': row({
+    meaning: 'A node cannot write with the key epoch that the cluster has activated.',
+    check: null,
+    errors: [],
+    find: ({ keyProblem, node }) => when(keyProblem !== null, node, { keyProblem }),
+    sentence: ({ keyProblem }, node) =>
+      `${node} does not write with the keys of the cluster: ${keyProblem}`,
+    help: 'Give it the key file of the others, which it takes without a restart; `clustor keys status` compares them.',
+  }),
+  'upgrade-unfinished': row({
+    meaning: 'The node knows feature gates that the cluster does not use yet.',
+    check: null,
+    errors: ['ERR_GATE_CLOSED'],
+    find: ({ closedGates }) => when(closedGates.length > 0, 'cluster', { closedGates }),
+    sentence: ({ closedGates }) =>
+      `An upgrade is not finalized: the cluster does not use ${closedGates.join(', ')} yet`,
+    help: '`clustor upgrade status` shows what is left; `clustor upgrade finalize` ends it, and the way back.',
+  }),
+  'placement-waits': row({
+    meaning:
+      'The members of a partition are not those that are wanted, and the next step has to wait.',
+    check: null,
+    errors: [],
+    find: inPartitions(({ placementWaitsFor }) => placementWaitsFor),
+    sentence: ({ partition, value }) => `${partition} is not where it is wanted: ${value}`,
+    help: 'It goes on by itself once that node runs and has caught up: `clustor members --partition PARTITION`.',
+  }),
+  'node-idle': row({
+    meaning: 'The node is drained, or leaves the cluster.',
+    check: null,
+    errors: [],
+    find: ({ state, node }) => when(state !== 'active', node, { state }),
+    sentence: ({ state }, node) => `${node} is ${state}, and leads nothing`,
+    help: '`clustor nodes resume NODE` takes that back.',
+  }),
+  frozen: row({
+    meaning: 'A partition is frozen.',
+    check: null,
+    errors: ['ERR_FROZEN'],
+    find: inPartitions(({ frozen }) => frozen),
+    sentence: ({ partition, value }) =>
+      `${partition} refuses all writes: it is frozen with fence epoch ${value}`,
+    help: 'When whoever froze it is done: `clustor partitions thaw PARTITION`.',
+  }),
+} as const

@@ -1,0 +1,62 @@
+import { copyFileSync } from 'node:fs'
+import test from 'ava'
+
+import type { Client } from '../../src/client.js'
+import { createKeyFile, rotateKeyFile } from '../../src/log.js'
+import { clustor } from '../cluster/command.js'
+import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import type { Name } from '../cluster/started-nodes.js'
+import { poll } from '../support/told.js'
+
+const three = ['n1', 'n2', 'n3'] as const
+
+const epochsOf = async ({ cluster }: Client): Promise<string> =>
+  (await cluster.keys()).map(({ active }) => active).join()
+
+test('a cluster changes its keys while it runs, and only when every node holds the same ones', async (t) => {
+  const nodes = await StartedNodes.create(t)
+  const file = (name: Name): string => `${nodes.dataDir(name)}.keys`
+  const start = (name: Name): Promise<void> =>
+    nodes.start(name, name === 'n4' ? nodes.listenOf('n1') : three, [`--keys-file=${file(name)}`])
+  createKeyFile(file('n4'))
+  for (const name of three) copyFileSync(file('n4'), file(name))
+  await Promise.all(three.map(start))
+  await using client = await nodes.client(three)
+  await writeRows(client, 'before')
+
+  rotateKeyFile(file('n1'))
+  rotateKeyFile(file('n2'))
+  const early = await nodes.command(['keys', 'activate', '--timeout=1s'], three)
+  t.regex(early.stderr, /2 was not activated: n2 holds other keys under it than n1, n3 lacks it/)
+  await writeRows(client, 'meanwhile')
+  t.is(await epochsOf(client), '1,1,1')
+
+  const activated = nodes.command(['keys', 'activate', '--timeout=30s'], three)
+  for (const name of ['n2', 'n3'] as const) copyFileSync(file('n1'), file(name))
+  t.is((await activated).stdout, 'every node writes with key epoch 2\n')
+  await writeRows(client, 'after')
+  await t.throwsAsync(client.cluster.activateKeys({ epoch: 1 }), { message: /only rise/ })
+
+  // The old keys no longer open the log, and a newer file changes nothing until it is activated.
+  await nodes.kill('n3')
+  const verified = await clustor([
+    'log',
+    'verify',
+    `${nodes.dataDir('n3')}/default`,
+    `--keys=${file('n4')}`,
+  ])
+  t.regex(verified.stdout + verified.stderr, /ERR_KEY_UNKNOWN_EPOCH/)
+  rotateKeyFile(file('n3'))
+  await start('n3')
+  t.regex((await nodes.command(['keys', 'status'], three)).stdout, /n3 +2 +1,2,3 /)
+
+  await start('n4')
+  await poll(async () =>
+    (await nodes.command(['why', 'key-epoch-missing'], ['n1'])).stdout.startsWith(
+      'n4 does not write',
+    ),
+  )
+  copyFileSync(file('n1'), file('n4'))
+  await poll(async () => (await epochsOf(client)) === '2,2,2,2')
+  t.is(await countRows(client), 3 * rowCount)
+})
