@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { CratonClient } from '../index.js'
 import type { Load, Sample, Store } from './load.js'
 import { runHttpClients } from './load.js'
-import { cpuSecondsOf, until } from './processes.js'
+import { cpuSecondsOf } from './processes.js'
 
 const program = fileURLToPath(new URL('../../bin/craton-server.mjs', import.meta.url))
 
@@ -54,11 +54,8 @@ export class CratonStore implements Store {
     const pid = this.#server.pid ?? 0
     const [cpuBefore, startMs] = [cpuSecondsOf(pid), performance.now()]
     const sample = await runHttpClients(this.#port, load)
-    const { position } = await this.#client.append({ events: [{ subject: 'end', type: 'End' }] })
-    await until('the tables', async () => {
-      const { projections } = await this.#client.projections()
-      return Number(projections[0]?.position ?? -1) >= Number(position)
-    })
+    // A linearizable query waits until the tables have every event.
+    await this.#client.sql('SELECT 1')
     return {
       ...sample,
       caughtUpSeconds: (performance.now() - startMs) / 1000,

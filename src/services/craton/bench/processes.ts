@@ -1,6 +1,5 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { setTimeout } from 'node:timers/promises'
 
 /** Processor seconds of a process and of all that it started, ended ones too. */
 export function cpuSecondsOf(pid: number): number {
@@ -22,18 +21,5 @@ function read(file: string): string {
     return readFileSync(file, 'utf8')
   } catch {
     return ''
-  }
-}
-
-/** Asks again until the answer is yes. */
-export async function until(
-  what: string,
-  holds: () => Promise<boolean>,
-  limitMs = 120_000,
-): Promise<void> {
-  const endMs = performance.now() + limitMs
-  while (!(await holds())) {
-    if (performance.now() > endMs) throw new Error(`waited ${limitMs / 1000} s for ${what}`)
-    await setTimeout(200)
   }
 }

@@ -1,13 +1,22 @@
 import path from 'node:path'
 import { Command, Option } from 'commander'
 import { version } from '../core/version.js'
-import { ConfigError } from '../server/config/config-keys.js'
+import { ConfigError, configKeys } from '../server/config/config-keys.js'
 import type { Config } from '../server/config/config.js'
 import { loadConfig } from '../server/config/config.js'
-import { startServer } from '../server/server.js'
+import { checkAccess } from '../server/api/gate.js'
+import { Members } from '../server/cluster/members.js'
+import { readTls } from '../server/config/tls.js'
 
 /** As sysexits.h has them. */
 const exitCodes = { configuration: 64, damaged: 65, directory: 73 }
+
+const firstSteps = `
+
+Try:
+  craton-admin append cart-7 Added '{"sku":"A1"}'
+  craton-admin sql 'SELECT * FROM events'
+  craton-admin receipt 0 > r && craton-admin verify --receipt r`
 
 interface Flags {
   readonly config?: string
@@ -45,11 +54,18 @@ async function run(flags: Flags): Promise<void> {
       'storage.data_dir': flags.dataDir === undefined ? undefined : path.resolve(flags.dataDir),
       'telemetry.log_level': flags.logLevel,
     })
-    if (flags.validate === true) console.log('The configuration is valid.')
+    if (flags.validate === true) validate(config)
     else await serve(config, flags.forceRecover === true)
   } catch (error) {
-    process.exitCode = refuse(error)
+    process.exit(refuse(error))
   }
+}
+
+function validate(config: Config): void {
+  readTls(config)
+  checkAccess(config)
+  const { self, all } = new Members(config)
+  console.log(`The configuration is valid: node ${self.id} of ${all.length}.`)
 }
 
 /** Says why the server does not start. @returns the exit code. */
@@ -65,6 +81,7 @@ function refuse(error: unknown): number {
 }
 
 async function serve(config: Config, isForced: boolean): Promise<void> {
+  const { startServer } = await import('../server/server.js')
   const server = await startServer(config, {
     isForced,
     onFault: (error) => {
@@ -73,14 +90,16 @@ async function serve(config: Config, isForced: boolean): Promise<void> {
     },
   })
   const { api, front, metrics } = server.addresses
+  const isFirstTry =
+    server.services.replica.log.size === 0 && api === configKeys.server.bind_address.default
   const [host = '', port = ''] = front.split(':')
   console.log(`craton ${version} serves ${config.storage.data_dir}
-  API      http://${api}
+  API      ${server.services.tls === null ? 'http' : 'https'}://${api}
   SQL      psql -h ${host} -p ${port} default
   health   http://${front}/ready
   metrics  http://${metrics}/metrics
   console  http://${server.services.replica.consoleAddress}/console
-  log key  ${server.services.notary.verifier}`)
+  log key  ${server.services.notary.verifier}${isFirstTry ? firstSteps : ''}`)
   const stop = (): void => {
     server.close().then(() => process.exit(0), console.error)
   }

@@ -137,22 +137,36 @@ export class CratonClient {
   }
 
   sql(sql: string, params: readonly unknown[] = []): Promise<Answers['query']> {
-    return this.#json('POST', this.#tenant('/sql'), { sql, params })
+    return this.#json(
+      'POST',
+      this.#tenant('/sql'),
+      { sql, params },
+      this.#options.timeoutMs ?? longMs,
+    )
   }
 
   migrate(
     name: string,
     sql: string,
-  ): Promise<{ readonly position?: string; readonly applied: boolean }> {
+  ): Promise<{
+    readonly position?: string
+    readonly applied: boolean
+    readonly failed?: readonly Projection[]
+  }> {
     return this.#json('POST', this.#tenant('/migrations'), { name, sql }, longMs)
   }
 
   schema(): Promise<Schema> {
-    return this.#json('GET', this.#tenant('/schema'))
+    return this.#json('GET', this.#tenant('/schema'), undefined, this.#options.timeoutMs ?? longMs)
   }
 
   projections(): Promise<{ readonly projections: readonly Projection[]; readonly tip: string }> {
-    return this.#json('GET', this.#tenant('/projections'))
+    return this.#json(
+      'GET',
+      this.#tenant('/projections'),
+      undefined,
+      this.#options.timeoutMs ?? longMs,
+    )
   }
 
   rebuild(projection: string): Promise<{ readonly rows: number }> {
@@ -210,7 +224,7 @@ export class CratonClient {
         if (answer.status < 400) return answer
         throw await toError(answer)
       } catch (error) {
-        const elsewhere = regionOf(error)
+        const elsewhere = regionOf(error, endpoint)
         if (elsewhere.length > 0 && attempt <= endpoints.length) {
           this.#endpoints = elsewhere
           continue
@@ -286,18 +300,20 @@ async function toError(response: Answer): Promise<CratonError> {
 }
 
 /** Where another region's cluster answers for the tenant; empty when that is not the reason. */
-function regionOf(error: unknown): readonly string[] {
+function regionOf(error: unknown, asked: string): readonly string[] {
   if (!(error instanceof CratonError) || error.code !== 'wrong_region') return []
   const { endpoints } = error.fields
   if (!Array.isArray(endpoints)) return []
+  // A call that was encrypted stays so: it may carry an API key.
+  const scheme = asked.startsWith('https:') ? 'https' : 'http'
   return endpoints.map((address) =>
-    String(address).includes('://') ? String(address) : `http://${String(address)}`,
+    String(address).includes('://') ? String(address) : `${scheme}://${String(address)}`,
   )
 }
 
 /** Nothing was sent. */
 const isRefused = (error: unknown): boolean =>
-  ['ECONNREFUSED', 'ENOTFOUND'].includes((error as NodeJS.ErrnoException).code ?? '')
+  ['ECONNREFUSED', 'ENOTFOUND', 'ENOENT'].includes((error as NodeJS.ErrnoException).code ?? '')
 
 function unreachable(endpoint: string, error: unknown): CratonError {
   const { message } = error as Error

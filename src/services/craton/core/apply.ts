@@ -1,7 +1,7 @@
 import type { Command, CommandPart, Outcome, Refusal, SealedEvent } from './command.js'
 import { CratonError } from './errors.js'
 import { formatHead, textHash } from './record.js'
-import type { KnownEvent, Log, State } from './state.js'
+import type { KnownEvent, Log, State, StreamHead } from './state.js'
 import {
   dayOf,
   erasedMark,
@@ -55,10 +55,7 @@ export function applyCommand(command: Command, state: State, log: Log): Outcome 
   found(command, state, log.size)
   recover(command, state, log.size)
   keepKeys(command, state)
-  const versions: Record<string, number> = {}
-  for (const event of command.events) {
-    versions[event.stream] = store(event, { command, state, log, time })
-  }
+  const versions = storeAll({ command, state, log, time })
   if (command.cursor !== undefined) {
     state.put(keys.cursor(command.tenant, command.cursor.name), String(command.cursor.to))
   }
@@ -73,7 +70,7 @@ export function applyCommand(command: Command, state: State, log: Log): Outcome 
 
 function refuseTenant({ tenant, newTenant, limits }: Command, state: State): Refusal | null {
   if (newTenant === undefined) {
-    return readTenant(state, tenant) === null ? { kind: 'no-tenant', tenant } : null
+    return state.get(keys.tenant(tenant)) === undefined ? { kind: 'no-tenant', tenant } : null
   }
   if (readTenant(state, newTenant.id) !== null) return { kind: 'tenant-exists', tenant }
   const max = limits?.tenantsMax ?? Infinity
@@ -119,7 +116,7 @@ function refuseStreams(command: Command, state: State): Refusal | null {
   let streamCount = Number(state.get(keys.streamCount(tenant)) ?? 0)
   for (const stream of written) {
     if (state.get(keys.streamKeys(tenant, stream)) === erasedMark) return { kind: 'erased', stream }
-    if (readHead(state, tenant, stream) === null) streamCount += 1
+    if (state.get(keys.head(tenant, stream)) === undefined) streamCount += 1
   }
   const max = limits?.streamsMax ?? Infinity
   return streamCount > max ? { kind: 'limit', limit: 'max_streams_per_tenant', max } : null
@@ -168,11 +165,32 @@ interface Place {
   readonly time: string
 }
 
-/** @returns the stream's new version. */
-function store(event: SealedEvent, { command, state, log, time }: Place): number {
+/** @returns the new versions of the streams. */
+function storeAll(place: Place): Record<string, number> {
+  const {
+    command: { tenant, events },
+    state,
+  } = place
+  const heads = new Map<string, StreamHead>()
+  for (const event of events) {
+    const before = heads.get(event.stream) ?? readHead(state, tenant, event.stream)
+    heads.set(event.stream, store(event, before, place))
+  }
+  const versions: Record<string, number> = {}
+  for (const [stream, head] of heads) {
+    state.put(keys.head(tenant, stream), JSON.stringify(head))
+    versions[stream] = head.version
+  }
+  return versions
+}
+
+function store(
+  event: SealedEvent,
+  before: StreamHead | null,
+  { command, state, log, time }: Place,
+): StreamHead {
   const { tenant } = command
   const { stream, stored, content, id } = event
-  const before = readHead(state, tenant, stream)
   const position = log.size
   const version = (before?.version ?? 0) + 1
   const previous = before?.leaf ?? null
@@ -188,7 +206,6 @@ function store(event: SealedEvent, { command, state, log, time }: Place): number
   }
   const leaf = log.append(formatHead(head), stored, time).toString('base64')
 
-  state.put(keys.head(tenant, stream), JSON.stringify({ version, position, leaf }))
   state.put(keys.version(tenant, stream, version), String(position))
   if (before === null) {
     const streamCount = Number(state.get(keys.streamCount(tenant)) ?? 0) + 1
@@ -197,5 +214,5 @@ function store(event: SealedEvent, { command, state, log, time }: Place): number
   if (id !== undefined) {
     state.put(keys.event(dayOf(time), tenant, id), JSON.stringify({ position, version }))
   }
-  return version
+  return { version, position, leaf }
 }

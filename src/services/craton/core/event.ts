@@ -1,4 +1,4 @@
-import canonicalize from 'canonicalize'
+import { canonicalJson } from './canonical.js'
 import { CratonError } from './errors.js'
 
 /** A CloudEvent 1.0. `subject` names its stream. */
@@ -29,29 +29,36 @@ export function completeEvent(given: unknown, order: number, defaults: EventDefa
   if (typeof given !== 'object' || given === null || Array.isArray(given)) {
     throw invalid(order, 'is no object')
   }
-  const event = { specversion: '1.0', ...defaults, ...given } as Record<string, unknown>
+  const { id, source, time } = defaults
+  const event: Record<string, unknown> = { specversion: '1.0', id, source, time, ...given }
   for (const name of ['type', 'subject', 'id', 'source', 'time']) {
     const value = event[name]
     if (typeof value !== 'string' || value === '') throw invalid(order, `has no ${name}`)
-    if (Buffer.byteLength(value) > nameBytesMax)
+    if (value.length * 3 > nameBytesMax && Buffer.byteLength(value) > nameBytesMax)
       throw invalid(order, `has a ${name} over 1024 bytes`)
   }
   if (event['specversion'] !== '1.0') throw invalid(order, 'is not of specversion 1.0')
   if (String(event['subject']).startsWith(systemPrefix)) {
     throw invalid(order, 'names a stream that begins with $; those are written by craton itself')
   }
-  if (Number.isNaN(Date.parse(String(event['time'])))) {
+  if ('position' in event || 'version' in event) {
+    throw invalid(
+      order,
+      'has an attribute position or version, which reading would replace; put it into data',
+    )
+  }
+  if (event['time'] !== time && !isTime(String(event['time']))) {
     throw invalid(order, `has the time ${String(event['time'])}, which is none (RFC 3339)`)
   }
   return event as unknown as CloudEvent
 }
 
+const isTime = (text: string): boolean =>
+  /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i.test(text) &&
+  !Number.isNaN(Date.parse(text))
+
 /** The event as RFC 8785 JSON: what its hash is made of. */
-export function canonicalText(event: CloudEvent): string {
-  const text = canonicalize(event)
-  if (text === undefined) throw new CratonError('invalid_request', 'the event has no JSON')
-  return text
-}
+export const canonicalText = (event: CloudEvent): string => canonicalJson(event)
 
 /** Reads JSON, and refuses numbers that would come out as other numbers. @throws invalid_request. */
 export function parseJson(text: string): unknown {
@@ -59,14 +66,14 @@ export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text) as unknown
   } catch (error) {
-    throw new CratonError('invalid_request', `the body is no JSON: ${(error as Error).message}`)
+    throw new CratonError('invalid_request', `this is no JSON: ${(error as Error).message}`)
   }
 }
 
 function refuseInexact(text: string): void {
   for (const [token] of text.matchAll(/"(?:[^"\\]+|\\.)*"|-?\d[\d.eE+-]*/g)) {
     if (token.startsWith('"') || !/^-?\d{16,}$/.test(token)) continue
-    if (BigInt(token) !== BigInt(Number(token))) {
+    if (String(Number(token)) !== token) {
       throw new CratonError(
         'invalid_request',
         `the number ${token} would be stored as ${Number(token)}; send it as a string`,

@@ -22,6 +22,7 @@ export interface Receipt {
 export interface Signer {
   readonly origin: string
   readonly key: KeyObject
+  readonly keyHash: Buffer
   /** The public half as C2SP signed-note writes it: `origin+hash+key`. */
   readonly verifier: string
 }
@@ -44,17 +45,18 @@ export function createSigner(origin: string, seed: Uint8Array): Signer {
     .subarray(publicKeyPrefix.length)
   const material = Buffer.concat([Buffer.of(ed25519), raw])
   const hash = keyHash(origin, material).toString('hex')
-  return { origin, key, verifier: `${origin}+${hash}+${material.toString('base64')}` }
+  return {
+    origin,
+    key,
+    keyHash: Buffer.from(hash, 'hex'),
+    verifier: `${origin}+${hash}+${material.toString('base64')}`,
+  }
 }
 
 /** The checkpoint as a signed note. */
 export function signCheckpoint({ size, root }: Omit<Checkpoint, 'origin'>, signer: Signer): string {
   const text = `${signer.origin}\n${size}\n${root.toString('base64')}\n`
-  const material = Buffer.from(signer.verifier.split('+').slice(2).join('+'), 'base64')
-  const signature = Buffer.concat([
-    keyHash(signer.origin, material),
-    sign(null, Buffer.from(text), signer.key),
-  ])
+  const signature = Buffer.concat([signer.keyHash, sign(null, Buffer.from(text), signer.key)])
   return `${text}\n— ${signer.origin} ${signature.toString('base64')}\n`
 }
 

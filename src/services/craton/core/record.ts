@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash, hash } from 'node:crypto'
 
 /** The first line of a record, and a leaf of the tree. Field order is part of the format. */
 export interface RecordHead {
@@ -20,7 +20,9 @@ export interface RecordHead {
 
 export function formatHead(head: RecordHead): string {
   const { position, time, tenant, stream, version, previous, stored, content } = head
-  return JSON.stringify({ position, time, tenant, stream, version, previous, stored, content })
+  // Every text here is base64 or a time, and needs no escapes.
+  const link = previous === null ? 'null' : `"${previous}"`
+  return `{"position":${position},"time":"${time}","tenant":${tenant},"stream":"${stream}","version":${version},"previous":${link},"stored":"${stored}","content":"${content}"}`
 }
 
 export const parseHead = (line: string): RecordHead => JSON.parse(line) as RecordHead
@@ -29,4 +31,4 @@ export const parseHead = (line: string): RecordHead => JSON.parse(line) as Recor
 export const contentHash = (salt: Uint8Array, canonicalEvent: string): string =>
   createHash('sha256').update(salt).update(canonicalEvent).digest('base64')
 
-export const textHash = (text: string): string => createHash('sha256').update(text).digest('base64')
+export const textHash = (text: string | Buffer): string => hash('sha256', text, 'base64')

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 
 /** The hash of a complete subtree: `level` 0 are the leaves, and node `index` of a level covers the leaves from
  *  index · 2^level on. Such a hash never changes, whatever is appended. */
@@ -7,16 +7,20 @@ export type HashAt = (level: number, index: number) => Buffer
 const leafPrefix = Buffer.of(0)
 const nodePrefix = Buffer.of(1)
 
+/** By way of a string, since a digest that comes as a Buffer has memory of its own, which costs more than the hash. */
+const sha256 = (data: Buffer | string): Buffer =>
+  Buffer.from(hash('sha256', data, 'binary'), 'binary')
+
 /** The hash of a leaf's data. Source: RFC 6962 §2.1. */
 export const leafHash = (data: Uint8Array | string): Buffer =>
-  createHash('sha256').update(leafPrefix).update(data).digest()
+  sha256(typeof data === 'string' ? `\0${data}` : Buffer.concat([leafPrefix, data]))
 
 export const nodeHash = (left: Uint8Array, right: Uint8Array): Buffer =>
-  createHash('sha256').update(nodePrefix).update(left).update(right).digest()
+  sha256(Buffer.concat([nodePrefix, left, right]))
 
 /** The root of the first `size` leaves. */
 export const rootHash = (size: number, at: HashAt): Buffer =>
-  size === 0 ? createHash('sha256').digest() : rangeHash(0, size, at)
+  size === 0 ? sha256('') : rangeHash(0, size, at)
 
 /** The hashes that lead from leaf `index` to the root of the first `size` leaves, from the leaf up (RFC 6962 §2.1.1). */
 export function inclusionProof(index: number, size: number, at: HashAt): Buffer[] {

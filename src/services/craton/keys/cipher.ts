@@ -16,5 +16,7 @@ export function decrypt(key: Uint8Array, sealed: Uint8Array): Buffer {
   const decipher = createDecipheriv('aes-256-gcm', key, sealed.subarray(0, ivBytes))
   decipher.setAuthTag(sealed.subarray(sealed.length - tagBytes))
   const text = sealed.subarray(ivBytes, sealed.length - tagBytes)
-  return Buffer.concat([decipher.update(text), decipher.final()])
+  const plain = decipher.update(text)
+  decipher.final()
+  return plain
 }

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { CratonError } from '../core/errors.js'
 import { decrypt, encrypt } from './cipher.js'
+import { syncPath } from '../store/durable.js'
 
 /** Wraps the keys of tenants and the signing key. It never leaves where it is. */
 export interface MasterKey {
@@ -59,5 +60,11 @@ export const noMasterKey: MasterKey = {
 /** @throws when the file is there already. */
 export function createMasterKeyFile(file: string): void {
   mkdirSync(path.dirname(file), { recursive: true })
-  writeFileSync(file, `${randomBytes(keyBytes).toString('base64')}\n`, { mode: 0o600, flag: 'wx' })
+  writeFileSync(file, `${randomBytes(keyBytes).toString('base64')}\n`, {
+    mode: 0o600,
+    flag: 'wx',
+    flush: true,
+  })
+  // Every event is lost with this file.
+  syncPath(path.dirname(file))
 }

@@ -1,16 +1,15 @@
-import { randomFillSync } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 
-const pool = Buffer.allocUnsafe(16 * 1024)
-let used = pool.length
+const poolBytes = 16 * 1024
+let pool = Buffer.alloc(0)
+let used = 0
 
 /** Random bytes for salts and nonces, drawn from the system many at a time: asking for each costs more than encrypting. */
 export function randomBytesOf(bytes: number): Buffer {
   if (used + bytes > pool.length) {
-    randomFillSync(pool)
+    pool = randomBytes(poolBytes)
     used = 0
   }
-  const taken = Buffer.from(pool.subarray(used, used + bytes))
-  pool.fill(0, used, used + bytes)
   used += bytes
-  return taken
+  return pool.subarray(used - bytes, used)
 }

@@ -2,6 +2,7 @@ import { createHmac, randomBytes } from 'node:crypto'
 import { erasedMark } from '../core/state.js'
 import { decrypt, encrypt } from './cipher.js'
 import { randomBytesOf } from './random.js'
+import { Recent } from '../core/recent.js'
 
 /** An event as it was before it was sealed. */
 export interface OpenedEvent {
@@ -26,7 +27,8 @@ const streamsKept = 10_000
 export class TenantKeys {
   readonly #key: Buffer
   readonly #nameKey: Buffer
-  readonly #opened = new Map<string, StreamKey>()
+  readonly #opened = new Recent<string, StreamKey>(streamsKept)
+  readonly #ids = new Recent<string, string>(streamsKept)
 
   constructor(key: Buffer) {
     this.#key = key
@@ -35,7 +37,13 @@ export class TenantKeys {
 
   /** A stream's name as the log knows it. */
   streamId(name: string): string {
-    return createHmac('sha256', this.#nameKey).update(name).digest('base64url').slice(0, 22)
+    return (
+      this.#ids.get(name) ??
+      this.#ids.set(
+        name,
+        createHmac('sha256', this.#nameKey).update(name).digest('base64url').slice(0, 22),
+      )
+    )
   }
 
   createStreamKey(): string {
@@ -46,9 +54,8 @@ export class TenantKeys {
     return wrapped
   }
 
-  /** Seals an event for the log. @param wrapped the stream's key; null leaves the event readable for everybody. */
-  seal(wrapped: string | null, salt: Buffer, text: string): string {
-    const plain = Buffer.concat([salt, Buffer.from(text)])
+  /** Seals what `withSalt` made. @param wrapped the stream's key; null leaves the event readable for everybody. */
+  seal(wrapped: string | null, plain: Buffer): string {
     if (wrapped === null) return plain.toString('base64')
     const { id, key } = this.#open(wrapped)
     return Buffer.concat([id, encrypt(key, plain)]).toString('base64')
@@ -64,13 +71,7 @@ export class TenantKeys {
       .map((wrapped) => this.#open(wrapped))
       .find(({ id }) => id.equals(bytes.subarray(0, idBytes)))
     const plain = named === undefined ? bytes : decrypt(named.key, bytes.subarray(idBytes))
-    return { salt: plain.subarray(0, saltBytes), text: plain.toString('utf8', saltBytes) }
-  }
-
-  /** Forgets the keys that were opened. */
-  forget(): void {
-    for (const { key } of this.#opened.values()) key.fill(0)
-    this.#opened.clear()
+    return { salt: saltOf(plain), text: plain.toString('utf8', saltBytes) }
   }
 
   #open(wrapped: string): StreamKey {
@@ -82,13 +83,16 @@ export class TenantKeys {
   }
 
   #remember(streamKey: StreamKey): StreamKey {
-    if (this.#opened.size >= streamsKept) {
-      const [oldest = ''] = this.#opened.keys()
-      this.#opened.delete(oldest)
-    }
-    this.#opened.set(streamKey.wrapped, streamKey)
-    return streamKey
+    return this.#opened.set(streamKey.wrapped, streamKey)
   }
 }
 
-export const createSalt = (): Buffer => randomBytesOf(saltBytes)
+/** An event behind a fresh salt: what is hashed and sealed. */
+export function withSalt(text: string): Buffer {
+  const salted = Buffer.allocUnsafe(saltBytes + Buffer.byteLength(text))
+  salted.set(randomBytesOf(saltBytes))
+  salted.write(text, saltBytes)
+  return salted
+}
+
+export const saltOf = (salted: Buffer): Buffer => salted.subarray(0, saltBytes)

@@ -1,5 +1,3 @@
-import path from 'node:path'
-import { createSigner } from '../core/note.js'
 import type { Config } from './config/config.js'
 import { consolePage } from './console-page.js'
 import { Databases } from './tables/databases.js'
@@ -21,9 +19,8 @@ import { Tenants } from './events/tenants.js'
 import { Tracer } from './telemetry/tracer.js'
 import { readTls } from './config/tls.js'
 import { Writer } from './events/writer.js'
-
-/** About what an open database takes of `projections.cache_size`. */
-const databaseBytes = 256 * 1024 * 1024
+import { RateLimit } from './api/rate-limit.js'
+import { observe } from './telemetry/observe.js'
 
 /** Opens the replica, and makes everything that stands on it.
  *  @param hasRecovered whether this node has just left its cluster to go on alone. */
@@ -44,7 +41,7 @@ export async function createServices(
   const peers = new Peers(config)
   const tracer = new Tracer(config, logger)
   if (!hasRecovered) await rejoinRecovered(config, { members, peers, logger })
-  const replica = await Replica.open({ config, members, peers, metrics, logger, tracer })
+  const replica = await Replica.open({ config, members, peers, metrics, logger })
   try {
     const { founding, master } = await agreeOnFounding(replica, {
       cluster: config.server.cluster_name,
@@ -52,11 +49,10 @@ export async function createServices(
       openMaster: (known) => openMasterKey(config, { members, peers }, known),
     })
     const signingKey = await master.unwrap(founding.signingKey)
-    const signer = createSigner(founding.origin, signingKey)
     peers.token = gate.trustNodes(signingKey)
     const tenants = new Tenants(replica.log.state, master)
-    const notary = new Notary(replica.log, signer, tenants)
-    const databases = openDatabases(config, replica, tenants)
+    const notary = new Notary(replica.log, signingKey, tenants)
+    const databases = new Databases({ config, tenants, log: replica.log, logger })
     const services = {
       config,
       members,
@@ -73,9 +69,12 @@ export async function createServices(
       logger,
       tracer,
       gate,
+      rateLimit: new RateLimit(config.server.rate_limit_rps, () => {
+        metrics.rateLimited.inc()
+      }),
       tls,
     }
-    metrics.observe(services)
+    observe(services)
     replica.addPage((about) => consolePage(services, about))
     const connections = async (): Promise<number> =>
       (await metrics.connectionsActive.get()).values[0]?.value ?? 0
@@ -87,17 +86,4 @@ export async function createServices(
     await replica.close()
     throw error
   }
-}
-
-function openDatabases(config: Config, replica: Replica, tenants: Tenants): Databases {
-  const source = {
-    log: replica.log,
-    newest: async () => {
-      await replica.barrier()
-      return replica.log.size - 1
-    },
-  }
-  const openMax = Math.max(1, Math.floor(config.projections.cache_size / databaseBytes))
-  const directory = path.join(config.storage.data_dir, 'projections')
-  return new Databases(directory, tenants, source, openMax)
 }

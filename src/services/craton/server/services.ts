@@ -14,6 +14,7 @@ import type { Tenants } from './events/tenants.js'
 import type { Tracer } from './telemetry/tracer.js'
 import type { ServerTls } from './config/tls.js'
 import type { Writer } from './events/writer.js'
+import type { RateLimit } from './api/rate-limit.js'
 
 /** What routes are made of. */
 export interface Services {
@@ -32,6 +33,7 @@ export interface Services {
   readonly logger: Logger
   readonly tracer: Tracer
   readonly gate: Gate
+  readonly rateLimit: RateLimit
   /** Null: plain connections. */
   readonly tls: ServerTls | null
 }

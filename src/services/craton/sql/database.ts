@@ -12,10 +12,12 @@ import {
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Transaction } from '@electric-sql/pglite'
-import { PGlite } from '@electric-sql/pglite'
+import { PGlite, messages } from '@electric-sql/pglite'
+import { CratonError } from '../core/errors.js'
 import { decrypt, encrypt } from '../keys/cipher.js'
 import { EncryptedFiles } from './encrypted-files.js'
 import { becomeReader, setupSql } from './setup.js'
+import { syncTree } from '../store/durable.js'
 
 /** Settings of PostgreSQL for a database of one session that can be made again from the log. What a killed process had not
  *  written yet is taken from there again, since the position is written with it. */
@@ -25,6 +27,10 @@ const settings = [
   'full_page_writes=off',
   'synchronous_commit=off',
   'timezone=UTC',
+  'wal_level=minimal',
+  'max_wal_senders=0',
+  'max_wal_size=96MB',
+  'default_statistics_target=10',
 ]
 
 /** Opens a tenant's database, and makes it when it is missing. PostgreSQL runs inside this process, as WebAssembly, and its files are
@@ -43,7 +49,8 @@ export async function openDatabase(directory: string, tenantKey: Buffer): Promis
 /** Ends a database so that the next start trusts its files. */
 export async function closeDatabase(database: PGlite, directory: string): Promise<void> {
   await database.close()
-  writeFileSync(path.join(directory, 'state'), 'closed')
+  await syncTree(directory)
+  writeFileSync(path.join(directory, 'state'), `${setupHash} closed`)
 }
 
 /** What a transaction of the owner runs its statements with. */
@@ -60,25 +67,67 @@ export function asOwner<Value>(
   })
 }
 
-/** The same for statements without parameters, all in one message: a message costs as much as several events. */
-export async function execAsOwner(database: PGlite, statements: string): Promise<void> {
+/** The same for statements without parameters, all in one message: a message costs as much as several events.
+ *  @param blob what COPY reads as /dev/blob. @returns the value that they select, if any. */
+export async function execAsOwner(
+  database: PGlite,
+  statements: string,
+  blob?: Blob,
+): Promise<unknown> {
   try {
-    await database.exec(`BEGIN READ WRITE; SET LOCAL ROLE postgres; ${statements}; COMMIT`)
+    const results = await database.exec(
+      `BEGIN READ WRITE; SET LOCAL ROLE postgres; ${statements}; COMMIT`,
+      blob === undefined ? {} : { blob },
+    )
+    return results.flatMap(({ rows }) => Object.values<unknown>(rows[0] ?? {}))[0]
   } catch (error) {
     await database.exec('ROLLBACK')
     throw error
   }
 }
 
-/** Files are never synced, so they outlive a killed process, but not a machine that went down with them open. The boot id of Linux
- *  tells the two apart; what did not survive is made again from the log. */
+/** Runs as the owner, and takes everything back. */
+export async function rehearse(
+  database: PGlite,
+  work: (runner: Runner) => Promise<void>,
+): Promise<void> {
+  await database.exec('BEGIN READ WRITE; SET LOCAL ROLE postgres')
+  try {
+    await work(database)
+  } finally {
+    await database.exec('ROLLBACK')
+  }
+}
+
+/** @param selection what follows SELECT in a query for one value. */
+export async function selectValue<Value>(runner: Runner, selection: string): Promise<Value> {
+  const { rows } = await runner.query<[Value]>(`SELECT ${selection}`, [], { rowMode: 'array' })
+  return rows[0]?.[0] as Value
+}
+
+/** Why statements were refused; null when they were not.
+ *  @throws what is the fault of this machine (SQLSTATE classes 53, 58 and XX), since other nodes would come to another result. */
+export async function errorOf(work: Promise<unknown>): Promise<string | null> {
+  try {
+    await work
+    return null
+  } catch (error) {
+    if (error instanceof CratonError) return error.message
+    if (error instanceof messages.DatabaseError && !/^(53|58|XX)/.test(error.code ?? ''))
+      return error.message
+    throw error
+  }
+}
+
+/** Files are synced only at the end, so they outlive a killed process, but not a machine that went down with them open. The boot id of Linux
+ *  tells the two apart; what did not survive is made again from the log, and so is what a version with another layout made. */
 function survived(directory: string): boolean {
   const file = path.join(directory, 'state')
   const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
   const before = existsSync(file) ? readFileSync(file, 'utf8') : 'none'
   mkdirSync(directory, { recursive: true })
-  writeFileSync(file, bootId)
-  return before === 'closed' || before === bootId
+  writeFileSync(file, `${setupHash} ${bootId}`, { flush: true })
+  return before === `${setupHash} closed` || before === `${setupHash} ${bootId}`
 }
 
 function openKey(file: string, tenantKey: Buffer): Buffer {

@@ -1,4 +1,12 @@
-import type { Moment } from './statements.js'
+import type { ErrorCode } from '../core/errors.js'
+
+/** The stream whose events are migrations. */
+export const migrationStream = '$schema'
+
+export interface Migration {
+  readonly name: string
+  readonly sql: string
+}
 
 /** A record as the server hands it over; the process opens it. */
 export interface FeedRecord {
@@ -10,24 +18,43 @@ export interface FeedRecord {
   readonly streamKeys: string | undefined
 }
 
-/** What a database was asked, or is to take. */
-export type Request =
-  | { readonly kind: 'take'; readonly records: readonly FeedRecord[]; readonly upTo: number }
+/** A query in PostgreSQL's protocol. `types` and `values` are the ends of Parse and Bind; without values a statement is only described. */
+export type WireQuery =
+  | { readonly kind: 'simple'; readonly sql: string }
   | {
-      readonly kind: 'query'
+      readonly kind: 'extended'
       readonly sql: string
-      readonly params: readonly unknown[]
-      readonly moment: Moment | null
+      readonly types: Buffer
+      readonly values: Buffer | null
     }
-  | { readonly kind: 'check'; readonly name: string; readonly sql: string }
+
+export type Query =
+  WireQuery | { readonly kind: 'query'; readonly sql: string; readonly params: readonly unknown[] }
+
+/** What a database is asked, or is to take. */
+export type Request =
+  | { readonly kind: 'open'; readonly key: Buffer }
+  | { readonly kind: 'take'; readonly records: readonly FeedRecord[]; readonly upTo: number }
+  | (Query & { readonly asOf: number | null })
+  | (Migration & { readonly kind: 'check' })
   | { readonly kind: 'schema' }
   | { readonly kind: 'projections' }
-  | { readonly kind: 'rebuild'; readonly table: string }
   | { readonly kind: 'close' }
 
+export type RequestOf<Kind> = Extract<Request, { kind: Kind }>
+
+export interface Progress {
+  /** The log is in the tables up to here. */
+  readonly position: number
+  /** Tables whose rules are stopped. */
+  readonly failed: readonly string[]
+}
+
 export interface Answers {
-  /** `failed`: tables whose rules are stopped. */
-  readonly take: { readonly position: number; readonly failed: readonly string[] }
+  readonly open: Progress
+  readonly take: Progress
+  readonly simple: Buffer
+  readonly extended: Buffer
   readonly query: {
     readonly columns: string[]
     readonly names: string[]
@@ -36,7 +63,6 @@ export interface Answers {
   readonly check: { readonly known: boolean }
   readonly schema: Schema
   readonly projections: readonly Projection[]
-  readonly rebuild: { readonly rows: number }
   readonly close: null
 }
 
@@ -50,13 +76,15 @@ export interface Schema {
   }[]
   readonly tables: readonly {
     readonly name: string
-    readonly columns: readonly {
-      readonly name: string
-      readonly type: string
-      readonly nullable: boolean
-      readonly key: boolean
-    }[]
+    readonly columns: readonly Column[]
   }[]
+}
+
+export interface Column {
+  readonly name: string
+  readonly type: string
+  readonly nullable: boolean
+  readonly key: boolean
 }
 
 export interface Projection {
@@ -69,18 +97,9 @@ export interface Projection {
 }
 
 export interface Failure {
-  readonly code: string
+  readonly code: ErrorCode
   readonly message: string
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-/** From the server to the process of a database, and back. */
-export type ToDatabase =
-  | ({ readonly id: number } & Request)
-  | { readonly kind: 'located'; readonly id: number; readonly position: number | null }
-export type FromDatabase =
-  | { readonly kind: 'ready'; readonly position: number; readonly socket: string }
-  | { readonly kind: 'answer'; readonly id: number; readonly value: unknown }
-  /** Asks for the last position that was written at a time or before; null: by now, anywhere. */
-  | { readonly kind: 'locate'; readonly id: number; readonly time: string | null }
-  | { readonly kind: 'refusal'; readonly id: number; readonly failure: Failure }
+export type Reply = { readonly value: unknown } | { readonly failure: Failure }

@@ -1,12 +1,6 @@
 import { loadModule, parseSync } from 'libpg-query'
 import { CratonError } from '../core/errors.js'
 
-/** A moment of the log that a statement asks for. */
-export type Moment =
-  | { readonly position: number }
-  /** RFC 3339 or what PostgreSQL takes. */
-  | { readonly time: string }
-
 /** One statement of a client. */
 export interface Statement {
   readonly sql: string
@@ -16,8 +10,18 @@ export interface Statement {
   readonly tag: string
 }
 
+/** What is read here of a node of PostgreSQL's syntax tree. */
+interface SyntaxNode {
+  readonly kind?: string
+  readonly event?: string
+  readonly instead?: boolean
+  readonly rulename?: string
+  readonly relation?: { readonly schemaname?: string; readonly relname?: string }
+  readonly actions?: readonly Readonly<Record<string, SyntaxNode>>[]
+}
+
 interface Parsed {
-  readonly stmt?: Readonly<Record<string, unknown>>
+  readonly stmt?: Readonly<Record<string, SyntaxNode>>
   readonly stmt_location?: number
   readonly stmt_len?: number
 }
@@ -35,64 +39,80 @@ const transactionTags: Readonly<Record<string, string>> = {
   TRANS_STMT_ROLLBACK: 'ROLLBACK',
 }
 
-const asOfPattern =
-  /\s+AS\s+OF\s+(?:POSITION\s+(\d{1,15})|(?:TIMESTAMP|SYSTEM\s+TIME)\s+'([^']+)')\s*;?\s*$/i
-
 /** Loads the parser; once, before anything is parsed. */
 export const loadParser: () => Promise<void> = loadModule
-
-/** Takes `AS OF POSITION n` or `AS OF TIMESTAMP 't'` from the end of a statement. */
-export function splitMoment(sql: string): { readonly sql: string; readonly moment: Moment | null } {
-  const match = asOfPattern.exec(sql)
-  if (match === null) return { sql, moment: null }
-  const [, position, time = ''] = match
-  const moment = position === undefined ? { time } : { position: Number(position) }
-  return { sql: sql.slice(0, match.index), moment }
-}
 
 /** The statements of a text, apart.
  *  @throws sql_failed when PostgreSQL's grammar refuses it; sql_unsupported for what writes. */
 export function readStatements(text: string): Statement[] {
-  const bytes = Buffer.from(text)
-  return parseText(text).map(({ stmt = {}, stmt_location: start = 0, stmt_len: length }) => {
-    const sql = bytes.toString('utf8', start, length === undefined ? undefined : start + length)
-    const [kind = ''] = Object.keys(stmt)
+  return parse(text).map(({ sql, kind, node }) => {
     if (readKinds.has(kind)) return { sql, kind: 'read', tag: 'SELECT' }
-    const tag =
-      kind === 'TransactionStmt'
-        ? transactionTags[(stmt[kind] as { kind: string }).kind]
-        : sessionTags[kind]
+    const tag = kind === 'TransactionStmt' ? transactionTags[node.kind ?? ''] : sessionTags[kind]
     if (tag !== undefined) return { sql, kind: 'session', tag }
-    throw new CratonError(
-      'sql_unsupported',
-      `only SELECT is answered here; events are written by POST /v1/tenants/ID/events, tables by migrations`,
-      { sqlstate: '0A000' },
+    throw unsupported(
+      'only SELECT is answered here; events are written by POST /v1/tenants/ID/events, tables by migrations',
     )
   })
 }
 
-/** Rules of a migration that make projections of events, and the tables that they write. */
-export function readRules(migration: string): { readonly name: string; readonly target: string }[] {
-  return parseText(migration).flatMap(({ stmt = {} }) => {
-    const rule = stmt['RuleStmt'] as RuleStatement | undefined
-    if (rule?.relation?.relname !== 'events') return []
-    return (rule.actions ?? []).flatMap((action) => {
-      const [statement] = Object.values(action)
-      const target = statement?.relation?.relname
-      return target === undefined ? [] : [{ name: rule.rulename ?? '', target }]
-    })
+/** @returns undefined for an empty text. @throws as `readStatements` does, and for several statements. */
+export function readStatement(text: string): Statement | undefined {
+  const [statement, ...others] = readStatements(text)
+  if (others.length === 0) return statement
+  throw new CratonError('invalid_request', 'one statement at a time', { sqlstate: '42601' })
+}
+
+/** `AS OF` works by the search path, so a name with its schema would silently show the rows of today. @throws sql_unsupported. */
+export function refuseQualified({ sql }: Statement): void {
+  const [, schema] =
+    /"schemaname":"(?!pg_catalog"|information_schema")([^"]*)"/.exec(
+      JSON.stringify(parseText(sql)),
+    ) ?? []
+  if (schema !== undefined)
+    throw unsupported(`with AS OF, name tables without their schema (${schema})`)
+}
+
+/** A migration without its BEGIN and COMMIT: the whole of it is one transaction, which it must not end. @throws sql_failed, sql_unsupported. */
+export function migrationBody(text: string): string {
+  const kept = parse(text).filter(
+    ({ node }) => !/^TRANS_STMT_(BEGIN|START|COMMIT)$/.test(node.kind ?? ''),
+  )
+  const refused = kept.find(({ kind }) => kind === 'TransactionStmt' || kind === 'CopyStmt')
+  if (refused !== undefined) {
+    throw unsupported(
+      `a migration is one transaction, and has no files; remove: ${refused.sql.trim()}`,
+    )
+  }
+  return kept.map(({ sql }) => sql).join('\n;')
+}
+
+/** The tables that a rule on `events` writes. @throws sql_unsupported for a rule that is no projection. */
+export function targetsOf(definition: string): string[] {
+  const { rulename = '', event, instead = false, actions = [] } = parse(definition)[0]?.node ?? {}
+  const targets = actions
+    .flatMap((action) => Object.values(action))
+    .map(({ relation }) => [relation?.schemaname, relation?.relname].filter(Boolean).join('.'))
+  if (event === 'CMD_INSERT' && !instead && targets.length > 0 && !targets.includes(''))
+    return targets
+  throw unsupported(
+    `rule ${rulename} must be ON INSERT TO events DO ALSO with INSERT, UPDATE or DELETE`,
+  )
+}
+
+export const unsupported = (message: string): CratonError =>
+  new CratonError('sql_unsupported', message, { sqlstate: '0A000' })
+
+function parse(text: string): { sql: string; kind: string; node: SyntaxNode }[] {
+  const bytes = Buffer.from(text)
+  return parseText(text).map(({ stmt = {}, stmt_location: start = 0, stmt_len: length }) => {
+    const sql = bytes.toString('utf8', start, length === undefined ? undefined : start + length)
+    const [kind, node] = Object.entries(stmt)[0] ?? ['', {}]
+    return { sql, kind, node }
   })
 }
 
-interface RuleStatement {
-  readonly relation?: { readonly relname?: string }
-  readonly rulename?: string
-  readonly actions?: readonly Readonly<
-    Record<string, { readonly relation?: { readonly relname?: string } }>
-  >[]
-}
-
 function parseText(text: string): readonly Parsed[] {
+  if (text.trim() === '') return []
   try {
     return (parseSync(text) as { readonly stmts?: readonly Parsed[] }).stmts ?? []
   } catch (error) {

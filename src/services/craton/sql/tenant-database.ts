@@ -1,201 +1,194 @@
 import type { PGlite } from '@electric-sql/pglite'
-import type { CloudEvent } from '../core/event.js'
 import { CratonError } from '../core/errors.js'
+import type { CloudEvent } from '../core/event.js'
 import { TenantKeys } from '../keys/tenant-keys.js'
-import { Signal } from '../store/signal.js'
-import { closeDatabase, openDatabase } from './database.js'
-import type { Answers, FeedRecord, Request } from './messages.js'
-import type { EventRow, Migration } from './projections.js'
-import {
-  checkMigration,
-  checksumOf,
-  migrate,
-  noteFailedMigration,
-  readFailed,
-  readProjections,
-  readSchema,
-  rebuild,
-  takeEvents,
-} from './projections.js'
-import type { Moment } from './statements.js'
-import { loadParser, readStatements, splitMoment } from './statements.js'
+import { readFailed, readProjections, readSchema } from './catalog.js'
+import { asOwner, closeDatabase, openDatabase, selectValue } from './database.js'
+import { toEventRow } from './event-row.js'
+import { frame, splitFrames, text, typeOf } from './frames.js'
+import { eraOf, showEra } from './history.js'
+import type { Answers, FeedRecord, Progress, Request, RequestOf } from './messages.js'
+import { migrationStream } from './messages.js'
+import { checkMigration, finishMigration } from './migrations.js'
+import { project, storeEvents, vacuum } from './projections.js'
+import type { Statement } from './statements.js'
+import { loadParser, readStatement, readStatements, refuseQualified } from './statements.js'
 
-/** The type of the events that migrations are. */
-export const migrationType = 'craton.migration'
+/** Tables are vacuumed after so many events, or when the log has grown by a fifth if that is more. */
+const vacuumEventsMin = 100_000
 
-/** Finds the last position that was written at a time or before; with null by now, anywhere. @throws unavailable. */
-export type Locate = (time: string | null) => Promise<number>
-
-/** The tables of one tenant: they follow the log, and answer SELECT. PostgreSQL has one session here, so everything takes its
- *  turn. */
+/** The tables of one tenant: they follow the log, and answer SELECT. PostgreSQL has one session here, so a request must be answered before
+ *  the next one is made. */
 export class TenantDatabase {
   readonly #database: PGlite
   readonly #directory: string
   readonly #keys: TenantKeys
-  readonly #locate: Locate
   #position = -1
-  /** Tables whose rules are stopped. */
   #failed: readonly string[] = []
-  #turn: Promise<unknown> = Promise.resolve()
-  readonly #advanced = new Signal()
+  /** What the schema `as_of` shows; null when it must be made anew. */
+  #era: number | null = null
+  #eventsUntilVacuum = vacuumEventsMin
 
-  static async open(directory: string, key: Buffer, locate: Locate): Promise<TenantDatabase> {
+  static async open(directory: string, key: Buffer): Promise<TenantDatabase> {
     await loadParser()
     const database = await openDatabase(directory, key)
-    const { rows } = await database.query<{ position: number }>(
-      'SELECT position FROM craton.progress',
-    )
-    const position = rows[0]?.position ?? -1
-    const opened = new TenantDatabase(database, directory, new TenantKeys(key), locate)
-    opened.#position = position
-    opened.#failed = await readFailed(database)
+    const opened = new TenantDatabase(database, directory, new TenantKeys(key))
+    opened.#position = await selectValue(database, 'stored FROM craton.progress')
+    await project(database)
+    await opened.#finishMigration()
     return opened
   }
 
-  private constructor(database: PGlite, directory: string, keys: TenantKeys, locate: Locate) {
+  private constructor(database: PGlite, directory: string, keys: TenantKeys) {
     this.#database = database
     this.#directory = directory
     this.#keys = keys
-    this.#locate = locate
   }
 
-  /** The log is in the tables up to here. */
-  get position(): number {
-    return this.#position
+  get progress(): Progress {
+    return { position: this.#position, failed: this.#failed }
   }
 
-  answer(request: Request): Promise<Answers[Request['kind']]> {
-    return this.#alone(() => this.#answer(request))
-  }
-
-  /** Runs messages of PostgreSQL's protocol, as of a moment. They see everything that was answered before the call. */
-  async run(messages: Buffer, moment: Moment | null): Promise<Buffer> {
-    const newest = await this.#locate(null)
-    while (this.#position < newest) await this.#advanced.next(1000)
-    return this.#alone(() =>
-      this.#at(moment, async () => Buffer.from(await this.#database.execProtocolRaw(messages))),
-    )
-  }
-
-  async #answer(request: Request): Promise<Answers[Request['kind']]> {
+  async answer(request: Exclude<Request, { kind: 'open' }>): Promise<Answers[Request['kind']]> {
     switch (request.kind) {
       case 'take':
         return this.#take(request.records, request.upTo)
       case 'query':
         return this.#query(request)
+      case 'simple':
+        return this.#simple(request)
+      case 'extended':
+        return this.#extended(request)
       case 'check':
-        return this.#check(request)
+        return checkMigration(this.#database, request, this.#position + 1)
       case 'schema':
         return readSchema(this.#database)
       case 'projections':
         return readProjections(this.#database)
-      case 'rebuild':
-        return this.#rebuild(request.table)
       case 'close':
         await closeDatabase(this.#database, this.#directory)
         return null
     }
   }
 
-  async #rebuild(table: string): Promise<Answers['rebuild']> {
-    const rows = await rebuild(this.#database, table)
-    this.#failed = await readFailed(this.#database)
-    return { rows }
-  }
-
-  async #take(records: readonly FeedRecord[], upTo: number): Promise<Answers['take']> {
-    let rows: EventRow[] = []
-    const flush = async (to: number): Promise<void> => {
-      const hasStopped = await takeEvents(this.#database, rows, to)
-      if (hasStopped) this.#failed = await readFailed(this.#database)
-      rows = []
-    }
+  async #take(records: readonly FeedRecord[], upTo: number): Promise<Progress> {
+    const lines: string[] = []
     for (const record of records) {
-      const row = this.#open(record)
-      if (row === null) continue
-      rows.push(row)
-      if (row.type !== migrationType || !row.stream.startsWith('$')) continue
-      await flush(record.position)
-      await this.#migrate(row.data as Migration, record)
+      const opened = this.#keys.open(record.streamKeys, record.stored)
+      // The stream was erased.
+      if (opened === null) continue
+      const event = JSON.parse(opened.text) as CloudEvent
+      lines.push(toEventRow(record, event))
+      if (event.subject !== migrationStream) continue
+      await this.#store(lines.splice(0), record.position)
+      await this.#finishMigration()
     }
-    await flush(upTo)
+    await this.#store(lines, upTo)
+    return this.progress
+  }
+
+  async #store(lines: readonly string[], upTo: number): Promise<void> {
+    await storeEvents(this.#database, lines, upTo)
+    const { hasStopped } = await project(this.#database)
+    if (hasStopped) this.#failed = await readFailed(this.#database)
     this.#position = upTo
-    this.#advanced.notify()
-    return { position: upTo, failed: this.#failed }
+    this.#eventsUntilVacuum -= lines.length
+    if (this.#eventsUntilVacuum > 0) return
+    await vacuum(this.#database)
+    this.#eventsUntilVacuum = Math.max(vacuumEventsMin, upTo / 5)
   }
 
-  async #migrate(migration: Migration, at: FeedRecord): Promise<void> {
-    try {
-      await migrate(this.#database, migration, at)
-      this.#failed = await readFailed(this.#database)
-    } catch (error) {
-      await noteFailedMigration(this.#database, migration, at, (error as Error).message)
+  async #finishMigration(): Promise<void> {
+    await finishMigration(this.#database)
+    this.#era = null
+    this.#failed = await readFailed(this.#database)
+  }
+
+  async #query({ sql, params, asOf }: RequestOf<'query'>): Promise<Answers['query']> {
+    const statement = readStatement(sql)
+    if (statement?.kind !== 'read') return { columns: [], names: [], rows: [] }
+    const { fields, rows } = await this.#at(asOf, statement, () =>
+      this.#database.query<unknown[]>(statement.sql, [...params], { rowMode: 'array' }),
+    )
+    const oids = fields.map(({ dataTypeID }) => dataTypeID).join()
+    const columns = await selectValue<string[]>(
+      this.#database,
+      `array(SELECT typname::text FROM unnest('{${oids}}'::oid[]) WITH ORDINALITY u(o, n) JOIN pg_type t ON t.oid = o ORDER BY n)`,
+    )
+    return {
+      columns,
+      names: fields.map(({ name }) => name),
+      rows: rows.map((row) => row.map(toJsonValue)),
     }
   }
 
-  /** @returns null for an event of an erased stream. */
-  #open({ position, version, stored, streamKeys }: FeedRecord): EventRow | null {
-    const opened = this.#keys.open(streamKeys, stored)
-    if (opened === null) return null
-    const { subject, type, time, id, data = null } = JSON.parse(opened.text) as CloudEvent
-    return { position, stream: subject, version, type, time, id, data }
-  }
-
-  async #query(request: Extract<Request, { kind: 'query' }>): Promise<Answers['query']> {
-    const { sql, moment } = splitMoment(request.sql)
+  /** Statements up to the first that fails. `AS OF` belongs to the last one, which it stands behind. */
+  async #simple({ sql, asOf }: RequestOf<'simple'>): Promise<Buffer> {
     const statements = readStatements(sql)
-    const [statement] = statements
-    if (statements.length !== 1 || statement === undefined) {
-      throw new CratonError('invalid_request', 'one statement at a time', { sqlstate: '42601' })
+    const answers: Buffer[] = []
+    for (const statement of statements) {
+      const position = statement === statements.at(-1) ? asOf : null
+      const answer = await this.#speak(statement, position, frame('Q', text(statement.sql)))
+      answers.push(answer)
+      if (splitFrames(answer).some((message) => typeOf(message) === 'E')) break
     }
-    if (statement.kind === 'session') return { columns: [], names: [], rows: [] }
-    const { fields, rows } = await this.#at(request.moment ?? moment, () =>
-      this.#database.query<unknown[]>(statement.sql, [...request.params], { rowMode: 'array' }),
+    return statements.length === 0 ? frame('I') : Buffer.concat(answers)
+  }
+
+  /** Describes or runs a statement as the unnamed one, so nothing of a client stays in the session. */
+  async #extended({ sql, asOf, types, values }: RequestOf<'extended'>): Promise<Buffer> {
+    const statement = readStatement(sql)
+    if (statement === undefined) return frame('I')
+    const unnamed = text('')
+    const steps =
+      values === null
+        ? [frame('D', text('S'))]
+        : [
+            frame('B', unnamed, unnamed, values),
+            frame('D', text('P')),
+            frame('E', unnamed, Buffer.alloc(4)),
+          ]
+    const parse = frame('P', unnamed, text(statement.sql), types)
+    return this.#speak(statement, asOf, Buffer.concat([parse, ...steps, frame('S')]))
+  }
+
+  async #speak(statement: Statement, asOf: number | null, messages: Buffer): Promise<Buffer> {
+    if (statement.kind === 'session') return frame('C', text(statement.tag))
+    return this.#at(asOf, statement, async () =>
+      Buffer.from(await this.#database.execProtocolRaw(messages)),
     )
-    const types = await this.#typeNames(fields.map(({ dataTypeID }) => dataTypeID))
-    return { columns: types, names: fields.map(({ name }) => name), rows }
   }
 
-  async #typeNames(oids: readonly number[]): Promise<string[]> {
-    const { rows } = await this.#database.query<{ names: string[] }>(
-      'SELECT array(SELECT typname::text FROM unnest($1::oid[]) WITH ORDINALITY u(o, n) JOIN pg_type t ON t.oid = o ORDER BY n) AS names',
-      [oids],
-    )
-    return rows[0]?.names ?? []
-  }
-
-  async #check({ name, sql }: Extract<Request, { kind: 'check' }>): Promise<Answers['check']> {
-    const { migrations } = await readSchema(this.#database)
-    const known = migrations.find((migration) => migration.name === name)
-    if (known !== undefined && known.error === null) {
-      if (known.checksum === checksumOf(sql)) return { known: true }
-      const message = `migration ${name} was applied at position ${known.position} with other contents; a change needs a file of its own`
-      throw new CratonError('already_exists', message)
-    }
-    await checkMigration(this.#database, sql, this.#position + 1)
-    return { known: false }
-  }
-
-  /** As of a moment, tables are those of the schema `as_of`. */
-  async #at<Value>(moment: Moment | null, work: () => Promise<Value>): Promise<Value> {
-    if (moment === null) return work()
-    const position = 'position' in moment ? moment.position : await this.#locate(moment.time)
+  /** As of a position, names lead to the views of the schema `as_of`. */
+  async #at<Value>(
+    position: number | null,
+    statement: Statement,
+    work: () => Promise<Value>,
+  ): Promise<Value> {
+    if (position === null) return work()
     if (position > this.#position) {
       const message = `position ${position} is ahead of the tables, which are at ${this.#position}`
       const fields = { sqlstate: '22023', position: String(this.#position) }
       throw new CratonError('position_ahead', message, fields)
     }
-    await this.#database.exec(`SET search_path = as_of; SET craton.position = ${position}`)
+    refuseQualified(statement)
+    const era = await eraOf(this.#database, position)
+    if (era !== this.#era) await asOwner(this.#database, (runner) => showEra(runner, era))
+    this.#era = era
+    await this.#database.exec(`SET search_path = as_of, public; SET craton.position = ${position}`)
     try {
       return await work()
     } finally {
       await this.#database.exec('RESET search_path; RESET craton.position')
     }
   }
+}
 
-  #alone<Value>(work: () => Promise<Value>): Promise<Value> {
-    const done = this.#turn.then(work)
-    this.#turn = done.catch(() => undefined)
-    return done
-  }
+/** What JSON has no exact value for becomes the text that PostgreSQL prints. */
+function toJsonValue(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(toJsonValue)
+  if (value instanceof Uint8Array) return `\\x${Buffer.from(value).toString('hex')}`
+  const isInexact =
+    typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))
+  return isInexact ? String(value) : value
 }

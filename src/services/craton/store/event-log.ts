@@ -42,6 +42,8 @@ type Applied = readonly (Outcome | undefined)[]
 const syncedKey = 'synced'
 const nothing: Synced = { index: 0, lastTime: '', size: 0, segment: 0, segmentBytes: 0 }
 const flushMs = 1000
+/** Free space is looked at before every sync, and so often between them. */
+const spaceCheckMs = 50
 /** Room for what the state's database does by itself. */
 const freeBytesMin = 16 * 1024 * 1024
 
@@ -64,6 +66,7 @@ export class EventLog implements StateMachine, Log {
   #timer: NodeJS.Timeout | null = null
   #isClosed = false
   #appliedFromMs = 0
+  #spaceSeenMs = -Infinity
   #bytesAppended = 0
   #checkpoints = 0
   /** Why the files of the log take nothing. */
@@ -122,8 +125,7 @@ export class EventLog implements StateMachine, Log {
   }
 
   apply(batch: CommittedBatch): Applied | Promise<Applied> {
-    const isReplay = batch.some(({ index }) => index === 1) && this.#synced.index === 0
-    return isReplay && this.state.get(restoredKey) !== undefined
+    return this.#appliedIndex === 0 && this.state.get(restoredKey) !== undefined
       ? this.#applyRestored(batch)
       : this.#apply(batch)
   }
@@ -150,7 +152,7 @@ export class EventLog implements StateMachine, Log {
         'part' in received ? joinParts(received, this.state, this.#lastTime) : received
       return command === null ? undefined : applyCommand(command, this.state, this)
     })
-    this.#write()
+    this.#write(spaceCheckMs)
     this.changed.notify()
     this.#scheduleFlush()
     return outcomes
@@ -325,9 +327,12 @@ export class EventLog implements StateMachine, Log {
   }
 
   /** A full disk stops nothing here: what is applied stays in memory, and is written when there is space. */
-  #write(): void {
+  #write(spaceAgeMsMax = 0): void {
     try {
-      requireFree(this.#directory, this.#options.freeBytesMin ?? freeBytesMin)
+      if (this.#fault !== null || performance.now() - this.#spaceSeenMs >= spaceAgeMsMax) {
+        requireFree(this.#directory, this.#options.freeBytesMin ?? freeBytesMin)
+        this.#spaceSeenMs = performance.now()
+      }
       this.#segments.write()
       this.#tree.write()
       const wasFull = this.#fault !== null

@@ -1,21 +1,21 @@
 /** Tells everybody who waits that something happened. */
 export class Signal {
-  #waiting: (() => void)[] = []
+  readonly #waiting = new Set<() => void>()
 
   notify(): void {
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const resume of waiting) resume()
+    for (const resume of this.#waiting) resume()
   }
 
   /** Resolves at the next `notify`, or after `limitMs`. */
   next(limitMs = 60_000): Promise<void> {
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, limitMs)
-      this.#waiting.push(() => {
+      const resume = (): void => {
         clearTimeout(timer)
+        this.#waiting.delete(resume)
         resolve()
-      })
+      }
+      const timer = setTimeout(resume, limitMs)
+      this.#waiting.add(resume)
     })
   }
 }

@@ -1,5 +1,8 @@
 import { ClassicLevel } from 'classic-level'
 import type { State } from '../core/state.js'
+import { Recent } from '../core/recent.js'
+
+const readsKept = 10_000
 
 /** The replicated state on disk, with what changed since it was last written there in memory. */
 export class StateStore implements State {
@@ -8,12 +11,22 @@ export class StateStore implements State {
   #changed = new Map<string, string | null>()
   /** What is being written. */
   #writing = new Map<string, string | null>()
+  /** What was read from the database since it last changed. */
+  readonly #read = new Recent<string, string>(readsKept)
   #fault: Error | null = null
 
   static async open(directory: string): Promise<StateStore> {
     const database = new ClassicLevel(directory)
     await database.open()
     return new StateStore(database)
+  }
+
+  /** Whether another process has it open. */
+  static isLocked(directory: string): Promise<boolean> {
+    return StateStore.open(directory).then(
+      (state) => state.close().then(() => false),
+      (error: unknown) => (error as { cause?: { code?: string } }).cause?.code === 'LEVEL_LOCKED',
+    )
   }
 
   private constructor(database: ClassicLevel) {
@@ -30,11 +43,12 @@ export class StateStore implements State {
   }
 
   get(key: string): string | undefined {
-    for (const layer of [this.#changed, this.#writing]) {
-      const value = layer.get(key)
-      if (value !== undefined) return value ?? undefined
-    }
-    return this.#database.getSync(key)
+    const changed = (this.#changed.has(key) ? this.#changed : this.#writing).get(key)
+    if (changed !== undefined) return changed ?? undefined
+    const known = this.#read.get(key)
+    if (known !== undefined) return known
+    const value = this.#database.getSync(key)
+    return value === undefined ? undefined : this.#read.set(key, value)
   }
 
   put(key: string, value: string): void {
@@ -121,6 +135,8 @@ export class StateStore implements State {
       const { cause } = error as Error
       this.#fault = cause instanceof Error ? cause : (error as Error)
       throw error
+    } finally {
+      this.#read.clear()
     }
   }
 }

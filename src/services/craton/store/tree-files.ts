@@ -2,12 +2,13 @@ import { mkdirSync } from 'node:fs'
 import path from 'node:path'
 import { nodeHash } from '../core/tree.js'
 import { AppendFile } from './append-file.js'
+import { Recent } from '../core/recent.js'
 
 /** Every eighth level of the tree is a file of hashes: a tile of C2SP tlog-tiles is a piece of one. */
 const levelsPerFile = 8
 const hashBytes = 32
 /** At least so many of the newest hashes are remembered, and at most twice as many. */
-const nodesKept = 16_384
+const nodesKept = 2048
 export const treeDirectory = 'tree'
 
 /** The sizes of the files of a tree, the leaves first. */
@@ -23,8 +24,9 @@ export function treeFileBytes(size: number): number[] {
 export class TreeFiles {
   readonly #directory: string
   readonly #files: AppendFile[] = []
-  #nodes = new Map<string, Buffer>()
-  #olderNodes = new Map<string, Buffer>()
+  readonly #nodes = new Recent<number, Buffer>(nodesKept)
+  /** The newest left child of each level: the root is made of these, however old they are. */
+  readonly #edge: { readonly index: number; readonly hash: Buffer }[] = []
   #size: number
 
   constructor(directory: string, size: number) {
@@ -54,15 +56,16 @@ export class TreeFiles {
 
   /** The hash of a complete subtree. */
   readonly at = (level: number, index: number): Buffer => {
-    const name = `${level}/${index}`
-    const known = this.#nodes.get(name) ?? this.#olderNodes.get(name)
+    const name = nameOf(level, index)
+    const edge = this.#edge[level]
+    if (edge?.index === index) return edge.hash
+    const known = this.#nodes.get(name)
     if (known !== undefined) return known
     const hash =
       level % levelsPerFile === 0
         ? this.readTile(level / levelsPerFile, index, 1)
         : nodeHash(this.at(level - 1, index * 2), this.at(level - 1, index * 2 + 1))
-    this.#remember(name, hash)
-    return hash
+    return this.#nodes.set(name, hash)
   }
 
   /** Hashes of file `file` as they stand there. */
@@ -83,18 +86,11 @@ export class TreeFiles {
   }
 
   #keep(level: number, index: number, hash: Buffer): void {
-    this.#remember(`${level}/${index}`, hash)
+    this.#nodes.set(nameOf(level, index), hash)
+    if (index % 2 === 0) this.#edge[level] = { index, hash }
     if (level % levelsPerFile !== 0) return
     const file = this.#files[level / levelsPerFile] ?? this.#openFile(0)
     file.append(hash)
-  }
-
-  #remember(name: string, hash: Buffer): void {
-    this.#nodes.set(name, hash)
-    if (this.#nodes.size < nodesKept) return
-    // To remove them one by one costs more: a Map passes over all that was removed before it finds its first.
-    this.#olderNodes = this.#nodes
-    this.#nodes = new Map()
   }
 
   #openFile(bytes: number): AppendFile {
@@ -104,3 +100,5 @@ export class TreeFiles {
     return file
   }
 }
+
+const nameOf = (level: number, index: number): number => index * 64 + level

@@ -9,6 +9,7 @@ import { readIdentity } from './identity.js'
 import type { ScannedRecord } from './scan.js'
 import { scanSegment, segmentNames } from './scan.js'
 import { currentName, segmentName } from './segments.js'
+import { CratonError } from '../core/errors.js'
 
 /** The first place where a log is not what it was. */
 export interface BadPlace {
@@ -33,8 +34,14 @@ interface Known {
 }
 
 /** Checks every byte of a log against its hashes, its chains, its tree and its last signature. Needs no key, and no server.
- *  @throws ENOENT when the directory has no log. */
+ *  @throws not_found when the directory has no log. */
 export function verifyLog(dataDirectory: string): Verdict {
+  if (!existsSync(path.join(dataDirectory, 'log'))) {
+    throw new CratonError(
+      'not_found',
+      `${dataDirectory} has no folder log; name the data directory of a node`,
+    )
+  }
   return new Verifier(dataDirectory).run()
 }
 
@@ -44,6 +51,7 @@ class Verifier {
   readonly #streams = new Map<string, Known>()
   readonly #leaves: LeafFile
   readonly #signed: { readonly size: number; readonly root: Buffer } | null
+  readonly #isForged: boolean
   #last: Omit<BadPlace, 'reason'> = { position: -1, segment: currentName, offset: 0 }
 
   constructor(dataDirectory: string) {
@@ -51,6 +59,7 @@ class Verifier {
     this.#leaves = new LeafFile(path.join(this.#directory, 'tree', '0'))
     const identity = readIdentity(dataDirectory)
     this.#signed = identity === null ? null : openCheckpoint(identity.checkpoint, identity.log_key)
+    this.#isForged = identity !== null && this.#signed === null
   }
 
   run(): Verdict {
@@ -78,6 +87,10 @@ class Verifier {
       }
     }
     const { size } = this.#tree
+    if (this.#isForged) {
+      const reason = 'the checkpoint in meta/state.json is not signed by the key of the log'
+      return { ...this.#next(this.#last.segment, this.#last.offset), reason }
+    }
     if (this.#signed === null || size >= this.#signed.size) return null
     const reason = `the log ends after ${size} records, but ${this.#signed.size} were signed`
     return { ...this.#next(this.#last.segment, this.#last.offset), reason }

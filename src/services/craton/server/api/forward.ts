@@ -6,7 +6,10 @@ import type { Peers } from '../cluster/peers.js'
 import type { Services } from '../services.js'
 
 const leaderMs = 5000
-const forwardMs = 30_000
+/** A migration may take so long. A leader that is gone is noticed by the election of the next one. */
+const forwardMs = 600_000
+/** The headers that say what a body means, and which trace it is part of. The caller was let in here. */
+const handedOn = /^(content-type$|traceparent$|ce-)/
 /** Says that a request was handed on once: two nodes that take each other for the leader do not play ball. */
 const forwardedHeader = 'x-craton-forwarded'
 
@@ -22,7 +25,13 @@ export async function toLeader(
     if (role === 'leader') return
     const member = members.byName(leader)
     if (member !== undefined && request.headers[forwardedHeader] === undefined) {
-      await forward(peers, member, request, reply)
+      const deposed = new AbortController()
+      const watch = setInterval(() => {
+        if (replica.leadership().leader !== leader) deposed.abort()
+      }, leaderMs)
+      await forward(peers, member, reply, deposed.signal).finally(() => {
+        clearInterval(watch)
+      })
       return
     }
     if (Date.now() > deadline) {
@@ -37,19 +46,20 @@ export async function toLeader(
 async function forward(
   peers: Peers,
   leader: Member,
-  request: FastifyRequest,
   reply: FastifyReply,
+  signal: AbortSignal,
 ): Promise<void> {
-  const { method, url, headers, body } = request
+  const { method, url, headers, body } = reply.request
+  const kept = Object.entries(headers).filter(([name]) => handedOn.test(name))
   let answer: Answer
   try {
     answer = await peers.call(leader, url, {
       method,
       headers: {
         [forwardedHeader]: '1',
-        'content-type': headers['content-type'] ?? 'application/json',
-        ...(headers.authorization === undefined ? {} : { authorization: headers.authorization }),
+        ...Object.fromEntries(kept.map(([name, value]) => [name, String(value)])),
       },
+      signal,
       timeoutMs: forwardMs,
       ...(typeof body === 'string' ? { body } : {}),
     })

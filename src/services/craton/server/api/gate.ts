@@ -18,6 +18,7 @@ export interface Caller {
   readonly access: Access
   /** The tenants that he may see; null: all. */
   readonly tenants: readonly number[] | null
+  readonly isNode?: true
 }
 
 /** A line of the file of API keys. Only the hash of a key is kept. */
@@ -30,22 +31,19 @@ const nobody: Caller = { name: 'nobody', access: 'public', tenants: [] }
 /** Decides who a caller is: by API key, by certificate, or by being on this machine. */
 export class Gate {
   readonly #isOpen: boolean
+  /** Also on loopback, where a proxy may speak for anybody. */
+  readonly #needsKey: boolean
   readonly #keys: ReadonlyMap<string, ApiKey>
   readonly #metrics: Metrics
   #nodeToken: string | null = null
 
   /** @throws ConfigError when others could reach the API without showing who they are. */
-  constructor({ auth, server, security }: Config, metrics: Metrics) {
+  constructor(config: Config, metrics: Metrics) {
+    const { auth } = config
     this.#isOpen = auth.mode === 'none'
-    this.#keys = readKeys(auth.api_keys_file)
+    this.#keys = checkAccess(config)
     this.#metrics = metrics
-    const isSafe = isLoopbackAddress(server.bind_address) && isLoopbackAddress(server.http_address)
-    const asksWho = this.#isOpen || this.#keys.size > 0 || security.require_client_cert
-    if (!isSafe && !asksWho) {
-      throw new ConfigError([
-        'other machines can reach this node, and nothing says who they are: set security.require_client_cert with tls_cert, tls_key and tls_ca, or auth.api_keys_file, or auth.mode = "none" to let everybody in',
-      ])
-    }
+    this.#needsKey = auth.mode === 'api-key'
   }
 
   /** Nodes know each other by what only they can derive from the cluster's signing key. */
@@ -58,14 +56,14 @@ export class Gate {
   callerOf(socket: Socket, headers: FastifyRequest['headers']): Caller {
     const [scheme = '', secret = ''] = (headers.authorization ?? '').split(' ')
     if (scheme === 'Node' && this.#nodeToken !== null && isEqual(secret, this.#nodeToken)) {
-      return { name: 'node', access: 'admin', tenants: null }
+      return { name: 'node', access: 'admin', tenants: null, isNode: true }
     }
     if (secret !== '') return this.#byKey(secret)
     if (socket instanceof TLSSocket && socket.authorized) {
       return this.#known('certificate', byCertificate(socket))
     }
     if (this.#isOpen) return { name: 'anybody', access: 'admin', tenants: null }
-    if (!isLocal(socket)) return nobody
+    if (!isLocal(socket) || (this.#needsKey && socket.localAddress !== undefined)) return nobody
     refuseForeignPages(headers)
     return this.#known('local', { name: 'local', access: 'admin', tenants: null })
   }
@@ -110,7 +108,7 @@ function byCertificate(socket: TLSSocket): Caller {
 }
 
 /** @throws unauthenticated, forbidden. */
-export function admit(caller: Caller, needed: Access, tenant: number | null): void {
+export function admit(caller: Caller, needed: Access): void {
   if (accessLevels.indexOf(caller.access) < accessLevels.indexOf(needed)) {
     if (caller === nobody) {
       const message =
@@ -119,10 +117,19 @@ export function admit(caller: Caller, needed: Access, tenant: number | null): vo
     }
     throw new CratonError('forbidden', `${caller.name} may ${caller.access}; this needs ${needed}`)
   }
-  if (tenant === null || caller.tenants === null || needed === 'public') return
-  if (!caller.tenants.includes(tenant)) {
-    throw new CratonError('forbidden', `${caller.name} has nothing to do with tenant ${tenant}`)
+}
+
+/** @returns the API keys. @throws ConfigError when others could reach the API without showing who they are. */
+export function checkAccess({ auth, server, security }: Config): ReadonlyMap<string, ApiKey> {
+  const keys = readKeys(auth.api_keys_file)
+  const isSafe = isLoopbackAddress(server.bind_address) && isLoopbackAddress(server.http_address)
+  const asksWho = auth.mode === 'none' || keys.size > 0 || security.require_client_cert
+  if (!isSafe && !asksWho) {
+    throw new ConfigError([
+      'other machines can reach this node, and nothing says who they are: set security.require_client_cert with tls_cert, tls_key and tls_ca, or auth.api_keys_file, or auth.mode = "none" to let everybody in',
+    ])
   }
+  return keys
 }
 
 function readKeys(file: string): ReadonlyMap<string, ApiKey> {
@@ -145,7 +152,8 @@ function readKeys(file: string): ReadonlyMap<string, ApiKey> {
 }
 
 const isEqual = (one: string, other: string): boolean =>
-  one.length === other.length && timingSafeEqual(Buffer.from(one), Buffer.from(other))
+  Buffer.byteLength(one) === Buffer.byteLength(other) &&
+  timingSafeEqual(Buffer.from(one), Buffer.from(other))
 
 /** A socket of the file system has no address. */
 const isLocal = ({ localAddress = '127.' }: Socket): boolean =>

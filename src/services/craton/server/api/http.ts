@@ -6,21 +6,18 @@ import type {
   RouteOptions,
 } from 'fastify'
 import { fastify } from 'fastify'
-import type { ErrorCode } from '../../core/errors.js'
 import { CratonError, errorTable } from '../../core/errors.js'
-import { refuseForeignTenant } from '../config/directory.js'
 import { toLeader } from './forward.js'
 import type { Access } from './gate.js'
-import { admit } from './gate.js'
+import { admitToCluster, admitToTenant } from './admission.js'
 import { openApi } from './open-api.js'
-import { RateLimit } from './rate-limit.js'
 import { toCratonError } from '../cluster/replica.js'
 import { adminRoutes } from '../routes/admin.js'
 import { eventRoutes } from '../routes/events.js'
 import { logRoutes } from '../routes/log.js'
 import { projectionRoutes, sqlRoutes } from '../routes/sql.js'
 import { tenantRoutes } from '../routes/tenants.js'
-import { probeRoutes } from '../routes/probes.js'
+import { addProbeRoutes } from '../routes/probes.js'
 import type { Services } from '../services.js'
 
 declare module 'fastify' {
@@ -41,36 +38,35 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
   const app = fastify({
     bodyLimit: limits.max_batch_size * bodyFactor + 65_536,
     forceCloseConnections: true,
+    // The name of a stream has up to 1024 bytes, three characters each in a path.
+    routerOptions: { maxParamLength: 3072 },
     ...(services.tls === null ? {} : { https: services.tls }),
   }) as unknown as FastifyInstance
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => {
     done(null, body)
   })
-  const limit = new RateLimit(services.config.server.rate_limit_rps)
-  app.addHook('onRequest', async (request) => {
-    if (!request.is404) guard(services, limit, request)
-    await Promise.resolve()
+  app.addHook('onRequest', (request, reply, done) => {
+    count(services, request, reply)
+    if (!request.is404) guard(services, request)
+    done()
   })
-  app.addHook('preHandler', async (request, reply) => {
-    if (request.routeOptions.config.leader === true) await toLeader(services, request, reply)
-  })
-  services.metrics.watch(app)
   const routes: RouteOptions[] = []
   app.addHook('onRoute', (route) => {
     routes.push(route)
+    if (route.config?.leader === true)
+      route.preHandler = (request, reply) => toLeader(services, request, reply)
   })
   app.setErrorHandler((error: Error, request, reply) => {
-    services.metrics.errors.inc({ type: toCratonError(error).code })
+    note(services, request, toRefusal(error))
     return answerError(error, request, reply)
   })
-  app.setNotFoundHandler((request, reply) =>
-    answerError(
-      new CratonError('not_found', `there is no ${request.method} ${request.url}`),
-      request,
-      reply,
-    ),
-  )
+  app.setNotFoundHandler(({ method, url }) => {
+    throw new CratonError(
+      'not_found',
+      `there is no ${method} ${url}; /openapi.json lists what there is`,
+    )
+  })
   for (const routes of [
     eventRoutes,
     sqlRoutes,
@@ -78,39 +74,69 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
     tenantRoutes,
     logRoutes,
     adminRoutes,
-    probeRoutes,
   ]) {
     await app.register(routes(services))
   }
+  addProbeRoutes(app, () => services)
   app.get('/openapi.json', { config: { access: 'public' } }, () => openApi(routes))
   return app
 }
 
 /** Lets a request pass that its caller may make, now. */
 function guard(
-  { config, gate, metrics, tenants }: Services,
-  limit: RateLimit,
+  services: Services,
   { raw, headers, params, ip, routeOptions }: FastifyRequest,
 ): void {
   const { access = 'admin' } = routeOptions.config
   if (access === 'public') return
-  const caller = gate.callerOf(raw.socket, headers)
+  const caller = services.gate.callerOf(raw.socket, headers)
   const { tenant } = params as { readonly tenant?: string }
-  if (tenant !== undefined) refuseForeignTenant(config, tenant)
-  admit(caller, access, tenant === undefined ? null : tenants.find(tenant).id)
-  try {
-    limit.take(`${caller.name} ${ip}`, Date.now())
-  } catch (error) {
-    metrics.rateLimited.inc()
-    throw error
-  }
+  if (tenant === undefined) admitToCluster(caller, access)
+  else admitToTenant(services, caller, access, tenant)
+  // What a node hands on was counted there, for the client that sent it.
+  if (caller.isNode !== true) services.rateLimit.take(`${caller.name} ${ip}`, Date.now())
 }
 
+/** A request ends when its answer is sent, or its client gone. */
+function count(
+  { metrics, logger }: Services,
+  request: FastifyRequest,
+  { raw }: FastifyReply,
+): void {
+  const { method } = request
+  const startMs = performance.now()
+  metrics.inFlight.inc()
+  raw.on('close', () => {
+    const ms = performance.now() - startMs
+    metrics.inFlight.dec()
+    metrics.requests.inc({ method, status: raw.statusCode < 400 ? 'success' : 'error' })
+    metrics.requestSeconds.observe({ method }, ms / 1000)
+    if (logger.isTracing)
+      logger.trace({ ...nameOf(request), status: raw.statusCode, ms }, 'A request ended')
+  })
+}
+
+function note(
+  { metrics, logger }: Services,
+  request: FastifyRequest,
+  { code, status, message }: CratonError,
+): void {
+  metrics.errors.inc({ type: code })
+  if (status === 500) logger.error({ ...nameOf(request), code }, message)
+  else logger.debug({ ...nameOf(request), code }, 'A request was refused')
+}
+
+/** The pattern of the route, since a path may name a person's stream, and no erasure reaches the log of the server. */
+const nameOf = ({ method, routeOptions }: FastifyRequest): object => ({
+  method,
+  route: routeOptions.url,
+})
+
 /** The HTTP of the ports that everybody may reach: health and metrics. */
-export async function createProbes(services: Services): Promise<FastifyInstance> {
-  const app = fastify({ forceCloseConnections: true })
+export function createProbes(current: () => Services | null): FastifyInstance {
+  const app = fastify()
   app.setErrorHandler(answerError)
-  await app.register(probeRoutes(services))
+  addProbeRoutes(app, current)
   return app
 }
 
@@ -120,16 +146,23 @@ function answerError(
   _request: FastifyRequest,
   reply: FastifyReply,
 ): FastifyReply {
-  const error = 'statusCode' in given ? fromFastify(given) : toCratonError(given)
-  const { code, status, message: detail, fields } = error
+  const { code, status, message: detail, fields } = toRefusal(given)
+  const { retry_after_ms: retryMs } = fields
+  if (typeof retryMs === 'number') reply.raw.setHeader('retry-after', Math.ceil(retryMs / 1000))
   return reply
     .status(status)
     .type('application/problem+json')
     .send({ ...fields, type: 'about:blank', title: errorTable[code].title, status, code, detail })
 }
 
-function fromFastify({ statusCode = 500, message }: FastifyError): CratonError {
-  const code: ErrorCode =
-    statusCode === 413 ? 'limit_exceeded' : statusCode < 500 ? 'invalid_request' : 'internal'
-  return new CratonError(code, message)
+function toRefusal(error: FastifyError | Error): CratonError {
+  if (!('statusCode' in error)) return toCratonError(error)
+  if (error.statusCode === 413) {
+    return new CratonError(
+      'limit_exceeded',
+      'the request is larger than limits.max_batch_size allows',
+      { limit: 'max_batch_size' },
+    )
+  }
+  return new CratonError(error.statusCode < 500 ? 'invalid_request' : 'internal', error.message)
 }

@@ -107,7 +107,12 @@ export const operations: Readonly<Record<string, Operation>> = {
   'POST /v1/tenants/:tenant/migrations': {
     summary: 'Checks a migration, and applies it on every node; once, however often it is sent.',
     body: object({ name: text, sql: text }),
-    answer: object({ name: text, applied: { type: 'boolean' }, 'position?': position }),
+    answer: object({
+      name: text,
+      applied: { type: 'boolean' },
+      'position?': position,
+      'failed?': list({ type: 'object' }),
+    }),
   },
   'GET /v1/tenants/:tenant/schema': {
     summary: 'Migrations and tables.',
@@ -132,7 +137,8 @@ export const operations: Readonly<Record<string, Operation>> = {
   },
   'POST /v1/tenants/:tenant/projections/:name': {
     path: '/v1/tenants/{tenant}/projections/{name}:rebuild',
-    summary: 'Makes a table again from all events.',
+    summary:
+      'Makes the tables of the tenant again from the log, on this node, while the old ones answer.',
     answer: object({ name: text, rows: whole }),
   },
   'GET /v1/tenants': {
@@ -181,7 +187,11 @@ export const operations: Readonly<Record<string, Operation>> = {
   'GET /v1/cluster': { summary: 'How all nodes are.', answer: { type: 'object' } },
   'GET /v1/jobs/:job': {
     summary: 'Whether an erasure is done on all nodes.',
-    answer: object({ state: { enum: ['done', 'running'] }, nodes: list(whole) }),
+    answer: object({
+      state: { enum: ['done', 'running'] },
+      nodes: list(whole),
+      waits_for: list(text),
+    }),
   },
   'GET /v1/configuration': { summary: 'The configuration in force.', answer: { type: 'object' } },
   'GET /v1/master-key': {

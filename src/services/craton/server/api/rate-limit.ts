@@ -5,10 +5,12 @@ const clientsMax = 100_000
 /** Lets each client make so many requests a second, and as many at once. */
 export class RateLimit {
   readonly #perSecond: number
+  readonly #onRefusal: () => void
   readonly #clients = new Map<string, { tokens: number; atMs: number }>()
 
   /** @param perSecond 0: any number. */
-  constructor(perSecond: number) {
+  constructor(perSecond: number, onRefusal: () => void) {
+    this.#onRefusal = onRefusal
     this.#perSecond = perSecond
   }
 
@@ -21,6 +23,7 @@ export class RateLimit {
     if (this.#clients.size > clientsMax) this.#clients.clear()
     this.#clients.set(client, { tokens: tokens < 1 ? tokens : tokens - 1, atMs: nowMs })
     if (tokens >= 1) return
+    this.#onRefusal()
     const message = `more than server.rate_limit_rps = ${this.#perSecond} requests a second`
     throw new CratonError('rate_limited', message, {
       retry_after_ms: Math.ceil(1000 / this.#perSecond),

@@ -19,6 +19,7 @@ export interface ClusterNode {
   readonly lag: number | null
   /** Erasures up to this position have left nothing on it. */
   readonly erased: number | null
+  readonly set_aside: readonly string[]
   /** Why it does not answer. */
   readonly problem: string | null
 }
@@ -87,6 +88,7 @@ function describe({ id, clusterAddress }: Member, answer: Answer, newest: number
     applied_index: null,
     lag: null,
     erased: null,
+    set_aside: [],
   }
   if ('problem' in answer) {
     return {
@@ -108,6 +110,12 @@ function describe({ id, clusterAddress }: Member, answer: Answer, newest: number
     applied_index,
     lag,
     erased,
-    problem: sync_state === joining ? 'is joining, and does not vote yet' : null,
+    set_aside: answer.set_aside ?? [],
+    problem:
+      state === 'stopped'
+        ? 'has stopped; its log says why'
+        : sync_state === joining
+          ? 'is joining, and does not vote yet'
+          : null,
   }
 }

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { forceRecovery } from 'clustor'
 import { CratonError } from '../../core/errors.js'
@@ -7,24 +7,47 @@ import type { Logger } from '../telemetry/log.js'
 import { Members } from './members.js'
 import { Peers } from './peers.js'
 import type { NodeStatus } from './status.js'
+import { writeDurably } from '../../store/durable.js'
 
 const askMs = 2000
 
-/** Lets this node go on alone after the majority is lost for good. It acts once, however often the server starts with the flag.
- *  @returns whether it acted.
+/** What the marker says until the log has its new origin; then it says when that was. */
+const pending = 'pending'
+
+const markerOf = ({ storage }: Config): string =>
+  path.join(storage.data_dir, 'meta', 'force-recovered')
+
+/** Lets this node go on alone after the majority is lost for good. The flag acts once, and again only after a start without it.
+ *  @returns whether the log needs a new origin.
  *  @throws unavailable while a majority of the nodes answers. */
-export async function forceRecover(config: Config, logger: Logger): Promise<boolean> {
-  const marker = path.join(config.storage.data_dir, 'meta', 'force-recovered')
-  if (existsSync(marker)) {
-    const when = readFileSync(marker, 'utf8').trim()
-    logger.warn({ marker }, `--force-recover acted ${when} and does nothing more; remove the flag`)
+export async function beginRecovery(
+  config: Config,
+  logger: Logger,
+  { isForced }: { readonly isForced: boolean },
+): Promise<boolean> {
+  const marker = markerOf(config)
+  const when = existsSync(marker) ? readFileSync(marker, 'utf8').trim() : null
+  if (when === pending) return true
+  if (!isForced) {
+    if (when !== null) rmSync(marker)
+    return false
+  }
+  if (when !== null) {
+    logger.warn(
+      { marker },
+      `--force-recover acted ${when} and does nothing more; remove the flag, or the marker to recover again`,
+    )
     return false
   }
   await refuseWithQuorum(config)
   const { epoch, index } = await forceRecovery(path.join(config.storage.data_dir, 'wal', 'craton'))
-  writeFileSync(marker, `${new Date().toISOString()}\n`)
+  writeDurably(marker, pending)
   logger.warn({ epoch, index }, 'This node goes on alone; start the others to let them join it')
   return true
+}
+
+export function endRecovery(config: Config): void {
+  writeDurably(markerOf(config), new Date().toISOString())
 }
 
 async function refuseWithQuorum(config: Config): Promise<void> {

@@ -2,10 +2,10 @@ import { randomBytes, randomUUID } from 'node:crypto'
 import { ClustorError } from 'clustor'
 import type { Command, Founding } from '../../core/command.js'
 import { canonicalText } from '../../core/event.js'
-import { contentHash } from '../../core/record.js'
+import { textHash } from '../../core/record.js'
 import { readFounding, readTenant, restoredKey } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
-import { TenantKeys, createSalt } from '../../keys/tenant-keys.js'
+import { TenantKeys, withSalt } from '../../keys/tenant-keys.js'
 import type { Replica } from './replica.js'
 
 const keyBytes = 32
@@ -29,12 +29,13 @@ export async function agreeOnFounding(
   let isForced = hasRecovered
   for (;;) {
     const founding = readFounding(state)
+    const { size } = replica.log
     const isRestored = state.get(restoredKey) !== undefined
     const isLeader = replica.status().role === 'leader'
     if (founding !== null && !isRestored && !isForced) {
       return { founding, master: await openMaster(founding) }
     }
-    if (!isLeader) await replica.changed(50)
+    if (!isLeader || !(await isCaughtUp(replica, size))) await replica.changed(50)
     else if (founding === null)
       await proposeSometime(replica, await found(cluster, await openMaster(null)))
     else {
@@ -47,6 +48,13 @@ export async function agreeOnFounding(
     }
   }
 }
+
+/** A new leader may have entries still to apply, and a recovery names the size of the log. */
+const isCaughtUp = (replica: Replica, size: number): Promise<boolean> =>
+  replica.barrier().then(
+    () => replica.log.size === size,
+    () => false,
+  )
 
 /** When the leadership is lost meanwhile, the next leader does it. */
 async function proposeSometime(replica: Replica, command: Command): Promise<void> {
@@ -92,11 +100,11 @@ async function recover(
     time,
     data: { reason, before, origin, position: String(log.size - 1), root },
   })
-  const salt = createSalt()
+  const salted = withSalt(text)
   const event = {
     stream: keys.streamId('$recovery'),
-    stored: keys.seal(null, salt, text),
-    content: contentHash(salt, text),
+    stored: keys.seal(null, salted),
+    content: textHash(salted),
   }
   return { time, tenant: 1, events: [event], recovery: { origin, size: log.size } }
 }

@@ -1,24 +1,33 @@
+import { existsSync, readFileSync } from 'node:fs'
+import path from 'node:path'
 import type { MemberAddresses } from 'clustor'
 import type { Config } from '../config/config.js'
 import { ConfigError } from '../config/config-keys.js'
+import { writeDurably } from '../../store/durable.js'
 
 export interface Member {
   readonly id: number
   /** What the engine calls it. */
   readonly name: string
   readonly clusterAddress: string
-  /** Where its API is: one port below the one for nodes. */
-  readonly apiAddress: string
+  /** Where its API is. Until it has told, one port below the one for nodes is the guess. */
+  apiAddress: string
+  /** When it was last heard. */
+  seenMs: number | null
 }
 
 /** The nodes of a cluster as the configuration of one of them tells. */
 export class Members {
   readonly self: Member
   readonly all: readonly Member[]
+  /** Keeps what the others told, since a node asks them about a forced recovery before it connects. */
+  readonly #file: string
 
   /** The k-th peer has the k-th id that is not this node's.
    *  @throws ConfigError when an id cannot be one of so many nodes. */
-  constructor({ server }: Config) {
+  constructor({ server, storage }: Config) {
+    this.#file = path.join(storage.data_dir, 'meta', 'peers.json')
+    const told = readTold(this.#file)
     const { node_id: own, cluster_peers: peers } = server
     const ids = Array.from({ length: peers.length + 1 }, (_, index) => index + 1)
     if (peers.length > 0 && !ids.includes(own)) {
@@ -26,9 +35,17 @@ export class Members {
         `server.node_id is ${own}; in a cluster of ${ids.length} nodes it must be 1 to ${ids.length}`,
       ])
     }
+    const wrong = peers.find(
+      (peer) => !/^[^/\s]+:\d{1,5}$/.test(peer) || peer === server.cluster_address,
+    )
+    if (wrong !== undefined) {
+      throw new ConfigError([
+        `server.cluster_peers has ${wrong}; it must list the other nodes, each as HOST:PORT`,
+      ])
+    }
     const others = ids.filter((id) => id !== own)
     this.self = member(own, server.cluster_address, server.bind_address)
-    const rest = peers.map((address, order) => member(others[order] ?? 0, address))
+    const rest = peers.map((address, order) => member(others[order] ?? 0, address, told[address]))
     this.all = [this.self, ...rest].sort((one, other) => one.id - other.id)
   }
 
@@ -38,6 +55,22 @@ export class Members {
 
   byName(name: string | null): Member | undefined {
     return this.all.find((one) => one.name === name)
+  }
+
+  /** Notes where a node says that its API listens. */
+  hear(name: string, bound: string): void {
+    const other = this.byName(name)
+    if (other === undefined) return
+    other.seenMs = Date.now()
+    // These hosts mean nothing on another machine.
+    const address = bound.replace(
+      /^(0\.0\.0\.0|127\.0\.0\.1|localhost|\[?::\]?)(?=:\d+$)/,
+      other.clusterAddress.replace(/:\d+$/, ''),
+    )
+    if (address === other.apiAddress) return
+    other.apiAddress = address
+    const told = this.others.map(({ clusterAddress, apiAddress }) => [clusterAddress, apiAddress])
+    writeDurably(this.#file, JSON.stringify(Object.fromEntries(told)))
   }
 
   /** The engine's own clients are not used, so its port for them is any free one of this machine. */
@@ -57,6 +90,7 @@ function member(id: number, clusterAddress: string, apiAddress?: string): Member
     name: `n${id}`,
     clusterAddress,
     apiAddress: apiAddress ?? portBelow(clusterAddress),
+    seenMs: null,
   }
 }
 
@@ -64,3 +98,6 @@ function portBelow(address: string): string {
   const colon = address.lastIndexOf(':')
   return `${address.slice(0, colon)}:${Number(address.slice(colon + 1)) - 1}`
 }
+
+const readTold = (file: string): Record<string, string> =>
+  existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Record<string, string>) : {}

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { Founding } from '../../core/command.js'
@@ -15,9 +15,11 @@ import { LocalMasterKey, noMasterKey } from '../../keys/master-key.js'
 import type { Config } from '../config/config.js'
 import type { Members } from './members.js'
 import type { Peers } from './peers.js'
+import { renameDurably, writeDurably } from '../../store/durable.js'
+import { ConfigError } from '../config/config-keys.js'
 
 const askMs = 2000
-const attemptsMax = 10
+const attemptsMax = 40
 
 /** The file of the master key when nothing else is configured. */
 export const ownKeyFile = ({ storage }: Config): string =>
@@ -33,6 +35,11 @@ export async function openMasterKey(
   founding: Founding | null,
 ): Promise<MasterKey> {
   const { enabled, kms_provider: provider, kms_key_id: keyId } = config.encryption
+  if (founding?.signingKey.startsWith('plain:') === enabled) {
+    throw new ConfigError([
+      `this log was founded with encryption.enabled = ${!enabled}, which cannot be changed`,
+    ])
+  }
   if (!enabled) return noMasterKey
   if (keyId !== '') return configuredKey(provider, keyId)
   const file = ownKeyFile(config)
@@ -40,7 +47,7 @@ export async function openMasterKey(
   if (founding === null) return LocalMasterKey.openOrCreate(existsSync(file) ? file : candidate)
   if (existsSync(candidate)) await settle(candidate, file, founding)
   if (!existsSync(file)) {
-    writeFileSync(file, await askForKey(members, peers, file), { mode: 0o600, flag: 'wx' })
+    writeDurably(file, await askForKey(members, peers, file))
   }
   return new LocalMasterKey(file)
 }
@@ -62,10 +69,11 @@ function configuredKey(provider: Config['encryption']['kms_provider'], keyId: st
 async function settle(candidate: string, file: string, { signingKey }: Founding): Promise<void> {
   try {
     await new LocalMasterKey(candidate).unwrap(signingKey)
-    renameSync(candidate, file)
   } catch {
     rmSync(candidate)
+    return
   }
+  renameDurably(candidate, file)
 }
 
 async function askForKey(members: Members, peers: Peers, file: string): Promise<string> {

@@ -1,5 +1,4 @@
-import { existsSync, mkdirSync, renameSync } from 'node:fs'
-import path from 'node:path'
+import { putAside } from '../../store/aside.js'
 import { readIdentity } from '../../store/identity.js'
 import type { Config } from '../config/config.js'
 import type { Logger } from '../telemetry/log.js'
@@ -7,8 +6,6 @@ import type { Members } from './members.js'
 import type { Peers } from './peers.js'
 
 const askMs = 2000
-/** All that a log is, on this node. The master key stays. */
-const parts = ['wal', 'log', 'projections', 'meta/state', 'meta/state.json']
 
 /** A node whose cluster went on without it, by `--force-recover`, may hold entries that the others never saw. It puts its files aside and
  *  joins anew; without this, two such nodes would be a majority of the old cluster. */
@@ -26,12 +23,7 @@ export async function rejoinRecovered(
   const origins = await Promise.all(members.others.map((member) => originOf(peers, member)))
   const newer = origins.find((origin) => isSuccessor(origin, own))
   if (newer === undefined) return
-  const aside = path.join(directory, `damaged-${Date.now()}`)
-  mkdirSync(path.join(aside, 'meta'), { recursive: true })
-  for (const part of parts) {
-    const file = path.join(directory, part)
-    if (existsSync(file)) renameSync(file, path.join(aside, part))
-  }
+  const aside = putAside(directory)
   const message =
     'The cluster went on without this node; its files were put aside, and it joins anew'
   logger.warn({ aside, before: own, origin: newer }, message)

@@ -16,7 +16,8 @@ import type { Members } from './members.js'
 import type { Metrics } from '../telemetry/metrics.js'
 import type { Peers } from './peers.js'
 import { LargeProposals, patiently } from './propose-parts.js'
-import type { Tracer } from '../telemetry/tracer.js'
+import type { OpenSpan } from '../telemetry/tracer.js'
+import { announceApi } from './announce.js'
 
 const partitionName = 'craton'
 /** Small, so that an erasure need not write much to fill one. */
@@ -30,13 +31,12 @@ export interface ReplicaParts {
   readonly peers: Peers
   readonly metrics: Metrics
   readonly logger: Logger
-  readonly tracer: Tracer
 }
 
 export interface ProposeOptions {
   /** An overloaded leader sends it back to the client. What craton writes itself, often as a part of something larger, waits for room. */
   readonly isRefusable?: boolean
-  readonly traceparent?: unknown
+  readonly span?: OpenSpan | null
 }
 
 /** This node's replica of the event log. */
@@ -45,20 +45,13 @@ export class Replica {
   readonly #node: Node
   readonly #partition: Partition<EventLog>
   readonly #metrics: Metrics
-  readonly #tracer: Tracer
+  readonly #endAnnouncing: () => void
   readonly #large = new LargeProposals()
   #isClosed = false
   #leadership: Pick<PartitionStatus, 'role' | 'leader'> = { role: 'follower', leader: null }
   #leadershipMs = -Infinity
 
-  static async open({
-    config,
-    members,
-    peers,
-    metrics,
-    logger,
-    tracer,
-  }: ReplicaParts): Promise<Replica> {
+  static async open({ config, members, peers, metrics, logger }: ReplicaParts): Promise<Replica> {
     const { storage, server, consensus, projections } = config
     const node = await Node.open({
       cluster: server.cluster_name,
@@ -76,9 +69,7 @@ export class Replica {
       logKeepBytes: 0,
       answerBeforeSync: storage.sync_mode === 'async',
       ...nodeTls(config),
-      onProblem: (error) => {
-        logger.problem(error)
-      },
+      logger,
       registry: metrics.registry,
       // For the console, and on this machine only.
       admin: {},
@@ -93,7 +84,7 @@ export class Replica {
         stateMachine: () => EventLog.open(log),
       })
       const { value: machine } = partition.readLocal((opened) => opened)
-      return new Replica(node, partition, machine, { metrics, tracer })
+      return new Replica(node, partition, machine, { metrics, members })
     } catch (error) {
       await node.close()
       throw error
@@ -104,10 +95,10 @@ export class Replica {
     node: Node,
     partition: Partition<EventLog>,
     log: EventLog,
-    { metrics, tracer }: Pick<ReplicaParts, 'metrics' | 'tracer'>,
+    { metrics, members }: Pick<ReplicaParts, 'metrics' | 'members'>,
   ) {
+    this.#endAnnouncing = announceApi(node, members)
     this.#metrics = metrics
-    this.#tracer = tracer
     this.#node = node
     this.#partition = partition
     this.log = log
@@ -167,7 +158,7 @@ export class Replica {
 
   /** Replicates a command. @throws ERR_NOT_LEADER and what else the engine says. */
   async propose(command: Command, options: ProposeOptions = {}): Promise<Outcome> {
-    const { isRefusable = false, traceparent } = options
+    const { isRefusable = false, span } = options
     const startMs = performance.now()
     const once = (payload: Buffer): Promise<ProposeResult> => this.#partition.propose(payload)
     const propose = isRefusable ? once : patiently(once)
@@ -180,19 +171,8 @@ export class Replica {
     const committedMs = Math.max(startMs, this.log.appliedFromMs)
     this.#metrics.consensusSeconds.observe({ phase: 'prepare' }, (committedMs - startMs) / 1000)
     this.#metrics.consensusSeconds.observe({ phase: 'commit' }, (endMs - committedMs) / 1000)
-    const offsetMs = performance.timeOrigin
-    this.#tracer.end(
-      'craton.consensus.prepare',
-      offsetMs + startMs,
-      traceparent,
-      offsetMs + committedMs,
-    )
-    this.#tracer.end(
-      'craton.consensus.commit',
-      offsetMs + committedMs,
-      traceparent,
-      offsetMs + endMs,
-    )
+    span?.addChild('craton.consensus.prepare', startMs, committedMs)
+    span?.addChild('craton.consensus.commit', committedMs, endMs)
     if (result !== undefined) return result as Outcome
     throw new CratonError(
       'unavailable',
@@ -214,6 +194,7 @@ export class Replica {
 
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#endAnnouncing()
     await this.#node.close()
     await this.log.close()
   }

@@ -1,4 +1,6 @@
 import type { Services } from '../services.js'
+import { listAside } from '../../store/aside.js'
+import type { Member } from './members.js'
 
 /** What the guide calls the status response, and what its commands look for in it. */
 export interface NodeStatus {
@@ -11,6 +13,8 @@ export interface NodeStatus {
   readonly position: number
   /** Erasures up to this position have left nothing here. */
   readonly erased: number
+  /** Folders with an earlier log of this node; absent when there is none. */
+  readonly set_aside?: readonly string[]
   readonly sync_mode: string
   readonly sync_state: string
   readonly cluster: { readonly name: string; readonly peers: readonly PeerState[] }
@@ -25,10 +29,12 @@ interface PeerState {
 
 /** The sync state of a node that came with an empty disk, and does not count for a majority yet. */
 export const joining = 'joining'
+const silenceMsMax = 3000
 
 export function nodeStatus({ config, eraser, members, replica }: Services): NodeStatus {
   const status = replica.status()
-  const { role, term, commitIndex, appliedIndex, leader, peers } = status
+  const { role, term, commitIndex, appliedIndex, leader } = status
+  const aside = listAside(config.storage.data_dir)
   const behind = commitIndex - appliedIndex
   const isVoting = status.voters.includes(status.replica) && !status.abstains
   return {
@@ -40,6 +46,7 @@ export function nodeStatus({ config, eraser, members, replica }: Services): Node
     leader: members.byName(leader)?.id ?? 0,
     position: replica.log.size - 1,
     erased: eraser.position,
+    ...(aside.length > 0 ? { set_aside: aside } : {}),
     sync_mode: config.storage.sync_mode,
     sync_state: !isVoting
       ? joining
@@ -48,19 +55,16 @@ export function nodeStatus({ config, eraser, members, replica }: Services): Node
         : `syncing, ${behind} entries behind`,
     cluster: {
       name: config.server.cluster_name,
-      peers: members.all
-        .filter(({ id }) => id !== members.self.id)
-        .map(({ id, clusterAddress: address, name }) => {
-          const progress = peers.find(({ replica: peer }) => Number(peer) === id)
-          const isLeader = leader === name
-          const isSeen = isLeader || progress?.recentActive === true
-          return {
-            id,
-            address,
-            state: isLeader ? 'leader' : isSeen ? 'follower' : 'unknown',
-            last_seen: isSeen ? new Date().toISOString() : null,
-          }
-        }),
+      peers: members.others.map((member) => peerState(member, leader)),
     },
   }
+}
+
+function peerState(
+  { id, clusterAddress: address, name, seenMs }: Member,
+  leader: string | null,
+): PeerState {
+  const isThere = seenMs !== null && Date.now() - seenMs < silenceMsMax
+  const state = leader === name ? 'leader' : isThere ? 'follower' : 'unreachable'
+  return { id, address, state, last_seen: seenMs === null ? null : new Date(seenMs).toISOString() }
 }

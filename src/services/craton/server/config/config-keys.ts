@@ -131,7 +131,10 @@ export const configKeys = {
   server: {
     bind_address: address('127.0.0.1:7000', 'Where clients reach the API.'),
     cluster_address: address('127.0.0.1:7001', 'Where the other nodes reach this one.'),
-    http_address: address('127.0.0.1:5432', 'Health for curl and SQL for psql, on one port.'),
+    http_address: address(
+      '127.0.0.1:5432',
+      'Health for curl and SQL for psql, on one port. Unless set, on the host of bind_address.',
+    ),
     node_id: integer(1, 1, 255, 'This node in the cluster. It never changes.'),
     cluster_name: text(
       'default',
@@ -166,6 +169,7 @@ export const configKeys = {
       'Memory for databases of tenants; the ones asked longest ago are closed.',
     ),
     checkpoint_interval: integer(10_000, 1, 10_000_000, 'Entries after which files are synced.'),
+    query_timeout: duration('30s', 'A query that runs for longer is cancelled.'),
   },
   security: {
     tls_cert: text('', 'Certificate of the server, PEM.'),
@@ -177,7 +181,7 @@ export const configKeys = {
     mode: choice(
       ['auto', 'none', 'api-key'],
       'auto',
-      'none lets everybody in who reaches the port.',
+      'auto trusts callers on this machine, api-key asks them for a key too, none lets everybody in.',
     ),
     api_keys_file: text('', 'A file of hashed API keys, made by craton-admin keys api.'),
   },
@@ -198,6 +202,7 @@ export const configKeys = {
   },
   telemetry: {
     metrics_address: address('127.0.0.1:9090', 'Where Prometheus reads.'),
+    metrics_plain: flag(true, 'Whether /metrics answers without TLS.'),
     log_level: choice(['trace', 'debug', 'info', 'warn', 'error'], 'info', 'What is logged.'),
     tracing_enabled: flag(false, 'Whether spans are sent.'),
     tracing_endpoint: text('', 'An OTLP collector; the address of a Jaeger collector works too.'),

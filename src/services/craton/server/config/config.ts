@@ -21,6 +21,9 @@ export type Overrides = Readonly<Record<string, string | number | undefined>>
 
 export const defaultConfigFile = '/etc/craton/config.toml'
 
+/** Offsets in a segment have 32 bits, and appends under way still go into one that is full. */
+const segmentBytesMax = 2 ** 31
+
 /** Names that the guide gives to variables; every other key is CRATON_SECTION_KEY. */
 const shortVariables: Readonly<Record<string, string>> = {
   'server.node_id': 'CRATON_NODE_ID',
@@ -56,7 +59,16 @@ export function loadConfig(
   ) as Config
   problems.push(...contradictions(config, layers[0] as Layer))
   if (problems.length > 0) throw new ConfigError(problems)
-  return config
+  return layers.some(({ values }) => values['server.http_address'] !== undefined)
+    ? config
+    : withProbesBesideApi(config)
+}
+
+/** Probes come from where clients come from. */
+function withProbesBesideApi(config: Config): Config {
+  const { bind_address: api, http_address: usual } = config.server
+  const address = api.replace(/:\d+$/, usual.slice(usual.lastIndexOf(':')))
+  return { ...config, server: { ...config.server, http_address: address } }
 }
 
 function readFileLayer(file: string | undefined): Layer {
@@ -64,7 +76,7 @@ function readFileLayer(file: string | undefined): Layer {
   if (file === undefined && !existsSync(name)) return { source: name, values: {} }
   let tables: Record<string, unknown>
   try {
-    tables = parse(readFileSync(name, 'utf8'))
+    tables = parse(new TextDecoder().decode(readFileSync(name)))
   } catch (error) {
     throw new ConfigError([`${name} cannot be read: ${(error as Error).message}`])
   }
@@ -157,6 +169,8 @@ function contradictions(config: Config, file: Layer): string[] {
   if (storage.data_dir === '') {
     problems.push('storage.data_dir is missing; say --data-dir PATH or set it in the configuration')
   }
+  if (storage.segment_size > segmentBytesMax)
+    problems.push('storage.segment_size must be at most 2GB')
   if (consensus.election_timeout_min > consensus.election_timeout_max) {
     problems.push('consensus.election_timeout_min is above consensus.election_timeout_max')
   }
@@ -171,6 +185,13 @@ function contradictions(config: Config, file: Layer): string[] {
   }
   if (encryption.enabled && encryption.kms_provider !== 'local' && encryption.kms_key_id === '') {
     problems.push(`encryption.kms_provider ${encryption.kms_provider} needs encryption.kms_key_id`)
+  }
+  const { region: own, regions, tenants } = config.directory
+  for (const [tenant, region] of Object.entries(tenants)) {
+    if (region === own || Array.isArray(regions[String(region)])) continue
+    problems.push(
+      `directory.tenants.${tenant} is ${String(region)}, which has no list of addresses in directory.regions`,
+    )
   }
   return problems
 }

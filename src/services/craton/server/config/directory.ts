@@ -26,6 +26,6 @@ export function residenceOf({ directory }: Config, tenant: string): Residence {
 export function refuseForeignTenant(config: Config, tenant: string): void {
   const { region, endpoints, here } = residenceOf(config, tenant)
   if (here) return
-  const message = `tenant ${tenant} lives in ${region}, and its events never leave that region`
+  const message = `tenant ${tenant} lives in ${region}, and its events never leave that region; ask ${endpoints.join(' or ')}`
   throw new CratonError('wrong_region', message, { region, endpoints })
 }

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { createSecureContext } from 'node:tls'
 import type { Config } from './config.js'
 import { ConfigError } from './config-keys.js'
 
@@ -16,7 +17,7 @@ export interface ServerTls {
 export function readTls({ security }: Config): ServerTls | null {
   const { tls_cert: cert, tls_key: key, tls_ca: ca, require_client_cert: isRequired } = security
   if (cert === '') return null
-  return {
+  const tls: ServerTls = {
     cert: readPem('security.tls_cert', cert),
     key: readPem('security.tls_key', key),
     ...(ca === '' ? {} : { ca: readPem('security.tls_ca', ca) }),
@@ -24,6 +25,14 @@ export function readTls({ security }: Config): ServerTls | null {
     rejectUnauthorized: isRequired,
     minVersion: 'TLSv1.2',
   }
+  try {
+    createSecureContext(tls)
+  } catch (error) {
+    throw new ConfigError([
+      `security.tls_cert and security.tls_key are no pair: ${(error as Error).message}`,
+    ])
+  }
+  return tls
 }
 
 function readPem(key: string, file: string): Buffer {

@@ -20,7 +20,8 @@ export class IdentityKeeper {
     for (;;) {
       await this.#services.replica.log.synced.next()
       if (this.#isStopped) return
-      this.write()
+      // While a snapshot is installed there is nothing to sign.
+      if (this.#services.replica.log.durable.index > 0) this.write()
     }
   }
 

@@ -1,23 +1,33 @@
 import { CratonError } from '../../core/errors.js'
 import type { Signer } from '../../core/note.js'
-import { formatReceipt, signCheckpoint } from '../../core/note.js'
+import { createSigner, formatReceipt, signCheckpoint } from '../../core/note.js'
 import { parseHead } from '../../core/record.js'
 import { inclusionProof } from '../../core/tree.js'
-import { keys } from '../../core/state.js'
+import { keys, readFounding } from '../../core/state.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { Tenants } from './tenants.js'
 
 /** Signs what the log is, and proves that a record is in it. */
 export class Notary {
   readonly #log: EventLog
-  readonly #signer: Signer
+  readonly #signingKey: Buffer
   readonly #tenants: Tenants
+  #signing: Signer | null = null
   #newest = { size: -1, note: '' }
 
-  constructor(log: EventLog, signer: Signer, tenants: Tenants) {
+  constructor(log: EventLog, signingKey: Buffer, tenants: Tenants) {
     this.#log = log
-    this.#signer = signer
+    this.#signingKey = signingKey
     this.#tenants = tenants
+  }
+
+  /** The origin changes while a node replays a log that was recovered; under the old one, other records may have been signed. */
+  get #signer(): Signer {
+    const origin = readFounding(this.#log.state)?.origin
+    if (origin === undefined)
+      throw new CratonError('unavailable', 'this node is receiving the log; ask another one')
+    if (this.#signing?.origin !== origin) this.#signing = createSigner(origin, this.#signingKey)
+    return this.#signing
   }
 
   /** The public key, as C2SP signed-note writes it. */

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers/promises'
 import type { CloudEvent } from '../../core/event.js'
 import type { RecordHead } from '../../core/record.js'
 import { parseHead } from '../../core/record.js'
@@ -46,17 +47,20 @@ export class Reader {
       : this.#stream(tenant, tenantKeys, tenantKeys.streamId(query.stream), query)
   }
 
-  #all(tenant: number, tenantKeys: TenantKeys, { after, limit }: EventQuery): Page {
+  async #all(tenant: number, tenantKeys: TenantKeys, { after, limit }: EventQuery): Promise<Page> {
     const events: ReadEvent[] = []
     let next = after + 1
-    while (events.length < limit) {
-      const records = this.#log.read(next, Math.min(scanRecords, limit - events.length))
+    for (let count = Math.min(limit, scanRecords); events.length < limit; count = scanRecords) {
+      const records = this.#log.read(next, count)
       if (records.length === 0) break
       for (const record of records) {
+        if (events.length === limit) break
         const event = this.#open(record, tenant, tenantKeys)
         if (event !== null) events.push(event)
+        next += 1
       }
-      next += records.length
+      // A small tenant's events may be far apart, and Raft shares this thread.
+      await setImmediate()
     }
     return { events, next: next - 1 }
   }

@@ -8,6 +8,8 @@ import { TenantKeys } from '../../keys/tenant-keys.js'
 export class Tenants {
   readonly #state: State
   readonly #master: MasterKey
+  /** By what they were asked for. A tenant never changes. */
+  readonly #found = new Map<string, Tenant>()
   readonly #keys = new Map<number, Promise<TenantKeys>>()
 
   constructor(state: State, master: MasterKey) {
@@ -33,8 +35,20 @@ export class Tenants {
 
   /** By number or name, as a client of PostgreSQL names a database. @throws not_found. */
   find(name: string): Tenant {
-    const found = this.list().find((tenant) => tenant.name === name || String(tenant.id) === name)
-    if (found === undefined) throw new CratonError('not_found', `there is no tenant ${name}`)
+    const found = this.lookUp(name)
+    if (found !== undefined) return found
+    const known = this.list()
+      .slice(0, 10)
+      .map((tenant) => `${tenant.name} (${tenant.id})`)
+    const message = `there is no tenant ${name}; name one such as ${known.join(', ')}, or make it with craton-admin tenant create`
+    throw new CratonError('not_found', message, { sqlstate: '3D000' })
+  }
+
+  lookUp(name: string): Tenant | undefined {
+    const found =
+      this.#found.get(name) ??
+      this.list().find((tenant) => tenant.name === name || String(tenant.id) === name)
+    if (found !== undefined) this.#found.set(name, found)
     return found
   }
 

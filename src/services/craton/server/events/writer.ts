@@ -1,4 +1,4 @@
-import { createHash, randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import type {
   Command,
   CursorMove,
@@ -10,16 +10,17 @@ import type {
 import { CratonError } from '../../core/errors.js'
 import type { CloudEvent } from '../../core/event.js'
 import { canonicalText, completeEvent } from '../../core/event.js'
-import { contentHash } from '../../core/record.js'
+import { textHash } from '../../core/record.js'
 import { erasedMark, erasureKey, keys, readHead } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
-import { createSalt } from '../../keys/tenant-keys.js'
+import { saltOf, withSalt } from '../../keys/tenant-keys.js'
 import type { Config } from '../config/config.js'
 import type { Notary } from './notary.js'
 import type { ProposeOptions, Replica } from '../cluster/replica.js'
 import { walSegmentBytes } from '../cluster/replica.js'
 import type { Tenants } from './tenants.js'
+import type { OpenSpan } from '../telemetry/tracer.js'
 
 /** Less than what makes a command travel in parts. */
 const paddingBytes = 1000 * 1000
@@ -77,9 +78,10 @@ export class Writer {
   async append(
     tenant: number,
     request: AppendRequest,
-    traceparent?: unknown,
+    span: OpenSpan | null,
   ): Promise<AppendAnswer> {
     this.#replica.log.requireSpace()
+    refuseUnknownFields(request)
     const time = new Date().toISOString()
     const given = readEvents(request.events)
     const events = given.map((event, order) =>
@@ -91,8 +93,7 @@ export class Writer {
       hasId,
       expect: readExpect(request.expect),
       cursor: readCursorMove(request.cursor),
-      isRefusable: true,
-      traceparent,
+      proposal: { isRefusable: true, span },
     })
   }
 
@@ -115,7 +116,9 @@ export class Writer {
       time,
       data,
     } as const
-    return this.#write(tenant, [event], { time, command })
+    // A tenant that has all its streams can still erase and migrate.
+    const limits = { ...this.#limits(tenant), streamsMax: Number.MAX_SAFE_INTEGER }
+    return this.#write(tenant, [event], { time, command: { limits, ...command } })
   }
 
   /** Destroys the keys of a stream: nobody can read its events again, and every proof stays valid.
@@ -127,6 +130,11 @@ export class Writer {
         'events are not encrypted (encryption.enabled = false), so there is no key to destroy'
       throw new CratonError('invalid_request', message)
     }
+    if (name.startsWith('$'))
+      throw new CratonError(
+        'invalid_request',
+        `${name} is a stream of craton itself, and cannot be erased`,
+      )
     const stream = (await this.#tenants.keys(tenant)).streamId(name)
     const { state } = this.#replica.log
     if (readHead(state, tenant, stream) === null) {
@@ -171,7 +179,7 @@ export class Writer {
       tenant: id,
       events: [],
       newTenant: { id, name, key: wrapped },
-      limits: this.#limits(),
+      limits: this.#limits(id),
     })
     if (outcome.kind !== 'stored') throw refuse(outcome, new Map())
     return this.writeSystem(id, '$tenants', 'craton.tenant', { id, name })
@@ -186,19 +194,10 @@ export class Writer {
       readonly expect?: Readonly<Record<string, Expected>>
       readonly cursor?: CursorMove | undefined
       readonly command?: Partial<Command>
-      readonly isRefusable?: boolean
-      readonly traceparent?: unknown
+      readonly proposal?: ProposeOptions
     },
   ): Promise<AppendAnswer> {
-    const {
-      time,
-      hasId = [],
-      expect = {},
-      cursor,
-      command = {},
-      isRefusable = false,
-      traceparent,
-    } = options
+    const { time, hasId = [], expect = {}, cursor, command = {}, proposal } = options
     const tenantKeys = await this.#tenants.keys(tenant)
     const names = new Map<string, string>()
     const idOf = (name: string): string => {
@@ -213,21 +212,23 @@ export class Writer {
         time,
         tenant,
         events: sealed.events,
-        limits: this.#limits(),
+        limits: this.#limits(tenant),
         ...(expected.length > 0 ? { expect: Object.fromEntries(expected) } : {}),
         ...(cursor === undefined ? {} : { cursor }),
         ...(Object.keys(sealed.newKeys).length > 0 ? { keys: sealed.newKeys } : {}),
         ...this.#sealSegment(),
         ...command,
       },
-      { isRefusable, traceparent },
+      proposal,
     )
     return this.#answer(tenant, outcome, { names, sealed })
   }
 
-  #limits(): NonNullable<Command['limits']> {
-    const { max_streams_per_tenant: streamsMax, max_tenants: tenantsMax } = this.#config.limits
-    return { streamsMax, tenantsMax }
+  /** A tenant above its limit, by streams of craton itself or a limit that was lowered, goes on writing to the streams that it has. */
+  #limits(tenant: number): NonNullable<Command['limits']> {
+    const { max_streams_per_tenant: max, max_tenants: tenantsMax } = this.#config.limits
+    const streams = Number(this.#replica.log.state.get(keys.streamCount(tenant)) ?? 0)
+    return { streamsMax: Math.max(max, streams), tenantsMax }
   }
 
   async #propose(command: Command, options: ProposeOptions = {}): Promise<Outcome> {
@@ -255,25 +256,30 @@ export class Writer {
   ): Sealed {
     const { max_record_size: recordMax, max_batch_size: batchMax } = this.#config.limits
     const newKeys: Record<string, string> = {}
+    const streamKeys = new Map<string, string | null>()
     let lastSalt: Buffer = Buffer.alloc(0)
     let bytes = 0
     const sealed = events.map((event, order) => {
       const text = canonicalText(event)
-      bytes += text.length
-      if (text.length > recordMax)
-        throw tooLarge(`event ${order + 1}`, 'max_record_size', recordMax)
+      const textBytes = Buffer.byteLength(text)
+      bytes += textBytes
+      if (textBytes > recordMax) throw tooLarge(`event ${order + 1}`, 'max_record_size', recordMax)
       if (bytes > batchMax) throw tooLarge('the append', 'max_batch_size', batchMax)
       const stream = idOf(event.subject)
-      const salt = createSalt()
-      lastSalt = salt
-      const key = this.#keyOf(tenant, { name: event.subject, stream }, tenantKeys, newKeys)
+      const salted = withSalt(text)
+      lastSalt = saltOf(salted)
+      const key =
+        streamKeys.get(stream) ??
+        this.#keyOf(tenant, { name: event.subject, stream }, tenantKeys, newKeys)
+      streamKeys.set(stream, key)
       return {
         stream,
-        stored: tenantKeys.seal(key, salt, text),
-        content: contentHash(salt, text),
+        stored: tenantKeys.seal(key, salted),
+        content: textHash(salted),
         ...(hasId[order] === true ? { id: idHash(event) } : {}),
       }
     })
+    refuseRepeatedIds(sealed)
     return { events: sealed, newKeys, lastSalt }
   }
 
@@ -311,13 +317,27 @@ export class Writer {
       Object.entries(outcome.versions).map(([id, version]) => [names.get(id) ?? id, version]),
     )
     const answer = { position: String(position), versions }
+    const isAsync = this.#config.storage.sync_mode === 'async'
+    if (duplicate && isAsync) return { ...answer, duplicate }
     if (duplicate) {
       return { ...answer, duplicate, receipt: await this.#notary.receipt(tenant, position) }
     }
-    if (sealed.events.length === 0 || this.#config.storage.sync_mode === 'async') return answer
+    if (sealed.events.length === 0 || isAsync) return answer
     const [record] = this.#replica.log.read(position, 1)
     return { ...answer, receipt: this.#notary.prove(position, record?.head ?? '', sealed.lastSalt) }
   }
+}
+
+/** A misspelt `expect` would write without its condition, and a bare event would be acknowledged without being written. */
+function refuseUnknownFields(request: AppendRequest): void {
+  const unknown = Object.keys(request).find(
+    (name) => !['events', 'expect', 'cursor'].includes(name),
+  )
+  if (unknown === undefined) return
+  throw new CratonError(
+    'invalid_request',
+    `an append has events (a list), expect and cursor, but no ${unknown}`,
+  )
 }
 
 function readEvents(given: unknown): readonly unknown[] {
@@ -346,7 +366,8 @@ function readCursorMove(given: unknown): CursorMove | undefined {
     typeof name !== 'string' ||
     name === '' ||
     !Number.isSafeInteger(before) ||
-    !(after >= before)
+    !Number.isSafeInteger(after) ||
+    after < before
   ) {
     const message = 'cursor must have a name, and from and to, two positions that do not fall'
     throw new CratonError('invalid_request', message)
@@ -354,8 +375,21 @@ function readCursorMove(given: unknown): CursorMove | undefined {
   return { name, from: before, to: after }
 }
 
+function refuseRepeatedIds(events: readonly SealedEvent[]): void {
+  const seen = new Set<string>()
+  for (const [order, { id }] of events.entries()) {
+    if (id === undefined) continue
+    if (seen.has(id))
+      throw new CratonError(
+        'id_conflict',
+        `event ${order + 1} has the source and id of an earlier one of this append`,
+      )
+    seen.add(id)
+  }
+}
+
 const idHash = ({ source, id }: CloudEvent): string =>
-  createHash('sha256').update(`${source}\0${id}`).digest('base64url').slice(0, 22)
+  hash('sha256', `${source}\0${id}`, 'base64url').slice(0, 22)
 
 const tooLarge = (what: string, limit: string, max: number): CratonError =>
   new CratonError('limit_exceeded', `${what} is larger than limits.${limit}, ${max} bytes`, {

@@ -30,16 +30,15 @@ export function eventRoutes(services: Services): (app: FastifyInstance) => Promi
       '/v1/tenants/:tenant/events',
       { config: { leader: true, access: 'write' } },
       async (request) => {
-        const end = metrics.writeSeconds.startTimer()
-        const startMs = Date.now()
-        const { traceparent } = request.headers
+        const startMs = performance.now()
+        const span = tracer.start('craton.write', request.headers['traceparent'])
         const answer = await writer.append(
           tenantOf(services, request.params),
           readAppend(request),
-          traceparent,
+          span,
         )
-        tracer.end('craton.write', startMs, traceparent)
-        end()
+        span?.end()
+        metrics.writeSeconds.observe((performance.now() - startMs) / 1000)
         return answer
       },
     )
@@ -162,8 +161,11 @@ async function follow(
 /** A client that reads slowly is waited for, or gone. */
 const drained = (response: ServerResponse): Promise<void> =>
   new Promise((resolve) => {
-    response.once('drain', resolve)
-    response.once('close', resolve)
+    const resume = (): void => {
+      response.off('drain', resume).off('close', resume)
+      resolve()
+    }
+    response.on('drain', resume).on('close', resume)
   })
 
 function readNumber(name: string, text: string, min: number): number {

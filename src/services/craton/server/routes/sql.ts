@@ -3,10 +3,16 @@ import { CratonError } from '../../core/errors.js'
 import type { Services } from '../services.js'
 import { eventually, readBody, tenantOf } from './parameters.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
+import type { Migration, Projection } from '../../sql/messages.js'
+import { migrationStream } from '../../sql/messages.js'
+import { runQuery } from '../tables/query.js'
+
+/** A migration may copy tables, and its rules see every event. */
+const migrationMs = 600_000
 
 /** SELECT over the events and projections of a tenant, and the migrations that make projections. */
 export function sqlRoutes(services: Services): (app: FastifyInstance) => Promise<void> {
-  const { databases, metrics, tracer, writer } = services
+  const { databases } = services
   return async (app) => {
     app.post<{ Params: TenantParameters; Querystring: ReadQuery }>(
       '/v1/tenants/:tenant/sql',
@@ -22,14 +28,8 @@ export function sqlRoutes(services: Services): (app: FastifyInstance) => Promise
         }
         const asked = typeof consistency === 'string' ? { consistency } : request.query
         const position = await eventually(services, asked)
-        const database = await databases.get(tenant)
-        await database.reach(position)
-        const end = metrics.querySeconds.startTimer()
-        const startMs = Date.now()
-        const answer = await database.ask({ kind: 'query', sql, params, moment: null })
-        tracer.end('craton.query', startMs, request.headers['traceparent'])
-        end()
-        return answer
+        const { traceparent } = request.headers
+        return runQuery(services, tenant, { kind: 'query', sql, params }, { position, traceparent })
       },
     )
     app.post<{ Params: TenantParameters }>(
@@ -41,25 +41,15 @@ export function sqlRoutes(services: Services): (app: FastifyInstance) => Promise
         if (typeof name !== 'string' || name === '' || typeof sql !== 'string') {
           throw new CratonError('invalid_request', 'the body must have name and sql')
         }
-        const database = await databases.get(tenant)
-        await database.reach(await eventually(services, {}))
-        const { known } = await database.ask({ kind: 'check', name, sql }, 600_000)
-        if (known) return { name, applied: false }
-        const { position } = await writer.writeSystem(tenant, '$schema', 'craton.migration', {
-          name,
-          sql,
-        })
-        await database.reach(Number(position))
-        return { position, name, applied: true }
+        return migrate(services, tenant, { name, sql })
       },
     )
     app.get<{ Params: TenantParameters; Querystring: ReadQuery }>(
       '/v1/tenants/:tenant/schema',
       { config: { access: 'read' } },
       async ({ params, query }) => {
-        const database = await databases.get(tenantOf(services, params))
-        await database.reach(await eventually(services, query))
-        return database.ask({ kind: 'schema' })
+        const position = await eventually(services, query)
+        return databases.ask(tenantOf(services, params), { kind: 'schema' }, { position })
       },
     )
     await Promise.resolve()
@@ -74,8 +64,7 @@ export function projectionRoutes(services: Services): (app: FastifyInstance) => 
       '/v1/tenants/:tenant/projections',
       { config: { access: 'read' } },
       async ({ params }) => {
-        const database = await databases.get(tenantOf(services, params))
-        const projections = await database.ask({ kind: 'projections' })
+        const projections = await databases.ask(tenantOf(services, params), { kind: 'projections' })
         return { projections, tip: String(services.replica.log.size - 1) }
       },
     )
@@ -84,14 +73,52 @@ export function projectionRoutes(services: Services): (app: FastifyInstance) => 
       async ({ params }) => {
         const [name = '', action] = params.name.split(':')
         if (action !== 'rebuild') throw new CratonError('not_found', 'there is NAME:rebuild only')
-        const database = await databases.get(tenantOf(services, params))
-        const projections = await database.ask({ kind: 'projections' })
-        if (!projections.some((projection) => projection.name === name)) {
-          throw new CratonError('not_found', `tenant ${params.tenant} has no projection ${name}`)
-        }
-        return { name, ...(await database.ask({ kind: 'rebuild', table: name }, 600_000)) }
+        return rebuild(services, tenantOf(services, params), name)
       },
     )
     await Promise.resolve()
   }
+}
+
+async function migrate(services: Services, tenant: number, migration: Migration): Promise<object> {
+  const { databases, writer } = services
+  const { name } = migration
+  const limits = { waitMsMax: migrationMs, runMsMax: migrationMs }
+  const before = { ...limits, position: await eventually(services, {}) }
+  const { known } = await databases.ask(tenant, { kind: 'check', ...migration }, before)
+  if (known) return { name, applied: false }
+  const { position } = await writer.writeSystem(
+    tenant,
+    migrationStream,
+    'craton.migration',
+    migration,
+  )
+  const after = { ...limits, position: Number(position) }
+  const { migrations } = await databases.ask(tenant, { kind: 'schema' }, after)
+  const noted = migrations.find((other) => other.position === position)
+  // The same migration came first from somebody else.
+  if (noted === undefined) return { name, applied: false }
+  if (noted.error !== null) throw new CratonError('sql_failed', noted.error, { position })
+  const projections = await databases.ask(tenant, { kind: 'projections' }, after)
+  const failed = projections.filter(({ state }) => state === 'failed')
+  return { position, name, applied: true, ...(failed.length > 0 ? { failed } : {}) }
+}
+
+async function rebuild(
+  { databases, replica }: Services,
+  tenant: number,
+  name: string,
+): Promise<Projection> {
+  const options = { position: replica.log.size - 1, waitMsMax: migrationMs }
+  const missing = new CratonError('not_found', `tenant ${tenant} has no projection ${name}`)
+  // Tables that are too damaged to tell their names need the rebuild most.
+  const schema = await databases.ask(tenant, { kind: 'schema' }, options).catch(() => null)
+  if (schema?.tables.some((table) => table.name === name) === false) throw missing
+  await databases.rebuild(tenant)
+  const projections = await databases.ask(tenant, { kind: 'projections' }, options)
+  const made = projections.find((projection) => projection.name === name)
+  if (made === undefined) throw missing
+  if (made.error === null) return made
+  const message = `${name} was made again, and stopped after position ${made.position}: ${made.error}; replace its rule with a migration`
+  throw new CratonError('sql_failed', message)
 }

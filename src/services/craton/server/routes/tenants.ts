@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import { CratonError } from '../../core/errors.js'
-import { residenceOf } from '../config/directory.js'
+import { refuseForeignTenant, residenceOf } from '../config/directory.js'
 import type { Services } from '../services.js'
 import { readBody } from './parameters.js'
 
@@ -14,12 +14,18 @@ export function tenantRoutes(services: Services): (app: FastifyInstance) => Prom
     }))
     app.post('/v1/tenants', { config: { leader: true } }, async (request, reply) => {
       const { id, name } = readBody(request)
-      if (!Number.isSafeInteger(id) || Number(id) < 1 || typeof name !== 'string' || name === '') {
+      if (
+        !Number.isSafeInteger(id) ||
+        Number(id) < 1 ||
+        typeof name !== 'string' ||
+        /^\d*$/.test(name)
+      ) {
         throw new CratonError(
           'invalid_request',
-          'the body must have id, a number from 1 on, and name',
+          'the body must have id, a number from 1 on, and name, a text that is no number',
         )
       }
+      for (const tenant of [String(id), name]) refuseForeignTenant(services.config, tenant)
       if (tenants.list().some((tenant) => tenant.name === name)) {
         throw new CratonError('already_exists', `there is a tenant ${name} already`)
       }

@@ -1,9 +1,12 @@
 import { access, constants, statfs } from 'node:fs/promises'
+import { totalmem } from 'node:os'
 import type { Health } from 'clustor/admin'
 import type { Config } from '../config/config.js'
 import type { Databases } from '../tables/databases.js'
 
 const connectionsMany = 900
+/** The share of the memory that this process may take. */
+const memoryHigh = 0.9
 const diskLow = 0.1
 const diskFull = 0.02
 
@@ -12,7 +15,7 @@ export function healthChecks(
   { storage }: Config,
   connections: () => Promise<number>,
   databases: Databases,
-): Readonly<Record<string, () => Promise<Health>>> {
+): Readonly<Record<string, () => Health | Promise<Health>>> {
   return {
     disk: async () => {
       const { bavail, blocks } = await statfs(storage.data_dir)
@@ -21,7 +24,13 @@ export function healthChecks(
       if (free < diskFull) return { status: 'unhealthy', message }
       return free < diskLow ? { status: 'degraded', message } : { status: 'ok' }
     },
-    memory: async () => {
+    memory: () => {
+      const share =
+        process.memoryUsage.rss() / Math.min(process.constrainedMemory() || Infinity, totalmem())
+      const message = `${Math.round(share * 100)} % of the memory are used by the server`
+      return share > memoryHigh ? { status: 'degraded', message } : { status: 'ok' }
+    },
+    connections: async () => {
       const open = await connections()
       return open > connectionsMany
         ? { status: 'degraded', message: `${open} connections are open` }
@@ -31,13 +40,12 @@ export function healthChecks(
       await access(storage.data_dir, constants.W_OK)
       return { status: 'ok' }
     },
-    projections: async () => {
+    projections: () => {
       const failed = databases
         .opened()
         .flatMap(({ tenant, failed: tables }) =>
           tables.map((table) => `${table} of tenant ${tenant}`),
         )
-      await Promise.resolve()
       return failed.length === 0
         ? { status: 'ok' }
         : { status: 'degraded', message: `stopped at an event: ${failed.join(', ')}` }

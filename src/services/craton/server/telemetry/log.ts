@@ -1,5 +1,3 @@
-import type { ClustorError } from 'clustor'
-
 export const logLevels = ['trace', 'debug', 'info', 'warn', 'error'] as const
 export type LogLevel = (typeof logLevels)[number]
 
@@ -12,6 +10,7 @@ export class Logger {
   readonly info: Write
   readonly warn: Write
   readonly error: Write
+  readonly isTracing: boolean
 
   /** @param target what the lines are about, such as craton_consensus. */
   constructor(
@@ -28,14 +27,11 @@ export class Logger {
         )
       }
     }
+    this.isTracing = level === 'trace'
     this.trace = to('trace')
     this.debug = to('debug')
     this.info = to('info')
     this.warn = to('warn')
     this.error = to('error')
-  }
-
-  problem(error: ClustorError): void {
-    this.warn({ code: error.code, ...error.fields }, error.message)
   }
 }

@@ -4,12 +4,19 @@ import type { Config } from '../config/config.js'
 import type { Logger } from './log.js'
 
 /** Where a span belongs: the caller's trace, or one of its own (W3C traceparent). */
-export interface TraceContext {
+interface TraceContext {
   readonly traceId: string
   readonly parentId: string | null
 }
 
+/** A span that has begun. Times are those of `performance.now()`. */
+export interface OpenSpan {
+  addChild(name: string, startMs: number, endMs: number): void
+  end(): void
+}
+
 interface Span {
+  readonly id: string
   readonly name: string
   readonly context: TraceContext
   readonly startMs: number
@@ -31,10 +38,24 @@ export class Tracer {
     this.#logger = logger
   }
 
-  /** Notes what has ended now. */
-  end(name: string, startMs: number, traceparent: unknown, endMs = Date.now()): void {
-    if (this.#endpoint === null || this.#spans.length >= spansMax) return
-    this.#spans.push({ name, context: readParent(traceparent), startMs, endMs })
+  /** @returns null while tracing is off. */
+  start(name: string, traceparent: unknown): OpenSpan | null {
+    if (this.#endpoint === null) return null
+    const own = { id: spanId(), name, context: readParent(traceparent), startMs: performance.now() }
+    const context = { traceId: own.context.traceId, parentId: own.id }
+    return {
+      addChild: (child, startMs, endMs) => {
+        this.#add({ id: spanId(), name: child, context, startMs, endMs })
+      },
+      end: () => {
+        this.#add({ ...own, endMs: performance.now() })
+      },
+    }
+  }
+
+  #add(span: Span): void {
+    if (this.#spans.length >= spansMax) return
+    this.#spans.push(span)
     this.#timer ??= setTimeout(() => {
       this.#timer = null
       this.flush().catch((error: unknown) => {
@@ -63,14 +84,14 @@ export class Tracer {
 }
 
 /** The address that the guide shows is Jaeger's older one; the same Jaeger takes OTLP at port 4318. */
-export function toOtlp(endpoint: string): string {
+function toOtlp(endpoint: string): string {
   const url = new URL(endpoint === '' ? 'http://127.0.0.1:4318' : endpoint)
   if (url.port === '14268') url.port = '4318'
   url.pathname = '/v1/traces'
   return url.href
 }
 
-export function readParent(traceparent: unknown): TraceContext {
+function readParent(traceparent: unknown): TraceContext {
   const text = typeof traceparent === 'string' ? traceparent : ''
   const match = /^00-([0-9a-f]{32})-([0-9a-f]{16})-/.exec(text)
   return { traceId: match?.[1] ?? randomBytes(16).toString('hex'), parentId: match?.[2] ?? null }
@@ -85,12 +106,16 @@ const toRequest = (spans: readonly Span[]): object => ({
   ],
 })
 
-const toOtlpSpan = ({ name, context, startMs, endMs }: Span): object => ({
+const spanId = (): string => randomBytes(8).toString('hex')
+
+const toUnixNano = (ms: number): string => `${Math.round((performance.timeOrigin + ms) * 1000)}000`
+
+const toOtlpSpan = ({ id, name, context, startMs, endMs }: Span): object => ({
   traceId: context.traceId,
-  spanId: randomBytes(8).toString('hex'),
+  spanId: id,
   ...(context.parentId === null ? {} : { parentSpanId: context.parentId }),
   name,
   kind: 2,
-  startTimeUnixNano: `${Math.round(startMs * 1000)}000`,
-  endTimeUnixNano: `${Math.round(endMs * 1000)}000`,
+  startTimeUnixNano: toUnixNano(startMs),
+  endTimeUnixNano: toUnixNano(endMs),
 })

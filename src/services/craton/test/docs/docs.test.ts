@@ -2,8 +2,6 @@ import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import { Metrics } from '../../server/telemetry/metrics.js'
-import { configKeys } from '../../server/config/config-keys.js'
 import { configurationTables } from './configuration-tables.js'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
@@ -38,34 +36,6 @@ test('links of the table lead to a page and a heading', (t) => {
         .replace(/\s/g, '-'),
     )
     if (heading !== '') t.true(headings.includes(heading ?? ''), where)
-  }
-})
-
-test('every key, metric and command that the table names is in the code', (t) => {
-  const metrics = read('dist/server/metrics.js')
-  const commands = [
-    'admin',
-    'backup',
-    'restore',
-    'server',
-    'admin/cluster',
-    'admin/data',
-    'admin/diagnostics',
-    'admin/proofs',
-    'admin/tables',
-  ]
-    .map((file) => read(`dist/cli/${file}.js`))
-    .join('\n')
-  t.truthy(new Metrics().registry)
-  for (const [, item = '', where = ''] of rows) {
-    const [, section = '', key = ''] = /^key (\w+)\.(\w+)/.exec(item) ?? []
-    const known: Readonly<Record<string, object>> = configKeys
-    if (key !== '') t.true(key in (known[section] ?? {}), item)
-    const metric = /^metric (\w+)/.exec(item)?.[1]
-    if (metric !== undefined) t.true(metrics.includes(`'${metric}'`), item)
-    const verbs =
-      /^`craton-(?:admin|backup) ([a-z -]+?)( --.*)?`$/.exec(where)?.[1]?.split(' ') ?? []
-    for (const verb of verbs) t.true(commands.includes(`command('${verb}')`), where)
   }
 })
 

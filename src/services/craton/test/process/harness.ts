@@ -8,13 +8,17 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Writable } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import type { ExecutionContext } from 'ava'
 import { CratonClient } from '../../index.js'
 
 /** The package, as it is installed here. */
 export const installed = fileURLToPath(new URL('../../../', import.meta.url))
 const programs = path.join(installed, 'bin/')
 export const data = fileURLToPath(new URL('../../../../../../data/', import.meta.url))
+
+/** A test, or a file of them. */
+interface Owner {
+  teardown(end: () => Promise<void> | void): void
+}
 
 /** What a command printed, and how it ended. */
 export interface Ended {
@@ -28,7 +32,7 @@ export class Bench {
   readonly directory: string
   readonly #servers: ChildProcess[] = []
 
-  static async create(t: ExecutionContext): Promise<Bench> {
+  static async create(t: Owner): Promise<Bench> {
     const bench = new Bench(await mkdtemp(path.join(tmpdir(), 'craton-')))
     t.teardown(() => bench.#remove())
     return bench
@@ -101,10 +105,13 @@ function failed(): never {
 interface Started {
   readonly client: CratonClient
   readonly endpoint: string
+  /** What `psql` connects with. */
+  readonly postgres: string
+  readonly server: ChildProcess
 }
 
 export async function startServer(
-  t: ExecutionContext,
+  t: Owner,
   bench: Bench,
   directory: string,
   environment: Record<string, string> = {},
@@ -118,13 +125,13 @@ export async function startServer(
     CRATON_SERVER_HTTP_ADDRESS: `127.0.0.1:${front}`,
     ...environment,
   }
-  await bench.start(args, settings, installed, stderr)
+  const server = await bench.start(args, settings, installed, stderr)
   const endpoint = `http://127.0.0.1:${api}`
   const client = new CratonClient({ endpoints: [endpoint] })
   t.teardown(() => {
     client.close()
   })
-  return { client, endpoint }
+  return { client, endpoint, server, postgres: `postgresql://127.0.0.1:${front}/default` }
 }
 
 /** Ports that were free a moment ago. */

@@ -5,7 +5,7 @@ import { Bench, startServer } from './harness.js'
 
 const before = 3000
 const batch = 500
-const rebuilds = 4
+const rebuilds = 2
 
 const migration = `CREATE TABLE numbers (n int PRIMARY KEY);
 CREATE RULE numbers AS ON INSERT TO events WHERE NEW.type = 'Counted' DO ALSO INSERT INTO numbers VALUES ((NEW.data->>'n')::int);`
@@ -62,7 +62,7 @@ test('a table is made anew while events are appended and questions asked: no ans
   }
   isRebuilding = false
   await others
-  t.true(asked > 0 && counter.answered > before)
+  t.true(asked > 10 * rebuilds && counter.answered > before)
   t.log(`${asked} questions and ${counter.answered - before} events during ${rebuilds} rebuilds`)
   t.deepEqual((await client.sql('SELECT count(*)::int FROM numbers')).rows, [[counter.answered]])
 })

@@ -3,10 +3,11 @@ import { existsSync } from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { promisify } from 'node:util'
+import { gunzipSync } from 'node:zlib'
 import type { ExecutionContext } from 'ava'
 import test from 'ava'
 import { CratonClient } from '../../index.js'
-import { Bench, data, freePorts } from './harness.js'
+import { Bench, data, freePorts, installed } from './harness.js'
 
 const execute = promisify(execFile)
 const programs = '/usr/lib/postgresql/15/bin'
@@ -57,28 +58,25 @@ const toLines = (csv: string): string =>
     })
     .join('\n')
 
-test('migrations and questions have the answers of PostgreSQL 15, now and as of a position', (t) =>
-  compare(t, `${data}earthquakes.ndjson`))
+/** Skipped where PostgreSQL 15 is not installed. */
+const judged = existsSync(programs) ? test : test.skip
 
-test('so they have over ten thousand reports of bird strikes', async (t) => {
-  const reports = `${data}birdstrikes.csv`
-  if (!existsSync(reports)) {
-    t.log('not tried: data/birdstrikes.csv of vega-datasets is not here')
-    t.pass()
-    return
-  }
+judged(
+  'migrations and questions have the answers of PostgreSQL 15, now and as of a position',
+  (t) => compare(t, `${data}earthquakes.ndjson`),
+)
+
+judged('so they have over ten thousand reports of bird strikes', async (t) => {
+  // Wildlife strike reports to the U.S. Federal Aviation Administration, a work of the U.S. government, by way of vega-datasets.
+  const reports = path.join(installed, 'test/process/birdstrikes.csv.gz')
   const bench = await Bench.create(t)
   const file = path.join(bench.directory, 'strikes.ndjson')
-  await writeFile(file, toLines(await readFile(reports, 'utf8')))
+  await writeFile(file, toLines(gunzipSync(await readFile(reports)).toString()))
   await compare(t, file)
 })
 
 /** Asks craton and PostgreSQL the same about the events of a file. */
 async function compare(t: ExecutionContext, file: string): Promise<void> {
-  if (!existsSync(programs)) {
-    t.pass('PostgreSQL 15 is not installed here')
-    return
-  }
   const bench = await Bench.create(t)
   const [api = 0, cluster = 0, sql = 0, postgres = 0] = await freePorts(4)
   const judge = startPostgres(t, bench.directory, postgres)

@@ -1,0 +1,91 @@
+import type { Registry } from 'prom-client'
+import { Counter, Gauge } from 'prom-client'
+import { keys } from '../../core/state.js'
+import type { Services } from '../services.js'
+
+/** Adds the metrics that are read from the node when somebody asks. */
+export function observe(services: Services): void {
+  const { registry } = services.metrics
+  const { replica, members, tenants, databases } = services
+  const { log } = replica
+  counter(registry, 'craton_log_entries_total', 'Events in the log.', () => log.size)
+  counter(
+    registry,
+    'craton_log_bytes_total',
+    'Bytes written to the log since the start.',
+    () => log.counters.bytesAppended,
+  )
+  counter(
+    registry,
+    'craton_consensus_commits_total',
+    'Committed entries.',
+    () => replica.status().commitIndex,
+  )
+  gauge(registry, 'craton_consensus_view', 'The Raft term.', () => replica.status().term)
+  gauge(
+    registry,
+    'craton_consensus_leader',
+    'Id of the node that leads; 0 when unknown.',
+    () => members.byName(replica.status().leader)?.id ?? 0,
+  )
+  gauge(
+    registry,
+    'craton_active_tenants',
+    'Tenants that have events.',
+    () =>
+      tenants.list().filter(({ id }) => log.state.get(keys.streamCount(id)) !== undefined).length,
+  )
+  counter(
+    registry,
+    'vdb_storage_bytes_written_total',
+    'Bytes written to storage since the start.',
+    () => log.counters.bytesAppended,
+  )
+  counter(registry, 'vdb_storage_records_total', 'Records in storage.', () => log.size)
+  counter(
+    registry,
+    'vdb_storage_checkpoints_total',
+    'Times that all files were synced since the start.',
+    () => log.counters.checkpoints,
+  )
+  gauge(
+    registry,
+    'craton_answers_before_sync',
+    '1 while storage.sync_mode is async: a power failure may lose the last events.',
+    () => (services.config.storage.sync_mode === 'async' ? 1 : 0),
+  )
+  const applied = new Gauge({
+    name: 'craton_projection_applied_position',
+    help: 'The log is in the tables of a tenant up to here.',
+    labelNames: ['tenant'],
+    registers: [registry],
+    collect: () => {
+      applied.reset()
+      for (const { tenant, position } of databases.opened()) applied.set({ tenant }, position)
+    },
+  })
+}
+
+/** A counter whose value is known elsewhere. */
+function counter(registry: Registry, name: string, help: string, value: () => number): void {
+  const metric = new Counter({
+    name,
+    help,
+    registers: [registry],
+    collect: () => {
+      metric.reset()
+      metric.inc(value())
+    },
+  })
+}
+
+function gauge(registry: Registry, name: string, help: string, value: () => number): void {
+  const metric: Gauge = new Gauge({
+    name,
+    help,
+    registers: [registry],
+    collect: () => {
+      metric.set(value())
+    },
+  })
+}
