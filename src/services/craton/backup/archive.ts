@@ -1,11 +1,4 @@
-import {
-  createReadStream,
-  createWriteStream,
-  existsSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { createReadStream, createWriteStream, existsSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -15,8 +8,10 @@ import type { TarSource } from 'modern-tar/fs'
 import { CratonError } from '../core/errors.js'
 import { currentName } from '../store/segments.js'
 import type { BackupManifest } from './manifest.js'
-import { divideState, manifestName, stateName, toLines } from './manifest.js'
+import { divideState, fromLines, manifestName, stateName, toLines } from './manifest.js'
 import { measureLog, readSource } from './source.js'
+import { erasedMark } from '../core/state.js'
+import { renameDurably, writeDurably } from '../store/durable.js'
 
 /** Writes a backup at one position: an archive, and the keys beside it.
  *  @param position the last one in it; undefined: the newest.
@@ -50,8 +45,28 @@ export async function createArchive(
     text(stateName, toLines(state)),
     text(manifestName, `${JSON.stringify(manifest, null, 2)}\n`),
   ])
-  writeFileSync(keysFileOf(output), toLines(keys), { mode: 0o600 })
+  writeDurably(keysFileOf(output), toLines(keys))
   return manifest
+}
+
+/** Takes the keys of streams that were erased since out of the key files of snapshots. @returns how many each file lost. */
+export async function forgetErased(
+  dataDirectory: string,
+  files: readonly string[],
+): Promise<number[]> {
+  const other = files.find((file) => !file.endsWith('.keys'))
+  if (other !== undefined)
+    throw new CratonError('invalid_request', `${other} holds no keys; name ${keysFileOf(other)}`)
+  const state = new Map((await readSource(dataDirectory)).entries)
+  return files.map((file) => {
+    const entries = new Map(fromLines(readFileSync(file, 'utf8')))
+    const erased = [...entries].filter(
+      ([name, key]) => state.get(name) === erasedMark && key !== erasedMark,
+    )
+    for (const [name] of erased) entries.set(name, erasedMark)
+    if (erased.length > 0) writeDurably(file, toLines([...entries]))
+    return erased.length
+  })
 }
 
 /** `X.keys` beside `X.tar.gz`. */
@@ -72,7 +87,7 @@ async function writeArchive(output: string, sources: readonly TarSource[]): Prom
   const partial = `${output}.part`
   try {
     await pipeline(packTar(sources), createGzip({ level: 1 }), createWriteStream(partial))
-    renameSync(partial, output)
+    renameDurably(partial, output)
   } catch (error) {
     rmSync(partial, { force: true })
     throw error

@@ -1,11 +1,12 @@
 import {
-  cpSync,
+  lchownSync,
   existsSync,
   mkdirSync,
   readFileSync,
   readdirSync,
   renameSync,
   rmSync,
+  statSync,
 } from 'node:fs'
 import path from 'node:path'
 import { CratonError } from '../core/errors.js'
@@ -19,6 +20,8 @@ import { StateStore } from '../store/state-store.js'
 import type { BackupManifest } from './manifest.js'
 import { fromLines, manifestName, stateName } from './manifest.js'
 import { measureLog } from './source.js'
+import { putAside } from '../store/aside.js'
+import { renameDurably, syncTree } from '../store/durable.js'
 
 /** An unpacked backup. */
 export interface OpenBackup {
@@ -30,25 +33,22 @@ export interface OpenBackup {
 
 /** Makes a data directory from a backup, after it was checked against its own hashes. The node that starts there begins a new log under
  *  a new origin, or joins a cluster that runs.
- *  @throws already_exists when the directory is in use; log_damaged when the backup is not what was written. */
+ *  @param backup unpacked inside of the data directory, which may be a volume of its own.
+ *  @returns with `aside`, where the log is now that the directory had.
+ *  @throws log_damaged when the backup is not what was written. */
 export async function restore(
   { directory, keys: keyLines }: OpenBackup,
   dataDirectory: string,
-): Promise<BackupManifest> {
-  if (existsSync(dataDirectory) && readdirSync(dataDirectory).length > 0) {
-    const message = `${dataDirectory} is not empty; restore into a new directory, or move the old one away first`
-    throw new CratonError('already_exists', message)
-  }
+): Promise<BackupManifest & { readonly aside: string | null }> {
   const manifest = JSON.parse(
     readFileSync(path.join(directory, manifestName), 'utf8'),
   ) as BackupManifest
+  mkdirSync(path.join(directory, 'log'), { recursive: true })
   check(directory, manifest)
 
-  const building = `${dataDirectory}.restoring`
-  rmSync(building, { recursive: true, force: true })
-  const log = path.join(building, 'log')
-  mkdirSync(path.join(building, 'meta'), { recursive: true })
-  cpSync(path.join(directory, 'log'), log, { recursive: true })
+  const log = path.join(directory, 'log')
+  // A stream may have uploaded segments that its manifest does not name yet.
+  for (const name of segmentNames(log).slice(manifest.segments.length)) rmSync(path.join(log, name))
   const last = manifest.segments.length - 1
   const lastName = manifest.segments[last]?.name
   if (lastName !== undefined) renameSync(path.join(log, lastName), path.join(log, currentName))
@@ -59,10 +59,40 @@ export async function restore(
   }
   rebuildIndexes(log, end)
   const lines = [...fromLines(keyLines), ...readLines(path.join(directory, stateName))]
-  await writeState(building, lines, { ...end, root: manifest.root })
-  rmSync(dataDirectory, { recursive: true, force: true })
-  renameSync(building, dataDirectory)
-  return manifest
+  await writeState(directory, lines, { ...end, root: manifest.root })
+  await syncTree(directory)
+  const aside = putAside(dataDirectory)
+  mkdirSync(path.join(dataDirectory, 'meta'), { recursive: true })
+  // A state without its records keeps a node from starting; records without a state would be overwritten.
+  for (const part of ['meta/state', 'log'])
+    renameDurably(path.join(directory, part), path.join(dataDirectory, part))
+  if (process.getuid?.() === 0) giveToOwner(dataDirectory)
+  return { ...manifest, aside }
+}
+
+/** @throws already_exists unless the directory is missing, empty, or that of a node which is stopped. */
+export async function refuseInUse(dataDirectory: string): Promise<void> {
+  const names = existsSync(dataDirectory) ? readdirSync(dataDirectory) : []
+  if (!names.includes('meta') && names.some((name) => !/^(lost\+found$|\.)/.test(name))) {
+    throw new CratonError(
+      'already_exists',
+      `${dataDirectory} has files that are not those of a node; name another directory`,
+    )
+  }
+  const state = path.join(dataDirectory, 'meta', 'state')
+  if (existsSync(state) && (await StateStore.isLocked(state))) {
+    throw new CratonError('already_exists', `a node runs on ${dataDirectory}; stop it first`)
+  }
+}
+
+/** The server runs as the owner of its directory, also after `sudo craton-restore`. */
+function giveToOwner(dataDirectory: string): void {
+  const { uid, gid } = statSync(dataDirectory)
+  for (const part of ['meta', 'log']) {
+    const folder = path.join(dataDirectory, part)
+    for (const name of ['.', ...readdirSync(folder, { recursive: true, encoding: 'utf8' })])
+      lchownSync(path.join(folder, name), uid, gid)
+  }
 }
 
 function check(directory: string, manifest: BackupManifest): void {
@@ -102,6 +132,7 @@ async function writeState(
       if (version === 1) counts.set(tenant, (counts.get(tenant) ?? 0) + 1)
       lastTime = time
     }
+    await state.flush(() => Promise.resolve())
   }
   for (const [tenant, count] of counts) state.put(keys.streamCount(tenant), String(count))
   for (const [key, value] of lines) state.put(key, value)

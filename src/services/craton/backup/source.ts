@@ -12,6 +12,7 @@ import { scanSegment, segmentNames } from '../store/scan.js'
 import { segmentName } from '../store/segments.js'
 import { StateStore } from '../store/state-store.js'
 import type { BackupSegment } from './manifest.js'
+import { textHash } from '../core/record.js'
 
 /** The replicated state of a data directory, and how many records are sure to be in its log. */
 export interface SourceState {
@@ -109,6 +110,12 @@ export class Measure {
     let bytes = 0
     for (const { head, stored } of scanSegment(logDirectory, file)) {
       if (this.#tree.size === sizeMax) break
+      if (!head.includes(`"stored":"${textHash(stored)}"`)) {
+        throw new CratonError(
+          'log_damaged',
+          `the record at position ${this.size} in ${path.join(logDirectory, file)} is damaged`,
+        )
+      }
       this.#tree.add(leafHash(head))
       hash.update(head).update('\n').update(stored).update('\n')
       bytes += head.length + stored.length + 2

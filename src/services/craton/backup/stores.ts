@@ -1,18 +1,11 @@
-import {
-  copyFileSync,
-  cpSync,
-  createReadStream,
-  existsSync,
-  mkdirSync,
-  renameSync,
-  writeFileSync,
-} from 'node:fs'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { copyFileSync, cpSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type * as Sdk from '@aws-sdk/client-s3'
 import type { S3Client } from '@aws-sdk/client-s3'
 import { CratonError } from '../core/errors.js'
+import { renameDurably } from '../store/durable.js'
 
 /** Where a continuous backup goes: files by name. */
 export interface BackupStore {
@@ -52,10 +45,7 @@ class FileStore implements BackupStore {
 
   async getText(name: string): Promise<string | null> {
     const file = path.join(this.#directory, name)
-    if (!existsSync(file)) return null
-    const chunks: Buffer[] = []
-    for await (const chunk of createReadStream(file)) chunks.push(chunk as Buffer)
-    return Buffer.concat(chunks).toString()
+    return existsSync(file) ? readFile(file, 'utf8') : null
   }
 
   async copyTo(directory: string): Promise<void> {
@@ -68,7 +58,7 @@ class FileStore implements BackupStore {
     const file = path.join(this.#directory, name)
     mkdirSync(path.dirname(file), { recursive: true })
     write(`${file}.part`)
-    renameSync(`${file}.part`, file)
+    renameDurably(`${file}.part`, file)
     await Promise.resolve()
   }
 }
@@ -87,7 +77,7 @@ class S3Store implements BackupStore {
   }
 
   async putFile(name: string, file: string): Promise<void> {
-    await this.#put(name, await readWhole(file))
+    await this.#put(name, await readFile(file))
   }
 
   async putText(name: string, text: string): Promise<void> {
@@ -102,6 +92,13 @@ class S3Store implements BackupStore {
       return (await body?.transformToString()) ?? ''
     } catch (error) {
       if ((error as Error).name === 'NoSuchKey') return null
+      if (
+        /^(NoSuchBucket|AccessDenied|InvalidAccessKeyId|SignatureDoesNotMatch)$/.test(
+          (error as Error).name,
+        )
+      ) {
+        throw new CratonError('forbidden', `bucket ${this.#bucket}: ${(error as Error).message}`)
+      }
       throw error
     }
   }
@@ -112,6 +109,8 @@ class S3Store implements BackupStore {
     const list = { Bucket: this.#bucket, Prefix: this.#key('') }
     for await (const { Contents: objects = [] } of paginateListObjectsV2({ client }, list)) {
       for (const { Key: key = '' } of objects) {
+        // Folders are objects on some servers, and no name may lead out of the directory.
+        if (key.endsWith('/') || key.split('/').includes('..')) continue
         const file = path.join(directory, key.slice(list.Prefix.length))
         await mkdir(path.dirname(file), { recursive: true })
         const { Body: body } = await client.send(
@@ -152,12 +151,6 @@ async function loadSdk(): Promise<typeof Sdk> {
     return await import('@aws-sdk/client-s3')
   } catch (error) {
     const message = 'backups to S3 need a package: npm install @aws-sdk/client-s3'
-    throw new CratonError('unavailable', message, {}, { cause: error })
+    throw new CratonError('not_found', message, {}, { cause: error })
   }
-}
-
-async function readWhole(file: string): Promise<Buffer> {
-  const chunks: Buffer[] = []
-  for await (const chunk of createReadStream(file)) chunks.push(chunk as Buffer)
-  return Buffer.concat(chunks)
 }

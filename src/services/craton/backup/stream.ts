@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { CratonError } from '../core/errors.js'
@@ -30,6 +31,8 @@ export async function stream({ source, destination, maxLag, once }: StreamOption
     throw new CratonError('invalid_request', `--max-lag is ${maxLag}; it must be like 10min`)
   }
   const dataDirectory = path.dirname(path.resolve(source))
+  if (!existsSync(source))
+    throw new CratonError('not_found', `there is no ${source}; name the folder log of a node`)
   const shipper = new Shipper(dataDirectory, openStore(destination))
   let endMs = once === true ? Date.now() : Date.now() + maxLagMs
   for (;;) {
@@ -48,6 +51,7 @@ class Shipper {
   readonly #store: BackupStore
   readonly #measure = new Measure()
   readonly #segments: BackupSegment[] = []
+  #shippedCount = 0
   /** Erasures up to this position are in the keys that were shipped. */
   #erased = -1
 
@@ -56,32 +60,36 @@ class Shipper {
     this.#store = store
   }
 
-  /** Ships what is complete and not there yet. @returns whether there was something. */
+  /** Ships what is complete and not there yet. @returns whether there was a segment. */
   async ship(): Promise<boolean> {
     const log = path.join(this.#dataDirectory, 'log')
-    const sealed = segmentNames(log).filter(isSealedName)
     const erased = (await erasedUpTo(this.#dataDirectory)) ?? this.#erased
-    if (sealed.length === this.#segments.length && erased === this.#erased) return false
-    const shipped = await this.#readShipped()
-    for (const name of sealed.slice(this.#segments.length)) {
-      const segment = this.#measure.segment(log, name)
-      const isThere = shipped.some(
-        (known) => known.name === name && known.sha256 === segment.sha256,
-      )
-      if (!isThere) await this.#store.putFile(`log/${name}`, path.join(log, name))
-      this.#segments.push(segment)
+    const sealed = segmentNames(log).filter(isSealedName)
+    if (sealed.length === this.#shippedCount && erased === this.#erased) return false
+    // A segment is measured once, however often its upload fails.
+    for (const name of sealed.slice(this.#segments.length))
+      this.#segments.push(this.#measure.segment(log, name))
+    for (const { name } of this.#segments.slice(await this.#countShipped())) {
+      await this.#store.putFile(`log/${name}`, path.join(log, name))
     }
     await this.#writeManifest()
+    const hasGrown = sealed.length > this.#shippedCount
+    this.#shippedCount = sealed.length
     this.#erased = erased
     console.log(
       `shipped positions 0 to ${this.#measure.size - 1} in ${this.#segments.length} segments`,
     )
-    return true
+    return hasGrown
   }
 
-  async #readShipped(): Promise<readonly BackupSegment[]> {
+  /** @throws already_exists when the destination holds records that this log has not. */
+  async #countShipped(): Promise<number> {
     const text = await this.#store.getText(manifestName)
-    return text === null ? [] : (JSON.parse(text) as BackupManifest).segments
+    const shipped = text === null ? [] : (JSON.parse(text) as BackupManifest).segments
+    const other = shipped.find(({ sha256 }, order) => this.#segments[order]?.sha256 !== sha256)
+    if (other === undefined) return shipped.length
+    const message = `${other.name} at the destination is not that of this node, and was left as it is: this is another log, a restored or a damaged one; verify it, and name a new destination`
+    throw new CratonError('already_exists', message)
   }
 
   async #writeManifest(): Promise<void> {
@@ -124,6 +132,8 @@ async function endSegment(dataDirectory: string): Promise<void> {
   const client = connectTo(dataDirectory)
   try {
     await client.call('POST', '/v1/log/seal')
+    // On a follower, a linearizable read waits until the seal is applied here too.
+    await client.read({ limit: 1 }).catch(() => undefined)
   } catch (error) {
     console.error(`craton-backup: the newest segment stays open: ${(error as Error).message}`)
   } finally {
@@ -136,7 +146,13 @@ async function retry<Value>(work: () => Promise<Value>): Promise<Value> {
     try {
       return await work()
     } catch (error) {
-      if (attempt === attemptsMax) throw error
+      if (error instanceof CratonError && error.code !== 'unavailable') throw error
+      if (attempt === attemptsMax) {
+        throw new CratonError(
+          'unavailable',
+          `nothing was shipped in ${attempt} attempts: ${(error as Error).message}`,
+        )
+      }
       console.error(`craton-backup: ${(error as Error).message}; trying again`)
       await setTimeout(pauseMs * attempt)
     }

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { createArchive, keysFileOf } from '../backup/archive.js'
+import { createArchive, forgetErased, keysFileOf } from '../backup/archive.js'
 import { stream } from '../backup/stream.js'
 import { CratonError } from '../core/errors.js'
 import { version } from '../core/version.js'
@@ -25,6 +25,16 @@ program
   .option('--max-lag <DURATION>', 'the most that the backup may lack, such as 10min', '1h')
   .option('--once', 'ship what is there, and end')
   .action(stream)
+program
+  .command('forget')
+  .description('take the keys of erased streams out of earlier snapshots')
+  .argument('<KEYS...>', 'their key files, such as /backups/*.keys')
+  .requiredOption('--data-dir <PATH>', 'directory of a node')
+  .action(async (files: string[], { dataDir }: { readonly dataDir: string }) => {
+    const counts = await forgetErased(dataDir, files)
+    for (const [order, file] of files.entries())
+      console.log(`${file}: keys removed: ${counts[order] ?? 0}`)
+  })
 await runCommand(program)
 
 interface SnapshotOptions {

@@ -1,8 +1,8 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { Command } from 'commander'
 import { openBackup } from '../backup/open.js'
-import { restore } from '../backup/restore.js'
+import { refuseInUse, restore } from '../backup/restore.js'
 import { version } from '../core/version.js'
 import { runCommand } from './run.js'
 
@@ -15,7 +15,10 @@ await runCommand(
       '--source <BACKUP>',
       'an archive of craton-backup snapshot, or a destination of craton-backup stream',
     )
-    .requiredOption('--data-dir <PATH>', 'a directory that is empty or missing')
+    .requiredOption(
+      '--data-dir <PATH>',
+      'missing, empty, or that of a stopped node, whose log is put aside',
+    )
     .option('--keys <FILE>', 'the wrapped keys; by default those beside the source')
     .action(run),
 )
@@ -28,10 +31,15 @@ interface Options {
 
 async function run({ source, dataDir, keys }: Options): Promise<void> {
   const target = path.resolve(dataDir)
-  const folder = mkdtempSync(`${target}.unpacking-`)
+  await refuseInUse(target)
+  const folder = path.join(target, '.restoring')
+  rmSync(folder, { recursive: true, force: true })
+  mkdirSync(folder, { recursive: true })
   try {
     const backup = await openBackup(source, folder, keys)
-    const { position, root, cluster_name: cluster } = await restore(backup, target)
+    const { position, root, cluster_name: cluster, aside } = await restore(backup, target)
+    if (aside !== null)
+      console.log(`${aside}: the log that was there; delete it when the node is well`)
     console.log(`${dataDir}: positions 0 to ${position} of cluster ${cluster}, root ${root}
 
 Next: copy the master key when it is a file, restore the same backup on the other nodes, and start craton-server.
