@@ -2,7 +2,6 @@ import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Command } from 'commander'
 import { CratonClient } from '../client/client.js'
-import { CratonError } from '../core/errors.js'
 import { adminSocketName } from '../server/api/admin-socket.js'
 import { loadConfig } from '../server/config/config.js'
 
@@ -25,10 +24,8 @@ export async function runCommand(program: Command): Promise<void> {
   try {
     await program.parseAsync()
   } catch (error) {
-    const known = error instanceof CratonError || 'code' in (error as object)
-    if (!known) throw error
-    const { code, message } = error as CratonError
-    console.error(`${program.name()}: ${message} (${code})`)
+    const { code, name, message } = error as NodeJS.ErrnoException
+    console.error(`${program.name()}: ${message} (${code ?? name})`)
     process.exitCode = 1
   }
 }

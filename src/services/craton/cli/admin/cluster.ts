@@ -54,9 +54,10 @@ async function status(options: CommonOptions): Promise<void> {
     const peers = cluster.peers.map(
       ({ id, address, state }) => `peer ${id}: ${state} at ${address}`,
     )
-    return [...Object.entries(values).map(([name, value]) => `${name}: ${value}`), ...peers].join(
-      '\n',
-    )
+    return [
+      ...Object.entries(values).map(([name, value]) => `${name}: ${String(value)}`),
+      ...peers,
+    ].join('\n')
   })
 }
 

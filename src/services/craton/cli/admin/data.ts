@@ -64,15 +64,29 @@ async function load(file: string, given: LoadOptions, command: Command): Promise
   let events = 0
   let repeated = 0
   const write = async (batch: readonly NewEvent[]): Promise<void> => {
-    const { duplicate } = await client.append({ events: batch })
-    if (duplicate === true) repeated += batch.length
-    else events += batch.length
+    try {
+      const { duplicate } = await client.append({ events: batch })
+      if (duplicate === true) repeated += batch.length
+      else events += batch.length
+    } catch (error) {
+      if (batch.length === 1 || !isForWholeBatch(error)) throw error
+      await write(batch.slice(0, batch.length >> 1))
+      await write(batch.slice(batch.length >> 1))
+    }
   }
   let batch: NewEvent[] = []
+  let lineNumber = 0
   const input = file === '-' ? process.stdin : createReadStream(file)
   for await (const line of createInterface({ input, crlfDelay: Infinity })) {
+    lineNumber += 1
     if (line.trim() === '') continue
-    batch.push(toEvent(line, given))
+    try {
+      // Trimming drops a byte order mark, too.
+      batch.push(toEvent(line.trim(), given))
+    } catch (error) {
+      const message = `line ${lineNumber} of ${file}: ${(error as Error).message}; ${events} events were written before`
+      throw new CratonError('invalid_request', message)
+    }
     if (batch.length < batchEvents) continue
     await write(batch)
     batch = []
@@ -82,7 +96,14 @@ async function load(file: string, given: LoadOptions, command: Command): Promise
   print(common(command), { events, repeated }, () => `${events} events${known}`)
 }
 
+/** Smaller batches get through: of a file that has grown since it was loaded, or that has long lines. */
+const isForWholeBatch = (error: unknown): boolean =>
+  error instanceof CratonError &&
+  (error.code === 'id_conflict' || error.fields['limit'] === 'max_batch_size')
+
 function toEvent(line: string, { type, stream }: LoadOptions): NewEvent {
+  if (!line.startsWith('{'))
+    throw new CratonError('invalid_request', 'each line must be a JSON object')
   const data = parseJson(line) as Record<string, unknown>
   const { id, time } = data
   const subject = data[stream] ?? stream
@@ -148,12 +169,23 @@ async function erase(stream: string, _options: unknown, command: Command): Promi
   const options = common(command)
   const client = connect(options)
   const { job } = await client.erase(stream)
-  for (;;) {
-    const answer = await client.call<{ state: string; nodes: number[] }>('GET', `/v1/jobs/${job}`)
+  for (let told = ''; ;) {
+    await setTimeout(pollMs)
+    const answer = await client.call<{ state: string; waits_for: string[] }>(
+      'GET',
+      `/v1/jobs/${job}`,
+    )
     if (answer.state === 'done') {
-      print(options, { job, ...answer }, () => `${stream} is erased on every node`)
+      print(
+        options,
+        { job, ...answer },
+        () =>
+          `${stream} is erased on every node\nIf there are snapshots: craton-backup forget --data-dir PATH /backups/*.keys`,
+      )
       return
     }
-    await setTimeout(pollMs)
+    const reasons = answer.waits_for.join('; ')
+    if (reasons !== told) console.error(`waiting: ${reasons}`)
+    told = reasons
   }
 }

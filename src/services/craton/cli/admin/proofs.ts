@@ -71,7 +71,10 @@ function verify(options: VerifyOptions, command: Command): void {
 }
 
 function checkReceipt(file: string, options: VerifyOptions): void {
-  const text = readFileSync(file === '-' ? 0 : file, 'utf8')
+  // A receipt that came by mail may have other line ends.
+  const text = `${readFileSync(file === '-' ? 0 : file, 'utf8')
+    .replaceAll('\r\n', '\n')
+    .trim()}\n`
   const proven = verifyReceipt(text, options.key ?? findKey(text, options.dataDir))
   const problem = typeof proven === 'string' ? proven : checkEvent(proven, options.event)
   if (problem !== null || typeof proven === 'string') {

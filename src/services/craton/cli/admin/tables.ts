@@ -55,12 +55,20 @@ async function migrate(
 ): Promise<void> {
   const options = common(command)
   const name = path.basename(migrationFile)
-  const answer = await connect(options).migrate(name, await readFile(migrationFile, 'utf8'))
+  // The decoder drops a byte order mark.
+  const sql = new TextDecoder().decode(await readFile(migrationFile))
+  const answer = await connect(options).migrate(name, sql)
   print(options, answer, () =>
     answer.applied
       ? `${name} applied at position ${answer.position ?? ''}`
       : `${name} was applied before`,
   )
+  for (const { name: stopped, position, error } of answer.failed ?? []) {
+    console.error(
+      `${stopped} is stopped after position ${position}: ${error ?? ''}; replace its rule`,
+    )
+    process.exitCode = 1
+  }
 }
 
 async function showSchema(_options: unknown, command: Command): Promise<void> {
