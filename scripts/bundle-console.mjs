@@ -1,7 +1,8 @@
 // Bundles the console for browsers into dist/console: `npm run build` runs it after the compiler.
 
-import { copyFileSync, mkdirSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
+import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 import { packageRoot } from './steps.mjs'
 
@@ -29,3 +30,16 @@ await build({
   outfile: path.join(output, 'console.css'),
   minify: true,
 })
+
+// Compressed here, so that a node spends nothing on it.
+for (const name of ['index.html', 'console.css', 'console.js', 'theme.js']) {
+  const file = path.join(output, name)
+  writeFileSync(`${file}.gz`, gzipSync(readFileSync(file), { level: 9 }))
+}
+
+// The bundled libraries are not installed with the package, so their notices travel beside the bundle.
+const notices = ['preact', '@preact/signals', '@preact/signals-core', 'uplot'].map(
+  (name) =>
+    `${name}\n\n${readFileSync(path.join(packageRoot, 'node_modules', name, 'LICENSE'), 'utf8')}`,
+)
+writeFileSync(path.join(output, 'LICENSES.txt'), notices.join('\n'))

@@ -57,7 +57,7 @@ export const rooms = {
   },
   // It sees the node through ports of its own (subject.ts): so the node can open it.
   // What runs in browsers, in .tsx files; the rest of it is pure and tested like any other room.
-  console: { pure: false, imports: [], packages: ['preact', '@preact/signals'] },
+  console: { pure: false, imports: [], packages: ['preact', '@preact/signals', 'uplot'] },
   admin: {
     pure: false,
     imports: ['base', 'config', 'security', 'transport', 'control-plane', 'telemetry'],

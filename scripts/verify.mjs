@@ -38,6 +38,11 @@ const checks = [
       'scripts',
     ],
   },
+  // esbuild bundles the console without looking at its types.
+  {
+    name: 'types of the console',
+    command: ['node', 'node_modules/typescript-7/bin/tsc', '-p', 'src/console'],
+  },
   { name: 'dead code and dependencies', command: ['knip'] },
   { name: 'package', command: ['node', 'scripts/check-package.mjs'] },
   { name: 'compile', command: ['node', 'scripts/compile.mjs'] },

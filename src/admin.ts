@@ -16,12 +16,15 @@ export {
   type AdminListener,
   type AdminOptions,
 } from './admin/listener.js'
-export type { ConsolePages, ShowPage } from './admin/pages.js'
+export type { ConsolePages, PageQuestion, PageRegistration, ShowPage } from './admin/pages.js'
 export type { PageCount, PageLink, ShownPage } from './console/facts.js'
 export type {
   CellFacts,
+  ItemFacts,
   LinkFacts,
   PageFacts,
+  QueryFacts,
+  QueryResult,
   ReceiptFacts,
   RowFacts,
   SectionFacts,

@@ -1,13 +1,26 @@
 import { ClustorError } from '../base/errors.js'
 import type { PageCount, PageLink, ShownPage } from '../console/facts.js'
-import type { PageFacts } from '../console/page-facts.js'
+import type { PageFacts, QueryResult } from '../console/page-facts.js'
 
 /** Makes a page of the console.
  *  @param about what a link on the page names; empty at first. */
 export type ShowPage = (about: string) => PageFacts | Promise<PageFacts>
 
+/** What somebody asks in the query box of a page. */
+export interface PageQuestion {
+  readonly about: string
+  readonly text: string
+  /** As of which position; null for now. */
+  readonly position: number | null
+}
+
+export interface PageRegistration extends PageLink {
+  /** Answers the page's query box. Observers may ask, so it must change nothing. The message of a ClustorError is shown. */
+  readonly query?: (question: PageQuestion) => Promise<QueryResult>
+}
+
 interface Page {
-  readonly link: PageLink
+  readonly link: PageRegistration
   readonly show: ShowPage
   readonly open: (() => PageCount) | undefined
 }
@@ -19,7 +32,7 @@ export class ConsolePages {
   /** @param link its name in the menu, and the key behind `g` that leads there.
    *  @param open what the menu counts beside the name, asked every second while somebody looks.
    *  @throws ERR_INVALID_ARGUMENT when there is one of that name. */
-  add(link: PageLink, show: ShowPage, open?: () => PageCount): void {
+  add(link: PageRegistration, show: ShowPage, open?: () => PageCount): void {
     if (this.#pages.has(link.name)) {
       throw new ClustorError('ERR_INVALID_ARGUMENT', `the console has a page ${link.name} already`)
     }
@@ -27,8 +40,8 @@ export class ConsolePages {
   }
 
   get links(): readonly ShownPage[] {
-    return [...this.#pages.values()].map(({ link, open }) =>
-      open === undefined ? link : { ...link, open: open() },
+    return [...this.#pages.values()].map(({ link: { name, key }, open }) =>
+      open === undefined ? { name, key } : { name, key, open: open() },
     )
   }
 
@@ -37,5 +50,14 @@ export class ConsolePages {
     const page = this.#pages.get(name)
     if (page === undefined) throw new ClustorError('ERR_NOT_FOUND', `there is no page ${name}`)
     return page.show(about)
+  }
+
+  /** @throws ERR_NOT_FOUND; what the page throws. */
+  async query(name: string, question: PageQuestion): Promise<QueryResult> {
+    const query = this.#pages.get(name)?.link.query
+    if (query === undefined) {
+      throw new ClustorError('ERR_NOT_FOUND', `there is no page ${name} that takes queries`)
+    }
+    return query(question)
   }
 }

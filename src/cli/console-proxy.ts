@@ -41,8 +41,9 @@ function forward(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
 ): void {
-  const { accept = '*/*' } = incoming.headers
-  const asked = ask({ ...tls, host, port, path, headers: { accept } }, (answer) => {
+  const { accept = '*/*', 'accept-encoding': encoding = 'identity' } = incoming.headers
+  const headers = { accept, 'accept-encoding': encoding }
+  const asked = ask({ ...tls, host, port, path, headers }, (answer) => {
     outgoing.writeHead(answer.statusCode ?? 502, answer.headers)
     answer.pipe(outgoing)
     answer.on('error', () => outgoing.destroy())

@@ -22,6 +22,9 @@ export interface MemberView {
   readonly seen: string
   /** The same for those who do not see it. */
   readonly said: string
+  /** What a write takes on its disk, and on the way there and back; null while nobody writes. */
+  readonly diskMs: number | null
+  readonly networkMs: number | null
   readonly here: PartitionFacts | null
   readonly known: MemberFacts | null
 }
@@ -34,8 +37,35 @@ const slowMsMin = 5
 
 export function partitionsOf({ nodes }: ClusterFacts): PartitionView[] {
   const names = new Set(nodes.flatMap((node) => node.partitions.map(({ partition }) => partition)))
-  return [...names].sort().map((name) => partitionView(name, nodes))
+  const views = [...names].sort().map((name) => partitionView(name, nodes))
+  return views.filter((view) => !isLeftOut(view, nodes))
 }
+
+/** A node with very many partitions does not list all that it leads; those are not without a leader. */
+function isLeftOut({ leader, members }: PartitionView, nodes: readonly NodeFacts[]): boolean {
+  const mayLead = (node: NodeFacts, at: number): boolean =>
+    node.silentSinceMs === null &&
+    node.partitionsLeftOut > 0 &&
+    members[at] === null &&
+    members.some((member) => member?.state === 'gone' || member?.here?.leader === node.node)
+  const isMissed = members.some(
+    (member) => member?.state !== 'gone' && member?.here?.leader === null,
+  )
+  return leader === null && !isMissed && nodes.some(mayLead)
+}
+
+/** How many partitions there are, with those that no node lists. */
+export function partitionCount({ nodes }: ClusterFacts, views: readonly PartitionView[]): number {
+  const unlisted = ({ leads, partitions, silentSinceMs }: NodeFacts): number =>
+    leads === undefined || silentSinceMs !== null
+      ? 0
+      : leads - partitions.filter(({ role }) => role === 'leader').length
+  return nodes.reduce((sum, node) => sum + unlisted(node), views.length)
+}
+
+/** Whether a member gives a reason to look at the partition. */
+export const isIll = ({ members }: PartitionView): boolean =>
+  members.some((member) => member !== null && !['leads', 'votes', 'learns'].includes(member.state))
 
 function partitionView(name: string, nodes: readonly NodeFacts[]): PartitionView {
   const parts = nodes.map((node) => ({
@@ -69,6 +99,7 @@ function memberView(
     state,
     seen,
     said,
+    ...timesOf(here, known),
     here,
     known,
   })
@@ -86,6 +117,25 @@ function memberView(
   return follower(view, as, { here, known, leader })
 }
 
+function timesOf(
+  here: PartitionFacts | null,
+  known: MemberFacts | null,
+): Pick<MemberView, 'diskMs' | 'networkMs'> {
+  if (known?.write) {
+    const { diskMs, heardMs } = known.write
+    return { diskMs, networkMs: Math.max(0, heardMs - diskMs) }
+  }
+  // The leader does not answer itself, and one of an older version does not tell the answers.
+  const diskMs = here === null ? null : ownDiskMs(here)
+  return { diskMs, networkMs: known?.write === null ? null : (known?.roundTripMs ?? null) }
+}
+
+/** The disk stage ends with the quorum, so it is too short for a leader whose followers are faster. */
+function ownDiskMs({ stages, diskMs }: PartitionFacts): number | null {
+  if (stages === null) return diskMs
+  return Math.max(stages.disk.medianMs, stages.quorum.medianMs === 0 ? (diskMs ?? 0) : 0)
+}
+
 function follower(
   view: (state: MemberState, seen: string, said: string) => MemberView,
   as: 'learns' | 'votes',
@@ -99,8 +149,8 @@ function follower(
     return view('behind', 'snapshot', `${as}, gets its snapshot`)
   const missing = leader.commitIndex - (known?.matchIndex ?? here?.durableIndex ?? 0)
   if (missing > stepMax) return view('behind', count(missing), `${as}, ${count(missing)} behind`)
-  const diskMs = here?.diskMs ?? 0
-  if (diskMs >= slowMsMin && diskMs > slowFactor * (leader.diskMs ?? 0)) {
+  const diskMs = timesOf(here, known).diskMs ?? 0
+  if (diskMs >= slowMsMin && diskMs > slowFactor * (timesOf(leader, null).diskMs ?? 0)) {
     return view(
       'slow',
       `${milliseconds(diskMs)} ms`,
@@ -119,21 +169,28 @@ export function headline(facts: ClusterFacts): { readonly state: string; readonl
     length === 1
       ? 'One thing is not as it should be.'
       : `${spelled(length)} things are not as they should be.`
-  return { state: stateOf(partitions, dead), wrong: length === 0 ? '' : wrong }
+  return {
+    state: stateOf(partitions, dead, partitionCount(facts, partitions)),
+    wrong: length === 0 ? '' : wrong,
+  }
 }
 
-function stateOf(partitions: readonly PartitionView[], dead: readonly PartitionView[]): string {
+function stateOf(
+  partitions: readonly PartitionView[],
+  dead: readonly PartitionView[],
+  total: number,
+): string {
   const [first] = dead
   if (partitions.length === 0) return 'No partition is open yet.'
-  if (dead.length === partitions.length) return 'Nothing takes writes.'
+  if (dead.length === total) return 'Nothing takes writes.'
   if (first !== undefined) {
     return dead.length === 1
       ? `${first.name} takes no writes.`
-      : `${spelled(dead.length)} of ${count(partitions.length)} partitions take no writes.`
+      : `${spelled(dead.length)} of ${count(total)} partitions take no writes.`
   }
-  return partitions.length === 1
+  return total === 1
     ? `${partitions[0]?.name ?? ''} takes writes.`
-    : `All ${count(partitions.length)} partitions take writes.`
+    : `All ${count(total)} partitions take writes.`
 }
 
 /** The foot of the matrix. */

@@ -25,6 +25,10 @@ export interface NodeFacts {
   readonly partitions: readonly PartitionFacts[]
   /** Partitions that are not listed, since there are so many. */
   readonly partitionsLeftOut: number
+  /** How many it leads, listed or not. Older versions tell neither this nor what follows. */
+  readonly leads?: number
+  readonly zone?: string
+  readonly state?: 'active' | 'drained' | 'leaving'
 }
 
 export interface PartitionFacts {
@@ -37,6 +41,7 @@ export interface PartitionFacts {
   readonly durableIndex: number
   readonly logBytes: number
   readonly snapshot: { readonly index: number; readonly atMs: number } | null
+  readonly backup?: { readonly index: number | null; readonly lastError: string | null } | null
   readonly writesPerSecond: number
   /** Average time of a sync here within the last second; null when there was none. */
   readonly diskMs: number | null
@@ -54,6 +59,8 @@ export interface MemberFacts {
   readonly isActive: boolean
   readonly matchIndex: number
   readonly roundTripMs: number | null
+  /** Medians of its answers to appends: its disk time, and the time from the leader's append to the answer. */
+  readonly write?: { readonly diskMs: number; readonly heardMs: number } | null
   /** The snapshot that it gets, by its index. */
   readonly snapshotIndex: number | null
 }
@@ -81,6 +88,8 @@ export interface ReasonFacts {
   readonly help: string
   readonly command: string | null
   readonly sinceMs: number
+  /** Whether it does not act on writes or copies yet. */
+  readonly canWait?: boolean
 }
 
 /** Work that takes its time, as `node.operations` tells it. */

@@ -1,63 +1,94 @@
-/** What the pages show: the newest facts, and how long ago they came. */
-import { computed, signal } from '@preact/signals'
+/** What the pages show: the newest facts, what came before them, and how long ago they came. */
+import { batch, signal } from '@preact/signals'
 import { partitionsOf } from './cluster.js'
 import type { PartitionView } from './cluster.js'
-import type { ClusterFacts, PastFacts, StageFacts, StageName } from './facts.js'
-import { stageNames } from './facts.js'
+import type { ClusterFacts, PastFacts } from './facts.js'
+import { happenings, nextSpans } from './journal.js'
+import type { Happening, Span } from './journal.js'
 
-const historyMax = 90
+/** A quarter of an hour, at one look a second. */
+const looksMax = 900
+const happeningsMax = 500
 const staleMs = 5_000
+const reconnectMs = 2_000
+
+interface Memory {
+  readonly views: PartitionView[]
+  readonly past: readonly PastFacts[]
+  readonly happened: readonly Happening[]
+  readonly spans: readonly Span[]
+  /** Since when no reason was seen; null while there is one. */
+  readonly calmSinceMs: number | null
+}
+
+/** Goes on while the page is held still, so that nothing is missing afterwards. */
+let newest: Memory = { views: [], past: [], happened: [], spans: [], calmSinceMs: null }
+let heardAt = performance.now()
 
 export const facts = signal<ClusterFacts | null>(null)
+export const partitions = signal<PartitionView[]>([])
+export const memory = signal(newest)
 /** Nothing moves while it is held. */
 export const isHeld = signal(false)
-export const partitions = computed<PartitionView[]>(() =>
-  facts.value === null ? [] : partitionsOf(facts.value),
-)
+/** Seconds since the node was heard, once that is too long; 0 before. */
+export const silentSeconds = signal(0)
 
-/** Medians and percentiles of the stages of each partition, a value a second. */
-export type StageHistory = Record<StageName, { medianMs: number; p99Ms: number }[]>
-export const histories = new Map<string, StageHistory>()
-
-let heardAt = Date.now()
-
-/** Listens to the node for as long as the page is open; the browser connects again by itself. */
+/** Listens to the node for as long as the page is open. */
 export function listen(): void {
   recall().catch(() => undefined)
+  let source = connect()
+  let connectedAt = performance.now()
+  setInterval(() => {
+    showSilence()
+    // A browser gives up for good after an answer such as 503, and waits for ever on a connection that was cut without a word.
+    const patienceMs = source.readyState === source.CLOSED ? reconnectMs : 2 * staleMs
+    if (performance.now() - Math.max(heardAt, connectedAt) < patienceMs) return
+    source.close()
+    source = connect()
+    connectedAt = performance.now()
+  }, 500)
+}
+
+function connect(): EventSource {
   const source = new EventSource('clustor/v1/cluster/live')
   source.addEventListener('message', ({ data }: MessageEvent<string>) => {
-    heardAt = Date.now()
-    document.documentElement.removeAttribute('data-stale')
-    const found = JSON.parse(data) as ClusterFacts
-    remember(found)
-    if (!isHeld.value) facts.value = found
+    heardAt = performance.now()
+    showSilence()
+    take(JSON.parse(data) as ClusterFacts)
   })
-  setInterval(() => {
-    document.documentElement.toggleAttribute('data-stale', Date.now() - heardAt > staleMs)
-  }, 500)
+  return source
+}
+
+function showSilence(): void {
+  const silentMs = performance.now() - heardAt
+  silentSeconds.value = silentMs > staleMs ? Math.round(silentMs / 1_000) : 0
+  document.documentElement.toggleAttribute('data-stale', silentMs > staleMs)
+}
+
+function take(found: ClusterFacts): void {
+  const { atMs } = found
+  const views = partitionsOf(found)
+  const stages = views.map(({ name, leader }) => [name, leader?.stages ?? undefined] as const)
+  const earlier = newest.past.filter((look) => look.atMs < atMs)
+  newest = {
+    views,
+    past: [...earlier, { atMs, stages: Object.fromEntries(stages) }].slice(-looksMax),
+    happened: [...newest.happened, ...happenings(newest.views, views, atMs)].slice(-happeningsMax),
+    spans: nextSpans(newest.spans, found),
+    calmSinceMs: found.reasons.length > 0 ? null : (newest.calmSinceMs ?? atMs),
+  }
+  if (isHeld.value) return
+  batch(() => {
+    facts.value = found
+    partitions.value = views
+    memory.value = newest
+  })
 }
 
 /** The charts begin with what the node still knows. */
 async function recall(): Promise<void> {
   const answer = await fetch('clustor/v1/cluster/past')
   const { past } = (await answer.json()) as { readonly past: readonly PastFacts[] }
-  for (const { stages } of past) {
-    for (const [name, each] of Object.entries(stages)) add(name, each)
-  }
+  const firstMs = newest.past[0]?.atMs ?? Infinity
+  newest = { ...newest, past: [...past.filter(({ atMs }) => atMs < firstMs), ...newest.past] }
 }
-
-function remember(found: ClusterFacts): void {
-  for (const { name, leader } of partitionsOf(found)) add(name, leader?.stages)
-}
-
-function add(name: string, stages: StageFacts | null | undefined): void {
-  const history = histories.get(name) ?? { queue: [], disk: [], quorum: [], apply: [] }
-  histories.set(name, history)
-  for (const stage of stageNames) {
-    history[stage].push(stages?.[stage] ?? { medianMs: 0, p99Ms: 0 })
-    if (history[stage].length > historyMax) history[stage].shift()
-  }
-}
-
-/** Seconds since the node was heard. */
-export const silentSeconds = (): number => Math.round((Date.now() - heardAt) / 1_000)

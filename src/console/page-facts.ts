@@ -20,14 +20,46 @@ export interface PageFacts {
 export interface SectionFacts {
   readonly title: string
   readonly aside?: string
+  /** A quiet sentence. */
+  readonly note?: string
   readonly picture?: Picture
+  readonly items?: readonly ItemFacts[]
   /** Plain text in its own lines. */
   readonly text?: string
   readonly receipt?: ReceiptFacts
+  readonly query?: QueryFacts
   readonly table?: TableFacts
   readonly facts?: readonly (readonly [name: string, value: CellFacts])[]
   /** Something to type. */
   readonly command?: string
+}
+
+/** Something that wants attention, drawn like a reason. */
+export interface ItemFacts {
+  readonly says: CellFacts
+  readonly note?: string
+  readonly command?: string
+  readonly isOver?: boolean
+  /** The one that the rest of the page is about. */
+  readonly isCurrent?: boolean
+}
+
+/** A box for questions, which go to the `query` of the page's registration. */
+export interface QueryFacts {
+  /** Comes back with every question. */
+  readonly about: string
+  /** What the box holds at first. */
+  readonly example: string
+  /** Whether the example is run without being asked for. */
+  readonly isCheap: boolean
+  /** The end of the slider that chooses an earlier state. */
+  readonly lastPosition: number
+}
+
+export interface QueryResult {
+  readonly table: TableFacts
+  /** Such as `4 rows in 3.1 ms`. */
+  readonly summary: string
 }
 
 export interface TableFacts {

@@ -1,6 +1,6 @@
 /** The picture of a write: where it spends its time, member by member. Pure. */
-import type { PartitionView } from './cluster.js'
-import { milliseconds } from './words.js'
+import type { MemberView, PartitionView } from './cluster.js'
+import { clock, milliseconds } from './words.js'
 
 export type MarkKind =
   | 'pencil'
@@ -59,44 +59,67 @@ interface Part {
 }
 
 /** Scales have steps, so that they seldom change. */
-const scalesMs = [2, 10, 50, 200, 1_000, 5_000]
+const scalesMs = [2, 4, 10, 20, 50, 200, 1_000, 5_000]
+
+export const scaleFor = (longestMs: number): number =>
+  scalesMs.find((scale) => scale >= longestMs) ?? Math.ceil(longestMs / 10_000) * 10_000
+
+export const timeTicks = (fromMs: number, toMs: number): Picture['ticks'] =>
+  [fromMs, (fromMs + toMs) / 2, toMs].map((at) => ({ at, label: clock(at) }))
+
+/** What the picture of a write is made of. */
+export function writeCaption({ leader }: PartitionView): string {
+  if (leader === null) return 'it ends here: nobody leads'
+  if (leader.refuses !== null) return 'it ends here: the leader refuses it'
+  return leader.stages === null
+    ? 'an example: nobody writes now'
+    : 'the median of the last 10 s, drawn to scale'
+}
 
 /** The median write of a partition; without one a write as it would be, so that a newcomer sees how to read it. */
 export function writePicture(view: PartitionView): Picture {
   const queueMs = view.leader?.stages?.queue.medianMs ?? 0.1
-  const parts = view.members.flatMap((member): Part[] => {
-    if (member === null) return []
-    const isLeader = member.node === view.leaderNode
-    const wayMs = isLeader ? 0 : Math.max(0.1, (member.known?.roundTripMs ?? 0) / 2)
-    const diskMs = member.here?.diskMs ?? view.leader?.stages?.disk.medianMs ?? 0.8
-    const startMs = queueMs + wayMs
-    const isSilent = ['gone', 'refuses', 'behind'].includes(member.state)
-    return [
-      {
-        name: member.node,
-        note: isLeader ? 'leads' : member.learns ? 'learns' : 'votes',
-        counts: !member.learns,
-        isLeader,
-        // What stands behind a colon is for the list of reasons, which has the room.
-        why: isSilent ? member.said.replace(/^\w+, |: .*/g, '') : null,
-        isSlow: member.state === 'slow',
-        startMs,
-        diskMs,
-        heardMs: isSilent ? Infinity : startMs + diskMs + wayMs,
-      },
-    ]
-  })
-  return drawn(parts, queueMs)
+  const members = view.members.filter((member) => member !== null)
+  return drawn(
+    members.map((member) => partOf(member, view, queueMs)),
+    queueMs,
+  )
+}
+
+function partOf(member: MemberView, view: PartitionView, queueMs: number): Part {
+  const isLeader = member.node === view.leaderNode
+  const diskMs = member.diskMs ?? view.leader?.stages?.disk.medianMs ?? 0.8
+  // Two machines share no clock, so the way there and the way back each get half of the network's time.
+  const wayMs = isLeader ? 0 : (member.networkMs ?? 0.2) / 2
+  const why = obstacleOf(member, view)
+  return {
+    name: member.node,
+    note: isLeader ? 'leads' : member.learns ? 'learns' : 'votes',
+    counts: !member.learns,
+    isLeader,
+    why,
+    isSlow: member.state === 'slow',
+    startMs: queueMs + wayMs,
+    diskMs,
+    heardMs: why === null ? queueMs + diskMs + 2 * wayMs : Infinity,
+  }
+}
+
+/** Why a write does not get onto a member's disk. */
+function obstacleOf({ state, said }: MemberView, { leader }: PartitionView): string | null {
+  // What stands behind a colon is for the list of reasons, which has the room.
+  if (['gone', 'refuses', 'behind'].includes(state)) return said.replace(/^\w+, |: .*/g, '')
+  return leader?.refuses === null ? null : 'is sent nothing'
 }
 
 function drawn(parts: readonly Part[], queueMs: number): Picture {
   const voters = parts.filter(({ counts }) => counts)
   const quorum = Math.floor(voters.length / 2) + 1
   const heard = voters.map(({ heardMs }) => heardMs).sort((a, b) => a - b)
-  const lead = parts.findIndex(({ isLeader }) => isLeader)
+  const lead = parts.findIndex(({ isLeader, why }) => isLeader && why === null)
   const atMs = lead === -1 ? Infinity : (heard[quorum - 1] ?? Infinity)
   const longest = Math.max(...parts.map(({ heardMs }) => heardMs).filter(Number.isFinite), 1)
-  const to = scalesMs.find((scale) => scale >= longest * 1.1) ?? longest * 1.1
+  const to = scaleFor(longest * 1.1)
   return {
     from: 0,
     to,

@@ -3,6 +3,8 @@
 export const count = (value: number): string => Math.round(value).toLocaleString('en-US')
 export const milliseconds = (value: number): string =>
   value < 0.05 && value > 0 ? '< 0.1' : value.toFixed(1)
+export const figure = (valueMs: number | null | undefined): string =>
+  typeof valueMs === 'number' ? milliseconds(valueMs) : '–'
 export const share = (value: number): string => `${Math.floor(value * 100)} %`
 
 /** The time of day in UTC, so that two people on the phone read the same. */

@@ -116,7 +116,7 @@ export class Administration {
       disk: this.#disk,
       knownGates: view.members.knownGates,
       partitions: () => view.status().partitions,
-      latencies: (partition) => this.writes.latencies(partition),
+      recentOf: (partition) => this.writes.recentOf(partition),
       reasons: () => this.why.reasons(),
       work: () => this.operations.list(),
       wanted: () => view.wanted(),

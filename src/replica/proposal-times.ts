@@ -30,6 +30,8 @@ export interface TimedBatch extends ProposalStages {
 /** Hears what becomes of proposals, for metrics and for sentences about slow ones. */
 export interface ReplicaObserver {
   applied(batch: TimedBatch): void
+  /** A follower has answered that a batch is on its disk, `heardMs` after that became entries here. */
+  copied(by: ReplicaId, times: { readonly diskMs: number; readonly heardMs: number }): void
   /** A proposal was answered with its result. */
   answered(): void
   refused(error: ClustorError): void
@@ -40,6 +42,7 @@ export interface ReplicaObserver {
 /** For a replica that nobody watches. */
 export const noObserver: ReplicaObserver = {
   applied: () => undefined,
+  copied: () => undefined,
   answered: () => undefined,
   refused: () => undefined,
   elected: () => undefined,
@@ -64,6 +67,8 @@ export class ProposalTimes {
   readonly #toStore = new Fifo<Batch>()
   readonly #toCommit = new Fifo<Batch>()
   readonly #toApply = new Fifo<Batch>()
+  /** One batch at a time is timed for each follower, so that one that lags costs no memory. */
+  readonly #probes = new Map<ReplicaId, Batch | null>()
   #answer = { by: noReplica, diskMs: 0 }
   #latest: ProposalStages | null = null
 
@@ -89,6 +94,7 @@ export class ProposalTimes {
       quorumBy: noReplica,
       quorumDiskMs: 0,
     }
+    for (const [by, probe] of this.#probes) if (probe === null) this.#probes.set(by, batch)
     this.#toStore.push(batch)
     this.#toCommit.push(batch)
     this.#toApply.push(batch)
@@ -104,7 +110,13 @@ export class ProposalTimes {
 
   /** A follower has answered: what is committed next is committed by that. */
   heard(response: AppendEntriesResponse): void {
-    if (!response.rejected) this.#answer = { by: response.from, diskMs: diskMsOf(response) }
+    if (response.rejected) return
+    const [by, diskMs] = [response.from, diskMsOf(response)]
+    this.#answer = { by, diskMs }
+    const probe = this.#probes.get(by)
+    if (probe && response.index < probe.lastIndex) return
+    this.#probes.set(by, null)
+    if (probe) this.#observer.copied(by, { diskMs, heardMs: this.#ticks.nowMs() - probe.takenMs })
   }
 
   committed(index: LogIndex): void {
@@ -127,6 +139,7 @@ export class ProposalTimes {
   /** Another leader decides about what is under way. */
   clear(): void {
     for (const batches of [this.#toStore, this.#toCommit, this.#toApply]) batches.clear()
+    this.#probes.clear()
   }
 }
 

@@ -10,6 +10,8 @@ export interface Reason {
   readonly sentence: string
   /** The command or the step that helps. */
   readonly help: string
+  /** True for a warning: it does not act on writes or copies yet. */
+  readonly canWait?: boolean
   /** The figures behind the sentence. */
   readonly evidence?: Readonly<Record<string, unknown>>
   /** Since when it is known, ISO 8601; written by `Explanations`. */

@@ -17,6 +17,8 @@ export interface ReasonRow<Evidence> {
   readonly sentence: (evidence: Evidence, node: string) => string
   /** With a command; NODE and PARTITION in it stand for this node and for the subject. */
   readonly help: string
+  /** True for a warning: it does not act on writes or copies yet. */
+  readonly canWait?: true
   /** When it is told, for the documentation. */
   readonly meaning: string
 }

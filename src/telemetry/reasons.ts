@@ -92,6 +92,7 @@ export const reasonTable = {
     help: 'Look at the disk of that machine (`dmesg`, `iostat`); another node leads when it lasts: `clustor status`.',
   }),
   'disk-space': row({
+    canWait: true,
     meaning: 'Less than 1 GiB, or a twentieth of a small disk, is free.',
     check: null,
     errors: [],
@@ -200,6 +201,7 @@ export const reasonTable = {
     help: 'Wait while `clustor status` shows that it catches up; else look at the disk and the network of that node.',
   }),
   'snapshot-failed': row({
+    canWait: true,
     meaning: 'The last snapshot of a partition failed.',
     check: null,
     errors: [],
@@ -242,6 +244,7 @@ export const reasonTable = {
     help: 'Issue another one in its place: `clustor security issue`. The node takes it without a restart.',
   }),
   'no-certificates': row({
+    canWait: true,
     meaning: '`insecure` is set.',
     check: null,
     errors: [],
@@ -250,6 +253,7 @@ export const reasonTable = {
     help: 'Give it certificates: `clustor security init-ca`, `clustor security issue`.',
   }),
   'risky-options': row({
+    canWait: true,
     meaning: 'An option is set by which an acknowledged write can be lost.',
     check: null,
     errors: [],
@@ -284,7 +288,7 @@ export function helpFor(code: string): string | null {
 
 const reasonsOf = (
   code: ReasonCode,
-  { find, sentence, help }: ReasonRow<object>,
+  { find, sentence, help, canWait }: ReasonRow<object>,
   facts: Facts,
 ): readonly NodeReason[] =>
   find(facts).map(({ subject, evidence }) => ({
@@ -292,6 +296,7 @@ const reasonsOf = (
     subject,
     sentence: asSentence(sentence(evidence, facts.node)),
     help: help.replace(/NODE|PARTITION/g, (word) => (word === 'NODE' ? facts.node : subject)),
+    ...(canWait && { canWait }),
     evidence: { ...evidence },
   }))
 

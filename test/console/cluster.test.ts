@@ -1,7 +1,10 @@
 import test from 'ava'
 import { headline, partitionsOf } from '../../src/console/cluster.js'
 import type { ClusterFacts, NodeFacts, PartitionFacts } from '../../src/console/facts.js'
+import { happenings, nextSpans } from '../../src/console/journal.js'
 import { writePicture } from '../../src/console/picture.js'
+import { encodeReport } from '../../src/node/observe/node-report.js'
+import type { Report } from '../../src/node/observe/node-report.js'
 
 const latency = { medianMs: 0.9, p99Ms: 2 }
 const stages = { queue: latency, disk: latency, quorum: latency, apply: latency, write: latency }
@@ -82,6 +85,34 @@ const clusters = [
     line: null,
   },
   {
+    name: 'the answers of the followers were timed',
+    facts: cluster(
+      node('n1', {
+        ...leader,
+        members: [
+          { ...member('n2'), write: { diskMs: 2, heardMs: 7 } },
+          { ...member('n3'), write: { diskMs: 30, heardMs: 31 } },
+        ],
+      }),
+      node('n2', follower),
+      node('n3', follower),
+    ),
+    states: ['leads', 'votes', 'slow'],
+    says: 'orders takes writes.',
+    line: 'on 2 of 3 disks after 7.9 ms',
+  },
+  {
+    name: 'the leader refuses',
+    facts: cluster(
+      node('n1', { ...leader, refuses: 'is frozen' }),
+      node('n2', follower),
+      node('n3', follower),
+    ),
+    states: ['refuses', 'votes', 'votes'],
+    says: 'Nothing takes writes.',
+    line: null,
+  },
+  {
     name: 'a disk is slow',
     facts: cluster(
       node('n1', leader),
@@ -113,4 +144,49 @@ test('a leader of an older term that was cut off is not taken for the leader', (
   const [view] = partitionsOf(cluster(old, node('n2', leader), node('n3', follower)))
 
   t.is(view?.leaderNode, 'n2')
+})
+
+test('a partition that its leader has no room to list is counted, and not taken for leaderless', (t) => {
+  const crowded = node(
+    'n1',
+    { ...leader, partition: 'carts' },
+    { leads: 300, partitionsLeftOut: 299 },
+  )
+
+  t.is(headline(cluster(crowded, node('n2', follower))).state, 'All 300 partitions take writes.')
+})
+
+test('a report with very many reasons is cut to what an answer between nodes holds', (t) => {
+  const reason = { code: 'no-leader', subject: 'p', sentence: 'ä'.repeat(100), help: '' }
+
+  const text = encodeReport({
+    facts: node('n1', leader),
+    reasons: Array.from({ length: 1_000 }, () => reason),
+  })
+
+  t.true(Buffer.byteLength(text) < 60 * 1024)
+  t.like(JSON.parse(text) as Report, { facts: { partitions: [leader] }, reasons: [reason] })
+})
+
+test('the loss of a leader and its successor are told as what happened', (t) => {
+  const before = partitionsOf(cluster(node('n1', leader), node('n2', follower)))
+  const after = partitionsOf(
+    cluster(node('n1', leader, silent), node('n2', { ...leader, term: 4 })),
+  )
+
+  t.deepEqual(
+    happenings(before, after, 0).map(({ says }) => says),
+    ['n1 stops answering; it led', 'n2 leads in term 4'],
+  )
+  t.deepEqual(happenings(after, after, 0), [])
+})
+
+test('an operation is remembered from its first look until half an hour after its end', (t) => {
+  const operations = [{ id: 'm', title: 'Move', done: null, progress: '', waitsFor: '' }]
+  const looks = [{ atMs: 1, operations }, { atMs: 2, operations }, { atMs: 3 }, { atMs: 4 }]
+
+  const spans = looks.map((look) => ({ ...cluster(), ...look })).reduce(nextSpans, [])
+
+  t.like(spans, { 0: { fromMs: 1, endedMs: 3 }, length: 1 })
+  t.deepEqual(nextSpans(spans, { ...cluster(), atMs: 31 * 60_000 }), [])
 })

@@ -7,8 +7,13 @@ import type { TimedBatch } from '../../src/replica/proposal-times.js'
 class Bench {
   nowMs = 0
   readonly batches: TimedBatch[] = []
+  readonly copies: object[] = []
   readonly times = new ProposalTimes(
-    { ...noObserver, applied: (batch) => this.batches.push(batch) },
+    {
+      ...noObserver,
+      applied: (batch) => this.batches.push(batch),
+      copied: (by, times) => this.copies.push({ by, ...times }),
+    },
     { nowMs: () => this.nowMs },
   )
 
@@ -75,4 +80,19 @@ test('what was under way when a leadership ended is not timed', (t) => {
   bench.at(9).applied(asIndex(2))
 
   t.deepEqual(bench.batches, [])
+})
+
+test('a follower is timed from the append to its answer, also when the quorum did not wait for it', (t) => {
+  const bench = new Bench()
+  const earlier = { ...answerOf(3, 1), index: asIndex(1) }
+  bench.at(0).heard(earlier)
+
+  bench.at(5).taken(asIndex(2), 1, 5)
+  bench.at(6).heard(earlier)
+  bench.at(7).committed(asIndex(2))
+  bench.at(8).applied(asIndex(2))
+  bench.at(45).heard(answerOf(3, 38))
+  bench.at(90).heard(answerOf(3, 0))
+
+  t.deepEqual(bench.copies, [{ by: 3, diskMs: 38, heardMs: 40 }])
 })

@@ -21,6 +21,10 @@ export class ConsoleStage {
   readonly url: string
   readonly #server: ReturnType<typeof createServer>
   readonly #readers = new Set<ServerResponse>()
+  /** A console that hears nothing goes stale. */
+  readonly #beat = setInterval(() => {
+    this.show(this.#facts)
+  }, 1_000)
   #facts: ClusterFacts
 
   static async open(facts: ClusterFacts): Promise<ConsoleStage> {
@@ -46,6 +50,7 @@ export class ConsoleStage {
   }
 
   close(): void {
+    clearInterval(this.#beat)
     this.#server.close()
     this.#server.closeAllConnections()
   }

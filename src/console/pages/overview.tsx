@@ -1,4 +1,5 @@
 import { signal } from '@preact/signals'
+import { useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { headline } from '../cluster.js'
 import type { PartitionView } from '../cluster.js'
@@ -10,7 +11,7 @@ import { Running } from '../parts/running.js'
 import { Say } from '../parts/say.js'
 import { Stages } from '../parts/stages.js'
 import { Tracks } from '../parts/tracks.js'
-import { writePicture } from '../picture.js'
+import { writeCaption, writePicture } from '../picture.js'
 
 const chosen = signal<string | null>(null)
 
@@ -18,7 +19,9 @@ const chosen = signal<string | null>(null)
 export function Overview({ facts }: { facts: ClusterFacts }): JSX.Element {
   const { state, wrong } = headline(facts)
   const views = partitions.value
-  const view = views.find(({ name }) => name === chosen.value) ?? busiest(views)
+  const shown = useRef('')
+  const view = views.find(({ name }) => name === chosen.value) ?? mostTelling(views, shown.current)
+  shown.current = view?.name ?? ''
   const isNew =
     facts.reasons.length === 0 && views.every(({ leader }) => (leader?.commitIndex ?? 0) < 50)
   return (
@@ -26,7 +29,7 @@ export function Overview({ facts }: { facts: ClusterFacts }): JSX.Element {
       <Say title={state} wrong={wrong} />
       <div class="sheet">
         <div class="broad">
-          {view !== undefined && <Write view={view} views={views} />}
+          {view !== undefined && <Write view={view} isNew={isNew} />}
           <section>
             <div class="head">
               <h2>Partitions and nodes</h2>
@@ -36,7 +39,7 @@ export function Overview({ facts }: { facts: ClusterFacts }): JSX.Element {
           </section>
         </div>
         <div>
-          {isNew && <FirstSteps />}
+          {isNew && !facts.pages?.length && <FirstSteps />}
           <Reasons facts={facts} />
           <Running operations={facts.operations} />
         </div>
@@ -45,11 +48,15 @@ export function Overview({ facts }: { facts: ClusterFacts }): JSX.Element {
   )
 }
 
-const busiest = (views: PartitionView[]): PartitionView | undefined =>
-  views.toSorted((a, b) => rateOf(b) - rateOf(a) || Number(a.name < b.name))[0]
+/** One that takes no writes, else the busiest. The one that is shown stays while it is written to, so that the picture does not jump. */
+const mostTelling = (views: PartitionView[], shown: string): PartitionView | undefined =>
+  views.find(({ leader }) => leader?.refuses !== null) ??
+  views.find(({ name, leader }) => name === shown && leader?.stages !== null) ??
+  views.toSorted((a, b) => rateOf(b) - rateOf(a))[0]
 const rateOf = ({ leader }: PartitionView): number => leader?.writesPerSecond ?? 0
 
-function Write({ view, views }: { view: PartitionView; views: PartitionView[] }): JSX.Element {
+function Write({ view, isNew }: { view: PartitionView; isNew: boolean }): JSX.Element {
+  const views = partitions.value
   return (
     <section>
       <div class="head">
@@ -68,21 +75,21 @@ function Write({ view, views }: { view: PartitionView; views: PartitionView[] })
             </select>
           </label>
         </h2>
-        <span class="aside">{asideOf(view)}</span>
+        <span class="aside">{writeCaption(view)}</span>
       </div>
       <Tracks key={view.name} picture={writePicture(view)} kind="hero" />
-      <Stages view={view} />
+      {isNew && view.leader?.stages === null ? <Lesson /> : <Stages view={view} />}
     </section>
   )
 }
 
-/** What the picture of a write is made of. */
-function asideOf({ leader }: PartitionView): string {
-  if (leader === null) return 'it ends here: nobody leads'
-  return leader.stages === null
-    ? 'an example: nobody writes now'
-    : 'the median of the last 10 s, drawn to scale'
-}
+const Lesson = (): JSX.Element => (
+  <p class="lesson">
+    A write goes to the node that leads, and from there to the others. <b class="pencil">Dashes</b>{' '}
+    are a node that does not have it yet, <b class="ink">ink</b> is a node that has it on disk. At{' '}
+    <b class="good">the line</b> a majority has it: now it cannot be lost, and you are answered.
+  </p>
+)
 
 const Legend = (): JSX.Element => (
   <span class="aside keys">
@@ -114,15 +121,15 @@ const FirstSteps = (): JSX.Element => (
     <ol class="try">
       <li>
         <p>Write a value. It is answered when a quorum has it on disk.</p>
-        <Command command="clustor put greeting hello" />
+        <Command command="npx clustor put greeting hello" />
       </li>
       <li>
         <p>Give the cluster something to do, and watch the picture.</p>
-        <Command command="clustor load data/earthquakes.ndjson --prefix quakes/" />
+        <Command command="npx clustor load data/earthquakes.ndjson --prefix quakes/" />
       </li>
       <li>
         <p>Ask at any time what is not as it should be.</p>
-        <Command command="clustor why" />
+        <Command command="npx clustor why" />
       </li>
     </ol>
   </section>

@@ -1,19 +1,26 @@
 import type { JSX } from 'preact'
+import { isIll } from '../cluster.js'
 import type { MemberView, PartitionView } from '../cluster.js'
 import type { PartitionFacts } from '../facts.js'
-import { partitions } from '../live.js'
+import { memory, partitions } from '../live.js'
+import type { SectionFacts } from '../page-facts.js'
+import { Head } from '../parts/head.js'
 import { Say } from '../parts/say.js'
-import { Stages } from '../parts/stages.js'
+import { Section } from '../parts/section.js'
+import { StageCharts } from '../parts/stages.js'
 import { Tracks } from '../parts/tracks.js'
 import type { Mark, Picture } from '../picture.js'
-import { writePicture } from '../picture.js'
-import { bytes, clock, count, milliseconds } from '../words.js'
+import { writeCaption, writePicture } from '../picture.js'
+import { bytes, clock, count, figure, milliseconds } from '../words.js'
+
+const happeningsMax = 12
 
 /** One partition: its write, its log on each member, and what its leader knows of them. */
 export function Partition({ name }: { name: string }): JSX.Element {
   const views = partitions.value
-  const view = views.find((each) => each.name === name) ?? views[0]
-  if (view === undefined) return <Say title="No partition is open yet." />
+  const view = name === '' ? views[0] : views.find((each) => each.name === name)
+  if (view === undefined)
+    return <Say title={name === '' ? 'No partition is open yet.' : `No node lists ${name}.`} />
   const members = view.members.filter((member) => member !== null)
   return (
     <section>
@@ -25,7 +32,7 @@ export function Partition({ name }: { name: string }): JSX.Element {
               href={`#/partition/${each.name}`}
               aria-current={each.name === view.name ? 'page' : undefined}
             >
-              {each.name}
+              {each.name} {isIll(each) && <span class="count" title="not in step" />}
             </a>
           </li>
         ))}
@@ -33,39 +40,36 @@ export function Partition({ name }: { name: string }): JSX.Element {
       <div class="sheet">
         <div class="broad">
           <section>
-            <div class="head">
-              <h2>A write</h2>
-              <span class="aside">the median of the last 10 s, drawn to scale</span>
-            </div>
+            <Head title="A write" aside={writeCaption(view)} />
             <Tracks key={view.name} picture={writePicture(view)} />
-            <Stages view={view} />
           </section>
           {view.leader !== null && (
             <section>
-              <div class="head">
-                <h2>The log</h2>
-                <span class="aside">what each member has on disk, by index</span>
-              </div>
+              <Head title="The log" aside="what each member has on disk, by index" />
               <Tracks picture={logPicture(view.leader, members)} />
             </section>
           )}
-          <Members members={members} leader={view.leader} />
+          <Section section={memberTable(members, view.leader)} />
+          <StageCharts view={view} />
         </div>
         <div>
-          {view.leader !== null && <Facts leader={view.leader} node={view.leaderNode ?? ''} />}
+          {view.leader !== null && <Section section={logFacts(view.leader)} />}
+          <Section section={happened(view.name)} />
         </div>
       </div>
     </section>
   )
 }
 
-function sentences({ name, leader }: PartitionView): { title: string; wrong: string } {
+function sentences({ name, leader, members }: PartitionView): { title: string; wrong: string } {
   if (leader === null) return { title: `${name} takes no writes.`, wrong: 'No node leads it.' }
   if (leader.refuses !== null)
     return { title: `${name} takes no writes.`, wrong: `It ${leader.refuses}.` }
   const { stages } = leader
-  if (stages === null) return { title: `${name} takes writes.`, wrong: '' }
-  return { title: `${name} takes a write in ${milliseconds(stages.write.medianMs)} ms.`, wrong: '' }
+  const ill = members.find((member) => member !== null && isWrong(member))
+  const wrong = ill ? `${ill.node}: ${ill.said.replace(/^\w+, |: .*/g, '')}.` : ''
+  if (stages === null) return { title: `${name} takes writes.`, wrong }
+  return { title: `${name} takes a write in ${milliseconds(stages.write.medianMs)} ms.`, wrong }
 }
 
 function logPicture(leader: PartitionFacts, members: readonly MemberView[]): Picture {
@@ -110,80 +114,42 @@ function logPicture(leader: PartitionFacts, members: readonly MemberView[]): Pic
   }
 }
 
-function Members({
-  members,
-  leader,
-}: {
-  members: readonly MemberView[]
-  leader: PartitionFacts | null
-}): JSX.Element {
-  return (
-    <section class="all">
-      <div class="head">
-        <h2>Members</h2>
-      </div>
-      <div class="scroll">
-        <table>
-          <thead>
-            <tr>
-              <th>node</th>
-              <th class="n">durable to</th>
-              <th class="n">behind, entries</th>
-              <th class="n">round trip, ms</th>
-              <th class="n">disk, ms</th>
-              <th>state</th>
-            </tr>
-          </thead>
-          <tbody>
-            {members.map(({ node, known, here, said, state }) => {
-              const durable = known?.matchIndex ?? here?.durableIndex ?? null
-              const behind =
-                durable === null ? null : Math.max(0, (leader?.commitIndex ?? durable) - durable)
-              const isWrong = state === 'gone' || state === 'refuses' || state === 'slow'
-              return (
-                <tr key={node}>
-                  <td>
-                    <b>{node}</b>
-                  </td>
-                  <td class="n">{durable === null ? '–' : count(durable)}</td>
-                  <td class="n">{behind === null ? '–' : count(behind)}</td>
-                  <td class="n">{figure(known?.roundTripMs)}</td>
-                  <td class="n">{figure(here?.diskMs)}</td>
-                  <td class={isWrong ? 'bad' : ''}>{said}</td>
-                </tr>
-              )
-            })}
-          </tbody>
-        </table>
-      </div>
-    </section>
-  )
+const isWrong = ({ state }: MemberView): boolean => ['gone', 'refuses', 'slow'].includes(state)
+
+function memberTable(members: readonly MemberView[], leader: PartitionFacts | null): SectionFacts {
+  const rows = members.map((member) => {
+    const { node, known, here, said, state, networkMs, diskMs } = member
+    const durable = known?.matchIndex ?? here?.durableIndex ?? 0
+    const behind = leader === null ? '–' : count(Math.max(0, leader.commitIndex - durable))
+    const times = state === 'gone' ? ['–', '–'] : [figure(networkMs), figure(diskMs)]
+    return {
+      cells: [node, count(durable), behind, ...times, { text: said, isWrong: isWrong(member) }],
+    }
+  })
+  const head = ['node', '#durable to', '#behind, entries', '#round trip, ms', '#disk, ms', 'state']
+  return { title: 'Members', table: { head, rows } }
 }
 
-const figure = (value: number | null | undefined): string =>
-  typeof value === 'number' ? milliseconds(value) : '–'
-
-function Facts({ leader, node }: { leader: PartitionFacts; node: string }): JSX.Element {
-  const { snapshot } = leader
-  const facts: Record<string, string> = {
-    leader: `${node}, term ${String(leader.term)}`,
-    log: `${bytes(leader.logBytes)}, from ${count(leader.firstIndex)}`,
-    snapshot:
-      snapshot === null ? 'none yet' : `${clock(snapshot.atMs)}, at ${count(snapshot.index)}`,
+function logFacts(facts: PartitionFacts): SectionFacts {
+  const { leader, term, logBytes, firstIndex, snapshot, backup } = facts
+  return {
+    title: 'Log and snapshot',
+    facts: [
+      ['leader', `${leader ?? ''}, term ${term}`],
+      ['log', `${bytes(logBytes)}, from ${count(firstIndex)}`],
+      ['snapshot', snapshot ? `${clock(snapshot.atMs)}, at ${count(snapshot.index)}` : 'none yet'],
+      ['backup', backup ? `up to ${count(backup.index ?? 0)}` : 'none'],
+    ],
   }
-  return (
-    <section>
-      <div class="head">
-        <h2>Log and snapshot</h2>
-      </div>
-      <dl class="facts">
-        {Object.entries(facts).map(([fact, value]) => (
-          <>
-            <dt key={fact}>{fact}</dt>
-            <dd>{value}</dd>
-          </>
-        ))}
-      </dl>
-    </section>
-  )
+}
+
+function happened(name: string): SectionFacts {
+  const own = memory.value.happened.filter(({ partition }) => partition === name)
+  const newest = own.slice(-happeningsMax).toReversed()
+  return {
+    title: 'What happened',
+    aside: 'while this console was open',
+    ...(own.length === 0 && { note: 'Nothing yet.' }),
+    facts: newest.map(({ atMs, says }) => [clock(atMs), says]),
+  }
 }

@@ -1,6 +1,8 @@
-import { signal } from '@preact/signals'
+import { useSignal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import type { JSX } from 'preact'
+import { askPage } from '../ask.js'
+import type { Answer } from '../ask.js'
 import { isHeld } from '../live.js'
 import type { PageFacts, SectionFacts } from '../page-facts.js'
 import { Say } from '../parts/say.js'
@@ -8,24 +10,13 @@ import { Section } from '../parts/section.js'
 
 const lookMs = 2_000
 
-const shown = signal<{ readonly of: string; readonly facts: PageFacts } | null>(null)
-
 /** A page of the program around the node, asked for as long as it is open. */
 export function Product({ name, about }: { name: string; about: string }): JSX.Element | null {
-  const address = `clustor/v1/pages/${name}?about=${encodeURIComponent(about)}`
-  useEffect(() => {
-    const look = (): void => {
-      if (!isHeld.value && !document.hidden) load(name, address)
-    }
-    look()
-    const timer = setInterval(look, lookMs)
-    return () => {
-      clearInterval(timer)
-    }
-  }, [address])
-  if (shown.value?.of !== name) return null
-  const { state, wrong = '', note = '', isEven = false } = shown.value.facts
-  const { wide = [], broad = [], narrow = [] } = shown.value.facts
+  const answer = usePage(name, about)
+  if (answer === null) return null
+  if ('refusal' in answer) return <Say title={`${name} cannot be shown.`} wrong={answer.refusal} />
+  const { state, wrong = '', note = '', isEven = false } = answer.value
+  const { wide = [], broad = [], narrow = [] } = answer.value
   const sections = (those: readonly SectionFacts[]): JSX.Element[] =>
     those.map((section, at) => <Section key={at} section={section} page={name} />)
   return (
@@ -40,11 +31,34 @@ export function Product({ name, about }: { name: string; about: string }): JSX.E
   )
 }
 
-/** A node that does not answer is told by the live facts. */
-function load(of: string, address: string): void {
-  fetch(address)
-    .then(async (answer) => {
-      if (answer.ok) shown.value = { of, facts: (await answer.json()) as PageFacts }
-    })
-    .catch(() => undefined)
+/** The next look follows the answer to the last one, so a slow page is never asked twice at once. */
+function usePage(name: string, about: string): Answer<PageFacts> | null {
+  const shown = useSignal<Answer<PageFacts> | null>(null)
+  useEffect(() => {
+    let isOpen = true
+    const look = async (): Promise<void> => {
+      const answer = await askPage<PageFacts>(name, { about })
+      if (isOpen) shown.value = withLastPage(shown.value, answer)
+    }
+    const follow = async (): Promise<void> => {
+      for (let isFirst = true; isOpen; isFirst = false) {
+        if (isFirst || !(isHeld.value || document.hidden)) await look()
+        await new Promise((resolve) => setTimeout(resolve, lookMs))
+      }
+    }
+    follow().catch(reportError)
+    return () => {
+      isOpen = false
+    }
+  }, [name, about])
+  return shown.value
+}
+
+/** A refusal goes into the headline of the last page, so that what was typed there is not lost. */
+function withLastPage(
+  last: Answer<PageFacts> | null,
+  answer: Answer<PageFacts>,
+): Answer<PageFacts> {
+  if ('value' in answer || last === null || 'refusal' in last) return answer
+  return { value: { ...last.value, wrong: answer.refusal, note: '' } }
 }

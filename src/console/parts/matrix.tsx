@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import type { MemberState, MemberView, PartitionView } from '../cluster.js'
-import { nodeFigures } from '../cluster.js'
-import type { ClusterFacts } from '../facts.js'
+import { isIll, nodeFigures, partitionCount } from '../cluster.js'
+import type { ClusterFacts, NodeFacts } from '../facts.js'
 import { milliseconds } from '../words.js'
 
 const rowsMax = 50
@@ -24,6 +24,7 @@ export function Matrix({
   partitions: PartitionView[]
 }): JSX.Element {
   const shown = mostTelling(partitions)
+  const more = partitionCount(facts, partitions) - shown.length
   return (
     <table class="matrix">
       <thead>
@@ -32,11 +33,11 @@ export function Matrix({
             <br />
             partition
           </th>
-          {facts.nodes.map(({ node, silentSinceMs }) => (
-            <th scope="col" key={node}>
-              <b>{node}</b>
+          {facts.nodes.map((node) => (
+            <th scope="col" key={node.node}>
+              <b>{node.node}</b>
               <br />
-              {silentSinceMs === null ? 'answers' : <span class="bad">no answer</span>}
+              {noteOf(node)}
             </th>
           ))}
           <th class="more n" scope="col">
@@ -53,9 +54,9 @@ export function Matrix({
       </thead>
       <tbody>{shown.map(row)}</tbody>
       <tfoot>
-        {partitions.length > shown.length && (
+        {more > 0 && (
           <tr>
-            <th scope="row">and {partitions.length - shown.length} more</th>
+            <th scope="row">and {more} more</th>
           </tr>
         )}
         {nodeFigures(facts).map(({ label, values }) => (
@@ -73,6 +74,12 @@ export function Matrix({
       </tfoot>
     </table>
   )
+}
+
+function noteOf({ silentSinceMs, state = 'active', zone = '' }: NodeFacts): JSX.Element | string {
+  if (silentSinceMs !== null) return <span class="bad">no answer</span>
+  if (state !== 'active') return state
+  return zone === '' ? 'answers' : `zone ${zone}`
 }
 
 function row({ name, leader, members }: PartitionView): JSX.Element {
@@ -105,11 +112,8 @@ const cell = ({ state, seen, said }: MemberView): JSX.Element => (
 /** Of very many: those with a reason to look at them, then the busiest. */
 function mostTelling(partitions: PartitionView[]): PartitionView[] {
   if (partitions.length <= rowsMax) return partitions
-  const isIll = ({ members }: PartitionView): boolean =>
-    members.some(
-      (member) => member !== null && !['leads', 'votes', 'learns'].includes(member.state),
-    )
   const weight = (view: PartitionView): number =>
     (isIll(view) ? 1e12 : 0) + (view.leader?.writesPerSecond ?? 0)
-  return partitions.toSorted((a, b) => weight(b) - weight(a)).slice(0, rowsMax)
+  const chosen = new Set(partitions.toSorted((a, b) => weight(b) - weight(a)).slice(0, rowsMax))
+  return partitions.filter((view) => chosen.has(view))
 }

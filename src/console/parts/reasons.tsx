@@ -1,6 +1,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import type { ClusterFacts, ReasonFacts } from '../facts.js'
+import { memory } from '../live.js'
 import { clock } from '../words.js'
 
 const solvedMs = 60_000
@@ -20,7 +21,7 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
       </div>
       <ol class="reasons" aria-live="polite">
         {sorted.map((reason) => (
-          <li key={keyOf(reason)} class="now">
+          <li key={keyOf(reason)} class={reason.canWait ? '' : 'now'} title={reason.help}>
             <p>{reason.sentence}</p>
             {reason.command === null ? (
               <p class="help">{withCode(reason.help)}</p>
@@ -36,7 +37,7 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
         ))}
         {reasons.length === 0 && solved.length === 0 && (
           <li class="none">
-            <p>Nothing, as of {clock(atMs)}.</p>
+            <p>Nothing, since {clock(memory.value.calmSinceMs ?? atMs)}.</p>
           </li>
         )}
       </ol>

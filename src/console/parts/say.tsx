@@ -16,8 +16,8 @@ export const Say = ({ title, wrong = '', note = '' }: SayProperties): JSX.Elemen
     {note !== '' && <p>{note}</p>}
     <h1 class="stale">This is how it was at {clock(facts.value?.atMs ?? 0)}.</h1>
     <p class="stale bad">
-      {facts.value?.seenThrough ?? 'The node'} has not answered this console for {silentSeconds()}{' '}
-      s.
+      {facts.value?.seenThrough ?? 'The node'} has not answered this console for{' '}
+      {silentSeconds.value} s.
     </p>
     <p class="live">
       <span data-v="clock">{clock(facts.value?.atMs ?? 0)}</span> UTC

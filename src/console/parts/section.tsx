@@ -1,14 +1,23 @@
 import { useSignal } from '@preact/signals'
 import type { JSX } from 'preact'
-import type { CellFacts, SectionFacts, TableFacts } from '../page-facts.js'
+import type { ItemFacts, SectionFacts } from '../page-facts.js'
 import { Proof } from './proof.js'
+import { Query } from './query.js'
 import { Command } from './reasons.js'
+import { Cell, Table } from './table.js'
 import { Tracks } from './tracks.js'
 
-/** A part of a product's page.
+/** A part of a page, drawn from plain data.
  *  @param page whose links lead to itself, about something else. */
-export function Section({ section, page }: { section: SectionFacts; page: string }): JSX.Element {
-  const { title, aside, picture, text, receipt, table, facts, command } = section
+export function Section({
+  section,
+  page = '',
+}: {
+  section: SectionFacts
+  page?: string
+}): JSX.Element {
+  const { title, aside, note, picture, items, text, receipt, query, table, facts, command } =
+    section
   const wanted = useSignal('')
   return (
     <section>
@@ -32,13 +41,22 @@ export function Section({ section, page }: { section: SectionFacts; page: string
           />
         )}
       </div>
+      {note !== undefined && <p class="waits">{note}</p>}
       {picture && (
         <div class="scroll">
           <Tracks picture={picture} kind="wide" />
         </div>
       )}
+      {items && (
+        <ol class="reasons">
+          {items.map((item, at) => (
+            <Item key={at} item={item} page={page} />
+          ))}
+        </ol>
+      )}
       {text !== undefined && <pre class="event">{text}</pre>}
       {receipt && <Proof key={receipt.text} receipt={receipt} />}
+      {query && <Query key={query.about} query={query} page={page} />}
       {table && <Table table={table} page={page} wanted={wanted.value} />}
       {facts && (
         <dl class="facts">
@@ -57,50 +75,12 @@ export function Section({ section, page }: { section: SectionFacts; page: string
   )
 }
 
-interface TableProperties {
-  readonly table: TableFacts
-  readonly page: string
-  /** Only rows with this text are shown. */
-  readonly wanted: string
-}
-
-function Table({ table, page, wanted }: TableProperties): JSX.Element {
-  const { head, rows } = table
-  const kindOf = (at: number): string => (head[at]?.startsWith('#') ? 'n' : '')
-  const shown = rows.filter(({ cells }) => cells.some((cell) => textOf(cell).includes(wanted)))
-  return (
-    <div class="scroll">
-      <table>
-        <thead>
-          <tr>
-            {head.map((name, at) => (
-              <th key={name} class={kindOf(at)}>
-                {name.replace('#', '')}
-              </th>
-            ))}
-          </tr>
-        </thead>
-        <tbody data-v="rows">
-          {shown.map(({ cells, isCurrent }, row) => (
-            <tr key={row} aria-current={isCurrent ? 'true' : undefined}>
-              {cells.map((cell, at) => (
-                <td key={at} class={kindOf(at)}>
-                  <Cell cell={cell} page={page} />
-                </td>
-              ))}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </div>
-  )
-}
-
-function Cell({ cell, page }: { cell: CellFacts; page: string }): JSX.Element {
-  if (typeof cell === 'string') return <>{cell}</>
-  const { text, about, isWrong } = cell
-  if (about !== undefined) return <a href={`#/${page}/${encodeURIComponent(about)}`}>{text}</a>
-  return <span class={isWrong ? 'bad' : ''}>{isWrong ? `✕ ${text}` : text}</span>
-}
-
-const textOf = (cell: CellFacts): string => (typeof cell === 'string' ? cell : cell.text)
+const Item = ({ item, page }: { item: ItemFacts; page: string }): JSX.Element => (
+  <li class={item.isOver ? 'over' : 'now'} aria-current={item.isCurrent ? 'true' : undefined}>
+    <p>
+      <Cell cell={item.says} page={page} />
+      {item.note !== undefined && <small>{item.note}</small>}
+    </p>
+    {item.command !== undefined && <Command command={item.command} />}
+  </li>
+)

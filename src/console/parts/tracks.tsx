@@ -12,10 +12,10 @@ export function Tracks({ picture, kind = '' }: { picture: Picture; kind?: string
   return (
     <figure class={`tracks ${kind}`} role="img" aria-label={inWords(picture)}>
       <ol class="who">
-        {tracks.map(({ name, note }) => (
-          <li key={name}>
+        {tracks.map(({ name, note }, at) => (
+          <li key={at} title={name}>
             <b>{name}</b>
-            <small>{note}</small>
+            <small class={note.startsWith('✕') ? 'bad' : ''}>{note}</small>
           </li>
         ))}
       </ol>
@@ -30,13 +30,13 @@ export function Tracks({ picture, kind = '' }: { picture: Picture; kind?: string
         {line !== null && (
           <b
             class={`line ${(line.at - from) / (to - from) > 0.5 ? 'end' : ''}`}
-            style={{ left: x(line.at) }}
+            style={{ left: x(line.at), '--at': x(line.at) }}
           >
             <span data-v="line">{line.says}</span>
           </b>
         )}
       </div>
-      <ol class="axis">
+      <ol class="axis" data-v="axis">
         {ticks.map(({ at, label }) => (
           <li key={at} style={{ left: x(at) }}>
             {label}
@@ -74,6 +74,7 @@ function drawMark(
       key={`${String(track)}-${String(at)}`}
       class={kind}
       style={{ '--r': track, left: x(from), ...width }}
+      title={isBox ? text : undefined}
       data-v={text === undefined ? undefined : 'mark'}
     >
       {isBox && text !== undefined ? <span>{text}</span> : text}

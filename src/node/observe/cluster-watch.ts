@@ -1,19 +1,14 @@
-import type {
-  ClusterFacts,
-  MemberFacts,
-  NodeFacts,
-  PartitionFacts,
-  PastFacts,
-  ReasonFacts,
-} from '../../console/facts.js'
+import type { ClusterFacts, NodeFacts, PastFacts, ReasonFacts } from '../../console/facts.js'
 import type { ControlState } from '../../control-plane/control-state.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Reason } from '../../telemetry/explanations.js'
 import { packageVersion } from '../../telemetry/package-version.js'
 import type { Operation } from '../../telemetry/running-work.js'
-import type { StageLatencies } from '../../telemetry/recent-writes.js'
+import type { RecentWrites } from '../../telemetry/recent-writes.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import { clusterWork } from './cluster-work.js'
+import { PartitionReporter, encodeReport } from './node-report.js'
+import type { Report } from './node-report.js'
 import { StageHistory } from './stage-history.js'
 import { freeShareOf } from '../disk-space.js'
 import type { DiskSpace } from '../disk-space.js'
@@ -25,7 +20,7 @@ export interface ClusterWatchPorts {
   readonly disk: DiskSpace
   readonly knownGates: readonly string[]
   partitions(): readonly PartitionStatus[]
-  latencies(partition: string): StageLatencies | null
+  recentOf(partition: string): RecentWrites | undefined
   reasons(): Promise<readonly Reason[]>
   /** What is under way here. */
   work(): Promise<readonly Operation[]>
@@ -36,22 +31,12 @@ export interface ClusterWatchPorts {
   call(address: string, request: ControlMap): Promise<ControlMap>
 }
 
-/** What a node says of itself, with what it finds wrong. */
-interface Report {
-  readonly facts: NodeFacts
-  readonly reasons: readonly Reason[]
-  /** Older versions tell none. */
-  readonly operations?: readonly Operation[]
-}
-
-/** An answer of a call has at most 60 KiB. */
-const partitionsMax = 100
 const freshMs = 900
 
 /** Gathers what the console shows: every node says of itself what only it knows. Nothing happens while nobody looks. */
 export class ClusterWatch {
   readonly #ports: ClusterWatchPorts
-  readonly #rates = new Rates()
+  readonly #reporter = new PartitionReporter((partition) => this.#ports.recentOf(partition))
   readonly #history = new StageHistory()
   readonly #silentSince = new Map<string, number>()
   readonly #lastReports = new Map<string, Report>()
@@ -79,7 +64,7 @@ export class ClusterWatch {
 
   /** What another node's watch asks for. */
   async answer(): Promise<ControlMap> {
-    return { report: JSON.stringify(await this.#ownReport()) }
+    return { report: encodeReport(await this.#ownReport()) }
   }
 
   async #gather(atMs: number): Promise<ClusterFacts> {
@@ -120,105 +105,50 @@ export class ClusterWatch {
   async #ownReport(): Promise<Report> {
     const { node, disk, knownGates } = this.#ports
     const statuses = this.#ports.partitions()
-    const shown = statuses.slice(0, partitionsMax)
+    const shown = this.#reporter.look(statuses)
+    const listed = this.#ports.wanted().nodes.find((each) => each.node === node)
     const facts: NodeFacts = {
       node,
       silentSinceMs: null,
       version: packageVersion,
       gates: knownGates,
       diskFree: freeShareOf(await disk.look()),
-      partitions: shown.map((status) => this.#partitionFacts(status)),
+      partitions: shown,
       partitionsLeftOut: statuses.length - shown.length,
+      leads: statuses.filter(({ role }) => role === 'leader').length,
+      ...(listed && { zone: listed.zone, state: listed.state }),
     }
     const [reasons, operations] = await Promise.all([this.#ports.reasons(), this.#ports.work()])
     return { facts, reasons, operations }
   }
 
-  #partitionFacts(status: PartitionStatus): PartitionFacts {
-    const { partition, role, log, snapshots, why } = status
-    const { writesPerSecond, diskMs } = this.#rates.of(status)
-    const isIll = role === 'stopped' || log.poisoned !== null || log.quarantined !== null
-    const refusal = why.find((sentence) => sentence.startsWith('refuses') || isIll)
-    return {
-      partition,
-      role: plainRole(status),
-      leader: status.leader,
-      term: status.term,
-      firstIndex: status.firstIndex,
-      commitIndex: status.commitIndex,
-      durableIndex: status.durableIndex,
-      logBytes: log.diskBytes,
-      snapshot: snapshotFacts(snapshots),
-      writesPerSecond,
-      diskMs,
-      refuses: refusal ?? null,
-      stages: role === 'leader' ? this.#ports.latencies(partition) : null,
-      members: status.peers.map(memberFacts),
-    }
-  }
-
   #reasonsOf(reports: readonly Report[], atMs: number): ReasonFacts[] {
     const found = new Map<string, ReasonFacts>()
-    for (const { reasons } of reports) {
-      for (const { code, subject, sentence, help } of reasons) {
-        const key = `${code} ${subject}`
-        const sinceMs = this.#since.get(key) ?? atMs
-        const command = /`(clustor [^`]+)`/.exec(help)?.[1] ?? null
-        found.set(key, { code, subject, sentence, help, command, sinceMs })
-      }
+    const told = withoutEchoes(reports.flatMap(({ reasons }) => reasons))
+    for (const { code, subject, sentence, help, canWait = false } of told) {
+      const key = `${code} ${subject}`
+      const sinceMs = this.#since.get(key) ?? atMs
+      found.set(key, { code, subject, sentence, help, command: commandIn(help), sinceMs, canWait })
     }
     this.#since = new Map([...found].map(([key, { sinceMs }]) => [key, sinceMs]))
     return [...found.values()]
   }
 }
 
-interface Counters {
-  readonly atMs: number
-  readonly commitIndex: number
-  readonly syncs: number
-  readonly syncUs: number
+/** A node that is gone is one reason, not one more for each of its partitions: the matrix shows those. */
+function withoutEchoes(reasons: readonly Reason[]): Reason[] {
+  const gone = reasons.flatMap(({ code, subject }) => (code === 'node-unreachable' ? subject : []))
+  const isEcho = ({ code, evidence }: Reason): boolean =>
+    code === 'replica-silent' &&
+    String(evidence?.['value'])
+      .split(' and ')
+      .every((node) => gone.includes(node))
+  return reasons.filter((reason) => !isEcho(reason))
 }
 
-/** What counters have moved by since the last look. */
-class Rates {
-  readonly #before = new Map<string, Counters>()
-
-  of({ partition, commitIndex, log }: PartitionStatus): {
-    writesPerSecond: number
-    diskMs: number | null
-  } {
-    const { sync } = log.stages
-    const now = { atMs: Date.now(), commitIndex, syncs: sync.count, syncUs: sync.totalUs }
-    const before = this.#before.get(partition) ?? now
-    this.#before.set(partition, now)
-    const seconds = (now.atMs - before.atMs) / 1_000
-    const syncs = now.syncs - before.syncs
-    return {
-      writesPerSecond: seconds === 0 ? 0 : (now.commitIndex - before.commitIndex) / seconds,
-      diskMs: syncs === 0 ? null : (now.syncUs - before.syncUs) / syncs / 1_000,
-    }
-  }
-}
-
-function plainRole({ role, replica, configuration }: PartitionStatus): PartitionFacts['role'] {
-  if (role === 'leader' || role === 'stopped') return role
-  if (configuration.learners.includes(replica)) return 'learner'
-  return role === 'follower' ? 'follower' : 'candidate'
-}
-
-function snapshotFacts(snapshots: PartitionStatus['snapshots']): PartitionFacts['snapshot'] {
-  if (snapshots === null || snapshots.takenMs === null) return null
-  return { index: snapshots.index, atMs: snapshots.takenMs }
-}
-
-const memberFacts = (peer: PartitionStatus['peers'][number]): MemberFacts => ({
-  node: peer.node ?? `replica ${String(peer.replica)}`,
-  learns: peer.learner,
-  isActive: peer.recentActive,
-  matchIndex: peer.matchIndex,
-  roundTripMs: peer.roundTripMs,
-  snapshotIndex: peer.state === 'snapshot' ? peer.pendingSnapshotIndex : null,
-})
+/** The first code in a help that is a program with arguments; a product names its own program. */
+const commandIn = (help: string): string | null =>
+  help.split('`').find((part, at) => at % 2 === 1 && /^[a-z][a-z-]* [a-z-]/.test(part)) ?? null
 
 const unknownNode = (node: string): NodeFacts => ({
   node,

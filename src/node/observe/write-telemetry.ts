@@ -7,7 +7,6 @@ import type { Throttle } from '../../flow/throttle.js'
 import type { RefusedWriteFacts, SlowWriteFacts } from '../../telemetry/facts.js'
 import type { Logger } from '../../telemetry/logger.js'
 import { RecentWrites } from '../../telemetry/recent-writes.js'
-import type { StageLatencies } from '../../telemetry/recent-writes.js'
 import type { Sample, Samples } from '../../telemetry/metrics.js'
 import { slowSentence } from '../../telemetry/reasons.js'
 
@@ -57,6 +56,9 @@ export class WriteTelemetry {
       applied: (batch) => {
         this.#applied(partition, batch)
       },
+      copied: (by, times) => {
+        this.#recent.get(partition)?.addAnswer(by, times, performance.now())
+      },
       answered: () => {
         this.#answered += 1
       },
@@ -77,9 +79,9 @@ export class WriteTelemetry {
       .map(({ atMs: _, ...write }) => write)
   }
 
-  /** How long the writes of a partition took lately; null when there were none. */
-  latencies(partition: string): StageLatencies | null {
-    return this.#recent.get(partition)?.latencies(performance.now()) ?? null
+  /** How long the writes of a partition took lately. */
+  recentOf(partition: string): RecentWrites | undefined {
+    return this.#recent.get(partition)
   }
 
   samples(): Samples {

@@ -46,6 +46,7 @@ async function begin(cluster: LocalCluster, { sample: wantsSample }: DevFlags): 
   for (const { name, pid, api } of nodes) console.log(`${name}  pid ${pid}  ${api}`)
   const servers = nodes.map(({ api }) => api)
   if (wantsSample) await deploySample(new ApiClient(servers, undefined))
+  console.log(`console  ${servers[0] ?? ''}/console#/caxton`)
   printHints(servers, nodes[1]?.pid)
 }
 

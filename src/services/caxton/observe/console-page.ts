@@ -8,10 +8,13 @@ import type { Traced } from './trace-store.js'
 
 /** Conversations of that time can be chosen. */
 const recentMs = 30 * 60_000
+/** The page is asked for every two seconds, and the trace of a busy hour has gigabytes. */
+const lastBytes = 1024 * 1024
 const conversationsMax = 12
 /** A picture of more messages shows nothing; the table has them all. */
 const drawnMax = 12
 const rowsMax = 50
+const cellCharactersMax = 36
 const titleCharactersMax = 60
 /** So many tell the conversations of half an hour from each other. */
 const idCharacters = 8
@@ -20,12 +23,14 @@ const idCharacters = 8
  *  @param about the id of a conversation; the newest one when it is empty. */
 export async function consolePage(host: Host, about: string): Promise<PageFacts> {
   const recent = new Map<string, Traced[]>()
-  for await (const event of host.trace.read({ since: Date.now() - recentMs })) {
+  for await (const event of host.trace.read({ since: Date.now() - recentMs, lastBytes })) {
     const { conversation_id: id } = event.message
-    recent.set(id, [...(recent.get(id) ?? []), event])
+    const events = recent.get(id) ?? []
+    events.push(event)
+    recent.set(id, events)
   }
   const newest = [...recent].slice(-conversationsMax).toReversed()
-  const [id, events = []] = newest.find(([each]) => each === about) ?? newest[0] ?? []
+  const [id, events = []] = [...recent].find(([each]) => each === about) ?? newest[0] ?? []
   const steps = events.toSorted((a, b) => timeOf(a) - timeOf(b)).map(stepOf)
   const agents = host.machine.agents()
   const nodes = new Set(agents.flatMap(({ node }) => node ?? []))
@@ -42,7 +47,7 @@ function pictured(id: string, steps: readonly Step[]): SectionFacts {
   const drawn = steps.slice(-drawnMax)
   return {
     title: `Conversation ${idOf(id)}: “${shortOf(steps[0])}”`,
-    aside: 'in order; each message gets the same room',
+    aside: `${drawn.length < steps.length ? `the last ${drawn.length}, ` : ''}in order; each message gets the same room`,
     picture: draw(drawn),
   }
 }
@@ -99,7 +104,7 @@ function messages(id: string, steps: readonly Step[]): SectionFacts {
           step.time.slice(11, 23),
           step.from,
           step.to,
-          step.performative,
+          shortOf(step).slice(0, cellCharactersMax),
           step.latency_ms?.toFixed(1) ?? '–',
           { text: step.outcome, isWrong: hasFailed(step.outcome) },
         ],
@@ -117,7 +122,7 @@ function conversations(
     isCurrent: id === current,
     cells: [{ text: idOf(id), about: id }, String(events.length)],
   }))
-  return { title: 'Conversations', table: { head: ['of the last half hour', '#messages'], rows } }
+  return { title: 'Conversations', table: { head: ['the newest', '#messages'], rows } }
 }
 
 function queues(host: Host): SectionFacts {

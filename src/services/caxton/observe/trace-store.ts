@@ -43,16 +43,23 @@ export class TraceStore {
     }
   }
 
-  /** What happened since a time, in order. @param text only lines that hold it. */
+  /** What happened since a time, in order. @param text only lines that hold it.
+   *  @param lastBytes only so much of the end of each hour. */
   async *read({
     since = 0,
     text = '',
-  }: { since?: number; text?: string } = {}): AsyncGenerator<Traced> {
+    lastBytes = Infinity,
+  }: { since?: number; text?: string; lastBytes?: number } = {}): AsyncGenerator<Traced> {
     this.#flush()
     await this.#writing
     for (const file of await filesOf(this.#directory)) {
       if (hourOf(file) + hourMs < since) continue
-      for await (const line of createInterface({ input: createReadStream(file) })) {
+      const start = Math.max(0, (await stat(file)).size - lastBytes)
+      let lines = 0
+      for await (const line of createInterface({ input: createReadStream(file, { start }) })) {
+        lines += 1
+        // Reading began in the middle of this line.
+        if (start > 0 && lines === 1) continue
         if (!line.includes(text) || !line.endsWith('}')) continue
         const event = JSON.parse(line) as Traced
         if (timeOf(event) >= since) yield event

@@ -114,6 +114,7 @@ async function ready([first]: readonly NodePlan[], signal: AbortSignal): Promise
   const flag = server.endsWith(':26020') ? '' : ` --server ${server}`
   console.log(`  npx ceptra define examples/quakes.yaml${flag}`)
   console.log(`  npx ceptra load data/earthquakes.ndjson${flag}`)
+  console.log(`The console: ${server}/console#/ceptra`)
 }
 
 /** While the nodes start, each finds others that do not listen yet; that is told only when the start fails. Null while they run. */

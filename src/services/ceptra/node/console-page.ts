@@ -1,4 +1,4 @@
-import type { Mark, PageFacts, Picture, RowFacts, SectionFacts } from 'clustor/admin'
+import type { ItemFacts, Mark, PageFacts, Picture, SectionFacts } from 'clustor/admin'
 import type { Derived } from '../engine/outbox.js'
 import type { Ceptra } from './ceptra.js'
 import type { DerivedExplanation } from './explainer.js'
@@ -9,7 +9,7 @@ const alertsMax = 30
 const evidenceMax = 20
 /** Numbers of more events would stand on each other. */
 const numberedMax = 12
-const payloadCharactersMax = 70
+const payloadCharactersMax = 52
 /** Reading the log again takes its time; who looks at a page looks at one alert for a while. */
 const keptMax = 20
 
@@ -69,7 +69,7 @@ function pictured({ derived, contributions }: DerivedExplanation): SectionFacts 
   const { event, labels } = derived
   const what = Object.values(labels).join(', ')
   return {
-    title: what === '' ? event.rule : `${event.rule}: ${what}`,
+    title: `Why ${event.rule} fired${what === '' ? '' : ` for ${what}`}`,
     aside: `event time, ${moment(derived.at).slice(0, 10)}`,
     picture: draw(
       contributions.map(({ time }) => Date.parse(time)),
@@ -150,15 +150,21 @@ function evidence(explanation: DerivedExplanation): SectionFacts[] {
   ]
 }
 
+/** One item for each time that a rule fired, with its end when it has one. @param alerts the newest first. */
 function alertList(alerts: readonly Derived[], chosen: Derived | undefined): SectionFacts {
-  const rows = alerts.map(({ event, labels }): RowFacts => {
-    const what = [event.rule, ...Object.values(labels)].join(', ')
-    return {
-      isCurrent: event.id === chosen?.event.id,
-      cells: [{ text: what, about: event.id }, event.status, moment(Date.parse(event.time))],
-    }
+  const nameOf = ({ event, labels }: Derived): string =>
+    [event.rule, ...Object.values(labels)].join(', ')
+  const items = alerts.flatMap((alert, at): ItemFacts[] => {
+    if (alert.event.status !== 'firing') return []
+    const end = alerts
+      .slice(0, at)
+      .findLast((later) => later.event.status === 'resolved' && nameOf(later) === nameOf(alert))
+    const note =
+      end === undefined ? `since ${moment(alert.at)}` : `${moment(alert.at)} to ${moment(end.at)}`
+    const says = { text: nameOf(alert), about: alert.event.id }
+    return [{ says, note, isOver: end !== undefined, isCurrent: alert === chosen }]
   })
-  return { title: 'Alerts', table: { head: ['what', '', '#time'], rows } }
+  return { title: 'Alerts', items, ...(items.length === 0 && { note: 'None lately.' }) }
 }
 
 function bundleList({ view }: PartitionService): SectionFacts {

@@ -1,5 +1,5 @@
 import type { Config } from './config/config.js'
-import { consolePage } from './console-page.js'
+import { addConsolePage } from './console/page.js'
 import { Databases } from './tables/databases.js'
 import { Eraser } from './events/eraser.js'
 import { agreeOnFounding } from './cluster/founding.js'
@@ -75,7 +75,7 @@ export async function createServices(
       tls,
     }
     observe(services)
-    replica.addPage((about) => consolePage(services, about))
+    addConsolePage(replica.pages, services)
     const connections = async (): Promise<number> =>
       (await metrics.connectionsActive.get()).values[0]?.value ?? 0
     for (const [name, check] of Object.entries(healthChecks(config, connections, databases))) {

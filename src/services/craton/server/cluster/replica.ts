@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { NodeOptions, Partition, PartitionStatus, ProposeResult } from 'clustor'
-import type { HealthChecks, ShowPage } from 'clustor/admin'
+import type { HealthChecks, ConsolePages } from 'clustor/admin'
 import { ClustorError, Node } from 'clustor'
 import type { Command, Outcome } from '../../core/command.js'
 import { encodeCommand } from '../../core/command.js'
@@ -109,8 +109,8 @@ export class Replica {
     return this.#node.admin?.addresses[0] ?? ''
   }
 
-  addPage(show: ShowPage): void {
-    this.#node.pages.add({ name: 'craton', key: 'c' }, show)
+  get pages(): ConsolePages {
+    return this.#node.pages
   }
 
   get health(): HealthChecks {

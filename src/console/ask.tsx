@@ -1,0 +1,17 @@
+/** What a node answered, or why it did not. */
+export type Answer<Value> = { readonly value: Value } | { readonly refusal: string }
+
+/** Asks the node about a product's page. It never rejects. */
+export async function askPage<Value>(
+  path: string,
+  parameters: Record<string, string>,
+): Promise<Answer<Value>> {
+  try {
+    const answer = await fetch(`clustor/v1/pages/${path}?${new URLSearchParams(parameters)}`)
+    const body: unknown = await answer.json()
+    if (answer.ok) return { value: body as Value }
+    return { refusal: (body as { error: { message: string } }).error.message }
+  } catch {
+    return { refusal: 'The node does not answer.' }
+  }
+}

@@ -1,0 +1,121 @@
+import type { ConsolePages, PageFacts, RowFacts, SectionFacts } from 'clustor/admin'
+import { canonicalText } from '../../core/event.js'
+import type { ReadEvent } from '../events/reader.js'
+import type { Services } from '../services.js'
+import { answerQuery, count, tableSections } from './tables.js'
+
+/** Events that the table shows. */
+const newestMax = 6
+/** How far back in the log, which all tenants share, they are looked for. */
+const lookBacks = [newestMax, 100, 2_000]
+
+export function addConsolePage(pages: ConsolePages, services: Services): void {
+  pages.add(
+    { name: 'craton', key: 'c', query: (question) => answerQuery(services, question) },
+    (about) => consolePage(services, about),
+    () => ({ count: stoppedCount(services), of: 'projections stand still' }),
+  )
+}
+
+const stoppedCount = ({ databases }: Services): number =>
+  databases.opened().flatMap(({ failed }) => failed).length
+
+/** What the console of a node says about its events: the newest ones, one of them with its proof, and the tables.
+ *  @param about `TENANT/POSITION`, or a tenant alone: the newest event then. */
+async function consolePage(services: Services, about: string): Promise<PageFacts> {
+  const { replica, tenants } = services
+  const { size } = replica.log
+  const [name = '', wanted = ''] = about.split('/')
+  const tenant = name === '' ? tenants.list()[0] : tenants.find(name)
+  const state = `${count(size)} events, every one signed.`
+  if (tenant === undefined)
+    return { state: name === '' ? 'No tenant has events yet.' : `There is no tenant ${name}.` }
+  const events = await newestEvents(services, tenant.id)
+  const event = /^\d{1,15}$/.test(wanted)
+    ? await eventAt(services, tenant.id, wanted)
+    : events.at(-1)
+  const position = Number(event?.position)
+  const stopped = stoppedCount(services)
+  const wrong =
+    stopped === 1 ? 'One projection stands still.' : `${stopped} projections stand still.`
+  return {
+    state,
+    ...(stopped > 0 && { wrong }),
+    isEven: true,
+    broad: [
+      {
+        title: `Newest events of ${tenant.name}`,
+        table: {
+          head: ['stream', '#version', 'event', '#position', '#time'],
+          rows: events.toReversed().map((each) => rowOf(each, tenant.id, position)),
+          isFiltered: true,
+        },
+      },
+      ...(event === undefined ? [] : [await proofOf(services, tenant.id, event)]),
+    ],
+    narrow: [...tableSections(services, tenant.id), ...otherTenants(services, tenant.id)],
+  }
+}
+
+async function newestEvents(
+  { reader, replica }: Services,
+  tenant: number,
+): Promise<readonly ReadEvent[]> {
+  let found: readonly ReadEvent[] = []
+  for (const limit of lookBacks) {
+    const after = Math.max(0, replica.log.size - limit) - 1
+    found = (await reader.events(tenant, { after, limit })).events
+    if (found.length >= newestMax) break
+  }
+  return found.slice(-newestMax)
+}
+
+async function eventAt(
+  { reader }: Services,
+  tenant: number,
+  position: string,
+): Promise<ReadEvent | undefined> {
+  const { events } = await reader.events(tenant, { after: Number(position) - 1, limit: 1 })
+  return events.find((each) => each.position === position)
+}
+
+function rowOf(event: ReadEvent, tenant: number, current: number): RowFacts {
+  const { subject, version, type, position, time } = event
+  return {
+    isCurrent: Number(position) === current,
+    cells: [
+      { text: subject, about: `${tenant}/${position}` },
+      count(version),
+      type,
+      count(Number(position)),
+      new Date(time).toISOString().slice(0, 19).replace('T', ' '),
+    ],
+  }
+}
+
+async function proofOf(
+  { notary }: Services,
+  tenant: number,
+  { position, version, ...event }: ReadEvent,
+): Promise<SectionFacts> {
+  return {
+    title: `Event ${count(Number(position))}`,
+    aside: `${event.subject}, version ${count(version)}`,
+    receipt: {
+      receipt: await notary.receipt(tenant, Number(position)),
+      verifier: notary.verifier,
+      text: canonicalText(event),
+    },
+    command: `craton-admin receipt ${position} --tenant ${tenant} > r && craton-admin verify --receipt r`,
+  }
+}
+
+function otherTenants({ tenants }: Services, current: number): SectionFacts[] {
+  const all = tenants.list()
+  if (all.length < 2) return []
+  const rows = all.map(({ id, name }) => ({
+    isCurrent: id === current,
+    cells: [{ text: name, about: String(id) }, count(id)],
+  }))
+  return [{ title: 'Tenants', table: { head: ['tenant', '#id'], rows, isFiltered: true } }]
+}

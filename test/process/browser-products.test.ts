@@ -1,0 +1,107 @@
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { createInterface } from 'node:readline'
+import { promisify } from 'node:util'
+import type { ExecutionContext } from 'ava'
+
+import { packageRoot } from '../house/project.js'
+import { assertReadable, browserTest, headline } from '../support/browser.js'
+import { temporaryDirectory } from '../support/temporary-directory.js'
+
+/** The products take ranges of ports; these lie below those that the system hands out. */
+const env = {
+  ...process.env,
+  CRATON_SERVER_CLUSTER_ADDRESS: '127.0.0.1:19701',
+  CRATON_SERVER_HTTP_ADDRESS: '127.0.0.1:19702',
+  CAXTON_SERVER: 'http://127.0.0.1:19740',
+}
+const around = { cwd: packageRoot, env }
+const quakes = 'data/earthquakes.ndjson'
+const migration = `CREATE TABLE mild (id text PRIMARY KEY, mag float8 CHECK (mag < 6.3));
+CREATE RULE mild AS ON INSERT TO events WHERE NEW.type = 'Quake'
+  DO ALSO INSERT INTO mild VALUES (NEW.data->>'id', (NEW.data->>'mag')::float8);`
+
+const programOf = (name: string): string => path.join(packageRoot, 'node_modules', '.bin', name)
+const run = (name: string, ...words: string[]): Promise<unknown> =>
+  promisify(execFile)(programOf(name), words, around)
+
+/** @returns the address of the console, as the product prints it. */
+function serve(t: ExecutionContext, name: string, ...words: string[]): Promise<string> {
+  const child = spawn(programOf(name), [...words, '--data-dir', temporaryDirectory(t)], around)
+  const exited = once(child, 'exit')
+  t.teardown(async () => {
+    child.kill()
+    await exited
+  })
+  return new Promise((resolve, reject) => {
+    const lines: string[] = []
+    for (const input of [child.stdout, child.stderr]) {
+      createInterface({ input }).on('line', (line) => {
+        lines.push(line)
+        const [address] = /http:\S+\/console\S*/.exec(line) ?? []
+        if (address !== undefined) resolve(address)
+      })
+    }
+    child.once('close', () => {
+      reject(new Error(lines.join('\n')))
+    })
+  })
+}
+
+browserTest(
+  'craton: an event with its proof, projections, and SQL as of a position',
+  async (t, page) => {
+    const address = await serve(t, 'craton-server', '--bind', '127.0.0.1:19700')
+    const server = '--server=http://127.0.0.1:19700'
+    const file = path.join(temporaryDirectory(t), 'mild.sql')
+    writeFileSync(file, migration)
+    await run('craton-admin', server, 'migrate', '--migration-file', file)
+    await run('craton-admin', server, 'load', quakes, '--type', 'Quake', '--stream', 'net')
+    const ask = async (sql: string): Promise<void> => {
+      await page.getByLabel('Query').fill(sql)
+      await page.keyboard.press('Control+Enter')
+    }
+
+    await page.goto(`${address}#/craton`)
+    await page.getByText('This text is what was written').waitFor()
+    await page.getByText(/Projection mild stands still.*check constraint/).waitFor()
+    await assertReadable(t, page, 'craton')
+    await ask('DELETE FROM events')
+    await page.locator('.run .bad').waitFor()
+    await ask(`SELECT count(*) || ' quakes' FROM events WHERE type = 'Quake'`)
+    await page.getByRole('cell', { name: '1707 quakes' }).waitFor()
+    await page.getByRole('slider').fill('853')
+    await page.getByRole('cell', { name: '853 quakes' }).waitFor()
+
+    const query = new URL('clustor/v1/pages/craton/query?about=1&text=SELECT+1', address)
+    t.is((await fetch(query)).status, 200)
+    t.is((await fetch(query, { headers: { 'sec-fetch-site': 'cross-site' } })).status, 403)
+    t.is((await fetch(`${query.href}&position=-1`)).status, 400)
+  },
+)
+
+browserTest('ceptra: an alert with its evidence', async (t, page) => {
+  const address = await serve(t, 'ceptra', 'dev', '--nodes', '1', '--port', '19720')
+  const server = `--server=${new URL(address).origin}`
+  await run('ceptra', 'define', 'examples/quakes.yaml', server)
+  await run('ceptra', 'load', quakes, server)
+
+  await page.goto(address)
+
+  await page.getByText('judged for good: 3 events').waitFor()
+  await page.getByRole('cell', { name: 'us1000cfmu', exact: true }).waitFor()
+  await assertReadable(t, page, 'ceptra')
+})
+
+browserTest('caxton: a conversation over time', async (t, page) => {
+  const address = await serve(t, 'caxton', 'dev', '--api-port', '19740')
+  await run('caxton', 'send', 'intake', '--demo')
+
+  await page.goto(address)
+
+  await headline(page, /^5 agents run/)
+  await page.locator('.who').getByText('notify').waitFor()
+  await assertReadable(t, page, 'caxton')
+})
