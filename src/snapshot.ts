@@ -6,12 +6,9 @@ export {
   type RestoreOptions,
   type RestoredPartition,
 } from './node/recovery/restore-backup.js'
-export type {
-  Compaction,
-  SnapshotStatus,
-  SnapshotSummary,
-  SnapshotVerdict,
-} from './replica/snapshots/snapshots.js'
+export type { Compaction, SnapshotStatus } from './replica/snapshots/snapshots.js'
 export { openArchive, type Archive } from './snapshot/backup/archive.js'
 export { listBackup, verifyBackup, type BackupContents } from './snapshot/backup/inspect-backup.js'
 export type { ManifestChunk as SnapshotChunk, SnapshotManifest } from './snapshot/manifest.js'
+export type { SnapshotSummary, SnapshotVerdict } from './replica/snapshots/inspect-snapshots.js'
+export type { LongWork, Progress } from './snapshot/progress.js'

@@ -4,14 +4,14 @@ import { Operations } from './operations.js'
 import { parameter } from './route.js'
 import type { Route } from './route.js'
 import { partitionOf } from './status-routes.js'
-import type { AdminSubject } from './subject.js'
+import type { AdminSubject, SnapshotWork } from './subject.js'
 
 const waitMsMax = 60_000
 
 /** Work that takes its time is answered at once with 202 and an operation to ask for. */
 export function operationRoutes(subject: AdminSubject): readonly Route[] {
   const operations = new Operations()
-  const begin = (kind: 'snapshot' | 'compact', summary: string): Route => ({
+  const begin = (kind: SnapshotWork, summary: string): Route => ({
     method: 'post',
     path: `/v1/partitions/:partition::${kind}`,
     role: 'operator',
@@ -26,6 +26,9 @@ export function operationRoutes(subject: AdminSubject): readonly Route[] {
   return [
     begin('snapshot', 'Takes a snapshot of a partition on this node.'),
     begin('compact', 'Removes the log that the newest snapshot covers, on this node.'),
+    begin('verify-snapshots', 'Reads and checks every byte of the snapshots on this node.'),
+    begin('backup', 'Brings the backup up to now, on the leader of the partition.'),
+    ...storageRoutes(subject),
     {
       method: 'get',
       path: '/v1/operations',
@@ -43,6 +46,51 @@ export function operationRoutes(subject: AdminSubject): readonly Route[] {
       role: 'observer',
       summary: 'One of them; `?wait=30s` waits for its end.',
       handle: (request) => operations.get(parameter(request, 'id') ?? '', waitOf(request)),
+    },
+  ]
+}
+
+function storageRoutes(subject: AdminSubject): readonly Route[] {
+  const named = (request: AdminRequest): string =>
+    partitionOf(subject, parameter(request, 'partition')).partition
+  const report = async (): Promise<object> => ({
+    repairs: subject.repairs().list(),
+    aside: await subject.repairs().damagedFiles(),
+  })
+  return [
+    {
+      method: 'get',
+      path: '/v1/partitions/:partition/snapshots',
+      role: 'observer',
+      summary: 'The snapshots on this node, the newest first.',
+      handle: async (request) => ({ snapshots: await subject.work('snapshots', named(request)) }),
+    },
+    {
+      method: 'get',
+      path: '/v1/repairs',
+      role: 'observer',
+      summary: 'What was damaged on this node, how far it is back, and what was put aside.',
+      handle: report,
+    },
+    {
+      method: 'post',
+      path: '/v1/partitions/:partition::repair',
+      role: 'admin',
+      call: 'repair',
+      summary: 'Begins to replace what this node holds of a partition by a copy from the others.',
+      handle: (request, reply) => {
+        subject.repairs().replace(named(request))
+        reply.code(202)
+        return report()
+      },
+    },
+    {
+      method: 'delete',
+      path: '/v1/repairs/aside',
+      role: 'admin',
+      call: 'forget-damaged',
+      summary: 'Removes what was put aside on this node.',
+      handle: async () => ({ aside: await subject.repairs().forget() }),
     },
   ]
 }

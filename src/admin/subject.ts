@@ -8,6 +8,8 @@ import type { MetricsRegistry } from '../telemetry/registry.js'
 
 import type { ConsolePages } from './pages.js'
 
+export type SnapshotWork = 'snapshot' | 'snapshots' | 'verify-snapshots' | 'compact' | 'backup'
+
 /** The node that a listener speaks for. Its values are plain: they become JSON as they are. */
 export interface AdminSubject {
   readonly health: HealthChecks
@@ -34,7 +36,14 @@ export interface AdminSubject {
   /** The option of that name. */
   readonly durability: 'strict' | 'group'
   /** Work on this node's replica of a partition, which may take minutes. */
-  work(kind: 'snapshot' | 'compact', partition: string): Promise<unknown>
+  work(kind: SnapshotWork, partition: string): Promise<unknown>
+  /** What the node does about damaged data of its own. */
+  repairs(): {
+    list(): readonly object[]
+    damagedFiles(): Promise<readonly object[]>
+    forget(): Promise<readonly object[]>
+    replace(partition: string): void
+  }
   /** Where the guard writes. */
   readonly auditFile: string
   /** What helps somebody who looks at the node from outside. */

@@ -162,6 +162,8 @@ export const errorCodes = {
   ERR_TRANSFER_REFUSED: row('refused', 'the chosen replica cannot take the leadership over'),
   ERR_TRANSFER_TOO_SOON: row('later', 'the leader leads for too short a time to hand over'),
   // Snapshots
+  ERR_BACKUP_FOREIGN: row('refused', 'the backup holds another history under the same names'),
+  ERR_BACKUP_UNAVAILABLE: row('later', 'the directory or bucket of a backup cannot be used'),
   ERR_BACKUP_INCOMPLETE: row('refused', 'the backup does not reach the entry that is wanted'),
   ERR_SNAPSHOT_CORRUPT: row('refused', 'a snapshot is not whole, or its bytes do not verify'),
   ERR_SNAPSHOT_REFUSED: row(

@@ -19,9 +19,14 @@ export async function askEachNode<Answer>(
   flags: EachNodeFlags,
   context: CommandContext,
 ): Promise<readonly NodeAnswer<Answer>[]> {
-  const answers = await Promise.all(
+  const all = await Promise.all(
     flags.endpoints.map((endpoint) => askNode<Answer>(endpoint, operation, flags, context)),
   )
+  // A partition need not be on every node.
+  const holders = all.filter(
+    (each) => 'answer' in each || each.error.code !== 'ERR_PARTITION_UNKNOWN',
+  )
+  const answers = holders.length > 0 ? holders : all
   if (answers.some((each) => 'error' in each)) context.exitCode = exitCodes.failed
   return answers
 }
@@ -41,6 +46,7 @@ export function printAnswers<Answer>(
     'error' in each ? [] : rowsOf(each.answer).map((row) => [each.endpoint, ...row]),
   )
   if (rows.length > 0) output.line(formatTable(['node', ...head], rows, output, head.slice(0, 2)))
+  else if (answers.some((each) => 'answer' in each)) output.note('there are none yet')
   for (const each of answers) {
     if ('error' in each) output.note(`${each.endpoint}: ${each.error.message} (${each.error.code})`)
   }

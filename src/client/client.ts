@@ -191,6 +191,7 @@ export class Client {
       {
         partition: partition ?? '',
         isRetriedByNode: partition === null,
+        isForOneNode: partition !== null,
         write: (writer, tag) => writeOperate(writer, tag, operation, on),
       },
       options,

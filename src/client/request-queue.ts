@@ -26,6 +26,8 @@ export interface RepeatableRequest {
   readonly isOnce?: boolean
   /** The node itself tries until the deadline: what it refuses for a while is told, under the node's own code. */
   readonly isRetriedByNode?: boolean
+  /** It is about the node that it reaches: whatever that one says is the answer. */
+  readonly isForOneNode?: boolean
   write(writer: FrameWriter, tag: RequestTag): void
 }
 
@@ -104,7 +106,12 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
       return
     }
     const hasGivenUp = request.isRetriedByNode && next === 'here' && !connection.ended
-    if (next === 'nobody' || hasGivenUp || (request.isOnce && !isElsewhere(error))) {
+    if (
+      next === 'nobody' ||
+      request.isForOneNode ||
+      hasGivenUp ||
+      (request.isOnce && !isElsewhere(error))
+    ) {
       request.end(error)
       return
     }
@@ -186,6 +193,10 @@ class Request implements PendingRequest {
 
   get isOnce(): boolean {
     return this.#repeatable.isOnce ?? false
+  }
+
+  get isForOneNode(): boolean {
+    return this.#repeatable.isForOneNode ?? false
   }
 
   get isRetriedByNode(): boolean {

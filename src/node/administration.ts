@@ -31,7 +31,8 @@ import { diagnose } from './observe/diagnostics.js'
 import { DiskSpace } from './disk-space.js'
 import { EventLoopLag } from './observe/event-loop-lag.js'
 import { factsOf } from './observe/facts.js'
-import type { LogRepair } from './recovery/log-repairs.js'
+import type { NodeRepairs } from './operate-repairs.js'
+import { replicaOperations } from './partitions/client-service.js'
 import { BusiestPartitions, nodeSamples } from './observe/node-metrics.js'
 import { findUnsafeMounts } from './observe/mounts.js'
 import { partitionMoves } from './observe/partition-moves.js'
@@ -64,7 +65,7 @@ export interface NodeView extends Pick<ClusterWatchPorts, 'cluster' | 'call' | '
   /** Partitions whose logs are being recovered. */
   opening(): readonly string[]
   /** Partitions whose data come back from the others. */
-  repairs(): readonly LogRepair[]
+  repairs(): NodeRepairs
   /** How long the syncs of each open log took. */
   syncTimes(): Iterable<readonly TimeCount[]>
 }
@@ -208,7 +209,10 @@ export class Administration {
 
   #look(status: NodeStatus): Facts {
     const { node, isInsecure } = this.#view
-    const repairing = this.#view.repairs().filter(({ state }) => state !== 'done')
+    const repairing = this.#view
+      .repairs()
+      .list()
+      .filter(({ state }) => state !== 'done')
     return {
       node,
       isInsecure,
@@ -293,7 +297,11 @@ export class Administration {
       pauseSnapshots: (partition, why) => {
         this.#view.partition(partition)?.snapshots.pause(why)
       },
-      work: (kind, partition) => this.#view.partition(partition)?.[kind]() ?? Promise.resolve(),
+      work: async (kind, name) => {
+        const partition = this.#view.partition(name)
+        return partition && (await replicaOperations[kind]?.(partition))
+      },
+      repairs: () => this.#view.repairs(),
     }
   }
 }

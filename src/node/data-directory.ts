@@ -1,7 +1,8 @@
-import { mkdir, rm, stat, writeFile } from 'node:fs/promises'
+import { mkdir, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../base/errors.js'
+import { makingRoom } from '../snapshot/disk-error.js'
 
 /** Makes a node's directory if it is missing, for its owner alone, and proves that it can be written, before anything depends on it.
  *  @throws ERR_NOT_WRITABLE with path, errno and syscall. */
@@ -9,7 +10,11 @@ export async function prepareDataDirectory(directory: string): Promise<void> {
   const probe = path.join(directory, '.write_probe')
   try {
     await makeDirectories(path.resolve(directory))
-    await writeFile(probe, 'clustor\n')
+    // Only a node that runs can cut its logs.
+    await makingRoom(
+      () => writeFile(probe, 'clustor\n'),
+      () => shrinkReserve(reserveFileIn(directory)),
+    )
     await rm(probe)
   } catch (cause) {
     const { code, syscall, message } = cause as NodeJS.ErrnoException
@@ -22,6 +27,18 @@ export async function prepareDataDirectory(directory: string): Promise<void> {
       },
     )
   }
+}
+
+/** Space that is given up when the disk is full. */
+export const reserveFileIn = (directory: string): string => path.join(directory, '.reserve')
+
+const reserveStepBytes = 256 * 1024
+
+/** Gives up a piece of it. @returns false when nothing is left. */
+export async function shrinkReserve(file: string): Promise<boolean> {
+  const bytes = (await stat(file).catch(() => null))?.size ?? 0
+  if (bytes > 0) await truncate(file, Math.max(0, bytes - reserveStepBytes))
+  return bytes > 0
 }
 
 /** Makes the directory that belongs to a partition's state machine.

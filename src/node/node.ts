@@ -210,7 +210,7 @@ export class Node {
       feeds: this.control,
       guard: this.#guard,
       opening: () => this.#partitions.opening(),
-      repairs: () => this.#partitions.repairs.list(),
+      repairs: () => this.repairs,
       syncTimes: () => this.#partitions.syncTimes(),
     })
   }

@@ -51,8 +51,7 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   membershipRestored?(configuration: MembershipConfiguration, index: LogIndex): void
   /** Entries are about to be removed from the log for good: what others know only from replaying them must be kept elsewhere. */
   beforeCut?(): Promise<void>
-  /** Whether the disk is four fifths full: nothing is kept for members that lag then. */
-  isDiskShort?(): boolean
+  readonly disk?: ReplicaDisk
   readonly ticks: TickDriver
   readonly random: Random
   readonly settings: ReplicaSettings
@@ -83,4 +82,12 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   ): void
   /** The replica stopped by itself and will not go on: a poisoned log, an apply fault, a broken invariant. */
   onStopped?(error: ClustorError): void
+}
+
+/** What the node knows of the disk under its replicas. */
+export interface ReplicaDisk {
+  /** Whether it is four fifths full. */
+  readonly isShort: boolean
+  /** Sets space aside for the snapshot that lets so much log be cut. */
+  reserveFor(logBytes: number): void
 }

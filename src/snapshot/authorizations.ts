@@ -1,6 +1,7 @@
 /** `snapshots/authorizations.log`: which snapshots allowed the log to be cut, each line chained to the one before it. */
 import { createHash } from 'node:crypto'
 
+import type { Files } from './files.js'
 import { toHex } from './manifest.js'
 
 export interface Authorization {
@@ -12,10 +13,45 @@ export interface Authorization {
   readonly chain_hash: string
 }
 
+type Authorized = Pick<
+  Authorization,
+  'manifest_id' | 'base_index' | 'manifest_hash' | 'recorded_at_ms'
+>
+
+/** Appends to the file, one call at a time. It grows for years, so it is read only once, and after a write that failed. */
+export class AuthorizationLog {
+  readonly #files: Files
+  readonly #path: string
+  #last: Authorization | undefined
+
+  constructor(files: Files, path: string) {
+    this.#files = files
+    this.#path = path
+  }
+
+  async append(snapshot: Authorized): Promise<void> {
+    const next = nextAuthorization(this.#last ?? (await this.#recover()), snapshot)
+    this.#last = undefined
+    await this.#files.append(this.#path, lineOf(next))
+    this.#last = next
+  }
+
+  /** Removes a torn line, behind which no other could be read. @returns the last whole one. */
+  async #recover(): Promise<Authorization | undefined> {
+    const text = (await this.#files.read(this.#path))?.toString() ?? ''
+    const known = readAuthorizations(text)
+    const whole = known.map(lineOf).join('')
+    if (whole !== text) await this.#files.replace(this.#path, whole)
+    return known.at(-1)
+  }
+}
+
+const lineOf = (authorization: Authorization): string => `${JSON.stringify(authorization)}\n`
+
 /** The line after `previous`. */
 export function nextAuthorization(
   previous: Authorization | undefined,
-  snapshot: Pick<Authorization, 'manifest_id' | 'base_index' | 'manifest_hash' | 'recorded_at_ms'>,
+  snapshot: Authorized,
 ): Authorization {
   const link = { ...snapshot, auth_seq: (previous?.auth_seq ?? 0) + 1 }
   return { ...link, chain_hash: chainHash(previous?.chain_hash, link) }
@@ -37,16 +73,17 @@ export function chainHash(
 export function readAuthorizations(text: string): readonly Authorization[] {
   const lines: Authorization[] = []
   for (const line of text.split('\n')) {
-    const found = parse(line)
-    if (found === null || chainHash(lines.at(-1)?.chain_hash, found) !== found.chain_hash) break
+    const found = parseAfter(lines.at(-1), line)
+    if (found === null) break
     lines.push(found)
   }
   return lines
 }
 
-function parse(line: string): Authorization | null {
+function parseAfter(previous: Authorization | undefined, line: string): Authorization | null {
   try {
-    return JSON.parse(line) as Authorization | null
+    const found = JSON.parse(line) as Authorization
+    return chainHash(previous?.chain_hash, found) === found.chain_hash ? found : null
   } catch {
     return null
   }

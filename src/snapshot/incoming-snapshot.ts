@@ -20,8 +20,9 @@ export class IncomingSnapshot {
   readonly snapshot: StoredSnapshot
   readonly #files: Files
   readonly #missing: Set<number>
+  #missingBytes = 0
 
-  /** Begins a transfer, or goes on with one of the same content.
+  /** Begins a transfer, or goes on with one of the same content; others are forgotten.
    *  @throws as `openSnapshot`, before anything is written. */
   static async begin(
     manifest: SnapshotManifest,
@@ -30,9 +31,10 @@ export class IncomingSnapshot {
     const parent = join(directory, 'incoming')
     const own = join(parent, manifest.content_hash.slice(2))
     const snapshot = await openSnapshot(own, manifest, { files, keys, owner })
+    await removeTransfers(files, directory, manifest.content_hash)
     await files.makeDirectory(parent)
     await files.makeDirectory(own)
-    await files.write(join(own, manifestFile), Buffer.from(`${JSON.stringify(manifest)}\n`))
+    await files.replace(join(own, manifestFile), `${JSON.stringify(manifest)}\n`)
     const present = new Set(await files.list(own))
     const missing = new Set(manifest.chunks.keys())
     for (const position of manifest.chunks.keys()) {
@@ -48,6 +50,8 @@ export class IncomingSnapshot {
     this.snapshot = snapshot
     this.#files = files
     this.#missing = missing
+    for (const position of missing)
+      this.#missingBytes += snapshot.manifest.chunks[position]?.len ?? 0
   }
 
   /** Positions of the chunks that are not here, in order. */
@@ -57,16 +61,14 @@ export class IncomingSnapshot {
 
   /** Bytes that are here, of all. */
   get progress(): { readonly bytes: number; readonly totalBytes: number } {
-    const { chunks } = this.snapshot.manifest
-    const missingBytes = this.missing.reduce((sum, at) => sum + (chunks[at]?.len ?? 0), 0)
-    return { bytes: this.snapshot.bytes - missingBytes, totalBytes: this.snapshot.bytes }
+    return { bytes: this.snapshot.bytes - this.#missingBytes, totalBytes: this.snapshot.bytes }
   }
 
   /** Keeps a chunk as it came. @throws ERR_SNAPSHOT_CORRUPT when it is another one. */
   async put(position: number, stored: Uint8Array): Promise<void> {
-    this.snapshot.checkChunk(position, stored)
+    const plain = this.snapshot.checkChunk(position, stored)
     await this.#files.write(join(this.snapshot.directory, chunkFile(position)), stored)
-    this.#missing.delete(position)
+    if (this.#missing.delete(position)) this.#missingBytes -= plain.length
   }
 
   /** All of it is here: the names of its files are durable, too, from here on. */
@@ -78,7 +80,7 @@ export class IncomingSnapshot {
 
 const isWhole = async (snapshot: StoredSnapshot, position: number): Promise<boolean> => {
   try {
-    snapshot.checkChunk(position, await snapshot.storedChunk(position))
+    await snapshot.verifiedChunk(position)
     return true
   } catch {
     return false

@@ -48,7 +48,7 @@ export function chunkKey(
     if (keys !== null && at >= 0) {
       return Promise.resolve(createSecretKey(derive(keyAt(keys.bytes, at), salt, 'snapshot-chunk')))
     }
-    const message = `the snapshot is encrypted under data key epoch ${dekEpoch}, which the key ring does not hold`
+    const message = `the data are encrypted under data key epoch ${dekEpoch}: name a key file that holds it (keysFile, --keys)`
     throw new ClustorError('ERR_KEY_UNKNOWN_EPOCH', message, { fields: { epoch: dekEpoch } })
   })
 }

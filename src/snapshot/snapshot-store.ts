@@ -1,4 +1,4 @@
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 
 import { ClustorError } from '../base/errors.js'
@@ -6,8 +6,10 @@ import type { LogIndex } from '../base/ids.js'
 import { invariant } from '../base/invariant.js'
 import type { Current } from '../wal/current-log.js'
 import type { KeyRing } from '../wal/key-ring.js'
-import { nextAuthorization, readAuthorizations } from './authorizations.js'
+import { AuthorizationLog } from './authorizations.js'
 import { logBehind, readCurrent, writeCurrent } from './current-file.js'
+import { filesMakingRoom, makingRoom } from './disk-error.js'
+import type { FreeSome } from './disk-error.js'
 import type { Files } from './files.js'
 import { IncomingSnapshot, removeTransfers, unfinishedTransfer } from './incoming-snapshot.js'
 import type { SnapshotManifest } from './manifest.js'
@@ -28,6 +30,14 @@ export interface SnapshotStoreOptions {
   readonly nowMs: () => number
   /** Whole snapshots that stay, the newest one included; at least 1. */
   readonly keptMax: number
+  /** Asked when the disk is full and no older snapshot is left to give way. */
+  readonly spendReserve?: FreeSome | undefined
+}
+
+interface TakeOptions {
+  readonly signal?: AbortSignal | undefined
+  /** Hears of the bytes of each chunk that was read back. */
+  readonly onVerified?: (bytes: number) => void
 }
 
 /** The snapshots of one partition on disk. One call that changes something at a time.
@@ -41,15 +51,16 @@ export class SnapshotStore {
   /** Where `snapshots` and `incoming` are. */
   readonly #snapshotVolume: string
   readonly #snapshots: string
+  readonly #authorizations: AuthorizationLog
   /** Names of snapshots that peers are pulling. */
   readonly #pinned = new Map<string, number>()
+  /** Names of older snapshots that have given some of their space to a new one. */
+  readonly #spent = new Set<string>()
   #current: Current
   #newest: StoredSnapshot | null
   #changing: Promise<unknown> = Promise.resolve()
   #expected: StoredSnapshot | null = null
   #damaged: string | null = null
-  /** Text of the file. */
-  #authorizations = ''
 
   /** Reads what counts. Changes nothing: the partition's lock may be somebody else's.
    *  @throws ERR_LOG_CORRUPT, ERR_FORMAT_NEWER for `current.json`; as `openSnapshot` for the snapshot that it names. */
@@ -58,15 +69,18 @@ export class SnapshotStore {
     const current = await readCurrent(files, directory)
     const store = new SnapshotStore(options, current)
     if (current.snapshot !== null) store.#newest = await store.find(current.snapshot)
-    store.#authorizations = (await files.read(store.#authorizationsFile))?.toString() ?? ''
     return store
   }
 
   private constructor(options: SnapshotStoreOptions, current: Current) {
-    this.#options = options
+    this.#options = { ...options, files: filesMakingRoom(options.files, () => this.#freeSome()) }
     this.#walVolume = current.walVolume ?? options.directory
     this.#snapshotVolume = current.snapshotVolume ?? options.directory
     this.#snapshots = join(this.#snapshotVolume, 'snapshots')
+    this.#authorizations = new AuthorizationLog(
+      options.files,
+      join(this.#snapshots, 'authorizations.log'),
+    )
     this.#current = current
     this.#newest = null
   }
@@ -92,14 +106,37 @@ export class SnapshotStore {
     return isDeepStrictEqual(found, this.#current)
   }
 
-  /** Removes what a crash left behind and what nobody needs any more. Needs the partition's lock. */
+  /** Removes what a crash left behind and what nobody needs any more. Needs the partition's lock; nothing may be under way. */
   async sweep(): Promise<void> {
+    const { files } = this.#options
+    if ((await files.list(this.#successor)).length > 0) await files.remove(this.#successor)
+    await this.#removeOldLogs()
+    await this.#removeSnapshots()
+  }
+
+  /** Makes room on a full disk: only the newest snapshot stays, and those that are being read. */
+  removeOlder(): Promise<void> {
+    return this.#oneAtATime(() => this.#removeSnapshots(1))
+  }
+
+  /** Gives up one file of an older snapshot, the manifest first, or else a piece of the reserve. */
+  async #freeSome(): Promise<boolean> {
+    const { files, spendReserve } = this.#options
+    const newest = this.#current.snapshot ?? ''
+    const older = (await this.names()).find((name) => name < newest && !this.#pinned.has(name))
+    if (older === undefined) return (await spendReserve?.()) ?? false
+    this.#spent.add(older)
+    const directory = join(this.#snapshots, older)
+    await files.remove(join(directory, (await files.list(directory)).at(-1) ?? '.'))
+    return true
+  }
+
+  async #removeOldLogs(): Promise<void> {
     const { files } = this.#options
     for (const name of await files.list(this.#walVolume)) {
       const isOldLog = /^wal(-\d+)?$/.test(name) && name !== this.#current.log
       if (isOldLog) await files.remove(join(this.#walVolume, name))
     }
-    await this.#removeSnapshots()
   }
 
   /** Whether the snapshot that counts is known to be damaged: another one is to take its place. */
@@ -108,26 +145,29 @@ export class SnapshotStore {
   }
 
   /** A snapshot does not verify any more. */
-  noteDamage({ name }: StoredSnapshot): void {
-    this.#damaged = name
+  noteDamage({ name }: Pick<StoredSnapshot, 'name'>): void {
+    if (name === this.#newest?.name) this.#damaged = name
   }
 
   /** Writes a snapshot, reads it back, and makes it the one that counts; one of the same entry is there already.
    *  @throws what the source throws; ERR_ABORTED; ERR_SNAPSHOT_CORRUPT when the disk does not give back what was written; what
    *  the file system says. The snapshot before still counts then. */
-  async take(source: SnapshotSource, signal?: AbortSignal): Promise<StoredSnapshot> {
+  async take(
+    source: SnapshotSource,
+    { signal, onVerified }: TakeOptions = {},
+  ): Promise<StoredSnapshot> {
     const { files, owner, keys, nowMs } = this.#options
     const name = snapshotName(source.index, source.term)
     if (this.#newest?.name === name && !this.isDamaged) return this.#newest
     // Its name may be that of a damaged one, or of one that is being installed meanwhile.
-    const directory = join(this.#snapshots, 'successor')
+    const directory = this.#successor
     await files.makeDirectory(this.#snapshots)
     await files.remove(directory)
     try {
       const context = { files, owner, keys: keys(), nowMs: nowMs(), signal }
       await writeSnapshot(directory, source, context)
       const written = await this.#openIn(directory)
-      await written.verify()
+      await written.verify(onVerified)
       return await this.#oneAtATime(async () => {
         if ((this.#newest?.index ?? 0) > written.index) throw overtaken(written)
         if (this.#newest?.name === name && !this.isDamaged) throw overtaken(written)
@@ -155,7 +195,6 @@ export class SnapshotStore {
   async receive(manifest: SnapshotManifest): Promise<IncomingSnapshot> {
     const { files, owner, keys } = this.#options
     const directory = this.#snapshotVolume
-    await removeTransfers(files, directory, manifest.content_hash)
     return await IncomingSnapshot.begin(manifest, { files, directory, owner, keys: keys() })
   }
 
@@ -204,7 +243,7 @@ export class SnapshotStore {
     invariant(received !== null, 'P6')
     await this.adopt(received)
     this.#expected = null
-    await this.sweep()
+    await this.#removeOldLogs()
   }
 
   /** Makes a snapshot that was received the one that counts, and with it the log that begins behind it.
@@ -224,10 +263,15 @@ export class SnapshotStore {
     })
   }
 
-  /** Whole snapshots, the newest first; those that do not verify are passed over. */
-  async list(): Promise<readonly StoredSnapshot[]> {
+  /** Of the snapshots on disk, the oldest first. */
+  async names(): Promise<readonly string[]> {
     const names = await this.#options.files.list(this.#snapshots)
-    const found = names.filter((name) => /^\d+-\d+$/.test(name)).reverse()
+    return names.filter((name) => /^\d+-\d+$/.test(name))
+  }
+
+  /** Whole snapshots, the newest first; those whose manifests do not verify are passed over. */
+  async list(): Promise<readonly StoredSnapshot[]> {
+    const found = (await this.names()).toReversed()
     const opened = await Promise.all(found.map((name) => this.find(name).catch(() => null)))
     return opened.filter((snapshot) => snapshot !== null)
   }
@@ -249,7 +293,7 @@ export class SnapshotStore {
   }
 
   /** Keeps a snapshot, whatever comes after it, until the returned function is called. */
-  pin({ name }: StoredSnapshot): () => void {
+  pin({ name }: Pick<StoredSnapshot, 'name'>): () => void {
     this.#pinned.set(name, (this.#pinned.get(name) ?? 0) + 1)
     return () => {
       const count = (this.#pinned.get(name) ?? 1) - 1
@@ -258,8 +302,9 @@ export class SnapshotStore {
     }
   }
 
-  get #authorizationsFile(): string {
-    return join(this.#snapshots, 'authorizations.log')
+  /** Where a snapshot is written, until it is whole. */
+  get #successor(): string {
+    return join(this.#snapshots, 'successor')
   }
 
   #oneAtATime<Result>(work: () => Promise<Result>): Promise<Result> {
@@ -268,17 +313,13 @@ export class SnapshotStore {
     return done
   }
 
-  async #authorize({ manifest }: StoredSnapshot): Promise<void> {
-    const { files, nowMs } = this.#options
+  #authorize({ manifest }: StoredSnapshot): Promise<void> {
     const { manifest_id, base_index, content_hash: manifest_hash } = manifest
-    const known = readAuthorizations(this.#authorizations)
-    const link = { manifest_id, base_index, manifest_hash, recorded_at_ms: nowMs() }
-    const line = `${JSON.stringify(nextAuthorization(known.at(-1), link))}\n`
-    const whole = known.map((each) => `${JSON.stringify(each)}\n`).join('')
-    // What a crash tore is replaced: behind it no line could be read.
-    if (whole === this.#authorizations) await files.append(this.#authorizationsFile, line)
-    else await files.replace(this.#authorizationsFile, whole + line)
-    this.#authorizations = whole + line
+    const link = { manifest_id, base_index, manifest_hash, recorded_at_ms: this.nowMs() }
+    return makingRoom(
+      () => this.#authorizations.append(link),
+      () => this.#freeSome(),
+    )
   }
 
   async #flip(log: string, snapshot: StoredSnapshot): Promise<void> {
@@ -290,14 +331,15 @@ export class SnapshotStore {
   }
 
   /** Removes what is newer than the one that counts, which a crash left behind, and what is too old. */
-  async #removeSnapshots(): Promise<void> {
-    const { files, keptMax } = this.#options
-    const names = (await files.list(this.#snapshots)).filter((name) => /^\d+-\d+$/.test(name))
+  async #removeSnapshots(keptMax = this.#options.keptMax): Promise<void> {
+    const { files } = this.#options
+    const names = await this.names()
     const newest = this.#current.snapshot ?? ''
-    const kept = names.filter((name) => name <= newest).slice(-keptMax)
+    const kept = names.filter((name) => name <= newest && !this.#spent.has(name)).slice(-keptMax)
     for (const name of names) {
       if (kept.includes(name) || this.#pinned.has(name)) continue
-      await files.remove(join(this.#snapshots, basename(name)))
+      await files.remove(join(this.#snapshots, name))
+      this.#spent.delete(name)
     }
   }
 }

@@ -99,7 +99,10 @@ class ChunkWriter {
     try {
       for await (const chunk of inChunks(part)) {
         signal?.throwIfAborted()
-        writes.push(this.#add(chunk))
+        const write = this.#add(chunk)
+        // It is awaited in its turn; a failure before that must not end the process as an unhandled one.
+        write.catch(() => undefined)
+        writes.push(write)
         if (writes.length >= writesMax) await writes.shift()
       }
     } finally {

@@ -80,11 +80,14 @@ export class StoredSnapshot {
     return this.#chunks(this.#replicaChunkCount, this.manifest.chunks.length)
   }
 
-  /** Reads every byte. @throws as `machineState`. */
-  async verify(): Promise<void> {
+  /** Reads every byte. @param onRead hears of each chunk's bytes. @throws as `machineState`. */
+  async verify(onRead?: (bytes: number) => void): Promise<void> {
     const unread = this.manifest.chunks.keys()
     const readOn = async (): Promise<void> => {
-      for (const position of unread) this.checkChunk(position, await this.storedChunk(position))
+      for (const position of unread) {
+        const plain = this.checkChunk(position, await this.storedChunk(position))
+        onRead?.(plain.length)
+      }
     }
     await Promise.all(Array.from({ length: readsMax }, readOn))
   }
@@ -94,6 +97,13 @@ export class StoredSnapshot {
     const bytes = await this.#files.read(join(this.directory, chunkFile(position)))
     if (bytes === null) throw this.#missing(position)
     return bytes
+  }
+
+  /** The same for those who pass it on. @throws ERR_SNAPSHOT_CORRUPT when it has rotted. */
+  async verifiedChunk(position: number): Promise<Buffer> {
+    const stored = await this.storedChunk(position)
+    this.checkChunk(position, stored)
+    return stored
   }
 
   /** @throws ERR_SNAPSHOT_CORRUPT when these are not the bytes of this chunk. */

@@ -75,6 +75,8 @@ export interface PartitionFacts {
   /** On a leader: the fence epoch with which it is frozen, and why its members are not as wanted. */
   readonly frozen: number | null
   readonly placementWaitsFor: string | null
+  /** Why the last round of the backup failed. */
+  readonly backupError: string | null
 }
 
 /** What a replica lacks. */

@@ -219,6 +219,14 @@ export const reasonTable = {
       `Snapshots of ${partition} are paused on ${node}, and its log grows: ${value}`,
     help: 'Enable them at `/admin/snapshot-throttle`, or take one with `clustor snapshot create --partition PARTITION`.',
   }),
+  'backup-failed': row({
+    meaning: 'The last round of the backup of a partition failed.',
+    check: null,
+    errors: ['ERR_BACKUP_FOREIGN', 'ERR_BACKUP_UNAVAILABLE'],
+    find: inPartitions(({ backupError }) => backupError),
+    sentence: ({ partition, value }, node) => `${node} cannot back up ${partition}: ${value}`,
+    help: 'Mend the cause, then try it with `clustor backup create --partition PARTITION`.',
+  }),
   'event-loop-lag': row({
     meaning: 'The event loop was more than 250 ms late within the last minute.',
     check: null,

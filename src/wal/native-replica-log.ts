@@ -100,11 +100,7 @@ class NativeReplicaLog implements ReplicaLog {
   }
 
   decode(bytes: Uint8Array): FrameBatch {
-    try {
-      return { range: toEntryRange(loadAddon().parseFrames(bytes)), bytes }
-    } catch (error) {
-      throw toClustorError(error)
-    }
+    return decodeFrames(bytes)
   }
 
   payload(batch: FrameBatch, position: number): Uint8Array {
@@ -250,3 +246,12 @@ function placePayloads(bytes: Uint8Array, payloads: readonly Uint8Array[]): void
 
 const toTriple = ({ term, vote, commitIndex }: HardState): Float64Array =>
   Float64Array.of(term, vote, commitIndex)
+
+/** Checks frames that came from elsewhere; it needs no open log. @throws as `ReplicaLog.decode`. */
+export function decodeFrames(bytes: Uint8Array): FrameBatch {
+  try {
+    return { range: toEntryRange(loadAddon().parseFrames(bytes)), bytes }
+  } catch (error) {
+    throw toClustorError(error)
+  }
+}

@@ -93,3 +93,12 @@ export interface ReplicaLog {
   /** Commits what was persisted, fails what cannot be, each before the promise resolves; releases the directory. */
   close(): Promise<void>
 }
+
+/** One write, for callers that wait for it. */
+export const persist = (log: ReplicaLog, write: LogWrite): Promise<void> =>
+  new Promise((resolve, reject) => {
+    log.persist(write, (error) => {
+      if (error === null) resolve()
+      else reject(error)
+    })
+  })

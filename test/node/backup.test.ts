@@ -1,4 +1,4 @@
-import { existsSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, rmSync, statfsSync } from 'node:fs'
 import { join } from 'node:path'
 
 import test from 'ava'
@@ -132,4 +132,80 @@ test('a cluster that went back to its backup is backed up as it went on, not as 
   await restoreBackup({ ...what, to, newCluster: 'again' })
   const clone = await start(t, { dataDir: to, cluster: 'again' })
   t.is(await keysOf(clone.partition), 15)
+})
+
+/** A node of the cluster `shop`, and how its backup is restored. */
+function shop(t: ExecutionContext) {
+  const directory = temporaryDirectory(t)
+  const from = join(directory, 'backup')
+  const names = { cluster: 'shop', partition: 'orders', newCluster: 'again' }
+  return {
+    member: { dataDir: join(directory, 'n1'), cluster: 'shop', backupTo: from, logKeepBytes: 0 },
+    restore: { ...names, from, to: join(directory, 'new') },
+  }
+}
+
+test('a backup takes nothing from a cluster that was put back to an earlier day, or founded anew under its name', async (t) => {
+  const { member, restore } = shop(t)
+  await (await start(t, member)).node.close()
+  const yesterday = `${member.dataDir}.copy`
+  cpSync(member.dataDir, yesterday, { recursive: true })
+  const first = await start(t, member)
+  const lastIndex = await put(first.partition, 0, 2)
+  await first.partition.snapshots.backUp()
+  await first.node.close()
+
+  for (const [dataDir, message] of [
+    [yesterday, /does not have/],
+    [restore.to, /another cluster/],
+  ] as const) {
+    const { node, partition } = await start(t, { ...member, dataDir })
+    await put(partition, 10, 15)
+    await t.throwsAsync(() => partition.snapshots.backUp(), { code: 'ERR_BACKUP_FOREIGN', message })
+    await node.close()
+  }
+
+  t.like(await verifyBackup(restore.from), [{ lastIndex, damage: null }])
+})
+
+test('a log keeps what is not in the backup yet, and says so', async (t) => {
+  const { member } = shop(t)
+  const { partition } = await start(t, { ...member, backupLagMs: 3_600_000 })
+  const { bavail, blocks } = statfsSync(member.dataDir)
+  await put(partition, 0, 30)
+
+  const { keepsLog } = await partition.snapshot()
+
+  // A disk that is four fifths full keeps nothing for anybody.
+  t.is(keepsLog.includes('not in the backup'), bavail >= blocks / 5)
+  t.is(partition.status().firstIndex === 1, bavail >= blocks / 5)
+  await partition.snapshots.backUp()
+  t.true((await partition.compact()).firstIndex > 1)
+})
+
+test('a restore that is interrupted or refused leaves nothing, and one of a snapshot alone goes on behind its term', async (t) => {
+  const { member, restore } = shop(t)
+  for (let starts = 0; starts < 3; starts++) await (await start(t, member)).node.close()
+  const { partition } = await start(t, member)
+  await put(partition, 0, 2)
+  await partition.snapshots.backUp()
+  const key = new Uint8Array(32).fill(1)
+  const keys = KeyRing.fromBytes({ dek: { 1: key }, mac: { 1: key }, activeDek: 1, activeMac: 1 })
+  await t.throwsAsync(() => restoreBackup({ ...restore, keys }), { message: /not encrypted/ })
+  await partition.snapshot()
+  await partition.snapshots.backUp()
+  const stop = new AbortController()
+  const interrupted = {
+    signal: stop.signal,
+    onProgress: () => {
+      stop.abort(new Error('enough'))
+    },
+  }
+  await t.throwsAsync(() => restoreBackup({ ...restore, ...interrupted }), { message: 'enough' })
+  t.deepEqual(readdirSync(restore.to), [])
+
+  await restoreBackup(restore)
+
+  const again = await start(t, { dataDir: restore.to, cluster: 'again' })
+  t.true(again.partition.status().term > partition.status().term)
 })

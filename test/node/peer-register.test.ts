@@ -201,3 +201,18 @@ test('a peers.json without its form, or of a newer format, is refused by code', 
   writeFileSync(file, text.replace('"format": 1', '"format": 2'))
   await t.throwsAsync(open(directory), { code: 'ERR_FORMAT_NEWER' })
 })
+
+test('behind a cut a peer that was removed may still come back with a newer log, once', async (t) => {
+  const directory = temporaryDirectory(t)
+  const register = await open(directory)
+  await register.admit(two, said(1, 10))
+  register.noteMembership(configuration([1, 3]), asIndex(5))
+  register.noteMembership(configuration([1, 3], [2]), asIndex(6))
+  await register.save()
+
+  const again = await open(directory)
+  again.noteMembership(configuration([1, 3], [2]), asIndex(9))
+
+  await again.admit(two, said(1, 11))
+  t.throws(() => again.admit(two, said(1, 12)), { code: 'ERR_REPLICA_REPLACED' })
+})

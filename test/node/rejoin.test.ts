@@ -29,6 +29,7 @@ test('a node that joins takes the snapshot from the backup, and the rest from th
   const { index } = await leader.snapshot()
   await leader.snapshots.backUp()
   await put('later')
+  await leader.compact()
   t.true(leader.status().firstIndex > 20)
   const { members = {}, dataDir: beside, ...options } = cluster.options('n1', small)
   const dataDir = `${beside}-4`

@@ -60,9 +60,10 @@ test('S14: nodes whose logs rotted heal by themselves, and the command does it b
   await nodes.untilVoters('n3', 3)
   t.is(await nodes.ask(['n3'], countRows), rowCount)
 
-  const asked = await nodes.command(['repair', 'n2'], names)
+  const asked = await nodes.command(['repair', 'n2', '--wait'], names)
   t.is(asked.code, 0, asked.stderr)
-  await untilDone(nodes, 'n2', 'default')
+  t.regex(asked.stderr, /n2: default: waiting/)
+  t.regex(asked.stdout, /n2 +default .* done/)
   await nodes.untilVoters('n1', 3)
   await nodes.kill('n1')
   t.is(await nodes.ask(['n2', 'n3'], countRows), rowCount)

@@ -19,6 +19,9 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['POST /v1/partitions/{partition}:undelete', `${orders}:undelete`],
   ['POST /v1/partitions/{partition}:snapshot', '/v1/partitions/default:snapshot'],
   ['POST /v1/partitions/{partition}:compact', '/v1/partitions/default:compact'],
+  ['POST /v1/partitions/{partition}:verify-snapshots', '/v1/partitions/default:verify-snapshots'],
+  ['POST /v1/partitions/{partition}:backup', '/v1/partitions/default:backup'],
+  ['DELETE /v1/repairs/aside', '/v1/repairs/aside'],
   ['POST /v1/nodes/{node}:drain', '/v1/nodes/n3:drain'],
   ['POST /v1/nodes/{node}:resume', '/v1/nodes/n3:resume'],
   ['POST /v1/upgrade/finalize', '/v1/upgrade/finalize'],
@@ -26,6 +29,7 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['DELETE /v1/roles/{name}', `/v1/roles/${encodeURIComponent('spiffe://mesh/till')}`],
   ['POST /v1/revocations', '/v1/revocations', { serial: '0A', untilMs: Date.now() + 60_000 }],
   ['DELETE /v1/nodes/{node}', '/v1/nodes/n3'],
+  ['POST /v1/partitions/{partition}:repair', '/v1/partitions/default:repair'],
 ]
 
 /** These need keys, a fourth node or a leader that has led for a while: admin-tables.test.ts, members.test.ts and test/admin/cluster-routes.test.ts have them. */

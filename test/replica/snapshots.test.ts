@@ -294,3 +294,52 @@ test('S15: a snapshot that rots is replaced before anybody gets it', async (t) =
     [null],
   )
 })
+
+test('a transfer that outlives its leader gets the rest from the member that has the same snapshot', async (t) => {
+  const cluster = await clusterOf(t, 3)
+  const leader = await cluster.elect()
+  const away = (leader % 3) + 1
+  const next = (away % 3) + 1
+  cluster.isolate(away)
+  await proposeAll(
+    cluster,
+    leader,
+    [...letters, ...letters].map((letter) => letter.repeat(700_000)),
+  )
+  await cluster.steps(100)
+  for (const id of [leader, next]) await snapshot(cluster, id)
+  cluster.heal()
+  await cluster.until('some pieces', () => cluster.pulledPieces > 1)
+  cluster.isolate(away)
+  await Promise.all([
+    cluster.replica(leader).transferLeadership(asReplica(next)),
+    cluster.steps(50),
+  ])
+  cluster.kill(away)
+  await cluster.restart(away)
+  t.is(cluster.node(away).machine.texts.length, 0)
+
+  cluster.heal()
+  await cluster.until('caught up', () => cluster.isSettled())
+
+  t.is(cluster.status(next).role, 'leader')
+  t.deepEqual(
+    await cluster.replica(away).snapshots.list(),
+    await cluster.replica(leader).snapshots.list(),
+  )
+})
+
+test('verifying finds a manifest that has rotted, and the snapshot is taken again', async (t) => {
+  const cluster = await clusterOf(t, 1)
+  const id = await cluster.elect()
+  await proposeAll(cluster, id, letters)
+  await snapshot(cluster, id)
+  const { files } = cluster.node(id)
+  files.rot(files.paths.find((path) => path.endsWith('manifest.json')) ?? '')
+
+  const [verdict] = await cluster.replica(id).snapshots.verify()
+  t.regex(verdict?.damage ?? '', /holds no manifest/)
+
+  await cluster.steps(50)
+  t.like(await cluster.replica(id).snapshots.verify(), [{ damage: null }])
+})

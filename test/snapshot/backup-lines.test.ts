@@ -1,7 +1,7 @@
 import test from 'ava'
 
-import { chooseLine } from '../../src/snapshot/backup/partition-backup.js'
-import type { Catalogue, RestoreTarget } from '../../src/snapshot/backup/partition-backup.js'
+import { chooseLine, planRestore } from '../../src/snapshot/backup/catalogue.js'
+import type { Catalogue, RestoreTarget } from '../../src/snapshot/backup/catalogue.js'
 
 const line = (firstIndex: number, lastIndex: number, wholeMs: number | null): Catalogue => ({
   snapshots: firstIndex > 1 ? [{ key: '', index: firstIndex, term: 1 }] : [],
@@ -24,3 +24,11 @@ for (const [what, catalogues, target, expected] of rows) {
     t.is(chooseLine(catalogues, target), expected)
   })
 }
+
+test('a month of rounds can be restored', (t) => {
+  const pieces = Array.from({ length: 260_000 }, (_, at) => {
+    return { key: '', firstIndex: at + 1, lastIndex: at + 1, storedMs: at }
+  })
+
+  t.is(planRestore({ snapshots: [], pieces }, {}).pieces.length, pieces.length)
+})

@@ -231,3 +231,61 @@ async function refused(
 ): Promise<void> {
   await t.throwsAsync(() => open(files, { keys: () => ring }), { code })
 }
+
+test('a write that fails while the machine is slow fails the snapshot, and the next start removes its chunks', async (t) => {
+  const files = new MemoryFiles()
+  const store = await open(files)
+  async function* machineState(): AsyncGenerator<Uint8Array> {
+    files.crashAt(1, 'torn')
+    yield Buffer.alloc(chunkBytes)
+    await new Promise(setImmediate)
+  }
+
+  await t.throwsAsync(() => store.take({ ...source(10), machineState: machineState() }), {
+    instanceOf: Crash,
+  })
+
+  const survivors = files.restarted()
+  await (await open(survivors)).sweep()
+  t.deepEqual(survivors.paths, [])
+})
+
+test('a foreign, unsigned or changed snapshot is refused before anything of it is written', async (t) => {
+  const keys = (): KeyRing => ringOf(1)
+  const manifestOf = async (more: Partial<SnapshotStoreOptions>) =>
+    (await (await open(new MemoryFiles(), more)).take(source(10))).manifest
+  const files = new MemoryFiles()
+  const store = await open(files, { keys })
+
+  for (const manifest of [
+    await manifestOf({}),
+    await manifestOf({ keys: () => ringOf(5) }),
+    await manifestOf({ keys, owner: { ...owner, cluster: 'other' } }),
+    { ...(await manifestOf({ keys })), base_index: 11 },
+  ]) {
+    await t.throwsAsync(() => store.receive(manifest), { message: /signed|cluster other|hash/ })
+  }
+
+  t.is(files.calls, 0)
+})
+
+test('on a full disk an older snapshot gives way to a new one, and the newest never does', async (t) => {
+  let filesMax = Infinity
+  class FewFiles extends MemoryFiles {
+    override write(path: string, bytes: Uint8Array): Promise<void> {
+      if (this.paths.length < filesMax) return super.write(path, bytes)
+      return Promise.reject(Object.assign(new Error('no space'), { code: 'ENOSPC' }))
+    }
+  }
+  const files = new FewFiles()
+  const store = await open(files, { keptMax: 3 })
+  for (const index of [10, 20]) await store.take(source(index))
+
+  filesMax = files.paths.length + 1
+  await store.take(source(30))
+  t.is((await store.names()).length, 2)
+
+  filesMax = 0
+  await t.throwsAsync(() => store.take(source(40)), { code: 'ENOSPC' })
+  t.is(await contentOf(store.newest), whole(30))
+})

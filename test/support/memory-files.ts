@@ -15,7 +15,8 @@ export class MemoryFiles implements Files {
   readonly #files: Map<string, Buffer>
   /** Files whose names are not durable. */
   readonly #unsettled = new Set<string>()
-  #crash: { readonly call: number; readonly kind: CrashKind } | null = null
+  #crash: { readonly call: number; readonly kind: CrashKind; readonly onCrash: () => void } | null =
+    null
   #calls = 0
   #crashed = false
 
@@ -29,8 +30,8 @@ export class MemoryFiles implements Files {
   }
 
   /** Stops at the given changing call, counted from now on. */
-  crashAt(call: number, kind: CrashKind): void {
-    this.#crash = { call: this.#calls + call, kind }
+  crashAt(call: number, kind: CrashKind, onCrash = (): void => undefined): void {
+    this.#crash = { call: this.#calls + call, kind, onCrash }
   }
 
   /** The disk as the next start finds it. */
@@ -145,6 +146,7 @@ export class MemoryFiles implements Files {
       return
     }
     this.#crashed = true
+    this.#crash.onCrash()
     if (this.#crash.kind === 'torn') tear()
     if (this.#crash.kind === 'after') change()
     throw new Crash()

@@ -21,6 +21,7 @@ const fineOrders: PartitionFacts = {
   snapshotsPaused: null,
   frozen: null,
   placementWaitsFor: null,
+  backupError: null,
 }
 
 const fine: Facts = {
@@ -174,6 +175,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ snapshotError: 'no space' }),
     'No snapshot of orders could be taken on n1, and its log grows: no space.',
   ],
+  'backup-failed': [orders({ backupError: 'no bucket' }), 'n1 cannot back up orders: no bucket.'],
   'event-loop-lag': [
     { eventLoopLagMs: 300 },
     'The event loop of n1 was up to 300 ms late within the last minute.',

@@ -1,16 +1,19 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { InvalidArgumentError, Option } from 'commander'
 import { ClustorError } from '../../base/errors.js'
 import type { BackupContents, StoppedMember } from '../../index.js'
 import { confirm } from '../confirmation.js'
 import type { CommandContext } from '../context.js'
-import { askEachNode, printAnswers } from '../each-node.js'
+import { printAnswers } from '../each-node.js'
 import { loadEngine } from '../engine.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags, readPositive } from '../flags.js'
 import type { LogFlags } from '../log-flags.js'
 import { withKeyFile } from '../log-flags.js'
+import { progressNotes } from '../progress-notes.js'
+import { askWithProgress, workTimeoutMs } from '../snapshot-work.js'
 import { formatTable } from '../tables.js'
 
 const placeArgument = 'a directory, or s3://BUCKET/PREFIX?endpoint=URL, as in backupTo'
@@ -23,11 +26,12 @@ export function addBackup(program: Command, context: CommandContext): void {
   const creating = backup
     .command('create')
     .description('bring the backup up to now; nodes do it by themselves, too')
-  addClientFlags(creating, context).action((flags: ClientFlags) => create(flags, context))
+  addClientFlags(creating, context)
+    .setOptionValueWithSource('timeout', workTimeoutMs, 'default')
+    .action((flags: ClientFlags) => create(flags, context))
   addPlace(backup, 'list', 'say which entries can be restored').action(
     async (place: string, flags: LogFlags) => {
-      const { listBackup } = await loadEngine()
-      show(await listBackup(place), flags, context)
+      show(await listSome(place, context), flags, context)
     },
   )
   addPlace(
@@ -36,7 +40,10 @@ export function addBackup(program: Command, context: CommandContext): void {
     'read and check every byte; exit code 1 when something is damaged',
   ).action(async (place: string, flags: LogFlags) => {
     const { verifyBackup } = await loadEngine()
-    const found = await withKeyFile(flags, ({ keys }) => verifyBackup(place, { keys }))
+    const found = await withKeyFile(flags, ({ keys }) =>
+      verifyBackup(place, { keys, ...watched(flags, context) }),
+    )
+    if (found.length === 0) throw noBackup(place)
     if (found.some(({ damage }) => damage !== null)) context.exitCode = exitCodes.failed
     show(found, flags, context)
   })
@@ -50,11 +57,15 @@ export function addBackup(program: Command, context: CommandContext): void {
         .choices(Object.keys(restoring))
         .default('clone'),
     )
-    .option('--partition <name>', 'when the backup has several')
+    .option('--partition <name>', 'by default a new cluster gets all that the backup has')
     .option('--from-cluster <name>', 'when the backup has several')
     .option('--cluster <name>', 'name of the new cluster; by default the old one with -restored')
     .option('--index <index>', 'the last entry that is wanted', readPositive)
-    .option('--at <time>', 'what was stored until then, such as 2026-12-17T09:30:00Z', readTime)
+    .addOption(
+      new Option('--at <time>', 'what was stored until then, such as 2026-12-17T09:30:00Z')
+        .argParser(readTime)
+        .conflicts('index'),
+    )
     .option('--yes', 'with --as replace: do it without asking')
     .action((place: string, flags: RestoreFlags) => restoring[flags.as](place, flags, context))
 }
@@ -78,16 +89,42 @@ const addPlace = (backup: Command, name: string, description: string): Command =
     .description(description)
     .argument('<place>', placeArgument)
     .option('--keys <file>', 'key file of the cluster')
+    .option('--allow-plain', 'with --keys: accept what was stored before the cluster had keys')
     .option('--json', 'print JSON')
 
+const watched = (flags: LogFlags, { output, signal }: CommandContext) => ({
+  signal,
+  onProgress: progressNotes(output, flags),
+})
+
 async function create(flags: ClientFlags, context: CommandContext): Promise<void> {
-  const answers = await askEachNode<{ index: number }>({ operation: 'backup' }, flags, context)
+  const answers = await askLeader(flags, context)
   // Only the leader ships.
   const shipped = answers.filter((each) => 'answer' in each)
   if (shipped.length > 0) context.exitCode = exitCodes.ok
   const row = ({ index }: { index: number }): string[][] => [[String(index)]]
-  const shown = shipped.length > 0 ? shipped : answers
+  const failed = answers.filter((each) => 'error' in each && each.error.code !== 'ERR_NOT_LEADER')
+  const shown = [shipped, failed].find((some) => some.length > 0) ?? answers
   printAnswers(shown, ['last entry'], row, { flags, output: context.output })
+}
+
+/** Nobody leads during an election, which ends within a few of these pauses. */
+const election = { pauseMs: 500, pausesMax: 10 }
+
+async function askLeader(flags: ClientFlags, context: CommandContext) {
+  for (let pauses = 0; ; pauses++) {
+    const answers = await askWithProgress<{ index: number }>(
+      { operation: 'backup' },
+      flags,
+      context,
+    )
+    const codes = answers.map((each) => ('error' in each ? each.error.code : null))
+    const isLeaderless =
+      codes.includes('ERR_NOT_LEADER') &&
+      codes.every((code) => code === 'ERR_NOT_LEADER' || code === 'ERR_UNAVAILABLE')
+    if (!isLeaderless || pauses === election.pausesMax) return answers
+    await pause(election.pauseMs, undefined, { signal: context.signal })
+  }
 }
 
 function show(found: readonly BackupContents[], flags: LogFlags, { output }: CommandContext): void {
@@ -108,29 +145,31 @@ function show(found: readonly BackupContents[], flags: LogFlags, { output }: Com
 }
 
 async function clone(place: string, flags: RestoreFlags, context: CommandContext): Promise<void> {
-  const { cluster, partition } = await findOne(place, flags)
-  const newCluster = flags.cluster ?? `${cluster}-restored`
+  const chosen = await choose(place, flags, context)
+  const newCluster = flags.cluster ?? `${chosen[0].cluster}-restored`
   const { to, index, at: atMs } = flags
+  const { output } = context
   const { restoreBackup } = await loadEngine()
-  const restored = await withKeyFile(flags, ({ keys }) =>
-    restoreBackup({ from: place, cluster, partition, to, newCluster, index, atMs, keys }),
-  )
-  if (flags.json) {
-    context.output.json({ ...restored, cluster: newCluster })
-    return
+  const options = { from: place, to, newCluster, index, atMs, ...watched(flags, context) }
+  for (const { cluster, partition } of chosen) {
+    const restored = await withKeyFile(flags, ({ keys }) =>
+      restoreBackup({ ...options, cluster, partition, keys }),
+    )
+    if (flags.json) output.json({ ...restored, cluster: newCluster })
+    else output.line(`restored ${partition} up to entry ${restored.index} in ${restored.directory}`)
   }
-  context.output.line(
-    `restored ${partition} up to entry ${restored.index} in ${restored.directory}`,
-  )
-  context.output.line(
-    `start it: clustor start --cluster ${newCluster} --node-id n1 --data-dir ${to} --listen … --client-listen …`,
+  if (flags.json) return
+  const partitions = chosen.map(({ partition }) => partition).join(',')
+  const keysFile = flags.keys === undefined ? '' : ` --keys-file ${flags.keys}`
+  output.line(
+    `start it: clustor start --cluster ${newCluster} --node-id n1 --data-dir ${to} --partitions ${partitions}${keysFile} --listen … --client-listen …`,
   )
 }
 
 /** The cluster goes on under its name, with what the backup holds. */
 async function replace(place: string, flags: RestoreFlags, context: CommandContext): Promise<void> {
   assertOldCluster(flags)
-  const { cluster, partition } = await findOne(place, flags)
+  const [{ cluster, partition }] = await choose(place, flags, context)
   const { to, index, at: atMs } = flags
   const { inspectMember, replaceFromBackup } = await loadEngine()
   const replaced = await withKeyFile(flags, async ({ keys }) => {
@@ -138,7 +177,7 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
     const member = await inspectMember(options)
     for (const line of consequences(member, partition)) context.output.note(line)
     if (!flags.yes) await confirmReplacing(member, context)
-    return await replaceFromBackup(options)
+    return await replaceFromBackup({ ...options, ...watched(flags, context) })
   })
   if (flags.json) {
     context.output.json({ ...replaced, cluster })
@@ -157,11 +196,11 @@ async function rejoin(place: string, flags: RestoreFlags, context: CommandContex
     const message = 'who joins a cluster gets its newest state: leave --index and --at out'
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
-  const { cluster, partition } = await findOne(place, flags)
+  const [{ cluster, partition }] = await choose(place, flags, context)
   const { to } = flags
   const { rejoinFromBackup } = await loadEngine()
   const restored = await withKeyFile(flags, ({ keys }) =>
-    rejoinFromBackup({ from: place, cluster, partition, to, keys }),
+    rejoinFromBackup({ from: place, cluster, partition, to, keys, ...watched(flags, context) }),
   )
   if (flags.json) {
     context.output.json({ ...restored, cluster })
@@ -194,23 +233,43 @@ function confirmReplacing(
   return confirm(cluster, { input, output: stderr, signal })
 }
 
-async function findOne(place: string, flags: RestoreFlags): Promise<BackupContents> {
+async function listSome(
+  place: string,
+  { signal }: CommandContext,
+): Promise<readonly BackupContents[]> {
   const { listBackup } = await loadEngine()
-  const all = await listBackup(place)
+  const found = await listBackup(place, { signal })
+  if (found.length === 0) throw noBackup(place)
+  return found
+}
+
+const noBackup = (place: string): ClustorError =>
+  new ClustorError('ERR_NOT_FOUND', `${place} holds no backup; name the place as backupTo does`)
+
+/** Partitions of one cluster; several only for a new cluster, and not with an index, which means something else in each. */
+async function choose(
+  place: string,
+  flags: RestoreFlags,
+  context: CommandContext,
+): Promise<readonly [BackupContents, ...BackupContents[]]> {
+  const all = await listSome(place, context)
   const found = all.filter(
     ({ cluster, partition }) =>
       cluster === (flags.fromCluster ?? cluster) &&
       (flags.partition === undefined ? !partition.startsWith('_') : partition === flags.partition),
   )
-  const [only] = found
-  if (only !== undefined && found.length === 1) return only
+  const [first, ...others] = found
+  const takesSeveral = flags.as === 'clone' && flags.index === undefined
+  const isClear = others.every(({ cluster }) => takesSeveral && cluster === first?.cluster)
+  if (first !== undefined && isClear) return [first, ...others]
   const names = all.map(({ cluster, partition }) => `${cluster}/${partition}`).join(', ')
-  const message = `${place} has ${names || 'no backup'}; choose with --partition and --from-cluster`
+  const message = `${place} has ${names}; choose with --partition and --from-cluster`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message)
 }
 
 function readTime(text: string): number {
   const ms = Date.parse(text)
-  if (!Number.isNaN(ms)) return ms
+  // Date.parse makes a year of any number.
+  if (/^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(ms)) return ms
   throw new InvalidArgumentError('It must be a time such as 2026-12-17T09:30:00Z.')
 }

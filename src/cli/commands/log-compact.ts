@@ -1,13 +1,15 @@
 import type { Command } from 'commander'
 import type { CommandContext } from '../context.js'
-import { askEachNode, printAnswers } from '../each-node.js'
+import { printAnswers } from '../each-node.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags } from '../flags.js'
 import { formatSize } from '../quantities.js'
+import { askWithProgress } from '../snapshot-work.js'
 
 interface Compaction {
   readonly firstIndex: number
   readonly freedBytes: number
+  readonly keepsLog?: string
 }
 
 /** `clustor log compact`: the one command of its family that talks to running nodes. */
@@ -16,10 +18,10 @@ export function addLogCompact(log: Command, context: CommandContext): void {
     .command('compact')
     .description('cut the logs of running nodes behind their newest snapshots, as far as possible')
   addClientFlags(command, context).action(async (flags: ClientFlags) => {
-    const answers = await askEachNode<Compaction>({ operation: 'compact' }, flags, context)
-    const row = ({ firstIndex, freedBytes }: Compaction): string[][] => [
-      [String(firstIndex), formatSize(freedBytes)],
+    const answers = await askWithProgress<Compaction>({ operation: 'compact' }, flags, context)
+    const row = ({ firstIndex, freedBytes, keepsLog = '' }: Compaction): string[][] => [
+      [String(firstIndex), formatSize(freedBytes), keepsLog],
     ]
-    printAnswers(answers, ['first entry', 'freed'], row, { flags, output: context.output })
+    printAnswers(answers, ['first entry', 'freed', 'kept'], row, { flags, output: context.output })
   })
 }

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { ClustorError } from '../../client.js'
 import type { CommandContext } from '../context.js'
@@ -7,10 +8,12 @@ import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags } from '../flags.js'
 import { formatAge, formatSize } from '../quantities.js'
+import { withProgress } from '../snapshot-work.js'
 import { formatTable } from '../tables.js'
 
 interface RepairFlags extends ClientFlags {
   readonly forget?: true
+  readonly wait?: true
 }
 
 interface Repair {
@@ -33,6 +36,7 @@ export function addRepair(program: Command, context: CommandContext): void {
     .command('repair')
     .description('show what was damaged on the nodes and comes back from the others, or begin that')
     .argument('[node]', 'replace what this node holds of --partition by a copy from the others')
+    .option('--wait', 'end when every repair is done, and tell meanwhile how far they are')
     .option('--forget', 'remove what was put aside for it, on every node')
   addClientFlags(command, context).action((node: string | undefined, flags: RepairFlags) =>
     repair(node, flags, context),
@@ -52,13 +56,46 @@ async function repair(
     node === undefined
       ? { operation: flags.forget ? 'forget-damaged' : 'repairs' }
       : { operation: 'repair', node, partition }
-  const answers = await askEachNode<Report>(operation, { ...flags, partition: null }, context)
+  const first = await askEachNode<Report>(operation, { ...flags, partition: null }, context)
+  const answers = flags.wait
+    ? await withProgress(untilDone(first, flags, context), flags, context)
+    : first
   print(answers, flags, context)
   const isFound = answers.some((each) => 'answer' in each && each.answer.node === node)
   if (node === undefined || isFound) return
   context.exitCode = exitCodes.failed
   context.output.note(`none of the endpoints is node ${node}`)
 }
+
+const lookMs = 250
+
+/** Tells every state of a repair once. */
+async function untilDone(
+  first: readonly NodeAnswer<Report>[],
+  flags: RepairFlags,
+  context: CommandContext,
+): Promise<readonly NodeAnswer<Report>[]> {
+  const told = new Set<string>()
+  for (let answers = first; ;) {
+    const notes = answers.flatMap((each) => ('error' in each ? [] : notesOf(each.answer, flags)))
+    if (notes.length === 0) return answers
+    for (const note of notes.filter((each) => !told.has(each))) {
+      told.add(note)
+      context.output.note(note)
+    }
+    await pause(lookMs, undefined, { signal: context.signal })
+    answers = await askEachNode({ operation: 'repairs' }, { ...flags, partition: null }, context)
+  }
+}
+
+const notesOf = ({ node, repairs }: Report, { json }: RepairFlags): readonly string[] =>
+  repairs
+    .filter(({ state }) => state !== 'done')
+    .map((each) =>
+      json
+        ? JSON.stringify({ node, repair: each })
+        : `${node}: ${each.partition}: ${stateOf(each)}`,
+    )
 
 function print(
   answers: readonly NodeAnswer<Report>[],
@@ -85,7 +122,10 @@ function print(
   }
 }
 
-function rowOf(node: string, { partition, sinceMs, state, obstacle, damage }: Repair): string[] {
-  const how = obstacle === null ? state : `${state}: ${obstacle}`
-  return [node, partition, formatAge(Date.now() - sinceMs), how, damage]
+function rowOf(node: string, found: Repair): string[] {
+  const { partition, sinceMs, damage } = found
+  return [node, partition, formatAge(Date.now() - sinceMs), stateOf(found), damage]
 }
+
+const stateOf = ({ state, obstacle }: Repair): string =>
+  obstacle === null ? state : `${state}: ${obstacle}`

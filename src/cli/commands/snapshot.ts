@@ -5,9 +5,7 @@ import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags } from '../flags.js'
 import { formatAge, formatSize } from '../quantities.js'
-
-/** A state of gigabytes takes its time. */
-const timeoutMs = 600_000
+import { askWithProgress, workTimeoutMs } from '../snapshot-work.js'
 
 /** `clustor snapshot`: what every node keeps of a partition besides its log. */
 export function addSnapshot(program: Command, context: CommandContext): void {
@@ -16,7 +14,7 @@ export function addSnapshot(program: Command, context: CommandContext): void {
     .description('take, list and check snapshots of a partition; nodes take them by themselves too')
   const add = (name: string, description: string, run: Run): void => {
     const command = addClientFlags(snapshot.command(name).description(description), context)
-    command.setOptionValueWithSource('timeout', timeoutMs, 'default')
+    command.setOptionValueWithSource('timeout', workTimeoutMs, 'default')
     command.action((flags: ClientFlags) => run(flags, context))
   }
   add('create', 'take one on every node, now, and cut its log behind it', create)
@@ -42,7 +40,7 @@ interface Judged extends Found {
 }
 
 const create: Run = async (flags, context) => {
-  const answers = await askEachNode<Taken>({ operation: 'snapshot' }, flags, context)
+  const answers = await askWithProgress<Taken>({ operation: 'snapshot' }, flags, context)
   const row = ({ index, bytes }: Taken): string[][] => [[String(index), formatSize(bytes)]]
   printAnswers(answers, ['last entry', 'size'], row, { flags, output: context.output })
 }
@@ -56,7 +54,7 @@ const list: Run = async (flags, context) => {
 
 const verify: Run = async (flags, context) => {
   const operation = { operation: 'verify-snapshots' }
-  const answers = await askEachNode<readonly Judged[]>(operation, flags, context)
+  const answers = await askWithProgress<readonly Judged[]>(operation, flags, context)
   const isDamaged = answers.some((each) => 'answer' in each && each.answer.some(hasDamage))
   if (isDamaged) context.exitCode = exitCodes.failed
   const head = ['last entry', 'size', 'age', 'protection', 'verdict']
@@ -69,6 +67,6 @@ const hasDamage = ({ damage }: Judged): boolean => damage !== null
 
 function rowOf({ index, bytes, takenMs, signed, encrypted }: Found): string[] {
   const protection = [signed ? 'signed' : '', encrypted ? 'encrypted' : ''].filter(Boolean)
-  const age = formatAge(Date.now() - takenMs)
+  const age = takenMs === 0 ? '-' : formatAge(Date.now() - takenMs)
   return [String(index), formatSize(bytes), age, protection.join(', ') || 'none']
 }

@@ -10,6 +10,7 @@ import type { ClientFlags } from '../flags.js'
 import { addClientFlags, readDuration } from '../flags.js'
 import type { Output } from '../output.js'
 import { formatAge } from '../quantities.js'
+import { snapshotRemarks } from '../snapshot-work.js'
 import { formatTable } from '../tables.js'
 
 interface StatusFlags extends ClientFlags {
@@ -82,6 +83,7 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
   const figures = ['term', 'first', 'last', 'durable', 'commit', 'applied', 'snapshot']
   const head = ['node', 'clients', 'role', 'term', 'leader', ...figures.slice(1)]
   output.line(formatTable(head, nodes.map(rowOf), output, figures))
+  for (const line of snapshotRemarks(nodes)) output.line(line)
   for (const line of nodes.flatMap(remarksOf)) output.line(output.red(line))
   if (leader === null) output.line(output.red(`no node leads partition ${flags.partition}`))
 }

@@ -52,6 +52,13 @@ export class ClusterMembers {
     return this.#record.directory
   }
 
+  /** Of all members, as far as they are known here. */
+  get directories(): readonly string[] {
+    return this.#all()
+      .map(({ directory }) => directory)
+      .filter((directory) => directory !== '')
+  }
+
   get belonging(): Belonging | null {
     return this.#record.belonging
   }

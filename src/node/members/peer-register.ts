@@ -75,6 +75,14 @@ export class PeerRegister implements PeerAdmission {
     return this.#epoch
   }
 
+  /** Names of the log of this replica and of those of its peers. */
+  get logs(): readonly string[] {
+    const ofPeers = [...this.#peers].map(
+      ([replica, { incarnation }]) => `${replica}/${incarnation}`,
+    )
+    return [`${this.#replica}/${this.#incarnation}`, ...ofPeers]
+  }
+
   /** A peer that may come back with another log is known by none. */
   greeting(peer: ReplicaId): ChannelGreeting {
     const known = this.#released.has(peer) ? 0 : (this.#peers.get(peer)?.incarnation ?? 0)

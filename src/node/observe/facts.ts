@@ -56,6 +56,7 @@ function partitionFacts(
     unapplied: status.commitIndex - status.appliedIndex,
     frozen: role === 'leader' && status.fence.isFrozen ? status.fence.epoch : null,
     snapshotsPaused: snapshots?.pausedFor ?? null,
+    backupError: snapshots?.backup?.lastError ?? null,
     snapshotError: snapshots?.lastError ?? null,
   }
 }

@@ -76,9 +76,11 @@ export class ReplicaService implements PartitionService {
   }
 
   async operate({ operation }: Operation): Promise<unknown> {
-    const run = Object.hasOwn(operations, operation) ? operations[operation] : undefined
+    const run = Object.hasOwn(replicaOperations, operation)
+      ? replicaOperations[operation]
+      : undefined
     if (run !== undefined) return run(this.#replica)
-    const known = Object.keys(operations).join(', ')
+    const known = Object.keys(replicaOperations).join(', ')
     const message = `there is no operation "${operation}"; there are ${known}`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
@@ -125,7 +127,9 @@ export class ReplicaService implements PartitionService {
 }
 
 /** What operators ask of one replica; docs/reference/protocol.md §4 says what each does. */
-const operations: Readonly<Record<string, (replica: Replica) => Promise<unknown>>> = {
+export const replicaOperations: Readonly<
+  Record<string, (replica: Pick<Replica, 'snapshots'>) => Promise<unknown>>
+> = {
   snapshot: ({ snapshots }) => snapshots.create(),
   snapshots: ({ snapshots }) => snapshots.list(),
   'verify-snapshots': ({ snapshots }) => snapshots.verify(),

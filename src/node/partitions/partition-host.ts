@@ -27,7 +27,7 @@ import type { PartitionHostPorts } from './host-ports.js'
 import { internalService } from './internal-service.js'
 import { machineDirectory } from '../data-directory.js'
 import { isDamage, LogRepairs } from '../recovery/log-repairs.js'
-import { DiskSpace } from '../disk-space.js'
+import { PartitionDisk } from './partition-disk.js'
 import { retainOptions } from '../option-groups.js'
 import type { Retain } from '../option-groups.js'
 import { openStorage, restoreNewest, storageSettings } from './partition-storage.js'
@@ -35,7 +35,6 @@ import type { PartitionStorage } from './partition-storage.js'
 import { PeerRegister } from '../members/peer-register.js'
 import { PartitionProof } from '../proofs/partition-proof.js'
 import { StateBudget } from './state-budget.js'
-import { directoriesOf } from './volumes.js'
 
 /** How to open a partition. */
 export interface OpenPartitionOptions<Machine extends StateMachine> {
@@ -80,7 +79,7 @@ export class PartitionHost {
   readonly #open = new Map<string, OpenPartition>()
   readonly #opening = new Map<string, Opening>()
   readonly #stateBudget: StateBudget
-  readonly #disk: DiskSpace
+  readonly #disk: PartitionDisk
   readonly #ticks: SystemTicks
   #keys: KeyRing | undefined
   /** Those that wait for a partition to be open. */
@@ -90,7 +89,7 @@ export class PartitionHost {
   constructor(ports: PartitionHostPorts) {
     this.#ports = ports
     this.#keys = ports.keys
-    this.#disk = new DiskSpace(...directoriesOf(ports.config))
+    this.#disk = new PartitionDisk(ports.config)
     this.repairs = new LogRepairs({
       ...ports,
       dataDir: ports.config.dataDir,
@@ -362,7 +361,7 @@ export class PartitionHost {
       ...stored,
       backup: this.#backupOf(name, created, register),
       beforeCut: () => register.save(),
-      isDiskShort: () => this.#disk.isShort,
+      disk: this.#disk,
       membershipRestored,
       pullSnapshot: (replica, contentHash) =>
         transport.pull(replica, { partition: name, replica: members.self, contentHash }),
@@ -411,6 +410,7 @@ export class PartitionHost {
     return openStorage({
       ...storageSettings(config),
       ...(isInternal(name) ? smallLog : {}),
+      spendReserve: () => this.#disk.spendReserve(),
       currentKeys: () => this.#keys,
       directory: this.#directoryOf(name),
       identity: { cluster: config.cluster, partition: name, replica: members.self },
@@ -418,10 +418,12 @@ export class PartitionHost {
   }
 
   #backupOf(partition: string, created: number, at: PeerRegister): PartitionBackup | undefined {
-    const { archive, config } = this.#ports
+    const { archive, config, members } = this.#ports
     if (archive === null || isInternal(partition)) return undefined
-    const [owner, keys] = [{ cluster: config.cluster, partition }, () => this.#keys]
-    return new PartitionBackup(archive, owner, keys, () => ({ created, epoch: at.epoch }))
+    const line = () => ({ created, epoch: at.epoch })
+    const writers = () => [...members.directories, ...at.logs]
+    const owner = { cluster: config.cluster, partition }
+    return new PartitionBackup({ archive, owner, keys: () => this.#keys, line, writers })
   }
 
   #directoryOf(name: string): string {

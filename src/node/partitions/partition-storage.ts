@@ -7,6 +7,7 @@ import type { Options } from '../../config/options.js'
 import type { HardState } from '../../raft/ready.js'
 import { restoreMachine } from '../../replica/replica-start.js'
 import type { RestoredSnapshot } from '../../replica/replica-start.js'
+import type { FreeSome } from '../../snapshot/disk-error.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Files } from '../../snapshot/files.js'
 import { SnapshotStore } from '../../snapshot/snapshot-store.js'
@@ -17,6 +18,7 @@ import { openReplicaLog } from '../../wal/native-replica-log.js'
 import { EarlyLog } from '../../wal/early-log.js'
 import { RenewableLog } from '../../wal/renewable-log.js'
 import type { BeginLog } from '../../wal/renewable-log.js'
+import { persist } from '../../wal/replica-log.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import { groupOptions } from '../option-groups.js'
 import { placeOnVolumes } from './volumes.js'
@@ -33,6 +35,7 @@ export interface StorageOptions extends Omit<OpenLogOptions, 'walDirectory' | 's
   readonly identity: LogIdentity
   /** Where logs and snapshots belong; absent: they stay where they are. */
   readonly volumes?: Volumes
+  readonly spendReserve?: FreeSome
   readonly snapshotsKept: number
   /** Whether entries are answered before the disk has them. */
   readonly answerBeforeSync: boolean
@@ -63,13 +66,16 @@ export async function openStorage(
   options: StorageOptions,
   host: StorageHost = disk,
 ): Promise<PartitionStorage> {
-  const { snapshotsKept, answerBeforeSync, currentKeys, volumes, ...logOptions } = options
+  const { snapshotsKept, answerBeforeSync, currentKeys, volumes, spendReserve, ...logOptions } =
+    options
   const { directory, identity } = logOptions
+  const openLog = (more: Partial<OpenLogOptions>): Promise<ReplicaLog> =>
+    host.openLog({ ...logOptions, keys: currentKeys() ?? logOptions.keys, ...more })
   if (volumes !== undefined) {
     await placeOnVolumes(directory, volumes, async () => {
       // Opening takes the lock, and refuses the log of another replica.
       if (await host.hasLog(currentLogDirectory(directory))) {
-        await (await host.openLog(logOptions)).close()
+        await (await openLog({})).close()
       }
     })
   }
@@ -80,10 +86,9 @@ export async function openStorage(
     keys: currentKeys,
     nowMs: host.nowMs,
     keptMax: snapshotsKept,
+    spendReserve,
   })
   await assertLogThere(snapshots, host)
-  const openLog = (more: Partial<OpenLogOptions>): Promise<ReplicaLog> =>
-    host.openLog({ ...logOptions, keys: currentKeys() ?? logOptions.keys, ...more })
   const log = await openLog({ walDirectory: snapshots.logDirectory })
   try {
     // The lock is held from here on. Whoever held it before may have changed what counts.
@@ -152,12 +157,7 @@ async function beginLog(
   const walDirectory = await snapshots.prepareLog(at)
   const log = await openLog({ walDirectory, startIndex: at })
   try {
-    await new Promise<void>((resolve, reject) => {
-      log.persist({ hardState }, (error) => {
-        if (error === null) resolve()
-        else reject(error)
-      })
-    })
+    await persist(log, { hardState })
     await snapshots.install()
     return log
   } catch (error) {

@@ -7,7 +7,8 @@ import { encodeMembershipChange } from '../../raft/membership-codec.js'
 import type { InspectOptions } from '../../wal/inspect.js'
 import type { OpenLogOptions } from '../../wal/log-settings.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'
-import type { LogWrite, ReplicaLog } from '../../wal/replica-log.js'
+import { persist } from '../../wal/replica-log.js'
+import type { ReplicaLog } from '../../wal/replica-log.js'
 import { newestForcedOf } from '../members/log-epoch.js'
 import { inspectSurvivor, lastTermOf } from './survivor.js'
 import type { Survivor } from './survivor.js'
@@ -65,14 +66,6 @@ async function force(
   await persist(log, { hardState: { term, vote: replica, commitIndex: index }, frames })
   return { epoch, index, term }
 }
-
-const persist = (log: ReplicaLog, write: LogWrite): Promise<void> =>
-  new Promise((resolve, reject) => {
-    log.persist(write, (error) => {
-      if (error === null) resolve()
-      else reject(error)
-    })
-  })
 
 /** The ledger keeps its codec, which only a refusal tells. */
 async function openInItsCodec(

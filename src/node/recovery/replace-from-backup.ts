@@ -9,7 +9,7 @@ import { verifyDirectory } from '../../wal/inspect.js'
 import { forceRecovery } from './force-recovery.js'
 import { readAnyNodeFile } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
-import { restoreTo } from './restore-backup.js'
+import { restoreTo, staging } from './restore-backup.js'
 import type { RestoredPartition, RestoreSource } from './restore-backup.js'
 import { inspectSurvivor } from './survivor.js'
 import type { Survivor } from './survivor.js'
@@ -44,10 +44,7 @@ export async function replaceFromBackup(options: ReplaceOptions): Promise<Replac
   const { to, partition, keys } = options
   const { cluster, replica, others } = await inspectMember(options)
   const directory = path.join(to, partition)
-  const stage = path.join(to, `restoring-${partition}`)
-  await diskFiles.remove(stage)
-  try {
-    const staged = path.join(stage, partition)
+  return await staging(options, async (staged) => {
     const restored = await restoreTo(options, staged, { cluster, partition, replica })
     // Where the old log cannot be read any more the clock alone makes the epoch a new one.
     const epochBefore = await inspectSurvivor(directory, { keys }).then(({ epoch }) => epoch, zero)
@@ -60,9 +57,7 @@ export async function replaceFromBackup(options: ReplaceOptions): Promise<Replac
     if (existsSync(directory)) await diskFiles.move(directory, path.join(aside, partition))
     await diskFiles.move(staged, directory)
     return { ...restored, directory, aside }
-  } finally {
-    await diskFiles.remove(stage)
-  }
+  })
 }
 
 /** Who would decide, and what else it holds. Changes nothing. @throws as `replaceFromBackup`. */

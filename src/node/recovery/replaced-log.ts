@@ -5,6 +5,7 @@ import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
 import { diskFiles } from '../../snapshot/files.js'
+import type { Files } from '../../snapshot/files.js'
 
 /** What the file says. */
 export interface ReplacedLog {
@@ -23,9 +24,10 @@ export async function replaceLog(
   dataDir: string,
   partition: string,
   votesFrom: LogIndex,
+  files: Files = diskFiles,
 ): Promise<void> {
-  await write(join(dataDir, partition), { votesFrom, moving: `damaged-${Date.now()}` })
-  await readReplacedLog(dataDir, partition)
+  await write(files, join(dataDir, partition), { votesFrom, moving: `damaged-${Date.now()}` })
+  await readReplacedLog(dataDir, partition, files)
 }
 
 /** Reads the file, and ends a replacement that a crash has interrupted. Null for a log that was never replaced.
@@ -33,29 +35,27 @@ export async function replaceLog(
 export async function readReplacedLog(
   dataDir: string,
   partition: string,
+  files: Files = diskFiles,
 ): Promise<ReplacedLog | null> {
   const directory = join(dataDir, partition)
   const path = join(directory, fileName)
-  const bytes = await diskFiles.read(path)
+  const bytes = await files.read(path)
   if (bytes === null) return null
   const found = parse(bytes, path)
   if (found.moving === null) return found
   const aside = join(dataDir, found.moving)
-  await diskFiles.makeDirectory(aside)
-  await diskFiles.makeDirectory(join(aside, partition))
-  for (const name of await diskFiles.list(directory)) {
-    if (name !== fileName) await diskFiles.move(join(directory, name), join(aside, partition, name))
+  await files.makeDirectory(aside)
+  await files.makeDirectory(join(aside, partition))
+  for (const name of await files.list(directory)) {
+    if (name !== fileName) await files.move(join(directory, name), join(aside, partition, name))
   }
   const moved = { ...found, moving: null }
-  await write(directory, moved)
+  await write(files, directory, moved)
   return moved
 }
 
-const write = (directory: string, replaced: ReplacedLog): Promise<void> =>
-  diskFiles.replace(
-    join(directory, fileName),
-    `${JSON.stringify({ format, ...replaced }, null, 2)}\n`,
-  )
+const write = (files: Files, directory: string, replaced: ReplacedLog): Promise<void> =>
+  files.replace(join(directory, fileName), `${JSON.stringify({ format, ...replaced }, null, 2)}\n`)
 
 function parse(bytes: Buffer, path: string): ReplacedLog {
   const found = parseJson(bytes)

@@ -1,42 +1,41 @@
 import { existsSync } from 'node:fs'
-import { mkdir } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
-import { asIndex, noReplica } from '../../base/ids.js'
+import { asIndex, asTerm, noReplica } from '../../base/ids.js'
+import { readName } from '../../config/settings.js'
 import { openArchive } from '../../snapshot/backup/archive.js'
-import {
-  backupLines,
-  chooseLine,
-  PartitionBackup,
-  planRestore,
-} from '../../snapshot/backup/partition-backup.js'
+import { chooseLine, planRestore } from '../../snapshot/backup/catalogue.js'
 import type {
   ArchivedSnapshot,
   RestorePlan,
   RestoreTarget,
-} from '../../snapshot/backup/partition-backup.js'
+} from '../../snapshot/backup/catalogue.js'
+import { backupLines, PartitionBackup } from '../../snapshot/backup/partition-backup.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { IncomingSnapshot, removeTransfers } from '../../snapshot/incoming-snapshot.js'
+import { countProgress } from '../../snapshot/progress.js'
+import type { LongWork } from '../../snapshot/progress.js'
 import { SnapshotStore } from '../../snapshot/snapshot-store.js'
-import type { SnapshotOwner, StoredSnapshot } from '../../snapshot/stored-snapshot.js'
+import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import { countWithin, sliceBatch } from '../../wal/frames.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { LogIdentity } from '../../wal/log-settings.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'
+import { persist } from '../../wal/replica-log.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
+import { prepareDataDirectory } from '../data-directory.js'
 import { forceRecovery } from './force-recovery.js'
 
 /** What to restore. */
-export interface RestoreSource extends RestoreTarget {
+export interface RestoreSource extends RestoreTarget, LongWork {
   /** A directory, or `s3://bucket/prefix?endpoint=URL`. */
   readonly from: string
   /** Of the cluster that was backed up. */
   readonly cluster: string
   readonly partition: string
   readonly keys?: KeyRing | undefined
-  readonly onProgress?: ((restoredIndex: number, lastIndex: number) => void) | undefined
 }
 
 /** What to restore, and where. */
@@ -55,16 +54,34 @@ export interface RestoredPartition {
 }
 
 /** Makes the data directory of a node that begins a cluster of its own with the state of a partition. The old members belong to
- *  another cluster and another epoch: they cannot join.
+ *  another cluster and another epoch: they cannot join. The partition appears whole or not at all.
  *  @throws ERR_BACKUP_INCOMPLETE when the backup does not reach there; ERR_INVALID_ARGUMENT when the partition is there already;
  *  ERR_SNAPSHOT_CORRUPT, ERR_SNAPSHOT_REFUSED, ERR_KEY_UNKNOWN_EPOCH; what archive and file system say. */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoredPartition> {
   const { partition, to, keys, newCluster: cluster } = options
   const directory = path.join(to, partition)
   assertMissing(directory)
-  const restored = await restoreTo(options, directory, { cluster, partition, replica: 1 })
-  await forceRecovery(directory, { keys })
-  return restored
+  readName('cluster', cluster, 'restoreBackup')
+  return await staging(options, async (staged) => {
+    const restored = await restoreTo(options, staged, { cluster, partition, replica: 1 })
+    await forceRecovery(staged, { keys })
+    await diskFiles.move(staged, directory)
+    return { ...restored, directory }
+  })
+}
+
+/** Lends a place for a partition in a data directory where no node looks: half a log would start, and lack entries silently. */
+export async function staging<Result>(
+  { to, partition }: Pick<RestoreOptions, 'to' | 'partition'>,
+  work: (staged: string) => Promise<Result>,
+): Promise<Result> {
+  const stage = path.join(to, `restoring-${partition}`)
+  await diskFiles.remove(stage)
+  try {
+    return await work(path.join(stage, partition))
+  } finally {
+    await diskFiles.remove(stage)
+  }
 }
 
 /** Makes the directory of a partition: a snapshot, and the log behind it. Its replica must be forced before it starts. */
@@ -74,7 +91,7 @@ export async function restoreTo(
   identity: LogIdentity,
 ): Promise<RestoredPartition> {
   const { plan, backup } = await findBackup(source)
-  await mkdir(directory, { recursive: true })
+  await prepareDataDirectory(directory)
   const place = { directory, identity, source }
   if (plan.snapshot !== null) await restoreSnapshot(plan.snapshot, backup, place)
   await restoreLog(plan, backup, place)
@@ -88,7 +105,7 @@ export async function restoreTo(
 export async function rejoinFromBackup(
   options: RestoreSource & Pick<RestoreOptions, 'to'>,
 ): Promise<RestoredPartition> {
-  const { to, partition, cluster, keys } = options
+  const { to, partition } = options
   const directory = path.join(to, partition)
   assertMissing(directory)
   const { plan, backup } = await findBackup(options)
@@ -96,10 +113,13 @@ export async function rejoinFromBackup(
     const message = `the backup of ${partition} has no snapshot yet: start the node, it gets the log from the others`
     throw new ClustorError('ERR_BACKUP_INCOMPLETE', message)
   }
-  await mkdir(directory, { recursive: true })
-  const place = { directory, owner: { cluster, partition }, keys }
-  const { index } = await fetchSnapshot(plan.snapshot, backup, place)
-  return { directory, snapshotIndex: index, index }
+  const { snapshot } = plan
+  await staging(options, async (staged) => {
+    await prepareDataDirectory(staged)
+    await fetchSnapshot(snapshot, backup, { directory: staged, source: options })
+    await diskFiles.move(staged, directory)
+  })
+  return { directory, snapshotIndex: snapshot.index, index: snapshot.index }
 }
 
 function assertMissing(directory: string): void {
@@ -111,13 +131,14 @@ function assertMissing(directory: string): void {
 async function findBackup(
   source: RestoreSource,
 ): Promise<{ readonly plan: RestorePlan; readonly backup: PartitionBackup }> {
-  const { from, cluster, partition, keys } = source
-  const place = [await openArchive(from), { cluster, partition }, () => keys] as const
-  const lines = await backupLines(...place)
+  const { from, cluster, partition, keys, signal } = source
+  const archive = await openArchive(from)
+  const place = { archive, owner: { cluster, partition }, keys: () => keys, signal }
+  const lines = await backupLines(place)
   const catalogues = await Promise.all(lines.map((line) => line.catalogue()))
   const chosen = chooseLine(catalogues, source)
   const plan = planRestore(catalogues[chosen] ?? { snapshots: [], pieces: [] }, source)
-  const backup = lines[chosen] ?? new PartitionBackup(...place)
+  const backup = lines[chosen] ?? new PartitionBackup(place)
   return { plan, backup }
 }
 
@@ -131,10 +152,10 @@ interface Place {
 async function restoreSnapshot(
   archived: ArchivedSnapshot,
   backup: PartitionBackup,
-  { directory, identity, source: { cluster, partition, keys } }: Place,
+  { directory, identity, source }: Place,
 ): Promise<void> {
-  const owner = { cluster, partition }
-  const snapshot = await fetchSnapshot(archived, backup, { directory, owner, keys })
+  const { keys, signal, onProgress } = source
+  const snapshot = await fetchSnapshot(archived, backup, { directory, source })
   const store = await SnapshotStore.open({
     directory,
     owner: identity,
@@ -143,12 +164,15 @@ async function restoreSnapshot(
     nowMs: Date.now,
     keptMax: 1,
   })
-  await store.take({
-    index: snapshot.index,
-    term: snapshot.term,
-    replicaState: [await snapshot.replicaState()],
-    machineState: snapshot.machineState(),
-  })
+  const { index, term, bytes: total } = snapshot
+  const replicaState = [await snapshot.replicaState()]
+  const onVerified = countProgress(
+    { step: 'storing the snapshot', unit: 'bytes', total },
+    onProgress,
+  )
+  onVerified(0)
+  const state = { index, term, replicaState, machineState: snapshot.machineState() }
+  await store.take(state, { signal, onVerified })
   await removeTransfers(diskFiles, directory)
 }
 
@@ -156,15 +180,16 @@ async function restoreSnapshot(
 async function fetchSnapshot(
   archived: ArchivedSnapshot,
   backup: PartitionBackup,
-  place: Pick<RestoreSource, 'keys'> & {
-    readonly directory: string
-    readonly owner: SnapshotOwner
-  },
+  { directory, source: { keys, onProgress } }: Omit<Place, 'identity'>,
 ): Promise<StoredSnapshot> {
   const manifest = await backup.manifest(archived)
-  const incoming = { ...place, keys: place.keys, files: diskFiles }
+  const incoming = { directory, keys, owner: backup.owner, files: diskFiles }
   const received = await IncomingSnapshot.begin(manifest, incoming)
-  for (const at of received.missing) await received.put(at, await backup.chunk(archived, at))
+  for (const at of received.missing) {
+    await received.put(at, await backup.chunk(archived, at))
+    const { bytes: done, totalBytes: total } = received.progress
+    onProgress?.({ step: 'fetching the snapshot', unit: 'bytes', done, total })
+  }
   return await received.complete()
 }
 
@@ -176,12 +201,19 @@ async function restoreLog(
   const startIndex = (snapshot?.index ?? 0) + 1
   const log = await openReplicaLog({ directory, identity, keys, startIndex, durability: 'group' })
   try {
+    if (snapshot !== null) {
+      // Without entries behind the snapshot nothing else tells its term, and terms must not go back.
+      const commitIndex = asIndex(snapshot.index)
+      await persist(log, {
+        hardState: { term: asTerm(snapshot.term), vote: noReplica, commitIndex },
+      })
+    }
     let next = asIndex(startIndex)
     for (const piece of pieces) {
-      const frames = log.decode(await backup.log(piece))
+      const frames = await backup.log(piece)
       const count = Math.min(frames.range.lastIndex, index) - next + 1
       next = await append(log, sliceBatch(frames, next, count))
-      onProgress?.(next - 1, index)
+      onProgress?.({ step: 'restoring the log', unit: 'entries', done: next - 1, total: index })
     }
   } finally {
     await log.close()
@@ -199,12 +231,7 @@ async function append(log: ReplicaLog, frames: FrameBatch): Promise<LogIndex> {
     const term = part.range.runs.at(-1)?.term
     if (term === undefined) break
     const hardState = { term, vote: noReplica, commitIndex: part.range.lastIndex }
-    await new Promise<void>((resolve, reject) => {
-      log.persist({ hardState, frames: part }, (error) => {
-        if (error === null) resolve()
-        else reject(error)
-      })
-    })
+    await persist(log, { hardState, frames: part })
     next = asIndex(part.range.lastIndex + 1)
   }
   return asIndex(lastIndex + 1)

@@ -1,20 +1,21 @@
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, rename } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { diskFiles } from '../../snapshot/files.js'
 
 /** Puts the partitions of a node that is not running aside, and who it was, so that it joins its cluster anew. Nothing is removed.
  *  @returns the directory in which everything is, `damaged-<ms>`. */
 export async function setAside(dataDir: string): Promise<string> {
   const aside = path.join(dataDir, `damaged-${Date.now()}`)
-  await mkdir(aside)
+  await diskFiles.makeDirectory(aside)
   const names = await readdir(dataDir)
   const logs = names.filter((name) => existsSync(path.join(dataDir, name, 'identity.json')))
   // Who it was goes last: after a crash in between it is still known that these files are nobody's any more.
   for (const name of [...logs, 'node.json']) {
-    if (names.includes(name)) await rename(path.join(dataDir, name), path.join(aside, name))
+    if (names.includes(name)) await diskFiles.move(path.join(dataDir, name), path.join(aside, name))
   }
   return aside
 }

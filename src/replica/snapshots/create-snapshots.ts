@@ -25,7 +25,9 @@ export function createSnapshots<Machine extends StateMachine>(
       noteSnapshot: (snapshot) => loop.noteSnapshot(snapshot),
       compactBefore: (index) => loop.compactBefore(index),
       beforeCut: async () => options.beforeCut?.(),
-      isDiskShort: () => options.isDiskShort?.() ?? false,
+      disk: options.disk,
+      isLogFull: () => loop.diskError !== null,
+      appliedIndex: () => applier.appliedIndex,
       pull: async (replica, contentHash) => {
         const source = await options.pullSnapshot?.(replica, contentHash)
         if (source === undefined) throw unavailable('to be had')

@@ -1,6 +1,8 @@
 import { ClustorError, errorCodes } from '../../base/errors.js'
-import type { ReplicaId } from '../../base/ids.js'
+import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import { memberIds } from '../../raft/membership.js'
 import type { InstallSnapshot } from '../../raft/messages.js'
+import { withDiskCode } from '../../snapshot/disk-error.js'
 import type { IncomingSnapshot } from '../../snapshot/incoming-snapshot.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import { parseManifest } from '../../snapshot/stored-snapshot.js'
@@ -14,6 +16,7 @@ export interface InstallationPorts {
   /** Opens the snapshot of another replica: its manifest is piece 0, its chunks follow.
    *  @param contentHash the one that is wanted; null for the newest. */
   pull(replica: ReplicaId, contentHash: string | null): Promise<PieceSource>
+  appliedIndex(): LogIndex
   /** All of it is here, verified and durable: the core may take it. */
   received(message: InstallSnapshot): void
   /** Something that the status shows has changed. */
@@ -34,16 +37,19 @@ export interface TransferStatus {
 /** Chunks under way: enough to fill a long link, few enough that a broken one costs little. */
 const chunksUnderWay = 4
 const retryMs = 200
+
 /** Gets a snapshot that this replica needs, because its leader has cut the entries that it lacks.
  *
  *  The leader offers; this side pulls, and finishes what it has begun, also when the next offer is a newer one or comes from another
- *  leader. What is here survives a broken link and a restart. */
+ *  leader: any member that has the same snapshot may give the rest. What is here survives a broken link and a restart. */
 export class Installation {
   readonly #store: SnapshotStore
   readonly #ports: InstallationPorts
   #offer: InstallSnapshot | null = null
   #incoming: IncomingSnapshot | null = null
   #source: PieceSource | null = null
+  /** Whom that came from. */
+  #from: ReplicaId | null = null
   #running = false
   #nextTryMs = 0
   #lastError: ClustorError | null = null
@@ -60,10 +66,16 @@ export class Installation {
     this.#nextTryMs = 0
   }
 
+  /** Whether the last attempt found the disk full. */
+  get lacksSpace(): boolean {
+    return this.#offer !== null && this.#lastError?.code === 'ERR_DISK_FULL'
+  }
+
   /** Null while none is under way. */
   status(): TransferStatus | null {
     if (this.#offer === null) return null
-    const { from, snapshot } = this.#offer
+    const { snapshot } = this.#offer
+    const from = this.#from ?? this.#offer.from
     const { bytes, totalBytes } = this.#incoming?.progress ?? { bytes: 0, totalBytes: 0 }
     const index = this.#incoming?.snapshot.index ?? snapshot.index
     return { index, from, bytes, totalBytes, lastError: this.#lastError?.message ?? null }
@@ -71,16 +83,20 @@ export class Installation {
 
   /** Begins, or goes on after a failure. Call it on every tick. */
   tick(nowMs: number): void {
-    if (this.#offer === null || this.#running || this.#closed || nowMs < this.#nextTryMs) return
+    if (this.#offer === null || this.#running || this.#closed) return
     // The offer stays: what was received before is being put in its place.
     if (this.#store.isExpecting) return
+    // Another leader may have had the entries in its log.
+    const isNeeded = this.#offer.snapshot.index > this.#ports.appliedIndex()
+    if (isNeeded && nowMs < this.#nextTryMs) return
     this.#running = true
     this.#nextTryMs = nowMs + retryMs
     const ended = (): void => {
       this.#running = false
       this.#ports.changed()
     }
-    this.#attempt(this.#offer).then(ended, ended)
+    const work = isNeeded ? this.#attempt(this.#offer) : this.#abandon()
+    work.then(ended, ended)
   }
 
   close(): void {
@@ -90,32 +106,60 @@ export class Installation {
 
   async #attempt(offer: InstallSnapshot): Promise<void> {
     try {
-      const received = await this.#receive(offer.from)
-      this.#lastError = null
+      const received = await this.#receive(offer)
       await this.#handOver(received)
     } catch (error) {
-      this.#lastError = asClustorError(error)
+      this.#lastError = asClustorError(withDiskCode(error))
       const { code } = this.#lastError
-      // The other side has a newer one by now: that one is asked for, also after a restart.
+      // Nobody has the rest: the leader's newest one is asked for, also after a restart.
       if (code === 'ERR_SNAPSHOT_UNAVAILABLE') {
         this.#incoming = null
         await this.#store.forgetTransfer()
       }
       // What is refused is refused again: the next offer may be of another snapshot.
-      if (errorCodes[code].effect === 'refused') this.#offer = null
+      if (errorCodes[code].effect === 'refused') this.#nextTryMs = Infinity
     }
   }
 
-  async #receive(from: ReplicaId): Promise<StoredSnapshot> {
+  async #abandon(): Promise<void> {
+    this.#reset()
+    await this.#store.forgetTransfer()
+  }
+
+  #reset(): void {
+    this.#offer = null
+    this.#incoming = null
+    this.#from = null
+    this.#lastError = null
+  }
+
+  /** Asks the leader, and for a snapshot that was begun the other members after it. @throws why the leader does not give it. */
+  async #connect({ from: leader, to: self, snapshot }: InstallSnapshot, begun: string | null) {
+    const others = begun === null ? [] : memberIds(snapshot.configuration)
+    const failures: unknown[] = []
+    for (const from of new Set([leader, ...others.filter((id) => id !== self)])) {
+      try {
+        return { from, source: await this.#ports.pull(from, begun) }
+      } catch (error) {
+        failures.push(error)
+      }
+    }
+    throw failures[0]
+  }
+
+  async #receive(offer: InstallSnapshot): Promise<StoredSnapshot> {
     this.#incoming ??= await this.#store.unfinished()
     const begun = this.#incoming?.snapshot.manifest.content_hash ?? null
-    const source = await this.#ports.pull(from, begun)
+    const { from, source } = await this.#connect(offer, begun)
+    this.#from = from
     this.#source = source
     try {
+      if (this.#closed) throw new ClustorError('ERR_CLOSED', 'the partition was closed')
       const manifest = parseManifest(await source.piece(0), `the manifest of replica ${from}`)
       const known = manifest.content_hash === begun ? this.#incoming : null
       const incoming = known ?? (await this.#store.receive(manifest))
       this.#incoming = incoming
+      this.#lastError = null
       const missing = [...incoming.missing]
       const fetching = Array.from({ length: chunksUnderWay }, () =>
         fetch(source, incoming, missing),
@@ -133,8 +177,7 @@ export class Installation {
   async #handOver(received: StoredSnapshot): Promise<void> {
     const { configuration } = decodeReplicaState(await received.replicaState())
     const offer = this.#offer
-    this.#incoming = null
-    this.#offer = null
+    this.#reset()
     if (offer === null || this.#closed) return
     this.#store.expect(received)
     const { index, term } = received
@@ -175,9 +218,7 @@ export function piecesOf(
     async piece(position) {
       if (position === 0) return manifest
       try {
-        const bytes = await snapshot.storedChunk(position - 1)
-        snapshot.checkChunk(position - 1, bytes)
-        return bytes
+        return await snapshot.verifiedChunk(position - 1)
       } catch (error) {
         if (asClustorError(error).code !== 'ERR_SNAPSHOT_CORRUPT') throw error
         damaged()

@@ -31,7 +31,8 @@ export class SnapshotScrub {
     this.#name = newest.name
     const position = this.#position++
     try {
-      newest.checkChunk(position, await newest.storedChunk(position))
+      if (position === 0) await this.#store.find(newest.name)
+      await newest.verifiedChunk(position)
     } catch (error) {
       if (asClustorError(error).code === 'ERR_SNAPSHOT_CORRUPT') this.#store.noteDamage(newest)
     }

@@ -16,6 +16,15 @@ export interface TransferPorts extends InstallationPorts {
   failed(replica: ReplicaId): void
 }
 
+/** Keeps a snapshot and the log behind it for a replica that pulls it. A hold ends when no piece was asked for during
+ *  `snapshotStallMs`, whatever becomes of the connection: the replica comes back after a
+ *  broken link, and needs that log when it has the snapshot. */
+interface Hold {
+  readonly index: LogIndex
+  untilMs: number
+  release(): void
+}
+
 /** Snapshots on their way: to this replica, and from it to others. */
 export class SnapshotTransfers {
   readonly #store: SnapshotStore
@@ -23,8 +32,8 @@ export class SnapshotTransfers {
   readonly #installation: Installation
   readonly #offers: Offers
   readonly #rate: SendRate
-  /** The last entry of each snapshot that somebody pulls. */
-  readonly #served = new Map<PieceSource, LogIndex>()
+  readonly #stallMs: number
+  readonly #holds = new Set<Hold>()
   #nowMs = 0
 
   constructor(
@@ -39,6 +48,7 @@ export class SnapshotTransfers {
     this.#ports = ports
     this.#installation = new Installation(store, ports)
     this.#offers = new Offers(snapshotStallMs)
+    this.#stallMs = snapshotStallMs
     this.#rate = new SendRate(snapshotBytesPerSecondMax)
   }
 
@@ -47,15 +57,25 @@ export class SnapshotTransfers {
     return this.#installation.status()
   }
 
+  /** Whether that transfer found the disk full. */
+  get lacksSpace(): boolean {
+    return this.#installation.lacksSpace
+  }
+
   /** Who pulls a snapshot needs the entries behind it: the log is not cut beyond this one. */
   get neededFrom(): LogIndex {
-    return asIndex(Math.min(Number.MAX_SAFE_INTEGER, ...this.#served.values()))
+    return asIndex(Math.min(Number.MAX_SAFE_INTEGER, ...[...this.#holds].map(({ index }) => index)))
   }
 
   tick(nowMs: number): void {
     this.#nowMs = nowMs
     this.#rate.tick(nowMs)
     this.#installation.tick(nowMs)
+    for (const hold of this.#holds) {
+      if (nowMs < hold.untilMs) continue
+      this.#holds.delete(hold)
+      hold.release()
+    }
     for (const replica of this.#offers.takeStalled(nowMs)) this.#ports.failed(replica)
   }
 
@@ -79,23 +99,26 @@ export class SnapshotTransfers {
    *  @throws ERR_SNAPSHOT_UNAVAILABLE when it is not here any more, or there is none. */
   async serve(to: ReplicaId, contentHash: string | null): Promise<PieceSource> {
     const found = await this.#find(contentHash)
-    const release = this.#store.pin(found)
+    const hold = {
+      index: found.index,
+      untilMs: this.#nowMs + this.#stallMs,
+      release: this.#store.pin(found),
+    }
+    this.#holds.add(hold)
     this.#offers.progressed(to, this.#nowMs, 1)
     const pieces = piecesOf(found, {
       damaged: () => {
         this.#store.noteDamage(found)
       },
       ended: () => {
-        this.#served.delete(pieces)
         this.#offers.progressed(to, this.#nowMs, -1)
-        release()
       },
     })
-    this.#served.set(pieces, found.index)
     return {
       close: () => pieces.close(),
       piece: async (position) => {
         this.#offers.progressed(to, this.#nowMs)
+        hold.untilMs = this.#nowMs + this.#stallMs
         const bytes = await pieces.piece(position)
         await this.#rate.take(bytes.length)
         return bytes

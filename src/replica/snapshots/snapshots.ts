@@ -1,17 +1,23 @@
 import type { Applier } from '../../apply/applier.js'
 import type { SnapshotMoment, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
-import type { LogIndex, Term } from '../../base/ids.js'
+import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
 import { invariant } from '../../base/invariant.js'
 import type { AppliedState } from '../../raft/core-options.js'
 import type { SnapshotDescription } from '../../raft/snapshot-description.js'
+import { withDiskCode } from '../../snapshot/disk-error.js'
+import { countProgress } from '../../snapshot/progress.js'
+import type { Progress } from '../../snapshot/progress.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
-import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
-import { LogMarks } from './log-marks.js'
-import { LogRetention, mebibytes } from './log-retention.js'
+import { summaryOf, verifySnapshots } from './inspect-snapshots.js'
+import type { SnapshotSummary, SnapshotVerdict } from './inspect-snapshots.js'
+import { LogCutter } from './log-cutter.js'
+import type { CutPorts, DiskState } from './log-cutter.js'
+import { mebibytes } from './log-retention.js'
 import type { BackupShipper, BackupStatus } from './backup-shipper.js'
+import type { ReplicaDisk } from '../replica-options.js'
 import { applierState, restoreMachine } from '../replica-start.js'
 import type { RestoredSnapshot } from '../replica-start.js'
 import { encodeReplicaState } from './replica-state.js'
@@ -24,7 +30,7 @@ import type { TransferPorts } from './snapshot-transfers.js'
 import { asClustorError } from '../stop-errors.js'
 
 /** What taking and cutting need of the replica. */
-export interface SnapshotPorts extends TransferPorts {
+export interface SnapshotPorts extends TransferPorts, CutPorts {
   /** Runs between two batches; the next one waits until the promise has settled. */
   betweenBatches<Value>(
     take: (machine: StateMachine, appliedIndex: LogIndex) => Promise<Value>,
@@ -35,12 +41,9 @@ export interface SnapshotPorts extends TransferPorts {
   whenDurable(index: LogIndex): Promise<void>
   /** The snapshot is durable: followers may be sent it. */
   noteSnapshot(snapshot: SnapshotDescription): void
-  /** Lets others keep what they know only from the entries that go. */
-  beforeCut(): Promise<void>
-  /** Whether the disk is four fifths full. */
-  isDiskShort(): boolean
-  /** The core forgets entries before an index. */
-  compactBefore(index: LogIndex): void
+  /** Whether the log waits for space. */
+  isLogFull(): boolean
+  readonly disk: ReplicaDisk | undefined
 }
 
 /** What is known of a partition's snapshots, for people and metrics. */
@@ -53,6 +56,8 @@ export interface SnapshotStatus {
   readonly bytes: number
   /** Whether one is being taken. */
   readonly taking: boolean
+  /** How far that is, or the check of all snapshots; null while neither is under way. */
+  readonly progress: Progress | null
   /** Log on disk that was written behind it, about. */
   readonly logBytes: number
   /** Why the last attempt failed; null after one that did not. */
@@ -72,31 +77,15 @@ export interface Compaction {
   /** The first entry that is there. */
   readonly firstIndex: LogIndex
   readonly freedBytes: number
-}
-
-/** One snapshot on disk. */
-export interface SnapshotSummary {
-  readonly id: string
-  /** The last entry that it covers, and its term. */
-  readonly index: LogIndex
-  readonly term: Term
-  /** Milliseconds since 1970. */
-  readonly takenMs: number
-  readonly bytes: number
-  readonly chunkCount: number
-  readonly signed: boolean
-  readonly encrypted: boolean
-}
-
-/** The same, read from the first byte to the last. */
-export interface SnapshotVerdict extends SnapshotSummary {
-  /** Why it is not whole; null when it is. */
-  readonly damage: string | null
+  /** As in the status. */
+  readonly keepsLog: string
 }
 
 const lookMs = 200
 /** After a failure: a disk that is full or rotten is not asked again at once. */
 const retryMs = 10_000
+/** Between two cuts without a new snapshot, while something holds the log back or the disk is short. */
+const recutMs = 2_000
 
 /** Takes snapshots of one replica when it is time, and cuts its log behind them. */
 export class Snapshots {
@@ -109,17 +98,19 @@ export class Snapshots {
   readonly #log: ReplicaLog
   readonly #settings: ReplicaSettings
   readonly #ports: SnapshotPorts
-  readonly #marks: LogMarks
-  readonly #retention: LogRetention
+  readonly #cutter: LogCutter
   readonly #scrub: SnapshotScrub
   #pausedFor: string | null = null
   #abort = new AbortController()
-  #bytesWritten: number
   readonly #startMs: number
-  #taking: Promise<SnapshotStatus> | null = null
+  #taking: Promise<void> | null = null
   /** While the machine gives the first piece. */
   #capturing: Promise<unknown> | null = null
+  #recutting: Promise<void> | null = null
   #nextLookMs = 0
+  #nextTakeMs = 0
+  #nextCutMs = 0
+  #progress: Progress | null = null
   #lastError: ClustorError | null = null
 
   constructor(
@@ -143,24 +134,24 @@ export class Snapshots {
     this.#startMs = parts.store.nowMs()
     this.#shipper = parts.shipper
     this.transfers = new SnapshotTransfers(parts.store, parts.settings, ports)
-    this.#marks = new LogMarks(parts.log.recovered, this.#startMs)
-    this.#retention = new LogRetention(this.#marks, parts.settings, () => ports.isDiskShort())
+    const diskState = (): DiskState => this.#diskState
+    this.#cutter = new LogCutter({ ...parts, transfers: this.transfers, diskState }, ports)
     this.#scrub = new SnapshotScrub(parts.store)
-    this.#bytesWritten = parts.log.status().bytesWritten
   }
 
-  /** Looks about once a second whether it is time for a snapshot. */
+  /** Looks several times a second whether it is time for a snapshot. */
   tick(nowMs: number): void {
     this.transfers.tick(nowMs)
     this.#shipper?.tick(nowMs)
     this.#scrub.tick(nowMs)
     if (nowMs < this.#nextLookMs) return
     this.#nextLookMs = nowMs + lookMs
-    this.#measureLog()
-    if (this.#taking !== null || this.#pausedFor !== null || !this.#isDue()) return
+    this.#cutter.measure()
+    this.#lookAfterDisk(nowMs)
+    if (this.#taking !== null || nowMs < this.#nextTakeMs || !this.#isDue()) return
     // Whoever looks at the status hears of the failure; the next attempt may succeed.
     this.create().catch(() => {
-      this.#nextLookMs = nowMs + retryMs
+      this.#nextTakeMs = this.#nextLookMs + retryMs
     })
   }
 
@@ -169,26 +160,32 @@ export class Snapshots {
    *  @param why null: go on. */
   pause(why: string | null): void {
     this.#pausedFor = why
+    this.#nextTakeMs = 0
     this.#nextLookMs = 0
   }
 
   /** Takes a snapshot now and cuts the log; joins one that is being taken.
    *  @throws ERR_SNAPSHOT_UNSUPPORTED; ERR_SNAPSHOT_UNAVAILABLE when nothing is applied yet; ERR_DISK_FULL and its kin. */
-  create(): Promise<SnapshotStatus> {
+  async create(): Promise<SnapshotStatus> {
     this.#taking ??= this.#takeAndCut().finally(() => {
       this.#taking = null
+      this.#progress = null
       this.#ports.changed()
     })
-    return this.#taking
+    await this.#taking
+    return this.status()
   }
 
   /** Cuts the log behind the newest snapshot, as far as nobody needs it. */
   async compact(): Promise<Compaction> {
     const before = this.#log.status()
-    const { newest } = this.#store
-    if (newest !== null) await this.#cut(newest.index)
+    await this.#free()
     const { firstIndex, diskBytes } = this.#log.status()
-    return { firstIndex, freedBytes: Math.max(0, before.diskBytes - diskBytes) }
+    return {
+      firstIndex,
+      freedBytes: Math.max(0, before.diskBytes - diskBytes),
+      keepsLog: this.#whatKeepsLog(),
+    }
   }
 
   /** Brings the backup up to now; the leader does it by itself, too.
@@ -204,17 +201,9 @@ export class Snapshots {
   }
 
   async verify(): Promise<readonly SnapshotVerdict[]> {
-    const verdicts: SnapshotVerdict[] = []
-    for (const snapshot of await this.#store.list()) {
-      const damage = await snapshot.verify().then(
-        () => null,
-        (error: unknown) => {
-          this.#store.noteDamage(snapshot)
-          return asClustorError(error).message
-        },
-      )
-      verdicts.push({ ...summaryOf(snapshot), damage })
-    }
+    const total = (await this.list()).reduce((sum, { bytes }) => sum + bytes, 0)
+    const verdicts = await verifySnapshots(this.#store, this.#count('verifying snapshots', total))
+    this.#progress = null
     return verdicts
   }
 
@@ -228,7 +217,8 @@ export class Snapshots {
       ageMs: takenMs === null ? null : Math.max(0, this.#store.nowMs() - takenMs),
       bytes: newest?.bytes ?? 0,
       taking: this.#taking !== null,
-      logBytes: Math.round(this.#marks.bytesSince(index)),
+      progress: this.#progress,
+      logBytes: this.#cutter.logBytes,
       lastError: this.#lastError?.message ?? null,
       pausedFor: this.#pausedFor,
       keepsLog: this.#whatKeepsLog(),
@@ -247,8 +237,7 @@ export class Snapshots {
     this.#abort = new AbortController()
     const { newest } = this.#store
     invariant(newest !== null, 'P6')
-    this.#marks.restart(newest.index, this.#store.nowMs())
-    this.#bytesWritten = this.#log.status().bytesWritten
+    this.#cutter.restart(newest.index)
     // Another one may come while the machine reads this one.
     const release = this.#store.pin(newest)
     try {
@@ -264,40 +253,83 @@ export class Snapshots {
   async close(): Promise<void> {
     this.transfers.close()
     this.#abort.abort(new ClustorError('ERR_CLOSED', 'the partition was closed'))
-    await Promise.all([this.#taking?.catch(() => undefined), this.#shipper?.close()])
+    await Promise.all([
+      this.#taking?.catch(() => undefined),
+      this.#recutting,
+      this.#shipper?.close(),
+    ])
   }
 
   #isDue(): boolean {
     const { newest } = this.#store
     const index = newest?.index ?? 0
-    if (this.#machine.snapshot === undefined) return false
+    if (this.#machine.snapshot === undefined || this.#pausedFor !== null) return false
     if (this.#store.isDamaged) return true
     if (this.#applier.appliedIndex <= index) return false
-    const { snapshotLogBytes, snapshotIntervalMs } = this.#settings
-    if (this.#marks.bytesSince(asIndex(index)) >= snapshotLogBytes) return true
-    return this.#store.nowMs() - (newest?.takenMs ?? this.#startMs) >= snapshotIntervalMs
+    if (this.#cutter.logBytes >= this.#logBytesMax) return true
+    const ageMs = this.#store.nowMs() - (newest?.takenMs ?? this.#startMs)
+    return ageMs >= this.#settings.snapshotIntervalMs
   }
 
-  #measureLog(): void {
-    const { bytesWritten, durableIndex } = this.#log.status()
-    this.#marks.advance(durableIndex, bytesWritten - this.#bytesWritten, this.#store.nowMs())
-    this.#bytesWritten = bytesWritten
+  /** The less room there is, the sooner a snapshot is worth taking, as long as it frees more than it takes. */
+  get #logBytesMax(): number {
+    const { snapshotLogBytes } = this.#settings
+    const share = { ample: 1, short: 1 / 8, full: 1 / 512 }[this.#diskState]
+    const worth = Math.max(share * snapshotLogBytes, this.#store.newest?.bytes ?? 0)
+    return Math.min(snapshotLogBytes, worth)
   }
 
-  async #takeAndCut(): Promise<SnapshotStatus> {
+  get #diskState(): DiskState {
+    const wasRefused = this.#lastError?.code === 'ERR_DISK_FULL' || this.transfers.lacksSpace
+    if (wasRefused || this.#ports.isLogFull()) return 'full'
+    return this.#ports.disk?.isShort === true ? 'short' : 'ample'
+  }
+
+  #lookAfterDisk(nowMs: number): void {
+    const state = this.#diskState
+    const canSnapshot = this.#machine.snapshot !== undefined
+    if (state !== 'full' && canSnapshot) this.#ports.disk?.reserveFor(this.#cutter.logBytes)
+    const mayFree = state !== 'ample' || this.#cutter.isHeldBack
+    if (!mayFree || nowMs < this.#nextCutMs || this.#recutting !== null) return
+    this.#nextCutMs = nowMs + recutMs
+    const ended = (): void => {
+      this.#recutting = null
+    }
+    // A log that cannot be cut tells why by itself.
+    this.#recutting = this.#free().then(ended, ended)
+  }
+
+  /** Frees what can be freed without another snapshot. */
+  async #free(): Promise<void> {
+    // A snapshot that is about to be taken frees more with that space than the log would gain from it.
+    const isComing = this.#taking !== null || (this.#lastError === null && this.#isDue())
+    if (this.#diskState === 'full' && !isComing) await this.#store.removeOlder()
+    await this.#cutter.cut()
+  }
+
+  #count(step: string, total: number | null): (bytes: number) => void {
+    return countProgress({ step, unit: 'bytes', total }, (progress) => {
+      this.#progress = progress
+    })
+  }
+
+  async #takeAndCut(): Promise<void> {
     try {
-      const snapshot = await this.#take()
+      await this.#take()
+      await this.#cutter.cut()
       this.#lastError = null
-      await this.#cut(snapshot.index)
-      return this.status()
     } catch (error) {
-      this.#lastError = asClustorError(error)
-      throw this.#lastError
+      const failure = asClustorError(withDiskCode(error))
+      // One that was asked for too early, or gave way to an installed one, is no trouble of the partition.
+      const isHarmless = ['ERR_ABORTED', 'ERR_SNAPSHOT_UNAVAILABLE'].includes(failure.code)
+      this.#lastError = isHarmless ? null : failure
+      throw failure
     }
   }
 
-  async #take(): Promise<StoredSnapshot> {
+  async #take(): Promise<void> {
     const { signal } = this.#abort
+    signal.throwIfAborted()
     const abort = new AbortController()
     const ended = AbortSignal.any([signal, abort.signal])
     try {
@@ -312,9 +344,9 @@ export class Snapshots {
       const { snapshot } = moment.applied
       // An entry may be applied before it is durable here, but a snapshot that counts must not be ahead of its log.
       await this.#ports.whenDurable(snapshot.index)
-      const stored = await this.#store.take({ ...snapshot, ...moment }, signal)
+      const onVerified = this.#count('reading the snapshot back', null)
+      await this.#store.take({ ...snapshot, ...moment }, { signal, onVerified })
       this.#ports.noteSnapshot(snapshot)
-      return stored
     } finally {
       abort.abort()
     }
@@ -324,6 +356,7 @@ export class Snapshots {
   async #capture(machine: StateMachine, at: SnapshotMoment) {
     if (machine.snapshot === undefined) throw unsupported()
     if (at.index === 0) throw nothingApplied()
+    if (this.#ports.isLogFull() && at.index > this.#log.status().durableIndex) throw aheadOfLog()
     const applied = this.#ports.describeApplied()
     const { sessions, skipped, fence } = this.#applier
     const state = {
@@ -335,20 +368,8 @@ export class Snapshots {
     }
     const chunks = machine.snapshot(at)[Symbol.asyncIterator]()
     const first = await chunks.next()
-    return { applied, replicaState: encoded(state), machineState: rest(first, chunks) }
-  }
-
-  async #cut(snapshotIndex: LogIndex): Promise<void> {
-    // The snapshot's own entry stays: after a restart its term is read there.
-    const keptFrom = this.#retention.keptFrom(snapshotIndex, this.#store.nowMs())
-    const before = asIndex(Math.min(snapshotIndex, keptFrom, this.transfers.neededFrom))
-    if (before <= this.#log.status().firstIndex) return
-    await this.#ports.beforeCut()
-    this.#ports.compactBefore(before)
-    await this.#log.truncatePrefix(before)
-    const { firstIndex } = this.#log.status()
-    this.#marks.dropBefore(firstIndex)
-    this.#applier.skipped.dropBefore(firstIndex)
+    const machineState = rest(first, chunks, this.#count('writing the snapshot', null))
+    return { applied, replicaState: encoded(state), machineState }
   }
 
   #whatKeepsLog(): string {
@@ -362,7 +383,7 @@ export class Snapshots {
     if (newest === null) {
       return `there is no snapshot yet; the first comes after ${mebibytes(snapshotLogBytes)} of log`
     }
-    return `entries behind the snapshot of ${newest.index}, and ${this.#retention.toString()}`
+    return `entries behind the snapshot of ${newest.index}, and ${this.#cutter.toString()}`
   }
 }
 
@@ -386,29 +407,28 @@ function* encoded(state: ReplicaState): Generator<Uint8Array, void, undefined> {
 async function* rest(
   first: IteratorResult<Uint8Array, unknown>,
   chunks: AsyncIterator<Uint8Array>,
+  onPiece: (bytes: number) => void,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   try {
-    for (let next = first; next.done !== true; next = await chunks.next()) yield next.value
+    for (let next = first; next.done !== true; next = await chunks.next()) {
+      onPiece(next.value.length)
+      yield next.value
+    }
   } finally {
     await chunks.return?.()
   }
 }
 
-const summaryOf = ({ manifest, index, term, takenMs, bytes }: StoredSnapshot): SnapshotSummary => ({
-  id: manifest.manifest_id,
-  index,
-  term,
-  takenMs,
-  bytes,
-  chunkCount: manifest.chunks.length,
-  signed: manifest.signature !== null,
-  encrypted: manifest.encryption.dek_epoch > 0,
-})
-
 const unsupported = (): ClustorError =>
   new ClustorError(
     'ERR_SNAPSHOT_UNSUPPORTED',
     'the state machine has no method snapshot, so its log is kept whole',
+  )
+
+const aheadOfLog = (): ClustorError =>
+  new ClustorError(
+    'ERR_DISK_FULL',
+    'the state machine has applied entries that the full disk did not take, and a snapshot must not be ahead of its log: make space, or restart this node',
   )
 
 const nothingApplied = (): ClustorError =>

@@ -1,34 +1,69 @@
 /** Where backups are kept: a directory, or a bucket of an S3-compatible server. Keys are paths with slashes. */
-import { mkdir, open, readdir, readFile, rename } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { randomUUID } from 'node:crypto'
+import { readdir, rm, stat } from 'node:fs/promises'
+import { dirname, join, relative } from 'node:path'
 
 import type * as AwsSdk from '@aws-sdk/client-s3'
 import type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3'
 
 import { ClustorError } from '../../base/errors.js'
+import { diskFiles } from '../files.js'
 
-/** Objects by key. An object is there as a whole or not at all. */
+/** Objects by key. An object is there as a whole or not at all. Every call may fail with ERR_BACKUP_UNAVAILABLE. */
 export interface Archive {
-  put(key: string, bytes: Uint8Array): Promise<void>
+  put(key: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void>
   /** Null when there is no such object. */
-  get(key: string): Promise<Buffer | null>
+  get(key: string, signal?: AbortSignal): Promise<Buffer | null>
   /** All keys that begin with a prefix, in order. */
-  list(prefix: string): Promise<readonly string[]>
+  list(prefix: string, signal?: AbortSignal): Promise<readonly string[]>
 }
 
 /** Opens `s3://bucket/prefix?endpoint=URL&region=NAME`, or a directory. Credentials of a bucket come from the surroundings, as for
  *  every program of AWS.
  *  @throws ERR_INVALID_ARGUMENT; ERR_PACKAGE_MISSING when @aws-sdk/client-s3 is not installed. */
 export async function openArchive(place: string): Promise<Archive> {
-  if (!place.startsWith('s3://')) return new DirectoryArchive(place)
-  const { hostname, pathname, searchParams } = new URL(place)
-  if (hostname === '') {
-    throw new ClustorError('ERR_INVALID_ARGUMENT', `${place} names no bucket: s3://BUCKET/PREFIX`)
+  const archive = place.includes('://') ? await openBucket(place) : new DirectoryArchive(place)
+  const call = async <Value>(work: () => Promise<Value>, signal?: AbortSignal): Promise<Value> => {
+    signal?.throwIfAborted()
+    return await work().catch((cause: unknown) => {
+      signal?.throwIfAborted()
+      throw unavailable(place, cause)
+    })
   }
-  const endpoint = searchParams.get('endpoint')
+  return {
+    put: (key, bytes, signal) => call(() => archive.put(key, bytes, signal), signal),
+    get: (key, signal) => call(() => archive.get(key, signal), signal),
+    list: (prefix, signal) => call(() => archive.list(prefix, signal), signal),
+  }
+}
+
+function unavailable(place: string, cause: unknown): ClustorError {
+  const { name, message, code = name } = cause as NodeJS.ErrnoException
+  const reason = message.includes(code) ? message : `${code}: ${message}`
+  const help = place.includes('://')
+    ? 'check the endpoint, the bucket, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'
+    : 'check that the directory is mounted, writable and not full'
+  const text = `the backup at ${place} cannot be used (${reason}); ${help}`
+  return new ClustorError('ERR_BACKUP_UNAVAILABLE', text, { cause, fields: { place } })
+}
+
+/** A server that takes a connection and then says nothing must not hold a backup up for ever. */
+const timeouts = { connectionTimeout: 10_000, socketTimeout: 30_000 }
+
+async function openBucket(place: string): Promise<Archive> {
+  const url = URL.parse(place)
+  const { endpoint = null, region, ...unknown } = Object.fromEntries(url?.searchParams ?? [])
+  const isUnderstood =
+    Object.keys(unknown).length === 0 && /^https?:\/\//.test(endpoint ?? 'https://')
+  if (url?.protocol !== 's3:' || url.hostname === '' || !isUnderstood) {
+    const message = `${place} is neither a directory nor s3://BUCKET/PREFIX?endpoint=https://HOST&region=NAME`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { place } })
+  }
+  const { hostname, pathname } = url
   const sdk = await loadSdk()
   const client = new sdk.S3Client({
-    region: searchParams.get('region') ?? process.env['AWS_REGION'] ?? 'us-east-1',
+    region: region ?? process.env['AWS_REGION'] ?? 'us-east-1',
+    requestHandler: timeouts,
     // Other servers than that of AWS do not know the newer checksums.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
@@ -46,28 +81,25 @@ class DirectoryArchive implements Archive {
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
     const path = join(this.#root, key)
-    await mkdir(dirname(path), { recursive: true })
-    const file = await open(`${path}.part`, 'w')
+    await makeDirectories(dirname(path))
+    // An old leader and a new one may write the same object.
+    const part = `${path}.${randomUUID()}.part`
     try {
-      await file.writeFile(bytes)
-      await file.datasync()
-    } finally {
-      await file.close()
-    }
-    await rename(`${path}.part`, path)
-  }
-
-  async get(key: string): Promise<Buffer | null> {
-    try {
-      return await readFile(join(this.#root, key))
+      await diskFiles.write(part, bytes)
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
+      await rm(part, { force: true })
       throw error
     }
+    await diskFiles.move(part, path)
+  }
+
+  get(key: string): Promise<Buffer | null> {
+    return diskFiles.read(join(this.#root, key))
   }
 
   async list(prefix: string): Promise<readonly string[]> {
-    const found = await readdir(this.#root, { recursive: true, withFileTypes: true }).catch(
+    const directory = join(this.#root, prefix.slice(0, prefix.lastIndexOf('/') + 1))
+    const found = await readdir(directory, { recursive: true, withFileTypes: true }).catch(
       (error: unknown) => {
         if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
         throw error
@@ -75,10 +107,17 @@ class DirectoryArchive implements Archive {
     )
     return found
       .filter((entry) => entry.isFile() && !entry.name.endsWith('.part'))
-      .map((entry) => join(entry.parentPath, entry.name).slice(join(this.#root, '/').length))
+      .map((entry) => relative(this.#root, join(entry.parentPath, entry.name)))
       .filter((key) => key.startsWith(prefix))
       .sort()
   }
+}
+
+/** Each level is durable in the one above it. */
+async function makeDirectories(directory: string): Promise<void> {
+  if ((await stat(directory).catch(() => null)) !== null) return
+  await makeDirectories(dirname(directory))
+  await diskFiles.makeDirectory(directory)
 }
 
 type Sdk = typeof AwsSdk
@@ -96,19 +135,19 @@ class BucketArchive implements Archive {
     this.#prefix = place.prefix === '' ? '' : `${place.prefix.replace(/\/$/, '')}/`
   }
 
-  async put(key: string, bytes: Uint8Array): Promise<void> {
+  async put(key: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void> {
     const object = { Bucket: this.#bucket, Key: this.#prefix + key, Body: bytes }
-    await this.#client.send(new this.#sdk.PutObjectCommand(object))
+    await this.#client.send(new this.#sdk.PutObjectCommand(object), until(signal))
   }
 
-  async get(key: string): Promise<Buffer | null> {
+  async get(key: string, signal?: AbortSignal): Promise<Buffer | null> {
     const command = new this.#sdk.GetObjectCommand({
       Bucket: this.#bucket,
       Key: this.#prefix + key,
     })
     let answer: GetObjectCommandOutput
     try {
-      answer = await this.#client.send(command)
+      answer = await this.#client.send(command, until(signal))
     } catch (error) {
       if (error instanceof this.#sdk.NoSuchKey) return null
       throw error
@@ -116,7 +155,7 @@ class BucketArchive implements Archive {
     return Buffer.from((await answer.Body?.transformToByteArray()) ?? [])
   }
 
-  async list(prefix: string): Promise<readonly string[]> {
+  async list(prefix: string, signal?: AbortSignal): Promise<readonly string[]> {
     const keys: string[] = []
     let after: string | undefined
     do {
@@ -126,6 +165,7 @@ class BucketArchive implements Archive {
           Prefix: this.#prefix + prefix,
           ContinuationToken: after,
         }),
+        until(signal),
       )
       for (const { Key: key } of page.Contents ?? []) {
         if (key !== undefined) keys.push(key.slice(this.#prefix.length))
@@ -135,6 +175,8 @@ class BucketArchive implements Archive {
     return keys.sort()
   }
 }
+
+const until = (abortSignal?: AbortSignal) => (abortSignal === undefined ? {} : { abortSignal })
 
 async function loadSdk(): Promise<Sdk> {
   try {

@@ -3,42 +3,23 @@
  *  <cluster>/<partition>/snapshots/<index>-<term>/chunk-000000 …, manifest.json last
  *  <cluster>/<partition>/log/<first>-<last>-<milliseconds since 1970>
  *  <cluster>/<partition>/lines/<created>-<epoch>/   the same of another line, and whole-<milliseconds since 1970>
+ *  <cluster>/<partition>/writers                    who belonged to the cluster when it last wrote here
  *
  *  The listing is the catalogue: what is there is whole. */
 import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 
 import { ClustorError } from '../../base/errors.js'
+import { decodeFrames } from '../../wal/native-replica-log.js'
+import type { FrameBatch } from '../../wal/replica-log.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { Archive } from './archive.js'
+import type { ArchivedSnapshot, Catalogue, LogPiece } from './catalogue.js'
 import { openSealed, sealBytes } from './sealed-bytes.js'
+import { corrupt } from '../manifest.js'
 import type { SnapshotManifest } from '../manifest.js'
 import { chunkFile, manifestFile, parseManifest } from '../stored-snapshot.js'
 import type { SnapshotOwner, StoredSnapshot } from '../stored-snapshot.js'
-
-/** Entries of the log in one object. */
-export interface LogPiece {
-  readonly key: string
-  readonly firstIndex: number
-  readonly lastIndex: number
-  /** When it was stored, milliseconds since 1970: its entries are older. */
-  readonly storedMs: number
-}
-
-/** A snapshot in the archive. */
-export interface ArchivedSnapshot {
-  readonly key: string
-  readonly index: number
-  readonly term: number
-}
-
-/** What an archive has of one line of a partition. */
-export interface Catalogue {
-  readonly snapshots: readonly ArchivedSnapshot[]
-  readonly pieces: readonly LogPiece[]
-  /** Since when everything that the partition held as the line began is there; null while some of it is missing. */
-  readonly wholeMs: number | null
-}
 
 /** Within a line an index means one entry for ever. A recovery by force begins another one, and so does a partition that is created
  *  under the name of one that was deleted. */
@@ -50,36 +31,67 @@ export interface BackupLine {
 
 const firstLine: BackupLine = { created: 0, epoch: 1 }
 
-export class PartitionBackup {
-  readonly #archive: Archive
-  readonly #owner: SnapshotOwner
-  readonly #keys: () => KeyRing | undefined
-  readonly #line: () => BackupLine
+/** Whose backup is where. */
+export interface BackupPlace {
+  readonly archive: Archive
+  readonly owner: SnapshotOwner
+  readonly keys: () => KeyRing | undefined
+  /** Ends every call. */
+  readonly signal?: AbortSignal | undefined
+}
 
-  /** @param line asked each time: a replica may learn the epoch of its partition late. */
-  constructor(
-    archive: Archive,
-    owner: SnapshotOwner,
-    keys: () => KeyRing | undefined,
-    line = (): BackupLine => firstLine,
-  ) {
-    this.#archive = archive
-    this.#owner = owner
-    this.#keys = keys
-    this.#line = line
+interface BackupOptions extends BackupPlace {
+  /** Asked each time: a replica may learn the epoch of its partition late. */
+  readonly line?: () => BackupLine
+  /** Unique names of the data directories and logs that make up the cluster now. */
+  readonly writers?: () => readonly string[]
+}
+
+export class PartitionBackup {
+  readonly #options: BackupOptions
+  /** What this process has last stored in `writers`, or found there. */
+  #claimed = ''
+
+  constructor(options: BackupOptions) {
+    this.#options = options
+  }
+
+  get owner(): SnapshotOwner {
+    return this.#options.owner
+  }
+
+  /** The same backup, whose calls end with a signal. */
+  until(signal: AbortSignal): PartitionBackup {
+    return new PartitionBackup({ ...this.#options, signal })
+  }
+
+  /** Makes sure that the backup is this cluster's. Members change one at a time, so a cluster always shares one with its own past,
+   *  and none with a cluster that had its name before. @throws ERR_BACKUP_FOREIGN */
+  async claim(): Promise<void> {
+    const { archive, owner, writers, signal } = this.#options
+    const own = writers?.() ?? []
+    const text = own.toSorted().join('\n')
+    if (text === this.#claimed) return
+    const key = `${prefixOf(owner)}writers`
+    const found = (await archive.get(key, signal))?.toString()
+    if (found?.split('\n').some((writer) => own.includes(writer)) === false) {
+      throw foreignBackup(owner, 'was written by another cluster of the same name')
+    }
+    if (found !== text) await this.#put(key, Buffer.from(text))
+    this.#claimed = text
   }
 
   get #prefix(): string {
-    const { created, epoch } = this.#line()
-    const all = prefixOf(this.#owner)
+    const { created, epoch } = this.#options.line?.() ?? firstLine
+    const all = prefixOf(this.owner)
     if (created === firstLine.created && epoch <= firstLine.epoch) return all
     return `${all}lines/${padded(created)}-${padded(epoch)}/`
   }
 
   async catalogue(): Promise<Catalogue> {
     const prefix = this.#prefix
-    const isFirst = prefix === prefixOf(this.#owner)
-    const keys = (await this.#archive.list(prefix)).filter(
+    const isFirst = prefix === prefixOf(this.owner)
+    const keys = (await this.#options.archive.list(prefix, this.#options.signal)).filter(
       (key) => !key.startsWith(`${prefix}lines/`),
     )
     const marks = keys.flatMap((key) => /\/whole-(\d+)$/.exec(key)?.[1] ?? []).map(Number)
@@ -92,17 +104,19 @@ export class PartitionBackup {
 
   /** From now on this line is what is restored, and no older one. */
   async markWhole(nowMs: number): Promise<void> {
-    await this.#archive.put(`${this.#prefix}whole-${nowMs}`, Buffer.from(`${nowMs}\n`))
+    await this.#put(`${this.#prefix}whole-${nowMs}`, Buffer.from(`${nowMs}\n`))
   }
 
-  /** Stores a snapshot, its manifest last. */
-  async putSnapshot(snapshot: StoredSnapshot): Promise<void> {
+  /** Stores a snapshot, its manifest last.
+   *  @param onStored hears of each chunk's bytes; what it throws ends the call. @throws ERR_SNAPSHOT_CORRUPT when it has rotted. */
+  async putSnapshot(snapshot: StoredSnapshot, onStored: (bytes: number) => void): Promise<void> {
     const key = `${this.#prefix}snapshots/${snapshot.name}/`
-    for (const position of snapshot.manifest.chunks.keys()) {
-      await this.#archive.put(key + chunkFile(position), await snapshot.storedChunk(position))
+    for (const [position, { len }] of snapshot.manifest.chunks.entries()) {
+      await this.#put(key + chunkFile(position), await snapshot.verifiedChunk(position))
+      onStored(len)
     }
     const manifest = Buffer.from(JSON.stringify(snapshot.manifest))
-    await this.#archive.put(key + manifestFile, manifest)
+    await this.#put(key + manifestFile, manifest)
   }
 
   /** Stores entries of the log: their frames, as they are. */
@@ -112,26 +126,44 @@ export class PartitionBackup {
     nowMs: number,
   ): Promise<void> {
     const name = [firstIndex, lastIndex].map(padded).join('-')
-    const bytes = await sealBytes(await compress(frames, { level: 1 }), this.#keys())
-    await this.#archive.put(`${this.#prefix}log/${name}-${nowMs}`, bytes)
+    const bytes = await sealBytes(await compress(frames, { level: 1 }), this.#options.keys())
+    await this.#put(`${this.#prefix}log/${name}-${nowMs}`, bytes)
   }
 
-  /** @throws ERR_BACKUP_INCOMPLETE when it is gone; ERR_SNAPSHOT_CORRUPT; ERR_KEY_UNKNOWN_EPOCH. */
-  async log({ key }: LogPiece): Promise<Buffer> {
-    const packed = await openSealed(await this.#get(key), this.#keys())
-    return await expand(packed)
+  /** @throws ERR_BACKUP_INCOMPLETE when it is gone; ERR_SNAPSHOT_CORRUPT; as `openSealed`. */
+  async log({ key, firstIndex, lastIndex }: LogPiece): Promise<FrameBatch> {
+    const stored = await this.#get(key)
+    try {
+      const frames = decodeFrames(await expand(await openSealed(stored, this.#options.keys())))
+      const { range } = frames
+      if (range.firstIndex === firstIndex && range.lastIndex === lastIndex) return frames
+      throw new Error(`it holds the entries ${range.firstIndex} to ${range.lastIndex}`)
+    } catch (cause) {
+      const code = cause instanceof ClustorError ? cause.code : 'ERR_SNAPSHOT_CORRUPT'
+      throw new ClustorError(code, `${key}: ${(cause as Error).message}`, {
+        cause,
+        fields: { key },
+      })
+    }
   }
 
-  async manifest({ key }: ArchivedSnapshot): Promise<SnapshotManifest> {
-    return parseManifest(await this.#get(key + manifestFile), key)
+  /** Its hash and signature are not checked yet. @throws ERR_SNAPSHOT_CORRUPT when it is that of another snapshot. */
+  async manifest({ key, index, term }: ArchivedSnapshot): Promise<SnapshotManifest> {
+    const manifest = parseManifest(await this.#get(key + manifestFile), key)
+    if (manifest.base_index === index && manifest.base_term === term) return manifest
+    throw corrupt(`${key} holds the snapshot of entry ${manifest.base_index}`, { key })
   }
 
   chunk({ key }: ArchivedSnapshot, position: number): Promise<Buffer> {
     return this.#get(key + chunkFile(position))
   }
 
+  #put(key: string, bytes: Uint8Array): Promise<void> {
+    return this.#options.archive.put(key, bytes, this.#options.signal)
+  }
+
   async #get(key: string): Promise<Buffer> {
-    const bytes = await this.#archive.get(key)
+    const bytes = await this.#options.archive.get(key, this.#options.signal)
     if (bytes !== null) return bytes
     throw new ClustorError('ERR_BACKUP_INCOMPLETE', `${key} is missing in the backup`, {
       fields: { key },
@@ -140,88 +172,23 @@ export class PartitionBackup {
 }
 
 /** Every line of a partition that an archive has, the newest first. */
-export async function backupLines(
-  archive: Archive,
-  owner: SnapshotOwner,
-  keys: () => KeyRing | undefined,
-): Promise<readonly PartitionBackup[]> {
-  const prefix = prefixOf(owner)
-  const found = (await archive.list(prefix)).map(
-    (key) => /^lines\/(\d+-\d+)\//.exec(key.slice(prefix.length))?.[1] ?? '',
-  )
+export async function backupLines(place: BackupPlace): Promise<readonly PartitionBackup[]> {
+  const prefix = prefixOf(place.owner)
+  const keys = await place.archive.list(prefix, place.signal)
+  const found = keys
+    .filter((key) => key !== `${prefix}writers`)
+    .map((key) => /^lines\/(\d+-\d+)\//.exec(key.slice(prefix.length))?.[1] ?? '')
   const names = [...new Set(found)].sort().reverse()
   return names.map((name) => {
     const [created = 0, epoch = 1] = name === '' ? [] : name.split('-').map(Number)
-    return new PartitionBackup(archive, owner, keys, () => ({ created, epoch }))
+    return new PartitionBackup({ ...place, line: () => ({ created, epoch }) })
   })
 }
 
-/** What is to be restored; by default everything. */
-export interface RestoreTarget {
-  /** The last entry that is wanted. */
-  readonly index?: number | undefined
-  /** Entries that were stored until then, milliseconds since 1970. */
-  readonly atMs?: number | undefined
-}
-
-/** The newest line that was whole at the time and reaches back to the index. What an older line holds beyond that was given up.
- *  @param catalogues the newest first. @returns its position; the oldest one when none is as wanted. */
-export function chooseLine(
-  catalogues: readonly Catalogue[],
-  { index = Infinity, atMs = Infinity }: RestoreTarget,
-): number {
-  const found = catalogues.findIndex(
-    (each) => each.wholeMs !== null && each.wholeMs <= atMs && earliestOf(each) <= index,
-  )
-  return found < 0 ? catalogues.length - 1 : found
-}
-
-const earliestOf = ({ snapshots, pieces }: Catalogue): number =>
-  pieces.some(({ firstIndex }) => firstIndex === 1) ? 1 : (snapshots[0]?.index ?? Infinity)
-
-/** What an index, or a moment, can be restored from. */
-export interface RestorePlan {
-  /** Null: the log from its first entry. */
-  readonly snapshot: ArchivedSnapshot | null
-  /** In order, without a gap. */
-  readonly pieces: readonly LogPiece[]
-  /** The last entry that is restored. */
-  readonly index: number
-}
-
-/** Chooses the newest snapshot and the log behind it, up to what is wanted; by default all.
- *  @throws ERR_BACKUP_INCOMPLETE when the backup does not reach there without a gap. */
-export function planRestore(
-  { snapshots, pieces }: Omit<Catalogue, 'wholeMs'>,
-  { index, atMs = Infinity }: RestoreTarget,
-): RestorePlan {
-  const inTime = pieces.filter(({ storedMs }) => storedMs <= atMs)
-  const newest = Math.max(0, ...inTime.map(({ lastIndex }) => lastIndex))
-  const last =
-    index ?? (atMs === Infinity ? Math.max(newest, snapshots.at(-1)?.index ?? 0) : newest)
-  const snapshot = snapshots.findLast((each) => each.index <= last) ?? null
-  const chosen: LogPiece[] = []
-  let next = (snapshot?.index ?? 0) + 1
-  while (next <= last) {
-    // Two leaders may have stored the same entries, with other bounds.
-    const from = next
-    const piece = pieces
-      .filter((each) => each.firstIndex <= from && each.lastIndex >= from)
-      .sort((a, b) => b.lastIndex - a.lastIndex)[0]
-    if (piece === undefined) throw incomplete(next, last)
-    chosen.push(piece)
-    next = piece.lastIndex + 1
-  }
-  if (last === 0) throw incomplete(0, 0)
-  return { snapshot, pieces: chosen, index: last }
-}
-
-function incomplete(from: number, last: number): ClustorError {
-  const message =
-    last === 0
-      ? 'the backup holds nothing of this partition'
-      : `the backup has no entry ${from}, so ${last} cannot be reached; \`clustor backup list\` says what it has`
-  return new ClustorError('ERR_BACKUP_INCOMPLETE', message, { fields: { from, last } })
+/** A backup must not go on in a history that is not its own. @param why a part of a sentence. */
+export function foreignBackup(owner: SnapshotOwner, why: string): ClustorError {
+  const message = `${prefixOf(owner)} in the backup ${why}; give this cluster another backupTo, or move the old backup away`
+  return new ClustorError('ERR_BACKUP_FOREIGN', message, { fields: { ...owner } })
 }
 
 const prefixOf = ({ cluster, partition }: SnapshotOwner): string => `${cluster}/${partition}/`

@@ -1,0 +1,55 @@
+import { randomBytes } from 'node:crypto'
+import { open } from 'node:fs/promises'
+
+import type { NodeConfig } from '../../config/node-config.js'
+import type { ReplicaDisk } from '../../replica/replica-options.js'
+import { reserveFileIn, shrinkReserve } from '../data-directory.js'
+import { DiskSpace } from '../disk-space.js'
+import { directoriesOf } from './volumes.js'
+
+const stepBytes = 2 ** 20
+const logBytesPerStep = 16 * stepBytes
+const reserveBytesMax = 32 * stepBytes
+/** How long released space is left to snapshots before the reserve takes it again. */
+const releasedMs = 60_000
+
+/** The disk under the partitions of a node, and a file of ballast on it: cutting a log takes a snapshot, and a snapshot takes space.
+ *  The file grows with the longest log, so a node with little to cut pays nothing. */
+export class PartitionDisk implements ReplicaDisk {
+  readonly #space: DiskSpace
+  readonly #reserveFile: string
+  #reserveBytes = 0
+  #growsFromMs = 0
+  #growing: Promise<void> = Promise.resolve()
+
+  constructor(config: NodeConfig) {
+    this.#space = new DiskSpace(...directoriesOf(config))
+    this.#reserveFile = reserveFileIn(config.snapshotDir ?? config.dataDir)
+  }
+
+  get isShort(): boolean {
+    return this.#space.isShort
+  }
+
+  reserveFor(logBytes: number): void {
+    const bytes = Math.min(reserveBytesMax, Math.floor(logBytes / logBytesPerStep) * stepBytes)
+    if (bytes <= this.#reserveBytes || performance.now() < this.#growsFromMs) return
+    this.#reserveBytes = bytes
+    // Where there is no room for more, what was written is the reserve.
+    this.#growing = this.#growing.then(() => this.#growTo(bytes)).catch(() => undefined)
+  }
+
+  /** @returns false when nothing is left of it. */
+  async spendReserve(): Promise<boolean> {
+    this.#reserveBytes = 0
+    this.#growsFromMs = performance.now() + releasedMs
+    await this.#growing
+    return await shrinkReserve(this.#reserveFile)
+  }
+
+  async #growTo(bytes: number): Promise<void> {
+    await using file = await open(this.#reserveFile, 'a')
+    // Zeros would take no space on a file system that compresses.
+    while ((await file.stat()).size < bytes) await file.write(randomBytes(stepBytes))
+  }
+}

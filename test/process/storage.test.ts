@@ -1,0 +1,95 @@
+import { existsSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import test from 'ava'
+import type { ExecutionContext } from 'ava'
+
+import type { Client } from '../../src/client.js'
+import { clustor } from '../cluster/command.js'
+import { SmallDisk } from '../cluster/small-disk.js'
+import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { temporaryDirectory } from '../support/temporary-directory.js'
+
+const names = ['n1', 'n2', 'n3'] as const
+
+function mount(t: ExecutionContext, directory: string): SmallDisk | null {
+  const disk = SmallDisk.mount(directory)
+  t.teardown(() => disk?.unmount())
+  if (disk === null) t.log('this process may not mount a file system')
+  return disk
+}
+
+/** Writes one row again and again; what a full disk refuses is tried again. */
+const overwrite = (mebibytes: number) => async (client: Client) => {
+  const value = Buffer.alloc(128 * 1024, 1)
+  for (let written = 0; written < 8 * mebibytes;) {
+    try {
+      await client.keyValue('default').put('k0', value)
+      written += 1
+    } catch (error) {
+      if (!/ERR_DISK_FULL|ERR_TIMEOUT/.test((error as { code: string }).code)) throw error
+      await pause(100)
+    }
+  }
+}
+
+for (const when of ['runs', 'is down']) {
+  test.serial(
+    `a disk that is filled to the last byte while its node ${when} takes writes again by itself`,
+    async (t) => {
+      const nodes = await StartedNodes.create(t, ['--unsafe-file-system=true'])
+      const disk = mount(t, nodes.dataDir('n1'))
+      if (disk === null) {
+        t.pass()
+        return
+      }
+      await nodes.start('n1', ['n1'])
+      await nodes.ask(['n1'], writeRows)
+      await nodes.ask(['n1'], overwrite(20))
+      while (!existsSync(join(disk.directory, '.reserve'))) await pause(50)
+      await nodes.ask(['n1'], overwrite(1))
+
+      if (when === 'is down') await nodes.kill('n1')
+      disk.fill()
+      if (when === 'is down') await nodes.start('n1', ['n1'])
+      await nodes.ask(['n1'], overwrite(70))
+
+      await nodes.kill('n1')
+      await nodes.start('n1', ['n1'])
+      t.is(await nodes.ask(['n1'], countRows), rowCount)
+    },
+  )
+}
+
+test.serial(
+  'with logs and snapshots on volumes of their own a node installs, is repaired and cleans up',
+  async (t) => {
+    const root = temporaryDirectory(t)
+    const [wal, snapshots] = [join(root, 'wal'), join(root, 'snapshots')]
+    for (const directory of [wal, snapshots]) mount(t, directory)
+    const nodes = await StartedNodes.create(t, ['--log-keep-bytes=0', '--unsafe-file-system=true'])
+    const volumes = [`--wal-dir=${wal}`, `--snapshot-dir=${snapshots}`]
+    await Promise.all(names.map((name) => nodes.start(name, names, name === 'n3' ? volumes : [])))
+    await nodes.ask(names, writeRows)
+    await nodes.ask(names, overwrite(3))
+    await nodes.command(['snapshot', 'create'], names)
+
+    await nodes.command(['repair', 'n3', '--wait'], names)
+    await nodes.command(['repair', '--forget'], names)
+
+    const contentsOf = (volume: string): string =>
+      readdirSync(volume)
+        .filter((name) => name.startsWith('default-'))
+        .flatMap((name) => readdirSync(join(volume, name)))
+        .join()
+    t.regex(contentsOf(wal), /^wal-\d+$/)
+    t.is(contentsOf(snapshots), 'incoming,snapshots')
+    t.regex(
+      (await nodes.command(['status'], ['n3'])).stdout,
+      /n3.*: log kept: entries behind the snapshot/,
+    )
+    await nodes.kill('n3')
+    const directory = join(nodes.dataDir('n3'), 'default')
+    t.is((await clustor(['log', 'verify', directory])).code, 0)
+  },
+)
