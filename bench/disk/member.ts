@@ -41,7 +41,7 @@ async function overwrite(to: Partition<KeyValueMachine>): Promise<void> {
     const key = `k${Math.floor(before / valueBytes) % keyCount}`
     const value = Buffer.alloc(valueBytes, before % 251)
     await to.propose(encodeCommand({ kind: 'put', key, value }))
-    if (Math.floor(before / newsBytes) < Math.floor(written / newsBytes)) tell({ written })
+    if ((before + valueBytes) % newsBytes < valueBytes) tell({ written: before + valueBytes })
   }
 }
 

@@ -1,6 +1,5 @@
 import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
-import { once } from 'node:events'
+import { on, once } from 'node:events'
 import { mkdtemp, readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -57,20 +56,21 @@ async function measure(
     snapshotLogBytes,
   } as const
   const startMs = performance.now()
-  const writer = start({ options, bytes, valueBytes })
   let diskBytesMax = 0
-  for (let written = 0; written < bytes;) {
-    ;({ written } = await newsOf(writer, signal))
+  let toldMs = startMs
+  for await (const { written } of run({ options, bytes, valueBytes }, signal)) {
     diskBytesMax = Math.max(diskBytesMax, await bytesBelow(dataDir))
+    if (written >= bytes) break
+    if (performance.now() - toldMs < 1_000) continue
+    toldMs = performance.now()
     onProgress(`${mebibytes(written)} MiB written, ${mebibytes(diskBytesMax)} MiB on disk at most`)
   }
   const seconds = (performance.now() - startMs) / 1_000
-  await kill(writer)
   const restartedMs = performance.now()
-  const again = start({ options, bytes: 0, valueBytes })
-  const { rows = 0 } = await newsOf(again, signal)
+  const again = run({ options, bytes: 0, valueBytes }, signal)
+  const rows = (await again.next()).value?.rows ?? 0
   const restartMs = Math.round(performance.now() - restartedMs)
-  await kill(again)
+  await again.return(undefined)
   return {
     bytes,
     snapshotLogBytes,
@@ -83,20 +83,19 @@ async function measure(
 }
 
 const memberFile = fileURLToPath(new URL('member.js', import.meta.url))
-const start = (plan: DiskPlan): ChildProcess => fork(memberFile, [JSON.stringify(plan)])
 
-async function newsOf(member: ChildProcess, signal: AbortSignal): Promise<DiskNews> {
-  const ended = once(member, 'exit', { signal }).then(() => {
-    throw new Error('the node has ended')
-  })
-  const [news] = (await Promise.race([once(member, 'message', { signal }), ended])) as [DiskNews]
-  return news
-}
-
-async function kill(member: ChildProcess): Promise<void> {
+/** Runs the node for as long as its news are read, and then kills it. */
+async function* run(plan: DiskPlan, signal: AbortSignal): AsyncGenerator<DiskNews, undefined> {
+  const member = fork(memberFile, [JSON.stringify(plan)])
   const ended = once(member, 'exit')
-  member.kill('SIGKILL')
-  await ended
+  try {
+    for await (const [news] of on(member, 'message', { signal, close: ['exit'] }))
+      yield news as DiskNews
+    throw new Error('the node has ended')
+  } finally {
+    member.kill('SIGKILL')
+    await ended
+  }
 }
 
 /** What files take, holes not counted. */

@@ -6,11 +6,14 @@ export class Link {
   readonly #server: net.Server
   readonly #sockets = new Set<net.Socket>()
 
-  private constructor(target: string) {
+  private constructor(target: string, onBytes: () => void) {
     const [host, port] = target.split(':')
     this.#server = net.createServer((near) => {
       const far = net.connect({ host, port: Number(port) })
-      far.on('data', (chunk: Buffer) => (this.receivedBytes += chunk.length))
+      far.on('data', (chunk: Buffer) => {
+        this.receivedBytes += chunk.length
+        onBytes()
+      })
       near.pipe(far).pipe(near)
       for (const socket of [near, far]) {
         this.#sockets.add(socket)
@@ -24,9 +27,9 @@ export class Link {
     })
   }
 
-  /** @returns the link, and the address at which it begins. */
-  static async to(target: string): Promise<{ link: Link; address: string }> {
-    const link = new Link(target)
+  /** @param onBytes called whenever something has come back. @returns the link, and the address at which it begins. */
+  static async to(target: string, onBytes: () => void): Promise<{ link: Link; address: string }> {
+    const link = new Link(target, onBytes)
     await new Promise<void>((resolve) => link.#server.listen(0, '127.0.0.1', resolve))
     const { port } = link.#server.address() as net.AddressInfo
     return { link, address: `127.0.0.1:${port}` }

@@ -39,12 +39,13 @@ class VastState implements StateMachine {
   }
 
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const scratch = Buffer.alloc(pieceBytes)
     let at = 0
     for await (const chunk of chunks) {
       for (let from = 0; from < chunk.length;) {
         const piece = Math.floor(at / pieceBytes)
         const end = Math.min(chunk.length, from + (piece + 1) * pieceBytes - at)
-        const expected = Buffer.alloc(end - from, piece)
+        const expected = scratch.subarray(0, end - from).fill(piece)
         if (!expected.equals(chunk.subarray(from, end)))
           throw new Error(`byte ${at} is another one`)
         at += end - from
@@ -59,8 +60,11 @@ const { options, bytes } = JSON.parse(process.argv[2] ?? '{}') as {
   options: NodeOptions
   bytes: number
 }
+const machine = new VastState(bytes)
 const node = await Node.open(options)
-const partition = await node.openPartition('vast', { stateMachine: () => new VastState(bytes) })
+const partition = await node.openPartition('vast', { stateMachine: () => machine })
+let rssPeak = 0
+setInterval(() => (rssPeak = Math.max(rssPeak, process.memoryUsage.rss())), 20)
 process.on('message', (message) => {
   const { call, what, ms = 0 } = message as MemberCall
   answer(what, ms).then(
@@ -75,8 +79,7 @@ async function answer(what: MemberCall['what'], ms: number): Promise<unknown> {
   switch (what) {
     case 'status': {
       const { role, appliedIndex } = partition.status()
-      const { restoredBytes } = partition.readLocal((machine) => machine).value
-      return { role, appliedIndex, restoredBytes } satisfies MemberStatus
+      return { role, appliedIndex, restoredBytes: machine.restoredBytes } satisfies MemberStatus
     }
     case 'fill':
       for (let at = 0; at < 100; at++) await partition.propose(Buffer.alloc(60_000))
@@ -84,14 +87,21 @@ async function answer(what: MemberCall['what'], ms: number): Promise<unknown> {
     case 'snapshot':
       return (await partition.snapshot()).bytes
     case 'appends':
-      return await appendP99(partition, ms)
+      return await appendTimes(partition, ms)
     case 'memory':
-      return process.memoryUsage.rss()
+      return takeRssPeak()
   }
 }
 
-/** The time that 99 of 100 appends stay below, milliseconds, one at a time for so long. */
-async function appendP99(to: Partition<VastState>, ms: number): Promise<number> {
+/** The most memory since the last call. */
+function takeRssPeak(): number {
+  const peak = Math.max(rssPeak, process.memoryUsage.rss())
+  rssPeak = 0
+  return peak
+}
+
+/** What each append takes, milliseconds, one at a time for so long. */
+async function appendTimes(to: Partition<VastState>, ms: number): Promise<number[]> {
   const times: number[] = []
   const end = performance.now() + ms
   while (performance.now() < end) {
@@ -99,5 +109,5 @@ async function appendP99(to: Partition<VastState>, ms: number): Promise<number> 
     await to.propose(Buffer.alloc(256))
     times.push(performance.now() - start)
   }
-  return times.sort((a, b) => a - b)[Math.floor(times.length * 0.99)] ?? 0
+  return times
 }

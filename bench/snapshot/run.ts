@@ -53,45 +53,39 @@ async function measure(
 ): Promise<SnapshotBenchReport> {
   await cluster.leader(signal)
   await cluster.stop('n3')
-  const leader = await cluster.leader(signal)
   onProgress('the third node is away; the others write, take a snapshot and cut their logs')
-  await leader.ask('fill')
+  await (await cluster.leader(signal)).ask('fill')
   for (const name of ['n1', 'n2']) await cluster.member(name).ask('snapshot')
-  const before = Number(await leader.ask('appends', measureMs))
-  const senderBefore = Number(await leader.ask('memory'))
+  const leader = await cluster.leader(signal)
+  const before = await leader.appendTimes(measureMs)
+  const senderBefore = await leader.rssNow()
   onProgress('the third node comes back')
-  const sentBefore = cluster.linkBytes
+  cluster.cutLinksAt(Array.from({ length: cuts }, (_, at) => ((at + 1) * bytes) / (cuts + 1)))
   const startMs = performance.now()
   const receiver = await cluster.run('n3')
-  const receiverBefore = Number(await receiver.ask('memory'))
-  const peaks = { sender: senderBefore, receiver: receiverBefore }
-  const p99s: number[] = []
-  let cutCount = 0
-  for (;;) {
+  const receiverBefore = await receiver.rssNow()
+  const meanwhile: number[][] = []
+  let restoredBytes = 0
+  while (restoredBytes === 0) {
     signal.throwIfAborted()
-    p99s.push(Number(await leader.ask('appends', pollMs * 5)))
-    peaks.sender = Math.max(peaks.sender, Number(await leader.ask('memory')))
-    peaks.receiver = Math.max(peaks.receiver, Number(await receiver.ask('memory')))
-    const sent = cluster.linkBytes - sentBefore
-    if (cutCount < cuts && sent > ((cutCount + 1) * bytes) / (cuts + 1)) {
-      cutCount += 1
-      cluster.cutLinks()
-    }
-    const { restoredBytes } = (await receiver.ask('status')) as MemberStatus
-    if (restoredBytes === 0) continue
-    const seconds = (performance.now() - startMs) / 1_000
-    const median = p99s.sort((a, b) => a - b)[p99s.length >> 1] ?? 0
-    return {
-      bytes,
-      mbPerSecond: round(bytes / 1e6 / seconds),
-      senderRssGrowthMiB: round((peaks.sender - senderBefore) / 2 ** 20),
-      receiverRssGrowthMiB: round((peaks.receiver - receiverBefore) / 2 ** 20),
-      bytesSentRatio: round(sent / bytes, 3),
-      appendP99Ratio: round(median / before),
-      restored: restoredBytes === bytes,
-    }
+    meanwhile.push(await leader.appendTimes(5 * pollMs))
+    ;({ restoredBytes } = (await receiver.ask('status')) as MemberStatus)
+  }
+  const [p99Before, p99Meanwhile] = [p99Of(before), p99Of(meanwhile.flat())]
+  onProgress(`p99 of appends: ${round(p99Before)} ms before, ${round(p99Meanwhile)} ms meanwhile`)
+  return {
+    bytes,
+    mbPerSecond: round(bytes / 1e3 / (performance.now() - startMs)),
+    senderRssGrowthMiB: round((Number(await leader.ask('memory')) - senderBefore) / 2 ** 20),
+    receiverRssGrowthMiB: round((Number(await receiver.ask('memory')) - receiverBefore) / 2 ** 20),
+    bytesSentRatio: round(cluster.linkBytes / bytes, 3),
+    appendP99Ratio: round(p99Meanwhile / p99Before),
+    restored: restoredBytes === bytes,
   }
 }
+
+const p99Of = (times: readonly number[]): number =>
+  times.toSorted((a, b) => a - b)[Math.floor(times.length * 0.99)] ?? 0
 
 const round = (value: number, digits = 1): number => Number(value.toFixed(digits))
 
@@ -124,6 +118,16 @@ class Member {
     return answer
   }
 
+  async appendTimes(ms: number): Promise<number[]> {
+    return (await this.ask('appends', ms)) as number[]
+  }
+
+  /** Forgets the peak so far. */
+  async rssNow(): Promise<number> {
+    await this.ask('memory')
+    return Number(await this.ask('memory'))
+  }
+
   #answerOf(call: number): Promise<unknown> {
     return new Promise((resolve, reject) => {
       this.#waiting.set(call, ({ value, error }) => {
@@ -139,6 +143,7 @@ class Cluster {
   readonly #links: readonly Link[]
   readonly #options: (name: string) => object
   readonly #bytes: number
+  #cutsAt: number[] = []
 
   private constructor(links: readonly Link[], options: (name: string) => object, bytes: number) {
     this.#links = links
@@ -149,7 +154,9 @@ class Cluster {
   static async start(directory: string, bytes: number): Promise<Cluster> {
     const addresses = await freeAddresses(3)
     const direct = addresses.map(({ listen, clientListen }) => ({ listen, clientListen }))
-    const linked = await Promise.all(direct.slice(0, 2).map(({ listen }) => Link.to(listen)))
+    const linked = await Promise.all(
+      direct.slice(0, 2).map(({ listen }) => Link.to(listen, () => cluster.#cutIfDue())),
+    )
     const tableFor = (name: string): object =>
       Object.fromEntries(
         direct.map((own, at) => {
@@ -168,7 +175,7 @@ class Cluster {
       proposalBytesMax: 128 * 1024,
       logKeepBytes: 0,
     })
-    const cluster = new Cluster(
+    const cluster: Cluster = new Cluster(
       linked.map(({ link }) => link),
       options,
       bytes,
@@ -181,7 +188,15 @@ class Cluster {
     return this.#links.reduce((sum, { receivedBytes }) => sum + receivedBytes, 0)
   }
 
-  cutLinks(): void {
+  /** Counts from zero again, and breaks the links whenever one of these numbers of bytes has come. */
+  cutLinksAt(byteCounts: readonly number[]): void {
+    for (const link of this.#links) link.receivedBytes = 0
+    this.#cutsAt = [...byteCounts]
+  }
+
+  #cutIfDue(): void {
+    if (this.linkBytes < (this.#cutsAt[0] ?? Infinity)) return
+    this.#cutsAt.shift()
     for (const link of this.#links) link.cut()
   }
 
@@ -212,6 +227,7 @@ class Cluster {
   async stop(name: string): Promise<void> {
     const { child } = this.member(name)
     this.#members.delete(name)
+    if (child.exitCode !== null || child.signalCode !== null) return
     const ended = new Promise((resolve) => child.once('exit', resolve))
     child.kill('SIGKILL')
     await ended
