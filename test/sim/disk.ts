@@ -5,6 +5,7 @@ import { openStorage } from '../../src/node/partitions/partition-storage.js'
 import type { PartitionStorage } from '../../src/node/partitions/partition-storage.js'
 import type { HardState } from '../../src/raft/ready.js'
 import type { SnapshotStore } from '../../src/snapshot/snapshot-store.js'
+import { chunkFile } from '../../src/snapshot/stored-snapshot.js'
 import type { FrameBatch, ReplicaLog } from '../../src/wal/replica-log.js'
 import { emptyContents } from '../support/log-contents.js'
 import { MemoryFiles } from '../support/memory-files.js'
@@ -32,6 +33,8 @@ export abstract class Disk<Log extends LogView = LogView> implements LogView {
   flushPercent = 100
   /** Whether what was durable is damaged: the log is of no use any more. */
   isRotten = false
+  /** Whether a snapshot was damaged here, which nobody may have seen yet. */
+  hadSnapshotRot = false
   /** By the directory in which it stands. */
   protected readonly logs = new Map<string, Log>()
   /** The one that a process has open. */
@@ -109,6 +112,18 @@ export abstract class Disk<Log extends LogView = LogView> implements LogView {
     files.isAtOnce = false
     this.#snapshots = storage.snapshots
     return storage
+  }
+
+  /** A bit flips in a chunk of the snapshot that counts. @returns false without one. */
+  rotSnapshot(position: number): boolean {
+    const newest = this.#snapshots?.newest
+    const chunks = newest?.manifest.chunks ?? []
+    const at = position % chunks.length
+    const chunk = chunks[at]
+    if (!newest || chunk === undefined) return false
+    this.#files.rot(`${newest.directory}/${chunkFile(at)}`, (position >>> 8) % chunk.len)
+    this.hadSnapshotRot = true
+    return true
   }
 
   async step(): Promise<void> {

@@ -16,6 +16,7 @@ export const faultNames = [
   'diskFull',
   'syncFailed',
   'bitRot',
+  'snapshotRot',
   'clockSkew',
   'clockJump',
   'processStalled',

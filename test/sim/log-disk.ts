@@ -143,17 +143,21 @@ export class LogDisk extends Disk<WatchedLog> {
   async #rot(): Promise<void> {
     this.#rots = false
     const native = this.#native
-    for (let attempts = 0; attempts < 8; attempts++) {
+    const foundBefore = this.#faults.bitRot
+    for (let attempts = 0; attempts < flipsMax; attempts++) {
       const position = this.#random.nextUint32()
       if (!this.#machine.flipBit(position)) return
       await this.open?.readAll()
       // Whoever found it may have died of it: the machine has started again, and sees the bit as it is.
-      if (this.isBroken) this.isRotten = true
+      if (this.#faults.bitRot > foundBefore) this.isRotten = true
       if (this.isBroken || this.#native !== native) return
       this.#machine.flipBit(position)
     }
   }
 }
+
+/** Most bits of a segment are padding or not written yet. */
+const flipsMax = 64
 
 const key = new Uint8Array(32).fill(7)
 const keys = KeyRing.fromBytes({ dek: { 1: key }, mac: { 1: key }, activeDek: 1, activeMac: 1 })

@@ -56,7 +56,7 @@ export class Nemesis {
   async act(): Promise<void> {
     await this.#end()
     this.#challenge()
-    if (this.#rotSteps.includes(this.#trace.step)) this.#victim().disk.rot()
+    if (this.#rotSteps.includes(this.#trace.step)) this.rot()
     if (this.#between(1, 100) > this.#eventPercent) return
     const node = this.#pick(this.#cluster.nodes)
     const victim = this.#victim()
@@ -72,6 +72,16 @@ export class Nemesis {
     else if (dice < 86) this.#jump(victim)
     else if (dice < 93) this.#snapshot(node)
     else this.#campaign(node)
+  }
+
+  /** Damages the log of a node, or its snapshot. That is found by who pulls it, or by the next process, which mostly comes soon. */
+  rot(node = this.#victim()): void {
+    if (this.#between(0, 1) > 0 || !node.disk.rotSnapshot(this.#random.nextUint32())) {
+      node.disk.rot()
+      return
+    }
+    this.#faults.snapshotRot += 1
+    if (this.#between(0, 3) > 0) this.#kill(node)
   }
 
   /** Ends every fault and lets every node run. */
@@ -156,7 +166,7 @@ export class Nemesis {
   #breakDisk(node: SimulatedNode): void {
     if (!node.isUp || node.disk.isBroken) return
     if (this.#between(0, 1) === 0) node.disk.failSync()
-    else node.disk.rot()
+    else this.rot(node)
     this.#later(1, 80, () => restart(node))
   }
 

@@ -134,7 +134,7 @@ export class SimulatedNode {
       },
       addressOf: (peer) => (peer === 0 ? null : { node: `n${peer}`, clientAddress: `n${peer}` }),
       onStopped: (error) => {
-        if (life === this.life) this.stopCode = error.code
+        if (life === this.life) this.#stopped(error)
       },
     })
   }
@@ -161,6 +161,7 @@ export class SimulatedNode {
    *  @param votesFrom behind everything that it had acknowledged. */
   replaceDisk(disk: Disk, votesFrom: LogIndex): void {
     this.disk = disk
+    this.stopCode = null
     this.incarnation += 1
     this.acquaintances = new Acquaintances()
     this.votesFrom = votesFrom
@@ -207,17 +208,24 @@ export class SimulatedNode {
     return new WatchedMachine(delay)
   }
 
-  /** Null when the disk is too full for it. */
+  /** Null when the disk is too full for it, or its snapshot has rotted. */
   async #openDisk(machine: WatchedMachine) {
     try {
       const storage = await this.disk.openStorage(this.#parts.nowMs)
       return { ...storage, restored: await restoreNewest(machine, storage) }
     } catch (error) {
-      if (!(error instanceof ClustorError) || error.code !== 'ERR_DISK_FULL') throw error
+      if (!(error instanceof ClustorError)) throw error
+      if (error.code === 'ERR_SNAPSHOT_CORRUPT') this.#stopped(error)
+      else if (error.code !== 'ERR_DISK_FULL') throw error
       // What it began is on the disk, or not.
       this.disk.crash()
       return null
     }
+  }
+
+  #stopped({ code }: ClustorError): void {
+    this.stopCode = code
+    if (code === 'ERR_SNAPSHOT_CORRUPT') this.disk.isRotten = true
   }
 
   #beginLife(): void {

@@ -2,6 +2,7 @@ import type { ClustorError } from '../../src/base/errors.js'
 import { release } from '../../src/node/control/leader-handlers.js'
 import { isJoint, isVoterOf, memberIds } from '../../src/raft/membership.js'
 import type { MembershipConfiguration, ReplicaChange } from '../../src/raft/membership.js'
+import { expect } from './checkers/checker.js'
 import type { Cluster } from './cluster.js'
 import { isQuorum } from './configurations.js'
 import type { Configurations } from './configurations.js'
@@ -80,7 +81,9 @@ export class Repairs {
   #begin(node: SimulatedNode): void {
     const { cluster, faults, trace } = this.#parts
     const leader = cluster.leader()
-    if (node.isUp) node.kill()
+    const { id, isUp, stopCode } = node
+    expect(!isUp || stopCode !== null, 'a replica whose data rotted stops and says why', { id })
+    if (isUp) node.kill()
     const replica = leader?.replica ?? null
     if (replica === null || leader === node || (leader?.stalledSteps ?? 0) > 0) return
     this.#busy.add(node)

@@ -9,8 +9,13 @@ const seeds = Array.from({ length: 25 }, (_, at) => at + 1)
 test('L04, L05, L06, R14, R17: clusters under every fault stay safe, linearizable and exactly-once, and recover', async (t) => {
   const faults = noFaults()
   for (const seed of seeds) {
-    const report = await runSeed(seed)
-    t.is(report.failure, null, `seed ${seed}: npm run sim -- --seeds 1 --seed ${seed}`)
+    const rotCount = seed % 3 === 0 ? 1 : 0
+    const report = await runSeed(seed, { rotCount })
+    t.is(
+      report.failure,
+      null,
+      `seed ${seed}: npm run sim -- --seeds 1 --seed ${seed} --disk memory --rot ${rotCount}`,
+    )
     for (const name of faultNames) faults[name] += report.faults[name]
   }
   for (const name of faultNames) t.true(faults[name] > 0, `no run exercised ${name}`)

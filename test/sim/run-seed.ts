@@ -31,6 +31,8 @@ export interface RunOptions {
   readonly createDisk?: CreateDisk
   /** Logs that are sure to rot. */
   readonly rotCount?: number
+  /** Instead of one long time of faults so many short ones, each with rot, and healing behind it. */
+  readonly rotRounds?: number
 }
 
 export interface SeedReport {
@@ -47,6 +49,8 @@ export interface SeedReport {
 const inMemory: CreateDisk = (random, faults) => new MemoryDisk(random, faults)
 
 const faultSteps = 500
+/** Before something rots in a round, and after it. */
+const rotRoundSteps = 12
 /** Within so many steps after everything healed, all clients have their answers and all nodes are equal. */
 export const livenessSteps = 1_500
 
@@ -56,7 +60,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<S
   const run = new Run(seed, new Trace(keepsTrace), { createDisk, rotCount })
   let failure: string | null = null
   try {
-    await run.play()
+    await (options.rotRounds === undefined ? run.play() : run.playRot(options.rotRounds))
   } catch (error) {
     failure = error instanceof Error ? error.message : String(error)
     run.trace.add(`failed: ${failure}`)
@@ -141,15 +145,32 @@ class Run {
 
   async play(): Promise<void> {
     await this.cluster.start()
-    for (let step = 0; step < faultSteps; step++) {
+    await this.#suffer(faultSteps)
+    await this.#nemesis.heal()
+    await this.#requireProgress()
+    this.#checkHistory()
+  }
+
+  async playRot(rounds: number): Promise<void> {
+    await this.cluster.start()
+    await this.#suffer(8 * rotRoundSteps)
+    for (let round = 0; round < rounds && this.faults.rotBeyondRepair === 0; round++) {
+      await this.#suffer(rotRoundSteps)
+      this.#nemesis.rot()
+      await this.#suffer(rotRoundSteps)
+      await this.#nemesis.heal()
+      await this.#requireProgress()
+    }
+    this.#checkHistory()
+  }
+
+  async #suffer(steps: number): Promise<void> {
+    for (let step = 0; step < steps; step++) {
       await this.#nemesis.act()
       await this.#operator.act()
       await this.#repairs.act()
       await this.#step({ more: true })
     }
-    await this.#nemesis.heal()
-    await this.#requireProgress()
-    this.#checkHistory()
   }
 
   async #step({ more }: { readonly more: boolean }): Promise<void> {
@@ -175,6 +196,8 @@ class Run {
         return
       }
       await this.#repairs.act()
+      // A replica that began anew has a machine that the healing has not reached.
+      for (const { machine } of this.cluster.nodes) machine.calm()
       this.#repairs.bringBack()
       this.#operator.finish()
       await this.#step({ more: waited < 20 })

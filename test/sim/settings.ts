@@ -19,6 +19,7 @@ export function drawSettings(random: Random): ReplicaSettings {
     ...defaults,
     preVote: isTrueIn(3),
     checkQuorum: isTrueIn(4),
+    snapshotStallMs: 1_000,
     logKeepBytes: isTrueIn(3) ? 0 : 1_000,
     ...(isTrueIn(2) ? {} : { snapshotLogBytes: 300 }),
     ...(isTrueIn(2) ? {} : { appendBytesMax: 100, inflightMessagesMax: 2 }),

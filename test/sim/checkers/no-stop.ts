@@ -10,7 +10,8 @@ export class NoUnexpectedStop implements Checker {
   check({ nodes }: Cluster): void {
     for (const node of nodes) {
       const { stopCode } = node
-      const expected = stopCode === null || expectedCodes.has(stopCode)
+      const isRot = stopCode === 'ERR_SNAPSHOT_CORRUPT' && node.disk.hadSnapshotRot
+      const expected = stopCode === null || isRot || expectedCodes.has(stopCode)
       expect(expected, 'no unexpected stop', { node: node.id, stopCode, why: node.status()?.why })
     }
   }
