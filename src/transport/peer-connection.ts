@@ -141,9 +141,9 @@ export class PeerConnection {
 
   #openChannel(number: number, { key, admission }: AttachedPartition): void {
     const { name, id } = key
-    const { epoch, incarnation, known } = admission.greeting(this.#options.route.from)
+    const greeting = admission.greeting(this.#options.route.from)
     const head = channelHead(frameTypes.openChannel, number)
-    const body = encodePlain({ name, id, epoch, incarnation, known })
+    const body = encodePlain({ name, id, ...greeting })
     this.socket.writer.frame(Buffer.concat([head, body]))
   }
 
@@ -198,6 +198,7 @@ export class PeerConnection {
       epoch: readInteger(map, 'epoch'),
       incarnation: readInteger(map, 'incarnation'),
       known: readInteger(map, 'known'),
+      ...(map['repaired'] === true && { repaired: true as const }),
     }
     const partition = this.#owner.findPartition(key.name)
     if (partition?.key.id !== key.id) this.#refuseChannel(number, unknownPartition(key))

@@ -28,6 +28,8 @@ export interface ChannelGreeting {
   readonly incarnation: number
   /** The incarnation by which it knows the peer; 0: none. */
   readonly known: number
+  /** Its log took the place of a damaged one, and holds the committed entry that removed that one. */
+  readonly repaired?: true
 }
 
 /** Who may take part in a partition. */

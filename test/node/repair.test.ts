@@ -6,7 +6,12 @@ import type { ExecutionContext } from 'ava'
 
 import { currentLogDirectory } from '../../src/wal/current-log.js'
 import { eventually } from '../support/eventually.js'
-import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
+import {
+  LoopbackCluster,
+  partitionName,
+  putCommand,
+  untilChange,
+} from '../cluster/loopback-cluster.js'
 
 const rowCount = 200
 
@@ -103,4 +108,29 @@ test('S14: without a majority of others the damaged log stays where it is, and t
   await cluster.start(other ?? '')
   await opened
   await eventually(() => countOf(cluster, rotten) === rowCount, 'everything is back')
+})
+
+test('a member that was away while another was repaired catches up when that one leads', async (t) => {
+  const cluster = await LoopbackCluster.create(['n1', 'n2', 'n3', 'n4', 'n5'])
+  t.teardown(() => cluster.remove())
+  await cluster.startAll({ ledgerBytesMax: 64 * 1024 })
+  const lead = (): Promise<unknown> =>
+    cluster.node('n1').cluster.transferLeadership({ partition: partitionName, to: 'n1' })
+  await lead()
+  await (await cluster.leader()).propose(putCommand('before', 'v'))
+  await eventually(() => countOf(cluster, 'n5') === 1)
+  await cluster.stop('n5')
+  cluster.node('n1').repairs.replace(partitionName)
+  const repaired = await cluster.node('n1').whenOpen(partitionName)
+  await untilChange(
+    repaired,
+    () => !repaired.status().abstains && repaired.status().configuration.incoming.length === 5,
+  )
+  await lead()
+  await (await cluster.leader()).propose(putCommand('after', 'v'))
+
+  await cluster.start('n5')
+
+  await eventually(() => countOf(cluster, 'n5') === 2, 'it has caught up')
+  t.is(cluster.partition('n5').status().leader, 'n1')
 })

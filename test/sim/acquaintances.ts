@@ -2,6 +2,12 @@ import type { LogIndex, ReplicaId } from '../../src/base/ids.js'
 import { memberIds } from '../../src/raft/membership.js'
 import type { MembershipConfiguration } from '../../src/raft/membership.js'
 
+interface Peer {
+  readonly id: ReplicaId
+  readonly incarnation: number
+  readonly isRepaired: boolean
+}
+
 interface Known {
   readonly incarnation: number
   readonly sinceIndex: LogIndex
@@ -14,10 +20,11 @@ export class Acquaintances {
   #membershipIndex = 0 as LogIndex
 
   /** Whether this node hears and talks to a peer that has this log. */
-  admits(peer: ReplicaId, incarnation: number): boolean {
+  admits({ id: peer, incarnation, isRepaired }: Peer): boolean {
     const known = this.#peers.get(peer)
     if (known?.incarnation === incarnation) return true
-    if (known !== undefined && !(this.#released.has(peer) && incarnation > known.incarnation)) {
+    const mayBeNew = isRepaired || this.#released.has(peer)
+    if (known !== undefined && !(mayBeNew && incarnation > known.incarnation)) {
       return false
     }
     this.#peers.set(peer, { incarnation, sinceIndex: this.#membershipIndex })

@@ -151,14 +151,14 @@ export class Cluster {
   #mayTalk(message: PeerMessage): boolean {
     const [from, to] = [this.node(message.message.from), this.node(message.message.to)]
     this.#logsOf.set(message, [from.incarnation, to.incarnation])
-    return from.acquaintances.admits(to.id, to.incarnation)
+    return from.acquaintances.admits(to)
   }
 
   #isHeard(message: PeerMessage): boolean {
     const [from, to] = [this.node(message.message.from), this.node(message.message.to)]
     const [sender, receiver] = this.#logsOf.get(message) ?? []
     const isOpen = sender === from.incarnation && receiver === to.incarnation
-    return isOpen && to.acquaintances.admits(from.id, from.incarnation)
+    return isOpen && to.acquaintances.admits(from)
   }
 
   /** A connection of its own for a snapshot; each piece takes a step, and a cut link breaks it. */

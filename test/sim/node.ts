@@ -73,6 +73,11 @@ export class SimulatedNode {
     return this.replica !== null
   }
 
+  /** Whether its log took the place of a rotten one, and has back everything that that one had acknowledged. */
+  get isRepaired(): boolean {
+    return this.votesFrom !== undefined && this.#status?.abstains === false
+  }
+
   /** What the replica said when it was last looked at; null while it is down. */
   status(): PartitionStatus | null {
     return this.#status
@@ -162,6 +167,8 @@ export class SimulatedNode {
   replaceDisk(disk: Disk, votesFrom: LogIndex): void {
     this.disk = disk
     this.stopCode = null
+    // What waits was sent to the lost log, over a channel that has ended.
+    this.#held = []
     this.incarnation += 1
     this.acquaintances = new Acquaintances()
     this.votesFrom = votesFrom

@@ -43,6 +43,7 @@ export class PeerRegister implements PeerAdmission {
   #writing: Promise<void> = Promise.resolve()
   #isClosed = false
   #reopen: (peer: ReplicaId) => void = () => undefined
+  #isRepaired: () => boolean = () => false
   /** The newest change that is applied here. */
   #membershipIndex = asIndex(0)
 
@@ -86,18 +87,23 @@ export class PeerRegister implements PeerAdmission {
   /** A peer that may come back with another log is known by none. */
   greeting(peer: ReplicaId): ChannelGreeting {
     const known = this.#released.has(peer) ? 0 : (this.#peers.get(peer)?.incarnation ?? 0)
-    return { epoch: this.#epoch, incarnation: this.#incarnation, known }
+    const greeting = { epoch: this.#epoch, incarnation: this.#incarnation, known }
+    return this.#isRepaired() ? { ...greeting, repaired: true } : greeting
+  }
+
+  /** The log of this replica took the place of a damaged one. Once it is whole it tells its peers so: one that was away meanwhile
+   *  has not seen the removal, and could never learn of it while this replica leads. */
+  noteRepair(isWhole: () => boolean): void {
+    this.#isRepaired = isWhole
   }
 
   /** @throws ERR_EPOCH_MISMATCH, ERR_REPLICA_REPLACED, ERR_PARTITION_UNKNOWN after `close`; rejects with what the file system says when the peer cannot be
    *  remembered. */
-  admit(
-    replica: ReplicaId,
-    { epoch, incarnation, known }: ChannelGreeting,
-  ): Promise<void> | undefined {
+  admit(replica: ReplicaId, greeting: ChannelGreeting): Promise<void> | undefined {
+    const { epoch, incarnation, known } = greeting
     if (this.#isClosed) throw this.#leaving()
     this.#assertSameEpoch(replica, epoch)
-    this.#assertSameLog(replica, incarnation)
+    this.#assertSameLog(replica, greeting)
     this.#assertKnown(replica, known)
     if (this.#epoch === 0 && epoch > 0) this.#learn(() => (this.#epoch = epoch))
     if (this.#isNews(replica, incarnation)) this.#learn(() => this.#know(replica, incarnation))
@@ -187,10 +193,10 @@ export class PeerRegister implements PeerAdmission {
     })
   }
 
-  #assertSameLog(replica: ReplicaId, incarnation: number): void {
+  #assertSameLog(replica: ReplicaId, { incarnation, repaired }: ChannelGreeting): void {
     const known = this.#peers.get(replica)?.incarnation ?? incarnation
     if (known === incarnation) return
-    if (incarnation > known && this.#released.has(replica)) return
+    if (incarnation > known && (repaired === true || this.#released.has(replica))) return
     throw this.#replaced(replica, { incarnation, known })
   }
 
@@ -198,6 +204,7 @@ export class PeerRegister implements PeerAdmission {
   #assertKnown(replica: ReplicaId, known: number): void {
     const incarnation = this.#incarnation
     if (known === 0 || known === incarnation) return
+    if (known < incarnation && this.#isRepaired()) return
     throw this.#replaced(this.#replica, { incarnation, known })
   }
 

@@ -336,6 +336,7 @@ export class PartitionHost {
     const open = { options, log, machine, register, replica: plain, service, proof }
     this.#open.set(identity.name, open)
     this.#ports.opened(plain)
+    if (stored.abstainBefore !== undefined) register.noteRepair(() => !plain.status().abstains)
     if (plain.status().abstains) this.repairs.follow(plain)
     return replica
   }
