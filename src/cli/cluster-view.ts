@@ -116,6 +116,10 @@ async function viewNode(
   } catch (error) {
     signal.throwIfAborted()
     const code = error instanceof ClustorError ? error.code : 'ERR_INTERNAL'
+    if (code === 'ERR_ABORTED') {
+      const reason = `no answer within ${probeTimeoutMs} ms`
+      return { reachable: false, endpoint, code: 'ERR_TIMEOUT', reason }
+    }
     return {
       reachable: false,
       endpoint,

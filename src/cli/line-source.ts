@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream'
 import { ClustorError } from '../base/errors.js'
 
-/** How the lines of a file are checked. The stored bytes are always those of the file, without the line end. */
+/** How the lines of a file are checked. The stored bytes are always those of the file, without line ends and byte order mark. */
 export type LineFormat = 'ndjson' | 'csv' | 'plain'
 
 /** One record of a file: a line, or several when a quoted CSV field spans lines. */
@@ -71,9 +71,10 @@ class LineSplitter {
   #finish(last: Buffer): RawLine {
     this.#keep(last)
     const lineNumber = this.#lineNumber
+    const bytes = withoutCarriageReturn(Buffer.concat(this.#parts, this.#partBytes))
     const line: RawLine = this.#tooLong
       ? { lineNumber, malformed: `longer than ${this.#lineBytesMax} bytes` }
-      : { lineNumber, value: withoutCarriageReturn(Buffer.concat(this.#parts, this.#partBytes)) }
+      : { lineNumber, value: lineNumber === 1 ? withoutByteOrderMark(bytes) : bytes }
     this.#parts = []
     this.#partBytes = 0
     this.#tooLong = false
@@ -96,6 +97,14 @@ class LineSplitter {
 
 function withoutCarriageReturn(line: Buffer): Buffer {
   return line.at(-1) === 13 ? line.subarray(0, -1) : line
+}
+
+const byteOrderMark = Buffer.from('\ufeff')
+
+/** Spreadsheets and Windows editors begin a file with one, and `JSON.parse` refuses a value that has it. */
+function withoutByteOrderMark(line: Buffer): Buffer {
+  const { length } = byteOrderMark
+  return line.subarray(0, length).equals(byteOrderMark) ? line.subarray(length) : line
 }
 
 interface Checker {

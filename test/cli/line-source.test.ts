@@ -91,3 +91,7 @@ test('a quoted CSV field that never ends does not swallow more than the limit', 
     '4 2,3',
   ])
 })
+
+test('a byte order mark is no part of the first line', async (t) => {
+  t.deepEqual(await read(['\ufeff{"a":1}\r\n2'], 'ndjson'), ['1 {"a":1}', '2 2'])
+})

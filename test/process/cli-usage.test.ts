@@ -154,3 +154,17 @@ test('an option at the top of a file is told where it belongs', async (t) => {
   t.is(code, 2)
   t.regex(stderr, /segmentBytes in \/node\.toml:1 is an option: it belongs under \[options\]/)
 })
+
+test('a directory is refused before anything is loaded', async (t) => {
+  const { code, stderr } = await clustor(['load', packageRoot()])
+
+  t.is(code, 2)
+  t.regex(stderr, /is a directory; name one file/)
+})
+
+test('status says why a node is unreachable', async (t) => {
+  const { stdout } = await clustor(['status', '--endpoints=127.0.0.1:1,http://127.0.0.1:2'])
+
+  t.regex(stdout, /ECONNREFUSED/)
+  t.regex(stdout, /write host:port/)
+})

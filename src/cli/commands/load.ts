@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises'
 import { basename } from 'node:path'
 import type { Command } from 'commander'
 import { Option } from 'commander'
+import { ClustorError } from '../../base/errors.js'
 import { valueBytesMax } from '../../key-value/codec.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
@@ -50,7 +51,7 @@ export function addLoad(program: Command, context: CommandContext): void {
 }
 
 async function load(file: string, flags: LoadFlags, context: CommandContext): Promise<void> {
-  const totalBytes = file === '-' ? null : (await stat(file)).size
+  const totalBytes = file === '-' ? null : await bytesOf(file)
   await using client = await connect(flags, context)
   using progress = await LoadProgress.start(context.output, totalBytes)
   const summary = await loadLines({
@@ -74,6 +75,13 @@ async function load(file: string, flags: LoadFlags, context: CommandContext): Pr
   })
   progress.end()
   printSummary(file, summary, flags, context)
+}
+
+async function bytesOf(file: string): Promise<number> {
+  const found = await stat(file)
+  if (!found.isDirectory()) return found.size
+  const message = `${file} is a directory; name one file, or pipe several into clustor load -`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: file } })
 }
 
 function printSummary(

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { Client } from '../../client.js'
 import type { ClientOptions, NodeRow } from '../../client.js'
-import type { NodeView } from '../cluster-view.js'
+import type { NodeView, UnreachedNode } from '../cluster-view.js'
 import { leaderOf, viewCluster } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
@@ -90,12 +90,14 @@ function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): v
 
 /** What is not as it should be: a node that stopped, a disk that is full or does not answer. */
 function remarksOf(node: NodeView): string[] {
-  if (!node.reachable)
-    return node.code.startsWith('ERR_CERTIFICATE') ? [`${node.endpoint}: ${node.reason}`] : []
+  if (!node.reachable) return node.code === 'ERR_PARTITION_UNKNOWN' ? [] : [whyUnreachable(node)]
   // That somebody else leads is how it should be.
   const reasons = node.role === 'follower' && node.leader !== null ? node.why.slice(1) : node.why
   return reasons.map((reason) => `${node.nodeId}: ${reason}`)
 }
+
+const whyUnreachable = ({ endpoint, reason }: UnreachedNode): string =>
+  reason.includes(endpoint) ? reason : `${endpoint}: ${reason}`
 
 /** Somebody leads, and no node that answers has a trouble of its own, such as a full disk. */
 const isWell = (nodes: readonly NodeView[]): boolean =>
