@@ -63,6 +63,13 @@ export default {
       to: { path: '^(src|bench|test|examples)/', pathNot: '^$1/$2/' },
     },
     {
+      name: 'bench-is-a-plugin',
+      severity: 'error',
+      comment: 'Only the executable loads the benchmarks.',
+      from: { path: '^src/', pathNot: '^src/cli/main\\.ts$' },
+      to: { path: '^bench/' },
+    },
+    {
       name: 'bench-imports',
       severity: 'error',
       comment: 'See scripts/import-table.mjs.',

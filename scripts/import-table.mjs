@@ -108,8 +108,9 @@ export const rooms = {
   },
   cli: {
     pure: false,
-    imports: ['base', 'config', 'public', 'bench'],
-    importsFiles: ['src/key-value/codec.ts', 'src/transport/catalog.ts'],
+    imports: ['base', 'config', 'public'],
+    // The executable plugs the benchmarks in when they are asked for; nothing else knows them.
+    importsFiles: ['bench/command.ts', 'src/key-value/codec.ts', 'src/transport/catalog.ts'],
     packages: ['commander', 'cli-progress', 'string-width'],
   },
 }
@@ -125,18 +126,11 @@ export const publicEntries = [
   'src/control.ts',
 ]
 
-/** Measuring code: the public API from outside, raw system calls through the addon, the command's own way to start a cluster, and
+/** Measuring code: the public API from outside, raw system calls through the addon, the command's flags and local cluster, and
  *  the core alone. */
 export const bench = {
-  imports: ['base', 'config', 'native', 'public', 'bench'],
-  importsFiles: [
-    'src/cli/cluster-view.ts',
-    'src/cli/dev/free-ports.ts',
-    'src/cli/dev/local-cluster.ts',
-    'src/key-value/codec.ts',
-    'src/raft/core.ts',
-    'src/raft/messages.ts',
-  ],
+  imports: ['base', 'config', 'native', 'public', 'cli', 'bench'],
+  importsFiles: ['src/key-value/codec.ts', 'src/raft/core.ts', 'src/raft/messages.ts'],
 }
 
 /** Rooms of native/ and the rooms whose headers they may include. @type {Record<string, string[]>} */

@@ -1,7 +1,6 @@
 import { Command } from 'commander'
 import { addAudit } from './commands/audit.js'
 import { addBackup } from './commands/backup.js'
-import { addBench } from './commands/bench.js'
 import { addCompletion } from './commands/completion.js'
 import { addDelete } from './commands/delete.js'
 import { addDiagnostics } from './commands/diagnostics.js'
@@ -34,9 +33,16 @@ import type { CommandContext } from './context.js'
 import { addExamples } from './examples.js'
 import { packageVersion } from './package-root.js'
 
+/** Adds commands that live outside this room. */
+export type Plugin = (program: Command, context: CommandContext) => void
+
 /** Builds the command tree; nothing runs before `parseAsync`.
  *  @param run what the shell runs its lines with. */
-export function createProgram(context: CommandContext, run: RunWords): Command {
+export function createProgram(
+  context: CommandContext,
+  run: RunWords,
+  plugins: readonly Plugin[],
+): Command {
   const program = new Command('clustor')
     .description('A durable log, replicated by Raft.')
     .version(packageVersion(), '-V, --version', 'print the version')
@@ -50,7 +56,7 @@ export function createProgram(context: CommandContext, run: RunWords): Command {
         context.output.note(text.trimEnd())
       },
     })
-  for (const add of commands) add(program, context)
+  for (const add of [...commands, ...plugins]) add(program, context)
   addShell(program, context, run)
   addExamples(program)
   return program
@@ -86,6 +92,5 @@ const commands = [
   addAudit,
   addDiagnostics,
   addSelfTest,
-  addBench,
   addCompletion,
 ]

@@ -4,13 +4,19 @@ import type { CommandContext } from './context.js'
 import type { ExitCode } from './exit-codes.js'
 import { exitCodeOf, exitCodes } from './exit-codes.js'
 import { createProgram } from './program.js'
+import type { Plugin } from './program.js'
 
 /** Runs one command line.
  *  @param words the command line without interpreter and script.
  *  @returns the exit code; expected failures are printed as one line, never thrown. */
-export async function run(words: readonly string[], context: CommandContext): Promise<ExitCode> {
+export async function run(
+  words: readonly string[],
+  context: CommandContext,
+  plugins: readonly Plugin[] = [],
+): Promise<ExitCode> {
   try {
-    await createProgram(context, run).parseAsync(commandFirst(words), { from: 'user' })
+    const program = createProgram(context, (line, inner) => run(line, inner, plugins), plugins)
+    await program.parseAsync(commandFirst(words), { from: 'user' })
     return context.exitCode
   } catch (error) {
     if (error instanceof CommanderError) return commanderExit(error)

@@ -5,12 +5,13 @@ import { CommandContext } from '../../src/cli/context.js'
 import { describeCommands, flatten } from '../../src/cli/completion.js'
 import { completionScripts } from '../../src/cli/completion-scripts.js'
 import { examples } from '../../src/cli/examples.js'
+import { addBench } from '../../bench/command.js'
 import { createProgram } from '../../src/cli/program.js'
 import { reasonTable } from '../../src/telemetry/reasons.js'
 import { run } from '../../src/cli/run.js'
 import { missingFrom } from '../house/project.js'
 
-const program = createProgram(CommandContext.of(process), run)
+const program = createProgram(CommandContext.of(process), run, [addBench])
 const described = describeCommands(program)
 
 /** What a shell offers for a command line that ends at the cursor. */

@@ -3,6 +3,7 @@ import { ownRoutes } from '../../src/admin/routes.js'
 import type { AdminSubject } from '../../src/admin/subject.js'
 import { CommandContext } from '../../src/cli/context.js'
 import { describeCommands, flatten } from '../../src/cli/completion.js'
+import { addBench } from '../../bench/command.js'
 import { createProgram } from '../../src/cli/program.js'
 import { run } from '../../src/cli/run.js'
 import { settingNames } from '../../src/config/node-config.js'
@@ -32,7 +33,9 @@ test('every row says whether it works, is done otherwise, or is not built', (t) 
 })
 
 test('the commands, scripts and entries that the page names exist', (t) => {
-  const commands = flatten(describeCommands(createProgram(CommandContext.of(process), run)))
+  const commands = flatten(
+    describeCommands(createProgram(CommandContext.of(process), run, [addBench])),
+  )
   const typed = named.filter((name) => name.startsWith('clustor '))
   const unknown = typed.filter(
     (name) =>

@@ -1,9 +1,9 @@
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
-import { formatPartitionsReport } from '../../../bench/partitions/format.js'
-import { benchPartitions } from '../../../bench/partitions/run.js'
-import type { CommandContext } from '../context.js'
-import { readPositive } from '../flags.js'
+import { formatPartitionsReport } from './format.js'
+import { benchPartitions } from './run.js'
+import type { CommandContext } from '../../src/cli/context.js'
+import { readPositive } from '../../src/cli/flags.js'
 import { printReport } from '../report.js'
 
 interface PartitionsFlags {

@@ -1,8 +1,8 @@
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
-import { benchSnapshot } from '../../../bench/snapshot/run.js'
-import type { CommandContext } from '../context.js'
-import { readBytes, readCount } from '../flags.js'
+import { benchSnapshot } from './run.js'
+import type { CommandContext } from '../../src/cli/context.js'
+import { readBytes, readCount } from '../../src/cli/flags.js'
 
 interface SnapshotFlags {
   readonly bytes: number

@@ -1,22 +1,22 @@
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
 import { Option } from 'commander'
-import { whatIsMissing } from '../../../bench/cluster/etcd.js'
-import { formatReport } from '../../../bench/cluster/format.js'
-import { benchCluster } from '../../../bench/cluster/run.js'
-import { formatFsyncReport } from '../../../bench/fsync/format.js'
-import { benchFsync } from '../../../bench/fsync/run.js'
-import { ClustorError } from '../../base/errors.js'
-import type { CommandContext } from '../context.js'
-import type { EncryptionFlags } from '../encryption-flags.js'
-import { addEncryptionFlags, nodeFlagsOf, withKeys } from '../encryption-flags.js'
-import { readBytes, readPositive, readPositives } from '../flags.js'
-import { printReport } from '../report.js'
-import { addBenchAppend } from './bench-append.js'
-import { addBenchDisk } from './bench-disk.js'
-import { addBenchOverload } from './bench-overload.js'
-import { addBenchPartitions } from './bench-partitions.js'
-import { addBenchSnapshot } from './bench-snapshot.js'
+import { whatIsMissing } from './cluster/etcd.js'
+import { formatReport } from './cluster/format.js'
+import { benchCluster } from './cluster/run.js'
+import { formatFsyncReport } from './fsync/format.js'
+import { benchFsync } from './fsync/run.js'
+import { ClustorError } from '../src/base/errors.js'
+import type { CommandContext } from '../src/cli/context.js'
+import type { EncryptionFlags } from '../src/cli/encryption-flags.js'
+import { addEncryptionFlags, nodeFlagsOf, withKeys } from '../src/cli/encryption-flags.js'
+import { readBytes, readPositive, readPositives } from '../src/cli/flags.js'
+import { printReport } from './report.js'
+import { addBenchAppend } from './append/command.js'
+import { addBenchDisk } from './disk/command.js'
+import { addBenchOverload } from './overload/command.js'
+import { addBenchPartitions } from './partitions/command.js'
+import { addBenchSnapshot } from './snapshot/command.js'
 
 interface BenchFlags {
   readonly payload: number
@@ -37,7 +37,7 @@ interface ClusterFlags extends BenchFlags, EncryptionFlags {
   readonly against?: 'etcd'
 }
 
-/** `clustor bench`: measures here. The measuring code is in bench/. */
+/** `clustor bench`: measures on this machine. */
 export function addBench(program: Command, context: CommandContext): void {
   const bench = program.command('bench').description('measure on this machine')
   addBenchFsync(bench, context)

@@ -1,9 +1,9 @@
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
-import { formatOverloadReport } from '../../../bench/overload/format.js'
-import { benchOverload } from '../../../bench/overload/run.js'
-import type { CommandContext } from '../context.js'
-import { readBytes, readPositive } from '../flags.js'
+import { formatOverloadReport } from './format.js'
+import { benchOverload } from './run.js'
+import type { CommandContext } from '../../src/cli/context.js'
+import { readBytes, readPositive } from '../../src/cli/flags.js'
 import { printReport } from '../report.js'
 
 interface OverloadFlags {

@@ -1,6 +1,6 @@
-import type { ReportTable } from '../../bench/cluster/format.js'
-import type { CommandContext } from './context.js'
-import { formatTable } from './tables.js'
+import type { ReportTable } from './cluster/format.js'
+import type { CommandContext } from '../src/cli/context.js'
+import { formatTable } from '../src/cli/tables.js'
 
 /** Prints a report: JSON for programs, notes and tables for people. */
 export function printReport<Report>(

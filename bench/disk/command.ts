@@ -1,8 +1,8 @@
 import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
-import { benchDisk } from '../../../bench/disk/run.js'
-import type { CommandContext } from '../context.js'
-import { readBytes } from '../flags.js'
+import { benchDisk } from './run.js'
+import type { CommandContext } from '../../src/cli/context.js'
+import { readBytes } from '../../src/cli/flags.js'
 
 interface DiskFlags {
   readonly bytes: number
