@@ -99,7 +99,7 @@ test('every command that a reason names is one', (t) => {
   const without = Object.entries(reasonTable).flatMap(([code, { help }]) =>
     help.includes('`clustor ') ? [] : code,
   )
-  t.deepEqual(without, ['tenant-over-rate', 'event-loop-lag', 'risky-options'], 'options help here')
+  t.deepEqual(without, [])
   t.deepEqual(
     named.filter((words) => !paths.includes(words)),
     [],
