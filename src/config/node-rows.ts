@@ -32,6 +32,12 @@ export const nodeRows = {
     60_000,
     'How long a write may wait for others before more are refused with ERR_BUSY, which says when to come back; 0: only proposalQueueMax counts.',
   ),
+  flowControl: choice(
+    'node',
+    'rate',
+    ['rate', 'pid'],
+    'How a leader sizes its queue: by the rate at which it drains, or with a PID loop on top that takes room away while writes wait longer than `admissionMs`; `profile` chooses its gains.',
+  ),
   selfTest: switched(
     'node',
     false,

@@ -63,6 +63,11 @@ export class AdmissionControl {
     }
   }
 
+  /** How long a write takes that waits for nobody; known once one is done. */
+  protected get wayMs(): number {
+    return this.#way.ms
+  }
+
   /** Entries that get done in a second; 0 before that is known. */
   get entriesPerSecond(): number {
     return Math.round(this.#pace.entries * 1_000)

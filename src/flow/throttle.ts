@@ -24,6 +24,8 @@ export interface Credits {
   readonly creditHint: CreditHint
   /** Entries that get done in a second; 0 before that is known. */
   readonly entriesPerSecond: number
+  /** With `flowControl = "pid"`: the part of the room that the loop leaves, 0.5 to 1. */
+  readonly pidShare?: number
 }
 
 /** What a refusal for overload says: the fields of ERR_BUSY, and of the answer 429. */

@@ -2,6 +2,7 @@ import type { SessionStamp } from '../apply/command.js'
 import { ClustorError, withoutTrace } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
 import { AdmissionControl } from '../flow/admission-control.js'
+import { PidAdmission, pidGains } from '../flow/pid-admission.js'
 import { creditsOf, slowestStage, throttleReasons } from '../flow/throttle.js'
 import type { Credits, Throttle, ThrottleReason } from '../flow/throttle.js'
 import { Tenants } from '../flow/tenants.js'
@@ -15,7 +16,7 @@ export interface AdmissionParts {
   readonly queue: ProposalQueue
   readonly times: ProposalTimes
   readonly ticks: Pick<TickDriver, 'nowMs'>
-  readonly settings: Pick<ReplicaSettings, 'admissionMs'>
+  readonly settings: Pick<ReplicaSettings, 'admissionMs' | 'flowControl' | 'profile'>
   /** What tenants may do; others have an equal share. */
   readonly tenants?: ReadonlyMap<string, TenantLimits>
 }
@@ -41,7 +42,7 @@ export class ProposalAdmission {
 
   constructor(parts: AdmissionParts) {
     this.#parts = parts
-    this.#control = new AdmissionControl(parts.settings.admissionMs)
+    this.#control = controlOf(parts.settings)
     this.#tenants = new Tenants(parts.tenants ?? new Map())
   }
 
@@ -89,7 +90,10 @@ export class ProposalAdmission {
   /** What would be taken now. */
   get credits(): Credits {
     const { room, entriesPerSecond } = this.#control
-    return creditsOf(this.#parts.queue.backlog, room, entriesPerSecond)
+    const credits = creditsOf(this.#parts.queue.backlog, room, entriesPerSecond)
+    return this.#control instanceof PidAdmission
+      ? { ...credits, pidShare: this.#control.share }
+      : credits
   }
 
   /** What holds a proposal back; null for nothing. */
@@ -125,3 +129,12 @@ function busy(throttle: Throttle): ClustorError {
     `get done; come back in ${retryAfterMs} ms`
   return withoutTrace(() => new ClustorError('ERR_BUSY', message, { fields: { ...throttle } }))
 }
+
+const controlOf = ({
+  admissionMs,
+  flowControl,
+  profile,
+}: AdmissionParts['settings']): AdmissionControl =>
+  flowControl === 'pid' && admissionMs > 0
+    ? new PidAdmission(admissionMs, pidGains[profile])
+    : new AdmissionControl(admissionMs)

@@ -33,6 +33,8 @@ export type ReplicaSettings = Pick<
   | 'proposalBytesMax'
   | 'proposalQueueMax'
   | 'admissionMs'
+  | 'flowControl'
+  | 'profile'
   | 'requestTimeoutMs'
   | 'sessionsMax'
   | 'sessionResultsMax'

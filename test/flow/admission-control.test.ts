@@ -1,6 +1,7 @@
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { AdmissionControl, roomMin } from '../../src/flow/admission-control.js'
+import { PidAdmission, pidGains } from '../../src/flow/pid-admission.js'
 
 interface Phase {
   readonly seconds: number
@@ -23,11 +24,15 @@ interface Seen {
 
 /** One partition whose disk syncs what waits, batch by batch, in steps of a millisecond. */
 class Model {
-  readonly control = new AdmissionControl(100)
+  readonly control: AdmissionControl
   #nowMs = 0
   readonly #queue: { atMs: number; count: number }[] = []
   #waiting = 0
   #served = 0
+
+  constructor(control = new AdmissionControl(100)) {
+    this.control = control
+  }
 
   run({ seconds, arrivals, capacity, wayMs }: Phase): Seen {
     const waits: { ms: number; count: number }[] = []
@@ -163,4 +168,29 @@ test('0 admits everything', (t) => {
   const control = new AdmissionControl(0)
 
   t.true(control.admits({ entries: 1e9, bytes: 1e12 }, 1e9))
+})
+
+for (const [profile, gains] of Object.entries(pidGains)) {
+  test(`the PID loop of profile ${profile} keeps the throughput, and refuses nothing without overload`, (t) => {
+    const model = new Model(new PidAdmission(100, gains))
+
+    t.is(model.run({ ...near, seconds: 2, arrivals: 10, capacity: 20 }).refused, 0)
+    isKept(t, model.run({ ...near, seconds: 5, arrivals: 60, capacity: 20 }))
+  })
+}
+
+test('over a long way the PID loop shortens the wait that the drain rate alone leaves', (t) => {
+  const far = { seconds: 10, wayMs: 150, arrivals: 60, capacity: 20 }
+  const settled = (model: Model): Seen => {
+    model.run(far)
+    return model.run(far)
+  }
+
+  const [rate, pid] = [
+    settled(new Model()),
+    settled(new Model(new PidAdmission(100, pidGains.wan))),
+  ]
+
+  t.log(`p99 ${pid.p99Ms} ms instead of ${rate.p99Ms} ms, throughput ${pid.throughput}`)
+  isKept(t, pid, 0.8 * rate.p99Ms)
 })
