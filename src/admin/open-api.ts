@@ -1,3 +1,4 @@
+import { argumentsOf, typeOfArgument } from '../control-plane/call-arguments.js'
 import { packageVersion } from '../telemetry/package-version.js'
 import type { Route } from './route.js'
 
@@ -18,7 +19,7 @@ export function openApi(routes: readonly Route[]): object {
   }
 }
 
-const operationOf = ({ path, method, role, summary }: Route): object => ({
+const operationOf = ({ path, method, role, summary, call = '' }: Route): object => ({
   summary,
   'x-role': role,
   parameters: [
@@ -28,13 +29,30 @@ const operationOf = ({ path, method, role, summary }: Route): object => ({
       .map(([, name]) => ({ name, in: 'path', required: true, schema: { type: 'string' } })),
     ...(method === 'get' ? [] : [idempotencyKey]),
   ],
+  ...(method === 'post' ? { requestBody: bodyOf(path, call) } : {}),
   responses: {
+    '2XX': { description: 'What the summary says.' },
     default: {
       description: 'A refusal.',
       content: { 'application/json': { schema: { $ref: '#/components/schemas/Error' } } },
     },
   },
 })
+
+/** The arguments of the call that the path does not hold. The older routes have spellings of their own. */
+function bodyOf(path: string, call: string): object {
+  const { all, required } = argumentsOf(path.startsWith('/v1/') ? call : '')
+  const isInBody = (name: string): boolean => !path.includes(`/:${name}`)
+  const properties = all
+    .filter(isInBody)
+    .map((name) => [name, { type: typeOfArgument(name) }] as const)
+  const schema = {
+    type: 'object',
+    required: required.filter(isInBody),
+    properties: Object.fromEntries(properties),
+  }
+  return { required: schema.required.length > 0, content: { 'application/json': { schema } } }
+}
 
 const idempotencyKey = {
   name: 'Idempotency-Key',

@@ -5,6 +5,7 @@ import { asIndex } from '../base/ids.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
 import type { NodeConfig } from '../config/node-config.js'
 import type { ClusterFacts } from '../console/facts.js'
+import { feedsOf, judgeBarrier } from '../control-plane/apply-feeds.js'
 import { readList, readWords } from '../control-plane/known-member.js'
 import type { MembershipChange, MembershipConfiguration } from '../raft/membership.js'
 import type { Credentials } from '../security/credentials.js'
@@ -150,6 +151,7 @@ export class Membership {
       state: control?.state.nodes.find(({ replica }) => replica === self)?.state ?? 'active',
       closedGates:
         version === 0 ? [] : knownGates.filter((gate) => control?.gates.includes(gate) === false),
+      barriers: barriersOf(control),
       proofs: control?.proofs.facts() ?? [],
     }
   }
@@ -301,3 +303,10 @@ const peerCaller =
       timeoutMs,
       secure: credentials?.dialOptions(),
     })
+
+const barriersOf = (control: ControlPlane | null): StandingFacts['barriers'] =>
+  control === null
+    ? []
+    : feedsOf(control.state)
+        .barriers.map((barrier) => judgeBarrier(control.state, barrier, Date.now()))
+        .filter(({ state }) => state === 'Pending' || state === 'Expired')

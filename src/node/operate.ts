@@ -2,6 +2,7 @@
 import { ClustorError } from '../base/errors.js'
 import type { AdministrationCall, ClusterAdministration } from '../control-plane/administration.js'
 import { administrationCalls } from '../control-plane/administration.js'
+import { argumentsOf, typeOfArgument } from '../control-plane/call-arguments.js'
 import type { CallGuard } from '../security/call-guard.js'
 import type { Caller } from '../security/identity.js'
 import type { Operation } from '../transport/client-service.js'
@@ -26,39 +27,9 @@ export async function operate(
 const isCall = (name: string): name is AdministrationCall =>
   Object.hasOwn(administrationCalls, name)
 
-const isNumber = (argument: string): boolean => /Ms$|^replicas$|^fenceEpoch$|^epoch$/.test(argument)
-
-/** What each call needs; all of it is text. */
-const needs: Readonly<Record<AdministrationCall, readonly string[]>> = {
-  nodes: [],
-  members: ['partition'],
-  partitions: [],
-  transferLeadership: ['partition'],
-  drainNode: ['node'],
-  resumeNode: ['node'],
-  addNode: ['address'],
-  removeNode: ['node'],
-  replaceNode: ['node', 'by'],
-  createPartition: ['partition', 'machine'],
-  movePartition: ['partition', 'from', 'to'],
-  freezePartition: ['partition'],
-  thawPartition: ['partition'],
-  deletePartition: ['partition'],
-  undeletePartition: ['partition'],
-  keys: [],
-  activateKeys: [],
-  roles: [],
-  setRole: ['name', 'role'],
-  revokeCertificate: ['serial'],
-  upgrade: [],
-  finalizeUpgrade: [],
-}
-
 function assertArguments(call: AdministrationCall, request: Readonly<Record<string, unknown>>) {
-  const missing = needs[call].find((name) => typeof request[name] !== 'string')
-  const odd = Object.entries(request).find(
-    ([name, value]) => typeof value !== (isNumber(name) ? 'number' : 'string'),
-  )
+  const missing = argumentsOf(call).required.find((name) => request[name] === undefined)
+  const odd = Object.entries(request).find(([name, value]) => typeof value !== typeOfArgument(name))
   const wrong = missing ?? odd?.[0]
   if (wrong === undefined) return
   throw new ClustorError(

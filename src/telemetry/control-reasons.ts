@@ -79,6 +79,15 @@ export const controlReasons = {
     sentence: ({ partition, value }) => `${partition} is not where it is wanted: ${value}`,
     help: 'It goes on by itself once that node runs and has caught up: `clustor members --partition PARTITION`.',
   }),
+  'barrier-waits': row({
+    meaning: 'An activation barrier waits for partitions to warm up, or has expired.',
+    check: null,
+    errors: [],
+    find: ({ barriers }) => barriers.map((evidence) => ({ subject: evidence.id, evidence })),
+    sentence: ({ id, state, missing }) =>
+      `The activation barrier ${id} is ${state}; not warm: ${missing.join(', ') || 'none'}`,
+    help: '`/warmup` shows how far each replica is; see that their nodes run with `clustor nodes list`.',
+  }),
   'node-idle': row({
     meaning: 'The node is drained, or leaves the cluster.',
     check: null,

@@ -42,6 +42,12 @@ export interface StandingFacts {
   readonly closedGates: readonly string[]
   /** Why it does not write with the key epoch of the cluster. */
   readonly keyProblem: string | null
+  /** Activation barriers that partitions are not warm for. */
+  readonly barriers: readonly {
+    readonly id: string
+    readonly state: string
+    readonly missing: readonly string[]
+  }[]
   readonly proofs: readonly ProofFacts[]
 }
 
@@ -99,6 +105,8 @@ export interface RefusedWriteFacts {
   readonly tenant: string | null
   readonly waitingEntries: number
   readonly entriesPerSecond: number
+  /** See Credits. */
+  readonly pidShare?: number | undefined
 }
 
 export interface UnreachableFacts {

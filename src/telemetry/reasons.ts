@@ -138,8 +138,8 @@ export const reasonTable = {
       refusedWrites
         .filter(({ reason }) => reason !== 'TenantQuota')
         .map((evidence) => ({ subject: evidence.partition, evidence })),
-    sentence: ({ partition, count, reason, entriesPerSecond }, node) =>
-      `${partition} refused ${count} writes on ${node}: ${entriesPerSecond} a second get done, and most of the time is that of ${throttleReasons[reason]}`,
+    sentence: ({ partition, count, reason, entriesPerSecond, pidShare }, node) =>
+      `${partition} refused ${count} writes on ${node}: ${entriesPerSecond} a second get done, and most of the time is that of ${throttleReasons[reason]}${pidShare === undefined ? '' : `; the PID loop leaves ${Math.round(100 * pidShare)} % of the queue`}`,
     help: 'Clients that wait for `retryAfterMs` come through. When it lasts, spread the writes over more partitions (`clustor partitions create`), or give the slowest part a faster machine.',
   }),
   'tenant-over-rate': row({

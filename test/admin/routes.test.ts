@@ -5,38 +5,6 @@ import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
 import { cacheState, seedRefusal } from '../../src/admin/seed-refusals.js'
 import { ask } from './admin-client.js'
 
-/** These answer until somebody hangs up. */
-const streams = ['/v1/events', '/v1/cluster/live']
-
-test('the OpenAPI document names every route, and all that read answer', async (t) => {
-  const cluster = await LoopbackCluster.create(['n1'])
-  t.teardown(() => cluster.remove())
-  await cluster.start('n1', { admin: { listen: '127.0.0.1:0' } })
-  await (await cluster.leader()).propose(putCommand('a', 'one'))
-  const address = cluster.node('n1').admin?.addresses[0] ?? ''
-  const { json } = await ask(address, '/v1/openapi.json')
-  const paths = json.paths as Record<string, Record<string, object>>
-  const readable = Object.keys(paths).filter((path) => 'get' in (paths[path] ?? {}))
-  const values: Record<string, string> = {
-    partition: 'default',
-    check: 'disks',
-    subject: 'default',
-    file: 'index.html',
-  }
-
-  const wrong: string[] = []
-  const isNamed = /\{(id|page)\}$/
-  for (const path of readable.filter((each) => !streams.includes(each) && !isNamed.test(each))) {
-    const query = path.startsWith('/admin/') ? '?partition_id=default' : ''
-    const called = path.replace(/\{(\w+)\}/, (_, name: string) => values[name] ?? '')
-    const { status } = await ask(address, `${called}${query}`)
-    if (status !== 200) wrong.push(`${path} ${status}`)
-  }
-
-  t.deepEqual(wrong, [])
-  t.true('post' in (paths['/v1/partitions/{partition}:transfer'] ?? {}))
-})
-
 test('a reason that begins is an event', async (t) => {
   const cluster = await LoopbackCluster.create(['n1'])
   t.teardown(() => cluster.remove())

@@ -39,6 +39,7 @@ const fine: Facts = {
   closedGates: [],
   keyProblem: null,
   proofs: [],
+  barriers: [],
   readGate: 'quorum',
   syncMs: 1,
   unsafeMounts: [],
@@ -98,6 +99,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   'placement-waits': [
     orders({ placementWaitsFor: 'n4 has not caught up' }),
     'orders is not where it is wanted: n4 has not caught up.',
+  ],
+  'barrier-waits': [
+    { barriers: [{ id: 'b1', state: 'Pending', missing: ['orders'] }] },
+    'The activation barrier b1 is Pending; not warm: orders.',
   ],
   'node-idle': [{ state: 'drained' }, 'n1 is drained, and leads nothing.'],
   frozen: [orders({ frozen: 3 }), 'orders refuses all writes: it is frozen with fence epoch 3.'],

@@ -47,7 +47,8 @@ async function obstacles(command: Command, context: CommandContext): Promise<str
       )
     ).flat()
   } catch (error) {
-    if (error instanceof ClustorError && error.retryable) return [error.message]
+    if (error instanceof ClustorError && (error.retryable || error.effect === 'ended'))
+      return [error.message]
     throw error
   }
 }

@@ -135,7 +135,7 @@ export class WriteTelemetry {
     const last = this.#overloads.get(partition)
     const count = last !== undefined && atMs - last.atMs < spellMs ? last.count + 1 : 1
     const refused = { partition, count, reason, tenant, waitingEntries, entriesPerSecond, atMs }
-    this.#overloads.set(partition, refused)
+    this.#overloads.set(partition, { ...refused, pidShare: throttle.pidShare })
   }
 
   #noteSlow(partition: string, batch: TimedBatch): void {
