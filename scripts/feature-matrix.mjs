@@ -1,7 +1,7 @@
 // npm run feature-matrix: installs the packed tarball as users do, with and without its optional packages, and tries in each combination
 // what it promises. The names are those of the features of an earlier clustor; docs/seed.md says what became of each.
 
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { spawnSync } from 'node:child_process'
 import os from 'node:os'
 import path from 'node:path'
@@ -9,6 +9,8 @@ import { packInto } from './pack.mjs'
 import { packageRoot } from './steps.mjs'
 
 const lean = ['--omit=optional']
+/** Besides clustor itself. */
+const leanPackagesMax = 12
 const entries = (...names) => names.map((name) => `await import('${name}')`).join('; ')
 
 /** Flags of `npm install`, and what must run then: modules, examples, commands. */
@@ -70,13 +72,26 @@ function install(tarball, combination) {
   const flags = ['--no-audit', '--no-fund', '--ignore-scripts', ...combination.install]
   const complaint = run(project, 'npm', ['install', ...flags, tarball])
   if (complaint !== null) throw new Error(`npm install: ${complaint}`)
+  cpSync(path.join(packageRoot, 'scripts', 'feature-trial.mjs'), path.join(project, 'trial.mjs'))
+  if (combination.install === lean) assertLean(project)
   return project
 }
 
-function tryOut(project, { imports, examples, commands = [] }) {
+function assertLean(project) {
+  const { packages } = JSON.parse(
+    readFileSync(path.join(project, 'node_modules', '.package-lock.json'), 'utf8'),
+  )
+  const count = Object.keys(packages).length - 1
+  console.log(`--omit=optional installs ${count} packages besides clustor`)
+  if (count > leanPackagesMax) throw new Error(`at most ${leanPackagesMax} are allowed`)
+}
+
+function tryOut(project, { name, imports, examples, commands = [] }) {
+  const features = name === 'full' ? ['admin-http', 'snapshot-crypto'] : name.split(',')
   const runs = [
     ['node', ['--input-type=module', '--eval', entries(...imports)]],
     ...examples.map((example) => ['node', [path.join('examples', example)]]),
+    ...(name === 'none' ? [] : [['node', ['trial.mjs', ...features]]]),
     ...commands.map((words) => ['npx', ['clustor', ...words]]),
   ]
   for (const [program, words] of runs) {

@@ -24,8 +24,23 @@ import { encodeGreeting, protocolVersions } from './handshake.js'
 export interface Catalog {
   readonly 'wire_catalog.json': object
   readonly 'wide_int_catalog.json': object
+  readonly 'chunked_list_schema.json': object
   readonly 'wire_vectors.json': object
 }
+
+/** What does not fit into one frame: the frames that ask for more of it, and the one that carries a part. */
+const chunkedLists = [
+  { name: 'snapshot', asked_by: [frameTypes.pull], carried_by: frameTypes.piece },
+  {
+    name: 'subscription',
+    asked_by: [frameTypes.subscribe, frameTypes.credit],
+    carried_by: frameTypes.entry,
+  },
+].map(({ name, asked_by: asked, carried_by: carried }) => ({
+  name,
+  asked_by: asked.map(describeType),
+  carried_by: describeType(carried),
+}))
 
 /** An integer of 8 bytes in an example. */
 type Wide = Readonly<Record<string, number>>
@@ -123,6 +138,11 @@ export async function wireCatalog(): Promise<Catalog> {
           offset: offsetOf(value, bytes),
         })),
       ),
+    },
+    'chunked_list_schema.json': {
+      schema_version: 1,
+      chunk_bytes_max: bodyBytesMax,
+      rules: chunkedLists,
     },
     'wire_vectors.json': {
       schema_version: 1,

@@ -19,6 +19,7 @@ export interface Ended {
 }
 
 export interface Surroundings {
+  readonly cwd?: string
   readonly input?: string | Uint8Array
   readonly environment?: Readonly<Record<string, string>>
 }
@@ -28,6 +29,7 @@ export function startCommand(words: readonly string[], around: Surroundings = {}
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('CLUSTOR_'))
   return spawn(process.execPath, [commandPath, ...words], {
     env: { ...Object.fromEntries(inherited), ...around.environment },
+    cwd: around.cwd,
     stdio: ['pipe', 'pipe', 'pipe'],
   })
 }
@@ -93,8 +95,11 @@ export class DevCluster {
     this.ready = ready
   }
 
-  static async start(words: readonly string[] = []): Promise<DevCluster> {
-    const child = startCommand(['dev', '--json', ...words])
+  static async start(
+    words: readonly string[] = [],
+    around: Surroundings = {},
+  ): Promise<DevCluster> {
+    const child = startCommand(['dev', '--json', ...words], around)
     const notes = new Notes(child)
     const lines = createInterface({ input: child.stdout ?? process.stdin })
     const first = await Promise.race([once(lines, 'line'), once(child, 'exit')])

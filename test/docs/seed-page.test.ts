@@ -8,17 +8,18 @@ import { createProgram } from '../../src/cli/program.js'
 import { run } from '../../src/cli/run.js'
 import { settingNames } from '../../src/config/node-config.js'
 import { optionNames } from '../../src/config/options.js'
+import { reasonCodes } from '../../src/telemetry/reasons.js'
 import { missingFrom, readProjectFile } from '../house/project.js'
+import { quotedIn, seedRows } from './seed-rows.js'
 
-const rows = readProjectFile('docs/seed.md')
-  .split('\n')
-  .filter((line) => /^\| (?!Described)/.test(line))
-  .map((line) => line.split('|').map((cell) => cell.trim()))
-  .map(([, described = '', here = '', state = '']) => ({ described, here, state }))
+const rows = seedRows(4).map(([described = '', here = '', shown = '', state = '']) => ({
+  described,
+  here,
+  shown,
+  state,
+}))
 
-const named = rows.flatMap(({ here }) =>
-  [...here.matchAll(/`([^`]+)`/g)].map(([, name = '']) => name),
-)
+const named = rows.flatMap(({ here, shown }) => quotedIn(`${here} ${shown}`))
 
 const packageJson = JSON.parse(readProjectFile('package.json')) as {
   readonly exports: Readonly<Record<string, unknown>>
@@ -26,9 +27,9 @@ const packageJson = JSON.parse(readProjectFile('package.json')) as {
 }
 
 test('every row says whether it works, is done otherwise, or is not built', (t) => {
-  for (const { described, here, state } of rows) {
+  for (const { described, shown, state } of rows) {
     t.true(['works', 'otherwise', 'not built'].includes(state), described)
-    t.true(state === 'not built' || here !== '', described)
+    t.true(state === 'not built' || shown !== '', described)
   }
 })
 
@@ -36,7 +37,7 @@ test('the commands, scripts and entries that the page names exist', (t) => {
   const commands = flatten(
     describeCommands(createProgram(CommandContext.of(process), run, [addBench])),
   )
-  const typed = named.filter((name) => name.startsWith('clustor '))
+  const typed = named.filter((name) => /^clustor \w/.test(name))
   const unknown = typed.filter(
     (name) =>
       !commands.some(({ path }) => path !== '' && `${name} `.startsWith(`clustor ${path} `)),
@@ -77,4 +78,11 @@ test('the routes, options and exports that the page names exist', (t) => {
     ),
     [],
   )
+})
+
+test('each part of the first specification links to what it became, and names reasons that exist', (t) => {
+  for (const [part, became = '', reasons = ''] of seedRows(3)) {
+    t.regex(became, /\]\(/, part)
+    t.deepEqual(missingFrom(quotedIn(reasons), reasonCodes), [], part)
+  }
 })

@@ -1,8 +1,8 @@
-import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 
-import { currentLogDirectory } from '../../src/wal/current-log.js'
+import { rot } from '../cluster/rot.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
@@ -11,22 +11,6 @@ interface Report {
   readonly node: string
   readonly repairs: readonly { readonly partition: string; readonly state: string }[]
   readonly aside: readonly { readonly bytes: number }[]
-}
-
-/** Flips a bit of a row in the log of a partition. */
-function rot(partitionDirectory: string, row: string): void {
-  const directory = currentLogDirectory(partitionDirectory)
-  for (const name of readdirSync(directory).filter((each) => each.startsWith('segment-'))) {
-    const path = join(directory, name)
-    const bytes = readFileSync(path)
-    const position = bytes.indexOf(row)
-    if (position < 0) continue
-    const file = openSync(path, 'r+')
-    writeSync(file, Buffer.of((bytes[position] ?? 0) ^ 1), 0, 1, position)
-    closeSync(file)
-    return
-  }
-  throw new Error(`${row} is in no segment of ${directory}`)
 }
 
 async function untilDone(nodes: StartedNodes, node: string, partition: string): Promise<Report> {
