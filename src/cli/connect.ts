@@ -43,7 +43,8 @@ function partitionsOf(status: unknown): readonly string[] {
   return (partitions ?? []).map(({ partition }) => partition)
 }
 
-async function connectToAny(flags: ClientFlags, context: CommandContext): Promise<Client> {
+/** The same for a command that is about the cluster, whichever partitions it has. */
+export async function connectToAny(flags: ClientFlags, context: CommandContext): Promise<Client> {
   // The node at hand, if there is one: it writes down who changes something, and names the leader.
   const local = flags.endpoints.filter((endpoint) => endpoint.startsWith('unix:'))
   try {

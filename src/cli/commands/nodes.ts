@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { ClusterAdministration, NodeRow } from '../../client.js'
-import { connect } from '../connect.js'
+import { connectToAny } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags } from '../flags.js'
@@ -55,7 +55,7 @@ export async function administer(
   context: CommandContext,
   act: (cluster: ClusterAdministration, flags: ClientFlags) => Promise<Done>,
 ): Promise<void> {
-  const client = await connect(flags, context)
+  const client = await connectToAny(flags, context)
   const end = (): void => {
     client.close().catch(() => undefined)
   }
