@@ -1,38 +1,19 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import type { ConnectionOptions } from 'node:tls'
+import { isHttpUrl } from './address.js'
+import type { AppendAnswer } from './cluster/routing.js'
+import type { DefinitionAnswer } from './cluster/versions.js'
 import type { Derived } from './engine/outbox.js'
-import type { EventsAnswer } from './engine/partition.js'
 import { CeptraError, messageOf } from './errors.js'
-import type { HttpAnswer, HttpRequest } from './http-request.js'
-import { send } from './http-request.js'
 import type { Explanation } from './explain/evidence.js'
-import type { NodeState } from './node/ceptra.js'
-import type { DerivedExplanation } from './node/explainer.js'
+import type { HttpAnswer, HttpRequest } from './http-request.js'
+import { resultOf, send } from './http-request.js'
+import type { NodeState } from './node/state.js'
+import type { DerivedExplanation } from './partition/explainer.js'
 
-/** A refusal of the server, with its code. */
-export class RequestError extends Error {
-  readonly code: string
-  readonly status: number
-
-  constructor(status: number, { code, message }: { code?: string; message?: string }) {
-    super(message ?? `the server answered ${status}`)
-    this.name = 'RequestError'
-    this.code = code ?? 'ERR_INTERNAL'
-    this.status = status
-  }
-}
-
-/** What became of a definition. */
-export interface DefinitionAnswer {
-  readonly name: string
-  readonly version: number
-  /** `staged` while an older version is in force. */
-  readonly state: 'active' | 'staged'
-  readonly inForce: number
-  readonly warnings: readonly string[]
-}
-
+/** For calls that do not read the log: a node that is silent for longer counts as gone. */
+const timeoutMs = 20_000
 const attemptsMax = 40
 const pauseMs = 250
 
@@ -47,114 +28,86 @@ export class CeptraClient {
   /** @param servers some of its nodes, such as `http://127.0.0.1:26020`.
    *  @param tls certificate, key and authorities, for nodes that others than their own machine reach. */
   constructor(servers: readonly string[], tls?: ConnectionOptions) {
+    const wrong = servers.find((server) => !isHttpUrl(server))
+    if (wrong !== undefined) {
+      throw new CeptraError(
+        'ERR_SETTING',
+        `"${wrong}" is no address of a node, such as http://127.0.0.1:26020`,
+      )
+    }
     this.#servers = [...servers]
     this.#tls = tls
   }
 
-  /** Sends events, each a line of JSON. */
-  append(lines: readonly string[]): Promise<EventsAnswer & { readonly index: number }> {
-    return this.#post('/append', lines.join('\n'), {
-      'content-type': 'application/x-ndjson',
-      'idempotency-key': randomUUID(),
+  /** Sends events, each a line of JSON. Those that are refused are named in the answer, even if all are. */
+  async append(lines: readonly string[]): Promise<AppendAnswer> {
+    const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': randomUUID() }
+    const answer = await this.#send('/append', {
+      method: 'POST',
+      body: lines.join('\n'),
+      headers,
+      timeoutMs,
     })
+    const isOfEvents = answer.body.includes('"refused":[')
+    return resultOf(isOfEvents ? { ...answer, status: 200 } : answer) as AppendAnswer
   }
 
   define(text: string): Promise<DefinitionAnswer> {
-    return this.#post('/v1/definitions', text)
+    return this.post('/v1/definitions', text)
   }
 
   activate(name: string): Promise<{ readonly version: number }> {
-    return this.#post('/v1/activate', name)
+    return this.post('/v1/activate', name)
   }
 
   async events(limit: number): Promise<readonly Derived[]> {
-    const { events } = await this.#call<{ events: Derived[] }>(`/v1/events?limit=${limit}`)
+    const { events } = await this.get<{ events: Derived[] }>(`/v1/events?limit=${limit}`)
     return events
   }
 
   why(id: string): Promise<DerivedExplanation> {
-    return this.#call(`/v1/why/${encodeURIComponent(id)}`)
+    return this.get(`/v1/why/${encodeURIComponent(id)}`)
   }
 
   whyNot(rule: string, event: string): Promise<Explanation> {
-    return this.#call(`/v1/why?${new URLSearchParams({ rule, event }).toString()}`)
+    return this.get(`/v1/why?${new URLSearchParams({ rule, event }).toString()}`)
   }
 
-  state(): Promise<NodeState> {
-    return this.#call('/v1/state')
+  async state(): Promise<NodeState> {
+    return resultOf(await this.#send('/v1/state', { timeoutMs })) as NodeState
   }
 
-  /** Any other call, with the answer as it is. */
-  post<Answer>(path: string, body: string): Promise<Answer> {
-    return this.#post(path, body)
+  /** Any other call, with the answer as it is. An object is sent as JSON. */
+  async post<Answer>(path: string, content: string | object = ''): Promise<Answer> {
+    const body = typeof content === 'string' ? content : JSON.stringify(content)
+    const headers = { 'content-type': 'text/plain' }
+    return resultOf(await this.#send(path, { method: 'POST', body, headers })) as Answer
   }
 
-  get<Answer>(path: string): Promise<Answer> {
-    return this.#call(path)
+  async get<Answer>(path: string): Promise<Answer> {
+    return resultOf(await this.#send(path, {})) as Answer
   }
 
-  #post<Answer>(path: string, body: string, headers?: Record<string, string>): Promise<Answer> {
-    return this.#call(path, {
-      method: 'POST',
-      body,
-      headers: headers ?? { 'content-type': 'text/plain' },
-    })
-  }
-
-  async #call<Answer>(path: string, request: HttpRequest = {}): Promise<Answer> {
+  /** Follows redirects, and asks again while nobody leads. Only events go to the leader: any node takes the other calls. */
+  async #send(path: string, request: HttpRequest): Promise<HttpAnswer> {
     for (let attempt = 1; ; attempt++) {
-      const outcome = await this.#attempt<Answer>(path, request)
-      if ('answer' in outcome) return outcome.answer
-      if (!outcome.again || attempt === attemptsMax) throw outcome.error
-      await setTimeout(pauseMs)
+      const server = (path === '/append' ? this.#leader : null) ?? this.#servers[0] ?? ''
+      const answer = await send(new URL(path, server), { ...request, tls: this.#tls }).catch(
+        (cause: unknown) => {
+          // A node that is gone is no reason to give up, once the cluster has answered; a wrong address is.
+          if (attempt < (this.#hasAnswered ? attemptsMax : this.#servers.length)) return null
+          const message = `nobody answers at ${server} (${messageOf(cause)}); start a cluster with \`ceptra dev\`, or name one with --server`
+          throw new CeptraError('ERR_UNREACHABLE', message, { cause })
+        },
+      )
+      this.#hasAnswered ||= answer !== null
+      if (answer !== null && (attempt >= attemptsMax || ![307, 503].includes(answer.status)))
+        return answer
+      const location = answer?.location ?? null
+      if (location === null && server === this.#servers[0])
+        this.#servers.push(this.#servers.shift() ?? '')
+      this.#leader = location === null ? null : new URL(location, server).origin
+      if (location === null || attempt > 2) await setTimeout(pauseMs)
     }
-  }
-
-  async #attempt<Answer>(path: string, request: HttpRequest): Promise<Attempt<Answer>> {
-    const server = this.#leader ?? this.#servers[0] ?? ''
-    let response: HttpAnswer
-    try {
-      response = await send(new URL(path, server), { ...request, tls: this.#tls })
-    } catch (cause) {
-      return this.#unreachable(server, cause)
-    }
-    this.#hasAnswered = true
-    const { status, location, body } = response
-    if (status === 307 && location !== null) {
-      this.#leader = new URL(location).origin
-      return this.#attempt(path, request)
-    }
-    if (status < 300) return { answer: parse(body) as Answer }
-    return { error: new RequestError(status, refusalOf(body)), again: status === 503 }
-  }
-
-  /** A node that is gone is no reason to give up, once the cluster has answered; a wrong address is. */
-  #unreachable(server: string, cause: unknown): Attempt<never> {
-    const again = this.#hasAnswered || this.#servers.length > 1
-    if (this.#leader !== null) this.#leader = null
-    else this.#servers.push(this.#servers.shift() ?? '')
-    const reason = messageOf(cause instanceof Error ? (cause.cause ?? cause) : cause)
-    const message = `nobody answers at ${server} (${reason}); start a cluster with \`ceptra dev\`, or name one with --server`
-    return { error: new CeptraError('ERR_UNREACHABLE', message, { cause }), again }
-  }
-}
-
-type Attempt<Answer> =
-  { readonly answer: Answer } | { readonly error: Error; readonly again: boolean }
-
-const parse = (text: string): unknown => (text === '' ? null : JSON.parse(text))
-
-interface RefusalBody {
-  readonly code?: string
-  readonly message?: string
-}
-
-/** Our own routes say code and message at the top, those of the engine within `error`. */
-function refusalOf(body: string): RefusalBody {
-  try {
-    const value = parse(body) as (RefusalBody & { error?: RefusalBody | string }) | null
-    return typeof value?.error === 'object' ? value.error : (value ?? {})
-  } catch {
-    return { message: body.slice(0, 200) }
   }
 }

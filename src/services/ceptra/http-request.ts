@@ -11,6 +11,8 @@ export interface HttpRequest {
   /** Certificate, key and authorities; used for https alone. */
   readonly tls?: ConnectionOptions | undefined
   readonly signal?: AbortSignal
+  /** How long the other side may be silent. */
+  readonly timeoutMs?: number
 }
 
 export interface HttpAnswer {
@@ -22,11 +24,15 @@ export interface HttpAnswer {
 
 /** One request, which shows a certificate where the address wants one. (`fetch` cannot.) */
 export function send(url: string | URL, options: HttpRequest = {}): Promise<HttpAnswer> {
-  const { body = '', tls, ...rest } = options
+  const { body = '', tls, timeoutMs: timeout = 0, ...given } = options
+  const rest = { ...given, timeout }
   const isSecure = new URL(url).protocol === 'https:'
   return new Promise((resolve, reject) => {
     const outgoing = isSecure ? requestSecurely(url, { ...tls, ...rest }) : requestPlain(url, rest)
     outgoing.on('error', reject)
+    outgoing.on('timeout', () => {
+      if (timeout > 0) outgoing.destroy(new Error(`no answer for ${timeout} ms`))
+    })
     outgoing.on('response', (response) => {
       const { statusCode: status = 0, headers } = response
       text(response).then((answer) => {
@@ -35,4 +41,46 @@ export function send(url: string | URL, options: HttpRequest = {}): Promise<Http
     })
     outgoing.end(body)
   })
+}
+
+/** A refusal of the server, with its code. */
+export class RequestError extends Error {
+  readonly code: string
+  readonly status: number
+  readonly retryable: boolean
+
+  constructor(status: number, { code, message }: RefusalBody) {
+    super(message ?? `the server answered ${status}`)
+    this.name = 'RequestError'
+    this.code = code ?? 'ERR_INTERNAL'
+    this.status = status
+    this.retryable = status === 503
+  }
+}
+
+/** The JSON of an answer. @throws RequestError for a refusal, and for what is no answer of a node. */
+export function resultOf({ status, body }: HttpAnswer): unknown {
+  if (status >= 300) throw new RequestError(status, refusalOf(body))
+  try {
+    return parse(body)
+  } catch {
+    throw new RequestError(502, { message: 'the answer is no JSON: is that a node of ceptra?' })
+  }
+}
+
+const parse = (text: string): unknown => (text === '' ? null : JSON.parse(text))
+
+interface RefusalBody {
+  readonly code?: string
+  readonly message?: string
+}
+
+/** Our own routes say code and message at the top, those of the engine within `error`. */
+function refusalOf(body: string): RefusalBody {
+  try {
+    const value = parse(body) as (RefusalBody & { error?: RefusalBody | string }) | null
+    return typeof value?.error === 'object' ? value.error : (value ?? {})
+  } catch {
+    return { message: body.slice(0, 200) }
+  }
 }

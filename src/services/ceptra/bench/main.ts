@@ -3,9 +3,10 @@ import { existsSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { Node } from 'clustor'
+import { CeptraClient } from '../client.js'
 import { Partition } from '../engine/partition.js'
-import { PartitionService } from '../node/partition-service.js'
+import { Ceptra } from '../node/ceptra.js'
+import { SystemLog } from '../telemetry/system-log.js'
 import { compareBacktest } from './backtest.js'
 import { bundle, makeLine } from './workload.js'
 
@@ -14,16 +15,12 @@ Error.stackTraceLimit = 0
 const events = Number(process.argv[2] ?? 300_000)
 const perRequest = 500
 
-/** Requests of 500 events, as the HTTP interface makes entries of them. */
-const bodies = Array.from({ length: events / perRequest }, (_, request) => {
-  const lines = Array.from({ length: perRequest }, (__, line) =>
-    makeLine(request * perRequest + line),
-  )
-  return `\n${lines.join('\n')}`
-})
+const requests = Array.from({ length: events / perRequest }, (_, request) =>
+  Array.from({ length: perRequest }, (__, line) => makeLine(request * perRequest + line)),
+)
 
 report('the engine alone', engineAlone())
-report('with the log: one node, strict durability', await withLog())
+report('with the log: one node, strict durability, HTTP and its client', await withLog())
 if (existsSync('/usr/bin/prometheus')) {
   const { ceptra, prometheus } = await compareBacktest()
   console.log(
@@ -40,6 +37,7 @@ function report(name: string, processorMs: number): void {
 }
 
 function engineAlone(): number {
+  const bodies = requests.map((lines) => `\n${lines.join('\n')}`)
   const partition = new Partition('p0')
   const define = {
     kind: 'define',
@@ -59,25 +57,28 @@ function engineAlone(): number {
 async function withLog(): Promise<number> {
   const dataDir = await mkdtemp(path.join(tmpdir(), 'ceptra-bench-'))
   const addresses = { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' }
-  const node = await Node.open({ cluster: 'bench', nodeId: 'n1', dataDir, ...addresses })
-  const partition = await PartitionService.open(node, 'p0')
+  const ceptra = await Ceptra.open({
+    node: { cluster: 'bench', nodeId: 'n1', dataDir, ...addresses },
+    ...{ partitionCount: 1, adminBind: '127.0.0.1:0', feeds: null },
+    systemLog: new SystemLog(console.error),
+  })
   try {
-    while (!partition.leads) await new Promise((resolve) => setTimeout(resolve, 20))
-    await partition.propose('define', JSON.stringify({ text: bundle, from: 1e9 }))
-    await partition.propose('activate', 'bench')
+    await ceptra.started()
+    const client = new CeptraClient([ceptra.services.url])
+    await client.define(bundle)
     const before = process.cpuUsage()
     let next = 0
     const worker = async (): Promise<void> => {
-      for (let body = bodies[next++]; body !== undefined; body = bodies[next++]) {
-        await partition.propose('events', body)
+      for (let lines = requests[next++]; lines !== undefined; lines = requests[next++]) {
+        const { accepted, late } = await client.append(lines)
+        if (accepted - late.length !== lines.length) throw new Error('events were not counted')
       }
     }
     await Promise.all(Array.from({ length: 8 }, worker))
     const { user, system } = process.cpuUsage(before)
     return (user + system) / 1000
   } finally {
-    await node.close()
-    await partition.close()
+    await ceptra.close()
     await rm(dataDir, { recursive: true, force: true })
   }
 }

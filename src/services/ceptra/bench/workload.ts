@@ -45,15 +45,15 @@ const users = 1_000
 /** A line for each payment. A hundred of them come in a millisecond, as they do at the rate that is aimed at. */
 export function makeLine(number: number): string {
   const pick = (count: number, salt: number): number =>
-    Math.imul(number + salt, 0x9e3779b1) >>> (0 % count)
+    (Math.imul(number + salt, 0x9e3779b1) >>> 0) % count
   return JSON.stringify({
     id: `e${number}`,
     source: `web-${number % 50}`,
     time: 1_700_000_000_000 + Math.floor(number / 100),
     type: number % 3 === 0 ? 'pay' : 'login',
-    user: `u${pick(users, 1) % users}`,
-    ok: pick(10, 2) % 10 !== 0,
-    amount: (pick(10_000, 3) % 10_000) / 100 + 1,
+    user: `u${pick(users, 1)}`,
+    ok: pick(10, 2) !== 0,
+    amount: pick(10_000, 3) / 100 + 1,
     country: ['US', 'DE', 'FR', 'IT'][number % 4],
   })
 }

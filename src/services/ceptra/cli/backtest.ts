@@ -1,12 +1,8 @@
-import { createReadStream } from 'node:fs'
-import { createInterface } from 'node:readline'
+import { once } from 'node:events'
 import { Command } from 'commander'
-import { Backtest } from '../explain/backtest.js'
 import type { ComparisonResult } from '../explain/comparison.js'
-import type { Bundle } from '../language/bundle.js'
-import { compileBundle } from '../language/bundle.js'
-import { describeEvent } from './describe.js'
-import { findFile, readText } from './files.js'
+import { counted, describeEvent, note } from './describe.js'
+import { linesOf, readText } from './files.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 
@@ -26,42 +22,58 @@ export function backtestCommand(): Command {
     .option('--json', 'derived events as lines of JSON')
   return withServer(command).action(async (file: string, options: BacktestOptions) => {
     const text = readText(file)
-    const bundle = compileBundle(text)
     if (options.events === undefined) await compare(text, options)
-    else await runFile(bundle, options.events, options)
+    else await runFile(text, options.events, options)
   })
 }
 
 async function compare(text: string, options: BacktestOptions): Promise<void> {
   const result = await clientOf(options).post<ComparisonResult>('/v1/backtest', text)
-  const groups = { 'only now': result.onlyOld, 'only then': result.onlyNew, both: result.both }
+  const groups = { old: result.onlyOld, new: result.onlyNew, both: result.both }
   for (const [group, events] of Object.entries(groups)) {
     for (const event of events) {
       console.log(
-        options.json ? JSON.stringify(event) : `${group.padEnd(9)}  ${describeEvent(event)}`,
+        options.json
+          ? JSON.stringify({ ...event, backtest: group })
+          : `${group.padEnd(4)}  ${describeEvent(event)}`,
       )
     }
   }
   const { events, onlyOld, onlyNew, both } = result
   const summary = `${events} events: ${both.length} alerts stay, ${onlyOld.length} go, ${onlyNew.length} come`
-  if (options.json) process.stderr.write(`ceptra: ${summary}\n`)
+  if (result.isCut)
+    note(
+      'the backtest ended early, for there are too many alerts to list; does a rule lack `hold`?',
+    )
+  if (options.json) note(summary)
   else console.log(summary)
 }
 
-async function runFile(bundle: Bundle, file: string, { json }: BacktestOptions): Promise<void> {
-  const backtest = new Backtest(bundle)
-  const input = file === '-' ? process.stdin : createReadStream(findFile(file))
+async function runFile(text: string, file: string, { json }: BacktestOptions): Promise<void> {
+  const { compileBundle } = await import('../language/bundle.js')
+  const { Backtest } = await import('../explain/backtest.js')
+  const backtest = new Backtest(compileBundle(text))
+  // As in the engine's thread: an expression without a value may throw, and needs no stack.
+  Error.stackTraceLimit = 0
   let alerts = 0
-  for await (const line of createInterface({ input, crlfDelay: Infinity })) {
-    if (line.trim() === '') continue
-    for (const event of backtest.take(line)) {
-      if (event.status === 'firing') alerts++
-      console.log(json ? JSON.stringify(event) : describeEvent(event))
-    }
+  for await (const lines of linesOf(file)) {
+    const derived = lines.flatMap((line) => backtest.take(line))
+    alerts += derived.filter(({ status }) => status === 'firing').length
+    const shown = derived.map((event) => `${json ? JSON.stringify(event) : describeEvent(event)}\n`)
+    if (!process.stdout.write(shown.join(''))) await once(process.stdout, 'drain')
   }
-  const { events: count, refused, duplicates, firstRefusal } = backtest
-  if (firstRefusal !== null) process.stderr.write(`ceptra: ${firstRefusal}\n`)
-  const summary = `${count} events, ${duplicates} repeated, ${refused} unreadable; ${alerts} ${alerts === 1 ? 'alert' : 'alerts'}`
-  if (json) process.stderr.write(`ceptra: ${summary}\n`)
+  const { events, refused, duplicates, firstRefusal, uncounted } = backtest
+  if (firstRefusal !== null) note(firstRefusal)
+  if (uncounted.late > 0)
+    note(
+      `${counted(uncounted.late, 'sample')} came when their window was over: is the file in the order of time?`,
+    )
+  if (uncounted.overflows > 0)
+    note(
+      `${counted(uncounted.overflows, 'sample')} found no free lane: raise lane_domains of the bundle`,
+    )
+  const summary = `${events} events, ${duplicates} repeated, ${refused} unreadable; ${counted(alerts, 'alert')}`
+  if (json) note(summary)
   else console.log(summary)
+  if (refused > 0 && refused === events) process.exitCode = 1
 }

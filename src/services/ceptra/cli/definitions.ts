@@ -5,7 +5,7 @@ import { readText } from './files.js'
 
 /** Commands for bundles. */
 export function definitionCommands(): Command[] {
-  return [defineCommand(), activateCommand()]
+  return [defineCommand(), activateCommand(), abortCommand()]
 }
 
 function defineCommand(): Command {
@@ -40,5 +40,15 @@ function activateCommand(): Command {
   return withServer(command).action(async (name: string, options: ServerOptions) => {
     const { version } = await clientOf(options).activate(name)
     console.log(`${name} version ${version} is in force`)
+  })
+}
+
+function abortCommand(): Command {
+  const command = new Command('abort')
+    .description('give up the version that waits')
+    .argument('<name>', 'the name of the bundle')
+  return withServer(command).action(async (name: string, options: ServerOptions) => {
+    await clientOf(options).post('/v1/abort', name)
+    console.log(`no version of ${name} waits any more`)
   })
 }

@@ -8,3 +8,12 @@ export function describeEvent({ id, time, status, rule, data }: DerivedEvent): s
 
 const shown = (value: unknown): string =>
   typeof value === 'string' ? value : JSON.stringify(value)
+
+/** Such as `1 alert`, `2 alerts`. */
+export const counted = (count: number, what: string): string =>
+  `${count} ${what}${count === 1 ? '' : 's'}`
+
+/** Says something beside the output. */
+export function note(message: string): void {
+  process.stderr.write(`ceptra: ${message}\n`)
+}

@@ -1,9 +1,7 @@
-import { createReadStream } from 'node:fs'
-import { createInterface } from 'node:readline'
 import { Command } from 'commander'
-import type { Derived } from '../engine/outbox.js'
-import { describeEvent } from './describe.js'
-import { findFile } from './files.js'
+import { countUpTo } from './arguments.js'
+import { counted, describeEvent, note } from './describe.js'
+import { linesOf } from './files.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 import { whyCommand } from './why.js'
@@ -13,8 +11,9 @@ export function eventCommands(): Command[] {
   return [loadCommand(), listCommand(), whyCommand()]
 }
 
-const linesMax = 500
-const bytesMax = 512 * 1024
+/** With the other lines of its chunk, such a line still fits into a request. */
+const lineBytesMax = 768 * 1024
+const refusalsShownMax = 10
 
 function loadCommand(): Command {
   const command = new Command('load')
@@ -23,62 +22,59 @@ function loadCommand(): Command {
       '<file>',
       'lines of JSON: CloudEvents, or any objects with id and time; - for standard input',
     )
-  return withServer(command).action(async (file: string, options: ServerOptions) => {
-    const client = clientOf(options)
-    const totals = { accepted: 0, duplicates: 0, refused: 0, alerts: 0 }
-    for await (const lines of batches(file)) {
-      const answer = await client.append(lines)
-      totals.accepted += answer.accepted
-      totals.duplicates += answer.duplicates.length
-      totals.refused += answer.refused.length
-      for (const { message } of answer.refused)
-        process.stderr.write(`ceptra: refused: ${message}\n`)
-      for (const event of answer.derived) {
-        if (event.status === 'firing') totals.alerts++
-        console.log(describeEvent(event))
-      }
-    }
-    const { accepted, duplicates, refused, alerts } = totals
-    console.log(
-      `${accepted} events taken, ${duplicates} known already, ${refused} refused; ${alerts} ${alerts === 1 ? 'alert' : 'alerts'}`,
-    )
-  })
+  return withServer(command).action(load)
 }
 
-/** Lines of a file in requests of a good size. */
-async function* batches(file: string): AsyncGenerator<string[]> {
-  const input = file === '-' ? process.stdin : createReadStream(findFile(file))
-  let lines: string[] = []
-  let bytes = 0
-  for await (const line of createInterface({ input, crlfDelay: Infinity })) {
-    if (line.trim() === '') continue
-    if (lines.length === linesMax || bytes + line.length > bytesMax) {
-      yield lines
-      lines = []
-      bytes = 0
-    }
-    lines.push(line)
-    bytes += line.length
+async function load(file: string, options: ServerOptions): Promise<void> {
+  const client = clientOf(options)
+  const totals = { lines: 0, accepted: 0, duplicates: 0, refused: 0, late: 0, alerts: 0, shown: 0 }
+  const refuse = (number: number, message: string): void => {
+    if (++totals.refused <= refusalsShownMax) note(`line ${number} is refused: ${message}`)
   }
-  if (lines.length > 0) yield lines
+  for await (const chunk of linesOf(file)) {
+    const lines = chunk.map((text) => ({
+      text,
+      number: ++totals.lines,
+      bytes: Buffer.byteLength(text),
+    }))
+    for (const { number, bytes } of lines)
+      if (bytes > lineBytesMax)
+        refuse(number, `it has ${bytes} bytes; write one event on each line`)
+    const sent = lines.filter(({ bytes }) => bytes > 0 && bytes <= lineBytesMax)
+    if (sent.length === 0) continue
+    const answer = await client.append(sent.map(({ text }) => text))
+    totals.accepted += answer.accepted
+    totals.duplicates += answer.duplicates.length
+    totals.late += answer.late.length
+    totals.alerts += answer.fired
+    totals.shown += answer.derived.filter(({ status }) => status === 'firing').length
+    for (const { offset, message } of answer.refused) refuse(sent[offset]?.number ?? 0, message)
+    for (const event of answer.derived) console.log(describeEvent(event))
+  }
+  const { accepted, duplicates, refused, late, alerts, shown } = totals
+  if (late > 0)
+    note(
+      `${counted(late, 'event')} came when their window was over: is the file in the order of time?`,
+    )
+  if (shown < alerts) note(`${shown} of the alerts are shown; \`ceptra events\` lists the latest`)
+  console.log(
+    `${accepted} events taken, ${duplicates} known already, ${refused} refused; ${counted(alerts, 'alert')}`,
+  )
+  if (refused > 0) process.exitCode = 1
 }
 
 function listCommand(): Command {
   const command = new Command('events')
     .description('the latest alerts, the newest last')
-    .option('-n, --limit <count>', 'how many', '20')
+    .option('-n, --limit <count>', 'how many', countUpTo(1_000), 20)
     .option('--json', 'as lines of JSON')
   return withServer(command).action(
-    async (options: ServerOptions & { limit: string; json?: true }) => {
-      const limit = Number(options.limit)
-      if (!Number.isInteger(limit) || limit < 1) throw new Error('--limit is a whole number from 1')
-      const events = await clientOf(options).events(limit)
+    async (options: ServerOptions & { limit: number; json?: true }) => {
+      const events = await clientOf(options).events(options.limit)
       for (const derived of events) {
-        console.log(options.json ? JSON.stringify(derived.event) : describeDerived(derived))
+        console.log(options.json ? JSON.stringify(derived.event) : describeEvent(derived.event))
       }
       if (events.length === 0 && !options.json) console.log('no alerts so far')
     },
   )
 }
-
-const describeDerived = ({ event }: Derived): string => describeEvent(event)

@@ -30,6 +30,9 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   process.exit(error.code === 'EPIPE' ? 0 : 1)
 })
 
+// Nor is a node to end because nobody reads its messages.
+process.stderr.on('error', () => undefined)
+
 program.addCommand(devNodeCommand(), { hidden: true })
 
 try {

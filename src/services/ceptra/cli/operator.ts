@@ -18,13 +18,25 @@ function statusCommand(): Command {
       console.log(JSON.stringify(state, null, 2))
       return
     }
-    const { node, url, ready, reasons, partitions } = state
+    const { node, url, ready, reasons, control, partitions } = state
     console.log(
       `${node} at ${url}: ${ready ? 'ready' : 'not ready'}${reasons.map((reason) => ` ${reason}`).join()}`,
     )
-    for (const { name, role, leader, appliedIndex, commitIndex, bundles, staged } of partitions) {
+    console.log(
+      `  control plane: epoch ${control.epoch}, led by ${control.leader ?? 'nobody'}, voters ${control.voters.join(', ') || 'unknown'}`,
+    )
+    for (const {
+      name,
+      role,
+      leader,
+      appliedIndex,
+      commitIndex,
+      frozen,
+      bundles,
+      staged,
+    } of partitions) {
       console.log(
-        `  ${name}: ${role}, led by ${leader ?? 'nobody'}, entry ${appliedIndex} of ${commitIndex}`,
+        `  ${name}: ${role}, led by ${leader ?? 'nobody'}, entry ${appliedIndex} of ${commitIndex}${frozen === null ? '' : ', frozen'}`,
       )
       for (const bundle of bundles) {
         console.log(
@@ -41,7 +53,8 @@ function statusCommand(): Command {
 }
 
 interface Digest {
-  readonly index: number
+  /** The entry at which the state is hashed, by partition. */
+  readonly indexes: Readonly<Record<string, number>>
   readonly nodes: Readonly<Record<string, string>>
 }
 
@@ -50,56 +63,68 @@ function digestCommand(): Command {
     'compare the state of all nodes at the same entry of the log',
   )
   return withServer(command).action(async (options: ServerOptions) => {
-    const { index, nodes } = await clientOf(options).post<Digest>('/v1/digest', '')
-    const answers = await Promise.all(
-      Object.entries(nodes).map(
-        async ([name, url]) => [name, await digestOf({ ...options, server: url }, index)] as const,
-      ),
-    )
-    for (const [name, digest] of answers) console.log(`${name}  ${digest.sha256 ?? digest.problem}`)
-    const digests = new Set(answers.flatMap(([, { sha256 }]) => sha256 ?? []))
-    const answered = answers.filter(([, { sha256 }]) => sha256 !== undefined).length
-    if (digests.size > 1) throw new Error(`the nodes DIFFER at entry ${index}`)
-    console.log(`${answered} of ${answers.length} nodes are equal at entry ${index}`)
-    if (answered < answers.length) process.exitCode = 1
+    const { indexes, nodes } = await clientOf(options).post<Digest>('/v1/digest')
+    for (const [partition, index] of Object.entries(indexes)) {
+      const path = `/v1/digest/${index}?partition=${partition}`
+      const asked = Object.keys(nodes)
+        .sort()
+        .map((node) => digestOf(node, { ...options, server: nodes[node] ?? '' }, path))
+      if (!tellDigests(await Promise.all(asked), `entry ${index} of ${partition}`))
+        process.exitCode = 1
+    }
   })
 }
 
 interface NodeDigest {
+  readonly node: string
   readonly sha256?: string
   readonly problem?: string
 }
 
-async function digestOf(options: ServerOptions, index: number): Promise<NodeDigest> {
-  try {
-    return await clientOf(options).get<{ sha256: string }>(`/v1/digest/${index}`)
-  } catch (error) {
-    return { problem: messageOf(error) }
-  }
+const digestOf = (node: string, options: ServerOptions, path: string): Promise<NodeDigest> =>
+  clientOf(options)
+    .get<NodeDigest>(path)
+    .catch((error: unknown) => ({ node, problem: messageOf(error) }))
+
+/** @returns whether all nodes have answered alike. */
+function tellDigests(answers: readonly NodeDigest[], place: string): boolean {
+  for (const { node, sha256, problem } of answers) console.log(`${node}  ${sha256 ?? problem}`)
+  const digests = answers.flatMap(({ sha256 }) => sha256 ?? [])
+  const isEqual = new Set(digests).size <= 1
+  console.log(
+    isEqual
+      ? `${digests.length} of ${answers.length} nodes are equal at ${place}`
+      : `the nodes DIFFER at ${place}`,
+  )
+  return isEqual && digests.length === answers.length
 }
 
 function freezeCommand(): Command {
   const command = new Command('freeze')
-    .description(
-      'take no more events (FreezePartitionGroup): the epoch rises, and events go elsewhere',
-    )
-    .argument('<partition>', 'such as p0')
-    .option('--epoch <epoch>', 'at least that of the partition; one more by default')
+    .description('take no more events (FreezePartitionGroup); alerts are still delivered')
+    .argument('<partition...>', 'such as p0')
     .option('--route <url...>', 'where events go meanwhile')
   return withServer(command).action(
-    async (name: string, options: ServerOptions & { epoch?: string; route?: string[] }) => {
-      const epoch = options.epoch === undefined ? {} : { epoch: Number(options.epoch) }
-      const body = JSON.stringify({ partition: name, ...epoch, routes: options.route ?? [] })
-      const frozen = await clientOf(options).post<{ epoch: number }>('/admin/freeze', body)
-      console.log(`${name} is frozen at epoch ${frozen.epoch}; \`ceptra thaw ${name}\` ends that`)
+    async (names: string[], options: ServerOptions & { route?: string[] }) => {
+      for (const partition of names) {
+        const { epoch } = await clientOf(options).post<{ epoch: number }>('/admin/freeze', {
+          partition,
+          routes: options.route,
+        })
+        console.log(
+          `${partition} is frozen at epoch ${epoch}; \`ceptra thaw ${partition}\` ends that`,
+        )
+      }
     },
   )
 }
 
 function thawCommand(): Command {
-  const command = new Command('thaw').description('take events again').argument('<partition>')
-  return withServer(command).action(async (name: string, options: ServerOptions) => {
-    await clientOf(options).post('/admin/thaw', JSON.stringify({ partition: name }))
-    console.log(`${name} takes events`)
+  const command = new Command('thaw').description('take events again').argument('<partition...>')
+  return withServer(command).action(async (names: string[], options: ServerOptions) => {
+    for (const partition of names) {
+      await clientOf(options).post('/admin/thaw', { partition })
+      console.log(`${partition} takes events`)
+    }
   })
 }

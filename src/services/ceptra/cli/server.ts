@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import type { ConnectionOptions } from 'node:tls'
 import type { Command } from 'commander'
+import { adminUrl } from '../address.js'
 import { CeptraClient } from '../client.js'
 
 /** Options of commands that speak to a cluster. */
@@ -10,15 +11,29 @@ export interface ServerOptions {
   readonly identity?: string
 }
 
-/** The address of a node: a flag, else what the variables of a node on this machine say. */
-export function withServer(command: Command): Command {
-  const { CEPTRA_CONTROL_PLANE_URL: url, CEPTRA_ADMIN_BIND: bind = '127.0.0.1:26020' } = process.env
+/** Blank is as good as unset. */
+function variable(name: string): string | undefined {
+  const value = process.env[name]?.trim()
+  return value === '' ? undefined : value
+}
+
+/** Where the node of this machine answers. */
+export const ownServer = (): string =>
+  adminUrl(variable('CEPTRA_ADMIN_BIND') ?? '127.0.0.1:26020', variable('CEPTRA_ADVERTISE_HOST'))
+
+/** The node that the variables name; null when they name none. */
+export const configuredServer = (): string | null =>
+  variable('CEPTRA_ADMIN_BIND') === undefined
+    ? (variable('CEPTRA_CONTROL_PLANE_URL') ?? null)
+    : ownServer()
+
+/** @param server the default; null for none. */
+export function withServer(
+  command: Command,
+  server: string | null = configuredServer() ?? ownServer(),
+): Command {
   return command
-    .option(
-      '--server <url>',
-      'nodes of the cluster, with commas between them',
-      url ?? `http://${bind}`,
-    )
+    .option('--server <url>', 'nodes of the cluster, with commas between them', server ?? undefined)
     .option(
       '--identity <folder>',
       'cert.pem, key.pem and ca.pem, as `clustor security issue` makes them',
@@ -26,7 +41,7 @@ export function withServer(command: Command): Command {
 }
 
 export const clientOf = ({ server, identity }: ServerOptions): CeptraClient =>
-  new CeptraClient(server.split(','), identityOf(identity))
+  new CeptraClient(server.split(','), server.includes('https:') ? identityOf(identity) : undefined)
 
 /** Without a folder, the certificate of the node whose variables are set here. */
 function identityOf(folder: string | undefined): ConnectionOptions | undefined {

@@ -1,12 +1,5 @@
-import { Command } from 'commander'
-import type { Ceptra } from '../node/ceptra.js'
-import { boot } from '../node/boot.js'
-import { variables } from '../node/environment.js'
-
-interface StartOptions {
-  readonly role: string
-  readonly endWithStdin?: true
-}
+import { Command, Option } from 'commander'
+import { variables } from '../boot/environment.js'
 
 const variableHelp = Object.entries(variables)
   .map(([name, { default: value, help }]) => `  ${name}  ${help} (${value})`)
@@ -16,41 +9,33 @@ const variableHelp = Object.entries(variables)
 export function startCommand(): Command {
   return new Command('start')
     .description('run a node; variables of the environment say how')
-    .option(
-      '--role <role>',
-      'auto, or standalone: a cluster of this node alone, without a control plane',
-      'auto',
+    .addOption(
+      new Option(
+        '--role <role>',
+        'standalone: a cluster of this node alone, which is its own control plane',
+      )
+        .choices(['auto', 'standalone'])
+        .default('auto'),
     )
     .option('--end-with-stdin', 'end when standard input does')
     .addHelpText('after', `\nVariables:\n${variableHelp}`)
-    .action(async ({ role, endWithStdin }: StartOptions) => {
-      if (role !== 'auto' && role !== 'standalone') throw new Error('--role is auto or standalone')
-      await serve(await boot(process.env, { standalone: role === 'standalone' }), endWithStdin)
+    .action(async ({ role, endWithStdin }: { role: string; endWithStdin?: true }) => {
+      // Only this command needs the engine, which takes a while to load.
+      const { optionsOf } = await import('../boot/boot.js')
+      const options = await optionsOf(process.env, { standalone: role === 'standalone' })
+      const { runNode } = await import('../boot/run.js')
+      const ends = endWithStdin ? [signalled(), inputEnded()] : [signalled()]
+      const stopped = Promise.race(ends).then(() => ({ kind: 'drain' }) as const)
+      await runNode(options, stopped).finally(() => process.stdin.destroy())
     })
 }
 
-/** Says where a node answers, and runs it until somebody ends it. */
-export async function serve(ceptra: Ceptra, endWithStdin?: true): Promise<void> {
-  const { ready, reasons, partitions } = ceptra.readiness()
-  const count = Object.keys(partitions).length
-  ceptra.systemLog.tell('started', `answers at ${ceptra.url}`, {
-    partitions: count,
-    ready: String(ready),
-    reasons: reasons.join(',') || 'none',
+/** Resolves at the first signal to end; the same signal again ends the process at once. */
+export const signalled = (): Promise<unknown> =>
+  new Promise((resolve) => {
+    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, resolve)
   })
-  await stopped(endWithStdin === true)
-  await ceptra.close()
-}
 
-/** Resolves at the first signal, or when the parent process is gone. */
-export function stopped(withStdin: boolean): Promise<void> {
-  return new Promise((resolve) => {
-    const stop = (): void => {
-      process.stdin.destroy()
-      resolve()
-    }
-    process.once('SIGINT', stop)
-    process.once('SIGTERM', stop)
-    if (withStdin) process.stdin.resume().once('end', stop).once('error', stop)
-  })
-}
+/** Resolves when the parent process is gone. */
+export const inputEnded = (): Promise<unknown> =>
+  new Promise((resolve) => process.stdin.resume().once('end', resolve).once('error', resolve))

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import type { Contribution, Explanation } from '../explain/evidence.js'
-import type { DerivedExplanation } from '../node/explainer.js'
+import type { DerivedExplanation } from '../partition/explainer.js'
 import { describeEvent } from './describe.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
@@ -60,16 +60,18 @@ function printAlert({ derived, confirmed }: DerivedExplanation): void {
   )
 }
 
-function printEvent({ event, taken, matched }: Explanation): void {
+function printEvent({ event, taken, late, matched }: Explanation): void {
   console.log(`${event.id} of ${event.time}`)
   if (!taken) console.log('no source of the bundle takes this event')
   else console.log(matched ? 'the rule matched' : 'the rule did not match')
+  if (late) console.log('it came when its window was over, so that some query does not count it')
 }
 
 function printContributions({ contributions, contributionCount }: Explanation): void {
   console.log(`${contributionCount} ${contributionCount === 1 ? 'event' : 'events'} in the window:`)
   for (const contribution of contributions.slice(-20)) console.log(`  ${line(contribution)}`)
-  if (contributionCount > 20) console.log(`  and ${contributionCount - 20} before; --json has them`)
+  if (contributionCount > 20)
+    console.log(`  and ${contributionCount - 20} before; --json has up to 1,000`)
 }
 
 function line({ time, id, payload }: Contribution): string {

@@ -1,5 +1,6 @@
 # One pod that keeps its log on a volume of its own: the cold start of docs/disaster_recovery.md. For three replicas take `--role=standalone` away,
-# set `replicas: 3`, and name the pods in CEPTRA_PEER_RAFT_ADDRS; the same volume goes on as the first member.
+# set `replicas: 3`, and give the two variables below that are comments; the same volume goes on as the first member.
+# The pods share one certificate: it needs a SPIFFE name such as spiffe://shop/ns/default/sa/ceptra, and the host name of each pod.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -7,6 +8,8 @@ metadata:
 spec:
   serviceName: ceptra
   replicas: 1
+  # No pod is ready without a majority, so none may wait for another to be.
+  podManagementPolicy: Parallel
   selector:
     matchLabels: { app: ceptra }
   template:
@@ -26,6 +29,9 @@ spec:
             - { name: CEPTRA_ADMIN_BIND, value: '0.0.0.0:26020' }
             - { name: CEPTRA_RAFT_BIND, value: '0.0.0.0:26021' }
             - { name: CEPTRA_DATA_DIR, value: /var/lib/ceptra }
+            - { name: CEPTRA_BACKUP_TO, value: /var/lib/ceptra/shipments }
+            # - { name: CEPTRA_CONTROL_PLANE_URL, value: 'https://$(POD).ceptra:26020' }
+            # - { name: CEPTRA_PEER_RAFT_ADDRS, value: 'ceptra-0=ceptra-0.ceptra:26021,ceptra-1=ceptra-1.ceptra:26021,ceptra-2=ceptra-2.ceptra:26021' }
             - { name: CEPTRA_TLS_IDENTITY_CERT, value: /etc/ceptra/pki/cert.pem }
             - { name: CEPTRA_TLS_IDENTITY_KEY, value: /etc/ceptra/pki/key.pem }
             - { name: CEPTRA_TLS_TRUST_BUNDLE, value: /etc/ceptra/pki/ca.pem }
@@ -39,7 +45,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [bootstrapper, pre-stop, --server, 'https://$(POD).ceptra:26020']
+                command: [bootstrapper, pre-stop]
           volumeMounts:
             - { name: data, mountPath: /var/lib/ceptra }
             - { name: pki, mountPath: /etc/ceptra/pki, readOnly: true }
@@ -59,6 +65,8 @@ metadata:
   name: ceptra
 spec:
   clusterIP: None
+  # The pods must find each other before they can be ready.
+  publishNotReadyAddresses: true
   selector: { app: ceptra }
   ports:
     - { name: admin, port: 26020 }

@@ -8,6 +8,9 @@ export interface Alert {
   /** The window ends of the first and of the latest match. */
   readonly since: number
   last: number
+  /** The moment that was judged then, and the values of the queries: an activation may tell of it later. */
+  readonly at: number
+  readonly readings: Readonly<Record<string, number | null>>
   /** The event that it began with. */
   readonly index: number
   readonly offset: number

@@ -1,48 +1,55 @@
 import { createHash } from 'node:crypto'
-import type { SavedGeneration } from './dedup.js'
+import type { IntakeState } from './intake.js'
 import type { Partition, PartitionState } from './partition.js'
 
-/** Ids on one line. */
-const idsPerLine = 20_000
+const format = 2
 
-/** The state of a partition as lines of JSON: first what is bounded, then the ids that the intake knows. Numbers are written so
- *  that they read back as the same doubles, and maps in the order of their insertion, which the log decides: replicas with the
- *  same state write the same bytes. */
-export function* encodeState(partition: Partition): Generator<string> {
-  const { intake, ...state } = partition.save()
-  const generations = intake.dedup.map(({ since, newestEvent }) => ({ since, newestEvent }))
-  yield JSON.stringify({ format: 1, ...state, intake: { ...intake, dedup: generations } })
-  for (const [generation, { entries }] of intake.dedup.entries()) {
-    for (let from = 0; from < entries.length; from += idsPerLine) {
-      yield JSON.stringify([generation, entries.slice(from, from + idsPerLine)])
-    }
-  }
+/** The state of a partition: a line of JSON, then the records of the ids that its intakes know. Numbers are written so that they read
+ *  back as the same doubles, and maps in the order of their insertion, which the log decides: replicas with the same state write the
+ *  same bytes. Later entries do not change the parts. */
+export function encodeState(partition: Partition): Uint8Array[] {
+  const parts: Uint8Array[] = []
+  const state = mapRecords(partition.save(), (records) => {
+    parts.push(records as Uint8Array)
+    return (records as Uint8Array).length
+  })
+  return [Buffer.from(`${JSON.stringify({ format, ...state })}\n`), ...parts]
 }
 
-/** Replaces the state of a partition by what `encodeState` wrote. */
-export function decodeState(partition: Partition, lines: Iterable<string>): void {
-  let state: (PartitionState & { readonly format: number }) | null = null
-  const entries: [string, number][][] = []
-  for (const line of lines) {
-    if (state === null) {
-      state = JSON.parse(line) as PartitionState & { format: number }
-      if (state.format !== 1) throw new Error('the snapshot was made by a newer version of ceptra')
-    } else {
-      const [generation, some] = JSON.parse(line) as [number, [string, number][]]
-      entries[generation] = [...(entries[generation] ?? []), ...some]
-    }
+/** Replaces the state of a partition by what `encodeState` wrote, however it was cut into chunks. */
+export function decodeState(partition: Partition, chunks: readonly Uint8Array[]): void {
+  const bytes = Buffer.concat(chunks)
+  let offset = bytes.indexOf('\n') + 1
+  const saved = JSON.parse(bytes.toString('utf8', 0, offset)) as PartitionState & { format: number }
+  if (saved.format !== format) {
+    throw new Error(
+      `the snapshot has format ${saved.format}; this version of ceptra reads ${format}`,
+    )
   }
-  if (state === null) throw new Error('the snapshot is empty')
-  const dedup = state.intake.dedup.map((generation: SavedGeneration, position) => ({
-    ...generation,
-    entries: entries[position] ?? [],
-  }))
-  partition.load({ ...state, intake: { ...state.intake, dedup } })
+  const state = mapRecords(saved, (length) => {
+    const start = offset
+    offset += length as number
+    return new Uint8Array(bytes.subarray(start, offset))
+  })
+  partition.load(state as PartitionState)
 }
 
 /** SHA-256 of the state: equal on replicas that are equal. */
 export function digestOf(partition: Partition): string {
   const hash = createHash('sha256')
-  for (const line of encodeState(partition)) hash.update(line).update('\n')
+  for (const part of encodeState(partition)) hash.update(part)
   return hash.digest('hex')
+}
+
+/** Puts something else in the place of each generation's records, always in the same order: JSON holds their lengths. */
+function mapRecords(state: PartitionState, replace: (records: unknown) => unknown): object {
+  const mapped = (intake: IntakeState): object => ({
+    ...intake,
+    dedup: intake.dedup.map((each) => ({ ...each, records: replace(each.records) })),
+  })
+  return {
+    ...state,
+    intake: mapped(state.intake),
+    staged: state.staged.map((each) => ({ ...each, intake: mapped(each.intake) })),
+  }
 }

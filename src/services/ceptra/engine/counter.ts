@@ -1,5 +1,6 @@
 import type { PaneWindow, Series } from './panes.js'
 import { paneEnd, paneOf } from './panes.js'
+import { firstAbove } from './search.js'
 
 /** The samples of a counter. `rate` and `increase` depend on the order of samples and on how far apart they are, so each one is
  *  kept, in the order of time. Of two samples at the same millisecond the first counts, as in Prometheus. */
@@ -8,6 +9,8 @@ export class CounterSeries implements Series {
   readonly #perSecond: boolean
   #times: number[] = []
   #values: number[] = []
+  /** The times of the samples that are lower than the one before them, rising: a read looks at these alone. */
+  #resets: number[] = []
 
   constructor(window: PaneWindow, fn: 'rate' | 'increase') {
     this.#window = window
@@ -24,6 +27,7 @@ export class CounterSeries implements Series {
     if (this.#times[position] === timeMs) return
     this.#times.splice(position, 0, timeMs)
     this.#values.splice(position, 0, value)
+    this.#findResets(position)
   }
 
   value(endPane: number): number {
@@ -40,8 +44,10 @@ export class CounterSeries implements Series {
 
   expire(pane: number): void {
     const count = this.#after(paneEnd(pane, this.#window.paneMs))
+    if (count === 0) return
     this.#times.splice(0, count)
     this.#values.splice(0, count)
+    this.#resets = this.#resets.filter((timeMs) => timeMs > (this.#times[0] ?? Infinity))
   }
 
   save(): readonly [number[], number[]] {
@@ -51,19 +57,20 @@ export class CounterSeries implements Series {
   load([times, values]: readonly [number[], number[]]): void {
     this.#times = times
     this.#values = values
+    this.#findResets(0)
+  }
+
+  /** Looks for resets anew, from a position on. */
+  #findResets(from: number): void {
+    while ((this.#resets.at(-1) ?? -Infinity) >= this.#time(from)) this.#resets.pop()
+    for (let position = Math.max(1, from); position < this.#times.length; position++) {
+      if (this.#value(position) < this.#value(position - 1)) this.#resets.push(this.#time(position))
+    }
   }
 
   /** The position of the first sample after a moment. */
   #after(timeMs: number): number {
-    let low = 0
-    let high = this.#times.length
-    if (high === 0 || this.#time(high - 1) <= timeMs) return high
-    while (low < high) {
-      const middle = (low + high) >> 1
-      if (this.#time(middle) <= timeMs) low = middle + 1
-      else high = middle
-    }
-    return low
+    return firstAbove(this.#times, timeMs)
   }
 
   #time(position: number): number {
@@ -77,9 +84,9 @@ export class CounterSeries implements Series {
   /** What was counted between the first and the last sample. A counter that falls was reset, and what it had reached is added. */
   #growth(first: number, afterLast: number): number {
     let growth = this.#value(afterLast - 1) - this.#value(first)
-    for (let position = first + 1; position < afterLast; position++) {
-      const before = this.#value(position - 1)
-      if (this.#value(position) < before) growth += before
+    for (const timeMs of this.#resets) {
+      const isWithin = timeMs > this.#time(first) && timeMs <= this.#time(afterLast - 1)
+      if (isWithin) growth += this.#value(this.#after(timeMs - 1) - 1)
     }
     return growth
   }

@@ -1,67 +1,65 @@
+import type { IdKey } from './id-table.js'
+import { IdTable } from './id-table.js'
+
 /** Ids that came within one stretch of the leader's time. */
 interface Generation {
   readonly since: number
   /** The newest event time among them. */
   newestEvent: number
-  bytes: number
-  readonly indexes: Map<string, number>
+  readonly ids: IdTable
 }
 
 /** A generation as plain data. */
 export interface SavedGeneration {
   readonly since: number
   readonly newestEvent: number
-  readonly entries: readonly (readonly [string, number])[]
+  readonly records: Uint8Array
 }
 
 const generationMs = 5 * 60_000
+/** Each lookup asks every generation: from so many on, a generation lasts in proportion to the time that all of them cover. */
+const generationsUsual = 8
 /** An id is remembered for at least this long, memory permitting. */
 const retentionMs = 30 * 60_000
-/** What a map needs for an entry besides the characters of its key, about. */
-const entryBytes = 80
-const bytesMaxDefault = 512 * 1024 * 1024
+const bytesMaxDefault = 256 * 1024 * 1024
 
 /** Which events came already, and at which index of the log. An id is forgotten half an hour after it came, if an event of that
  *  age would no longer be counted anyway; earlier only when memory runs out, whole generations at a time. */
 export class Dedup {
   readonly #bytesMax: number
   #generations: Generation[] = []
-  #bytes = 0
 
   constructor(bytesMax = bytesMaxDefault) {
     this.#bytesMax = bytesMax
   }
 
   get size(): number {
-    return this.#generations.reduce((total, { indexes }) => total + indexes.size, 0)
+    return this.#generations.reduce((total, { ids }) => total + ids.count, 0)
   }
 
   /** How far back it reaches. */
   windowMs(leaderMs: number): number {
-    const [oldest] = this.#generations
+    const oldest = this.#generations[0]
     return oldest === undefined ? retentionMs : Math.max(0, leaderMs - oldest.since)
   }
 
   /** The index at which a key came first; undefined when it did not. */
-  find(key: string): number | undefined {
-    for (let at = this.#generations.length - 1; at >= 0; at--) {
-      const index = this.#generations[at]?.indexes.get(key)
+  find(key: IdKey): number | undefined {
+    for (const { ids } of this.#generations) {
+      const index = ids.find(key)
       if (index !== undefined) return index
     }
     return undefined
   }
 
   add(
-    key: string,
+    key: IdKey,
     index: number,
     { eventMs, leaderMs }: { eventMs: number; leaderMs: number },
   ): void {
     const generation = this.#current(leaderMs)
-    generation.indexes.set(key, index)
+    generation.ids.add(key, index)
     generation.newestEvent = Math.max(generation.newestEvent, eventMs)
-    generation.bytes += key.length + entryBytes
-    this.#bytes += key.length + entryBytes
-    while (this.#bytes > this.#bytesMax && this.#generations.length > 1) this.#forgetOldest()
   }
 
   /** Forgets what is old enough.
@@ -71,51 +69,41 @@ export class Dedup {
       const [oldest, next] = this.#generations
       if (oldest === undefined || next === undefined) return
       if (next.since > leaderMs - retentionMs || oldest.newestEvent > countedAfter) return
-      this.#forgetOldest()
+      this.#generations.shift()
     }
   }
 
   /** Finds an id whatever its source is, by looking at all. */
   findId(id: string): number | undefined {
-    for (const { indexes } of this.#generations) {
-      for (const [key, index] of indexes) if (key.endsWith(`\0${id}`)) return index
-    }
-    return undefined
+    return this.#generations.map(({ ids }) => ids.findId(id)).find((index) => index !== undefined)
   }
 
   save(): SavedGeneration[] {
-    return this.#generations.map(({ since, newestEvent, indexes }) => ({
-      since,
-      newestEvent,
-      entries: [...indexes],
-    }))
+    return this.#generations.map(({ ids, ...times }) => ({ ...times, records: ids.records }))
   }
 
   load(generations: readonly SavedGeneration[]): void {
-    this.#generations = generations.map(({ since, newestEvent, entries }) => ({
+    this.#generations = generations.map(({ since, newestEvent, records }) => ({
       since,
       newestEvent,
-      bytes: entries.reduce((total, [key]) => total + key.length + entryBytes, 0),
-      indexes: new Map(entries),
+      ids: new IdTable(records),
     }))
-    this.#bytes = this.#generations.reduce((total, { bytes }) => total + bytes, 0)
   }
 
   #current(leaderMs: number): Generation {
     const newest = this.#generations.at(-1)
-    const hasRoom = (newest?.bytes ?? 0) < this.#bytesMax / 8
-    if (newest !== undefined && hasRoom && leaderMs < newest.since + generationMs) return newest
-    const made = {
-      since: leaderMs,
-      newestEvent: -Infinity,
-      bytes: 0,
-      indexes: new Map<string, number>(),
+    const roomBytes = this.#bytesMax / generationsUsual
+    if (newest !== undefined && newest.ids.bytes < roomBytes) {
+      const lastsMs = Math.max(generationMs, this.windowMs(newest.since) / generationsUsual)
+      if (leaderMs < newest.since + lastsMs) return newest
     }
+    while (this.#bytes + roomBytes > this.#bytesMax) this.#generations.shift()
+    const made = { since: leaderMs, newestEvent: 0, ids: new IdTable() }
     this.#generations.push(made)
     return made
   }
 
-  #forgetOldest(): void {
-    this.#bytes -= this.#generations.shift()?.bytes ?? 0
+  get #bytes(): number {
+    return this.#generations.reduce((total, { ids }) => total + ids.bytes, 0)
   }
 }

@@ -5,6 +5,7 @@ export const entryKinds = {
   define: 3,
   activate: 4,
   abort: 5,
+  /** Has no effect, and is not written: `_control` holds the addresses of the nodes. */
   settings: 6,
   freeze: 7,
   thaw: 8,
@@ -18,6 +19,12 @@ export interface Entry {
   readonly kind: EntryKind
   readonly leaderMs: number
   readonly body: string
+}
+
+/** An entry as the log holds it. */
+export interface WireEntry {
+  readonly index: number
+  readonly payload: Uint8Array
 }
 
 const headBytes = 9

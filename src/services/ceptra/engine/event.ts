@@ -19,20 +19,32 @@ export interface EventPlace {
   readonly leaderMs: number
 }
 
-/** Reads a CloudEvent (with `specversion`), or any other object with an `id`, which is its own payload. Without a time, an event
+/** The moments that RFC 3339 can write: from the year 0 to the year 9999. */
+const timeMsMin = -62_167_219_200_000
+const timeMsMax = 253_402_300_799_999
+/** Whatever walks a deeper event might exhaust the stack, and not on every replica alike. */
+const depthMax = 128
+
+/** Reads a line of JSON: a CloudEvent (with `specversion`), or any other object with an `id`, which is its own payload. Without a time, an event
  *  happened when the leader took it.
  *  @returns what is wrong with it, when it is no event. */
-export function readEvent(value: unknown, place: EventPlace): Event | string {
+export function readEvent(line: string, place: EventPlace): Event | string {
+  const value = parseLine(line)
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     return 'is no JSON object'
+  if (line.length > 2 * depthMax && isDeeper(value, depthMax)) {
+    return `is nested deeper than ${depthMax} levels`
+  }
   // The attributes are the event itself: a copy without `data` would cost more than everything else here.
   const headers = value as Record<string, unknown>
   const isCloudEvent = 'specversion' in headers
   const { id, source = '' } = headers
-  if (typeof id !== 'string' || id === '') return 'has no id'
+  if (id === undefined || id === '') return 'has no id'
+  if (typeof id !== 'string') return 'has an id that is no string'
   if (typeof source !== 'string' || (isCloudEvent && source === '')) return 'has no source'
   const time = readTime(headers['time'], place.leaderMs)
-  if (time === null) return 'has a time that is none: RFC 3339, or milliseconds since 1970'
+  if (!(time >= timeMsMin && time <= timeMsMax))
+    return 'has a time that is none: RFC 3339, or milliseconds since 1970'
   return {
     id,
     source,
@@ -44,14 +56,30 @@ export function readEvent(value: unknown, place: EventPlace): Event | string {
   }
 }
 
-function readTime(value: unknown, otherwise: number): number | null {
-  if (value === undefined || value === null) return otherwise
-  if (typeof value === 'number')
-    return Number.isSafeInteger(Math.trunc(value)) ? Math.trunc(value) : null
-  if (typeof value !== 'string' || !/^\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d:\d\d/.test(value)) return null
-  const time = Date.parse(value)
-  return Number.isNaN(time) ? null : time
+/** A line that is no JSON is answered as `undefined`, which is no event. */
+export function parseLine(line: string): unknown {
+  try {
+    return JSON.parse(line)
+  } catch {
+    return undefined
+  }
 }
+
+function isDeeper(value: unknown, levels: number): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return levels === 0 || Object.values(value).some((item) => isDeeper(item, levels - 1))
+}
+
+/** NaN for what is no time. One without a zone is UTC: replicas may stand in different zones. */
+function readTime(value: unknown, otherwise: number): number {
+  if (typeof value === 'number') return Math.trunc(value)
+  if (value === undefined || value === null) return otherwise
+  const parts = typeof value === 'string' ? timePattern.exec(value) : null
+  if (parts === null) return Number.NaN
+  return Date.parse(parts[1] === undefined ? `${parts[0]}Z` : parts[0])
+}
+
+const timePattern = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(Z|[+-]\d\d(?::?\d\d)?)?$/i
 
 /** Which partition an event goes to, before it is read any further. */
 export function partitionKeyOf(value: unknown): string {

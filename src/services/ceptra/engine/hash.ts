@@ -30,3 +30,17 @@ export function derivedId(parts: readonly (string | number)[]): string {
   }
   return hash.digest('hex').slice(0, 16)
 }
+
+/** FNV-1a, 64 bits, over the UTF-8 of a key. An event goes to the partition whose number is the hash modulo their count. */
+export function keyHash(key: string): bigint {
+  let high = 0xcbf29ce4
+  let low = 0x84222325
+  for (const byte of Buffer.from(key)) {
+    low = (low ^ byte) >>> 0
+    // The prime is 2^40 + 0x1b3, and both products are exact in a double.
+    const product = low * 0x1b3
+    high = (high * 0x1b3 + (low << 8) + Math.floor(product / 2 ** 32)) >>> 0
+    low = product >>> 0
+  }
+  return (BigInt(high) << 32n) | BigInt(low)
+}

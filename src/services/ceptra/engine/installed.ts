@@ -3,7 +3,7 @@ import type { Bundle } from '../language/bundle.js'
 import type { Entry } from './entries.js'
 import type { Event } from './event.js'
 import { Intake } from './intake.js'
-import type { Freeze, IntakeState } from './intake.js'
+import type { IntakeState } from './intake.js'
 import type { Mark } from './marks.js'
 import { Marks } from './marks.js'
 import type { Firing } from './pipeline.js'
@@ -22,10 +22,14 @@ export class Installed {
     return this.pipeline.bundle
   }
 
-  apply(events: readonly Event[], leaderMs: number): void {
+  /** @param late gets the offsets of the events that came too late for some query. */
+  apply(events: readonly Event[], leaderMs: number, late?: Set<number>): void {
+    const { counts } = this.pipeline
     for (const event of events) {
       this.marks.note(event.time, event.index, this.pipeline.clock)
+      const lateBefore = counts.late
       this.pipeline.apply(event, leaderMs)
+      if (counts.late > lateBefore) late?.add(event.offset)
     }
   }
 
@@ -66,16 +70,10 @@ export class Staged {
   apply(entry: Entry, index: number): void {
     if (index < this.next) return
     this.next = index + 1
-    const leaderMs = this.#intake.clock(entry.leaderMs)
-    if (entry.kind === 'events') {
-      this.installed.apply(this.#intake.take(entry, index).events, leaderMs)
-    } else if (entry.kind === 'freeze') {
-      this.#intake.frozen = JSON.parse(entry.body) as Freeze
-    } else if (entry.kind === 'thaw') {
-      this.#intake.frozen = null
-    } else if (entry.kind === 'tick') {
-      this.installed.pipeline.advance(leaderMs)
-    }
+    const events = this.#intake.follow(entry, index)
+    const { leaderMs } = this.#intake
+    this.installed.apply(events, leaderMs)
+    if (entry.kind === 'tick') this.installed.pipeline.advance(leaderMs)
   }
 
   save(): StagedState {

@@ -3,6 +3,7 @@ import type { SavedGeneration } from './dedup.js'
 import type { Entry } from './entries.js'
 import type { Event } from './event.js'
 import { readEvent } from './event.js'
+import { IdKey } from './id-table.js'
 
 /** Events may be ahead of the leader's clock by this much. */
 const futureMs = 5_000
@@ -27,8 +28,9 @@ export interface Taken {
   readonly refused: readonly Refusal[]
 }
 
-/** A freeze: who asked for it learns from the epoch whether a later one stands. */
+/** While it lasts, a partition takes no events; its alerts still end, and are delivered. */
 export interface Freeze {
+  /** That of the cluster when it began. */
   readonly epoch: number
   /** Where events go meanwhile. */
   readonly routes: readonly string[]
@@ -38,11 +40,14 @@ export interface Freeze {
  *  that is read again gives the same events. */
 export class Intake {
   readonly dedup = new Dedup()
+  readonly #key = new IdKey()
   #leaderMs = 0
   frozen: Freeze | null = null
   /** Since the beginning of the log. */
   taken = 0
   repeated = 0
+  /** The last entry that let an event in. */
+  lastIndex = 0
 
   /** The leader's time never falls, whoever leads. */
   clock(leaderMs: number): number {
@@ -54,14 +59,23 @@ export class Intake {
     return this.#leaderMs
   }
 
+  /** Follows an entry of any kind, for whoever reads the log again. @returns the events that it lets in. */
+  follow(entry: Entry, index: number): readonly Event[] {
+    this.clock(entry.leaderMs)
+    if (entry.kind === 'freeze') this.frozen = JSON.parse(entry.body) as Freeze
+    if (entry.kind === 'thaw') this.frozen = null
+    return entry.kind === 'events' ? this.take(entry, index).events : []
+  }
+
   /** Reads an entry of the kind `events`: a line with the key of the request, empty for none, then an event on each line. */
   take({ body, leaderMs: stamp }: Entry, index: number): Taken {
     const leaderMs = this.clock(stamp)
     const headEnd = body.indexOf('\n')
     const key = body.slice(0, headEnd)
     const lines = body.slice(headEnd + 1).split('\n')
-    const first = key === '' ? undefined : this.dedup.find(`\0\0${key}`)
+    const first = key === '' ? undefined : this.dedup.find(this.#key.ofRequest(key))
     if (first !== undefined) {
+      this.repeated += lines.length
       return {
         events: [],
         duplicates: lines.map((_, offset) => ({ offset, index: first })),
@@ -71,20 +85,30 @@ export class Intake {
     const taken = { events: [] as Event[], duplicates: [] as Duplicate[], refused: [] as Refusal[] }
     for (const [offset, line] of lines.entries())
       this.#takeLine(line, { index, offset, leaderMs }, taken)
+    if (taken.events.length > 0) this.lastIndex = index
     this.taken += taken.events.length
     this.repeated += taken.duplicates.length
-    if (key !== '' && taken.events.length > 0) {
-      this.dedup.add(`\0\0${key}`, index, { eventMs: -Infinity, leaderMs })
+    // The repetition of a request must not call an event known that was refused: such a request is judged event by event again.
+    if (key !== '' && taken.events.length > 0 && taken.refused.length === 0) {
+      this.dedup.add(this.#key.ofRequest(key), index, { eventMs: 0, leaderMs })
     }
     return taken
   }
 
   save(): IntakeState {
-    const { frozen, taken, repeated } = this
-    return { leaderMs: this.#leaderMs, frozen, taken, repeated, dedup: this.dedup.save() }
+    const { frozen, taken, repeated, lastIndex } = this
+    return {
+      leaderMs: this.#leaderMs,
+      frozen,
+      taken,
+      repeated,
+      lastIndex,
+      dedup: this.dedup.save(),
+    }
   }
 
-  load({ leaderMs, frozen, taken, repeated, dedup }: IntakeState): void {
+  load({ leaderMs, frozen, taken, repeated, lastIndex, dedup }: IntakeState): void {
+    this.lastIndex = lastIndex
     this.taken = taken
     this.repeated = repeated
     this.#leaderMs = leaderMs
@@ -98,16 +122,17 @@ export class Intake {
     taken: Collected,
   ): void {
     const { offset, index, leaderMs } = place
-    const event = readEvent(parse(line), place)
+    const event = readEvent(line, place)
     if (typeof event === 'string') {
       taken.refused.push({
         offset,
         reason: 'PERMANENT_PAYLOAD',
-        message: `event ${offset + 1} ${event}`,
+        message: `the event ${event}`,
       })
       return
     }
-    const first = this.dedup.find(`${event.source}\0${event.id}`)
+    const key = this.#key.ofEvent(event.source, event.id)
+    const first = this.dedup.find(key)
     if (first !== undefined) {
       taken.duplicates.push({ offset, index: first })
       return
@@ -117,7 +142,7 @@ export class Intake {
       taken.refused.push({ offset, ...refusal })
       return
     }
-    this.dedup.add(`${event.source}\0${event.id}`, index, { eventMs: event.time, leaderMs })
+    this.dedup.add(key, index, { eventMs: event.time, leaderMs })
     taken.events.push(event)
   }
 
@@ -147,14 +172,6 @@ export interface IntakeState {
   readonly frozen: Freeze | null
   readonly taken: number
   readonly repeated: number
+  readonly lastIndex: number
   readonly dedup: readonly SavedGeneration[]
-}
-
-/** A line that is no JSON is answered as `undefined`, which is no event. */
-function parse(line: string): unknown {
-  try {
-    return JSON.parse(line)
-  } catch {
-    return undefined
-  }
 }

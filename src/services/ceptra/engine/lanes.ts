@@ -2,7 +2,7 @@ import { matchesWhole } from '../language/pattern.js'
 import type { Matcher, Query, RangeFunction } from '../language/promql.js'
 import { CounterSeries } from './counter.js'
 import { spread } from './hash.js'
-import type { Fold, PaneWindow, Series } from './panes.js'
+import type { PaneWindow, Series } from './panes.js'
 import { NumberSeries, paneEnd, paneOf, paneWindow } from './panes.js'
 import { DistinctSeries, QuantileSeries } from './sketches.js'
 
@@ -83,7 +83,7 @@ export class Lanes {
 
   /** Counts a sample. @returns whether it belongs to this query and has a place. */
   add(values: LabelValues, timeMs: number, value: number, watermark: number): boolean {
-    if (!this.#matches.every((matches) => matches(values))) return false
+    for (const matches of this.#matches) if (!matches(values)) return false
     const series = this.#seriesOf(values, watermark)
     if (series === null) return false
     const { paneMs } = this.window
@@ -183,20 +183,19 @@ export class Lanes {
     { series }: Lane,
     { endPane, values }: { endPane: number; values: LabelValues },
   ): number {
-    const result = results[range.fn]
     if (this.#seriesPositions.length === 0) {
-      const value = series.get('')?.value(endPane, result) ?? Number.NaN
+      const value = series.get('')?.value(endPane, range.fn) ?? Number.NaN
       return aggregation === 'count' && !Number.isNaN(value) ? 1 : value
     }
     if (aggregation === 'topk') {
-      return ownAmongTop(series, (member) => member.value(endPane, result), {
+      return ownAmongTop(series, (member) => member.value(endPane, range.fn), {
         own: laneKey(values, this.#seriesPositions),
         k,
       })
     }
     const present: number[] = []
     for (const member of series.values()) {
-      const value = member.value(endPane, result)
+      const value = member.value(endPane, range.fn)
       if (!Number.isNaN(value)) present.push(value)
     }
     return present.length === 0 ? Number.NaN : join(present, aggregation)
@@ -247,20 +246,6 @@ function makeSeries({ range }: Query, window: PaneWindow): Series {
   return new NumberSeries(window)
 }
 
-/** What functions over a fold make of it; the others have series of their own. */
-const results: Readonly<Record<RangeFunction, (fold: Fold) => number>> = {
-  count_over_time: ({ count }) => count,
-  sum_over_time: ({ sum }) => sum,
-  avg_over_time: ({ sum, count }) => sum / count,
-  min_over_time: ({ min }) => min,
-  max_over_time: ({ max }) => max,
-  last_over_time: ({ last }) => last,
-  quantile_over_time: () => Number.NaN,
-  distinct_over_time: () => Number.NaN,
-  rate: () => Number.NaN,
-  increase: () => Number.NaN,
-}
-
 function compileMatcher(
   { label, operator, text }: Matcher,
   labels: readonly string[],
@@ -304,9 +289,9 @@ function join(values: readonly number[], aggregation: Query['aggregation']): num
     case 'avg':
       return sum / values.length
     case 'min':
-      return Math.min(...values)
+      return values.reduce((least, value) => Math.min(least, value))
     case 'max':
-      return Math.max(...values)
+      return values.reduce((most, value) => Math.max(most, value))
     default:
       return sum
   }

@@ -50,12 +50,13 @@ export class Outbox {
     return this.#sequence
   }
 
-  add(derived: Omit<Derived, 'sequence'>): Derived {
+  /** @param sinks the keys of those that take its channel. */
+  add(derived: Omit<Derived, 'sequence'>, sinks: () => readonly string[]): Derived {
     const numbered = { ...derived, sequence: ++this.#sequence }
     const channel = this.#channels.get(derived.channel) ?? []
     this.#channels.set(derived.channel, channel)
     channel.push(numbered)
-    if (channel.length > channelMax) this.#dropOldest(channel)
+    if (channel.length > channelMax) this.#dropOldest(channel, sinks())
     return numbered
   }
 
@@ -65,6 +66,15 @@ export class Outbox {
       if (found !== undefined) return found
     }
     return undefined
+  }
+
+  /** The event that told of the alert which another one ends. */
+  beginningOf({ channel, bundle, event, labels, sequence }: Derived): Derived | undefined {
+    const lane = JSON.stringify(labels)
+    return this.#channels
+      .get(channel)
+      ?.filter((each) => each.bundle === bundle && each.event.rule === event.rule)
+      .findLast((each) => each.sequence < sequence && JSON.stringify(each.labels) === lane)
   }
 
   /** Events after a sequence number, in order. */
@@ -115,10 +125,9 @@ export class Outbox {
     this.#channels = new Map(channels.map(([name, events]) => [name, [...events]]))
   }
 
-  #dropOldest(channel: Derived[]): void {
+  #dropOldest(channel: Derived[], sinks: readonly string[]): void {
     const oldest = channel.shift()
-    const cursors = [...this.#cursors.values()]
-    if (cursors.some((cursor) => cursor < (oldest?.sequence ?? 0))) this.dropped++
+    if (sinks.some((sink) => this.cursor(sink) < (oldest?.sequence ?? 0))) this.dropped++
   }
 }
 

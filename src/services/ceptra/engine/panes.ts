@@ -1,3 +1,5 @@
+import type { RangeFunction } from '../language/promql.js'
+
 /** Most panes that a window is made of. */
 const panesPerWindow = 240
 const paneStepMs = 250
@@ -27,187 +29,142 @@ export interface Series {
   readonly newestPane: number
   add(pane: number, timeMs: number, value: number): void
   /** The value of the window that ends with a pane; NaN when it has none.
-   *  @param result what a series of numbers makes of its fold; others know by themselves. */
-  value(endPane: number, result: (fold: Fold) => number): number
+   *  @param fn a series of numbers serves several functions; the others have one. */
+  value(endPane: number, fn: RangeFunction): number
   /** Forgets the panes up to this one. */
   expire(pane: number): void
   save(): unknown
   load(state: never): void
 }
 
-/** What a window holds, folded. One object for each series, written anew by every read. */
-export interface Fold {
-  count: number
-  sum: number
-  min: number
-  max: number
-  lastTime: number
-  last: number
-}
+/** A row begins with its pane; these are the places of the other numbers. */
+const column = { count: 1, sum: 2, min: 3, max: 4, lastTime: 5, last: 6 } as const
+const width = 7
 
-const columns = 6
-
-/** Samples of a function that needs no more than a row of six numbers for a pane. Panes stand in rising order without the empty
- *  ones. Rows are always folded from the oldest to the newest, so that sums of doubles are the same bits on every replica. */
+/** Samples of a function that needs no more than a row of numbers for a pane. Panes stand in rising order without the empty ones.
+ *  Rows are always folded from the oldest to the newest, so that sums of doubles are the same bits on every replica. */
 export class NumberSeries implements Series {
-  readonly #window: PaneWindow
-  #panes = new Float64Array(4)
-  #rows = new Float64Array(4 * columns)
-  #from = 0
-  #to = 0
-  /** The fold of the window that ends here, without its newest pane; NaN when there is none. */
+  readonly #paneCount: number
+  /** All rows, one behind the other. Those before `#first` are forgotten. */
+  #rows: number[] = []
+  #first = 0
+  /** The fold below is of the window that ends with this pane, without the pane itself; NaN when there is none. */
   #foldedEnd = Number.NaN
-  readonly #older: Fold = emptyFold()
-  readonly #fold: Fold = emptyFold()
+  /** Where the row of that pane is, or will be. */
+  #endRow = 0
+  #count = 0
+  #sum = Number.NaN
+  #min = Infinity
+  #max = -Infinity
 
-  constructor(window: PaneWindow) {
-    this.#window = window
+  constructor({ count }: PaneWindow) {
+    this.#paneCount = count
   }
 
   get newestPane(): number {
-    return this.#to > this.#from ? this.#at(this.#to - 1) : -Infinity
+    const rows = this.#rows
+    return rows.length > this.#first ? read(rows, rows.length - width) : -Infinity
   }
 
   add(pane: number, timeMs: number, value: number): void {
-    const position = this.#positionOf(pane)
+    if (pane < this.#foldedEnd) this.#foldedEnd = Number.NaN
     const rows = this.#rows
-    const row = position * columns
-    rows[row] = read(rows, row) + 1
-    rows[row + 1] = read(rows, row + 1) + value
-    if (value < read(rows, row + 2)) rows[row + 2] = value
-    if (value > read(rows, row + 3)) rows[row + 3] = value
-    if (timeMs >= read(rows, row + 4)) {
-      rows[row + 4] = timeMs
-      rows[row + 5] = value
-    }
+    const row = this.#rowFrom(pane)
+    if (row === rows.length) rows.push(pane, 1, value, value, value, timeMs, value)
+    else if (rows[row] !== pane) rows.splice(row, 0, pane, 1, value, value, value, timeMs, value)
+    else addToRow(rows, row, timeMs, value)
   }
 
-  value(endPane: number, result: (fold: Fold) => number): number {
-    const fold = this.#read(endPane)
-    return fold.count === 0 ? Number.NaN : result(fold)
-  }
-
-  /** The fold of a window; the object belongs to the series. */
-  #read(endPane: number): Fold {
-    if (this.#foldedEnd !== endPane) {
-      set(this.#older, nothing)
-      this.#foldInto(this.#older, endPane - this.#window.count, endPane - 1)
-      this.#foldedEnd = endPane
+  value(endPane: number, fn: RangeFunction): number {
+    if (this.#foldedEnd !== endPane) this.#fold(endPane)
+    const count = this.#count + this.#ofEnd(column.count, 0)
+    if (count === 0) return Number.NaN
+    switch (fn) {
+      case 'count_over_time':
+        return count
+      case 'sum_over_time':
+        return this.#sum + this.#ofEnd(column.sum, 0)
+      case 'avg_over_time':
+        return (this.#sum + this.#ofEnd(column.sum, 0)) / count
+      case 'min_over_time':
+        return Math.min(this.#min, this.#ofEnd(column.min, Infinity))
+      case 'max_over_time':
+        return Math.max(this.#max, this.#ofEnd(column.max, -Infinity))
+      default:
+        return read(this.#rows, this.#rowFrom(endPane + 1) - width + column.last)
     }
-    set(this.#fold, this.#older)
-    this.#foldInto(this.#fold, endPane - 1, endPane)
-    return this.#fold
   }
 
   expire(pane: number): void {
-    while (this.#from < this.#to && this.#at(this.#from) <= pane) this.#from++
+    const rows = this.#rows
+    if (this.#first === rows.length || read(rows, this.#first) > pane) return
+    while (this.#first < rows.length && read(rows, this.#first) <= pane) this.#first += width
+    this.#foldedEnd = Number.NaN
+    // Rows move when half of them are forgotten, so each moves once on average.
+    if (2 * this.#first < rows.length) return
+    rows.splice(0, this.#first)
+    this.#first = 0
   }
 
   save(): readonly number[] {
-    const state: number[] = []
-    for (let position = this.#from; position < this.#to; position++) {
-      state.push(this.#at(position))
-      const row = position * columns
-      for (let column = 0; column < columns; column++) state.push(read(this.#rows, row + column))
-    }
-    return state
+    return this.#rows.slice(this.#first)
   }
 
   load(state: readonly number[]): void {
-    const width = columns + 1
-    const count = state.length / width
-    this.#panes = new Float64Array(Math.max(4, count))
-    this.#rows = new Float64Array(Math.max(4, count) * columns)
-    for (let position = 0; position < count; position++) {
-      this.#panes[position] = state[position * width] ?? 0
-      this.#rows.set(state.slice(position * width + 1, (position + 1) * width), position * columns)
-    }
-    this.#from = 0
-    this.#to = count
+    this.#rows = [...state]
+    this.#first = 0
     this.#foldedEnd = Number.NaN
   }
 
-  #at(position: number): number {
-    return read(this.#panes, position)
-  }
-
-  /** The position of a pane's row, which is made when it is missing. */
-  #positionOf(pane: number): number {
-    if (pane < this.#foldedEnd) this.#foldedEnd = Number.NaN
-    let position = this.#to - 1
-    while (position >= this.#from && this.#at(position) > pane) position--
-    if (position >= this.#from && this.#at(position) === pane) return position
-    return this.#insert(position + 1, pane)
-  }
-
-  #insert(position: number, pane: number): number {
-    const at = this.#to === this.#panes.length ? this.#grow(position) : position
-    this.#panes.copyWithin(at + 1, at, this.#to)
-    this.#rows.copyWithin((at + 1) * columns, at * columns, this.#to * columns)
-    this.#to++
-    this.#panes[at] = pane
-    this.#rows.set(emptyRow, at * columns)
-    return at
-  }
-
-  /** Makes room, first that of the forgotten panes. @returns where the position has moved to. */
-  #grow(position: number): number {
-    const { window, count } = { window: this.#window.count, count: this.#to - this.#from }
-    const capacity = Math.max(4, Math.min(count * 2, Math.max(count + 8, 2 * window + 8)))
-    const panes = new Float64Array(capacity)
-    const rows = new Float64Array(capacity * columns)
-    panes.set(this.#panes.subarray(this.#from, this.#to))
-    rows.set(this.#rows.subarray(this.#from * columns, this.#to * columns))
-    const moved = position - this.#from
-    this.#panes = panes
-    this.#rows = rows
-    this.#from = 0
-    this.#to = count
-    return moved
-  }
-
-  /** Folds the panes after one and up to another. */
-  #foldInto(fold: Fold, after: number, upTo: number): void {
-    let position = this.#to - 1
-    while (position >= this.#from && this.#at(position) > after) position--
-    for (position++; position < this.#to && this.#at(position) <= upTo; position++) {
-      this.#foldRow(fold, position)
-    }
-  }
-
-  #foldRow(fold: Fold, position: number): void {
+  /** A number of the pane with which the folded window ends. */
+  #ofEnd(place: number, otherwise: number): number {
     const rows = this.#rows
-    const row = position * columns
-    fold.count += read(rows, row)
-    fold.sum += read(rows, row + 1)
-    if (read(rows, row + 2) < fold.min) fold.min = read(rows, row + 2)
-    if (read(rows, row + 3) > fold.max) fold.max = read(rows, row + 3)
-    fold.lastTime = read(rows, row + 4)
-    fold.last = read(rows, row + 5)
+    const row = this.#endRow
+    return row < rows.length && rows[row] === this.#foldedEnd ? read(rows, row + place) : otherwise
+  }
+
+  /** The first row of that pane or a later one. Most events are of the newest, so the search begins there. */
+  #rowFrom(pane: number): number {
+    const rows = this.#rows
+    let row = rows.length
+    while (row > this.#first && read(rows, row - width) >= pane) row -= width
+    return row
+  }
+
+  #fold(endPane: number): void {
+    const rows = this.#rows
+    const endRow = this.#rowFrom(endPane)
+    // The window has at most a row for each of its panes.
+    let row = Math.max(this.#first, endRow - this.#paneCount * width)
+    while (row < endRow && read(rows, row) <= endPane - this.#paneCount) row += width
+    let count = 0
+    let sum = 0
+    let min = Infinity
+    let max = -Infinity
+    for (; row < endRow; row += width) {
+      count += read(rows, row + column.count)
+      sum += read(rows, row + column.sum)
+      if (read(rows, row + column.min) < min) min = read(rows, row + column.min)
+      if (read(rows, row + column.max) > max) max = read(rows, row + column.max)
+    }
+    this.#count = count
+    this.#sum = sum
+    this.#min = min
+    this.#max = max
+    this.#endRow = endRow
+    this.#foldedEnd = endPane
   }
 }
 
-/** Typed arrays are read within their bounds only; the type of an element is a number there. */
-const read = (array: Float64Array, position: number): number => array[position] as number
-
-const emptyRow = [0, 0, Infinity, -Infinity, -Infinity, 0]
-
-const nothing: Readonly<Fold> = {
-  count: 0,
-  sum: 0,
-  min: Infinity,
-  max: -Infinity,
-  lastTime: -Infinity,
-  last: 0,
+function addToRow(rows: number[], row: number, timeMs: number, value: number): void {
+  rows[row + column.count] = read(rows, row + column.count) + 1
+  rows[row + column.sum] = read(rows, row + column.sum) + value
+  if (value < read(rows, row + column.min)) rows[row + column.min] = value
+  if (value > read(rows, row + column.max)) rows[row + column.max] = value
+  if (timeMs < read(rows, row + column.lastTime)) return
+  rows[row + column.lastTime] = timeMs
+  rows[row + column.last] = value
 }
 
-const emptyFold = (): Fold => ({ ...nothing })
-
-function set(fold: Fold, to: Readonly<Fold>): void {
-  fold.count = to.count
-  fold.sum = to.sum
-  fold.min = to.min
-  fold.max = to.max
-  fold.lastTime = to.lastTime
-  fold.last = to.last
-}
+/** Rows are read within their bounds only. */
+const read = (rows: readonly number[], position: number): number => rows[position] as number

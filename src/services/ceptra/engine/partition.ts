@@ -1,5 +1,6 @@
 import { CeptraError } from '../errors.js'
-import { compileBundle } from '../language/bundle.js'
+import { bundleId, compileBundle } from '../language/bundle.js'
+import type { Bundle, Sink } from '../language/bundle.js'
 import { Clock } from './clock.js'
 import type { ClockState } from './clock.js'
 import type { Entry } from './entries.js'
@@ -7,19 +8,24 @@ import { derivedId } from './hash.js'
 import { Installed, Staged } from './installed.js'
 import type { InstalledState, StagedState } from './installed.js'
 import { Intake } from './intake.js'
-import type { Duplicate, Freeze, IntakeState, Refusal } from './intake.js'
+import type { Duplicate, IntakeState, Refusal } from './intake.js'
 import type { Mark } from './marks.js'
 import { Marks } from './marks.js'
 import type { Derived, DerivedEvent, OutboxState } from './outbox.js'
 import { Outbox } from './outbox.js'
-import type { Firing } from './pipeline.js'
+import type { Firing, Pipeline } from './pipeline.js'
 
 /** What became of a request with events. */
 export interface EventsAnswer {
   readonly accepted: number
   readonly duplicates: readonly Duplicate[]
   readonly refused: readonly Refusal[]
+  /** The offsets of accepted events that some query does not count, because their window was over. */
+  readonly late: readonly number[]
+  /** The first hundred derived events. */
   readonly derived: readonly DerivedEvent[]
+  /** How many derived events are `firing`, those beyond the hundred included. */
+  readonly fired: number
 }
 
 /** A definition in an entry. */
@@ -28,9 +34,6 @@ export interface Definition {
   /** The first entry that matters to it. */
   readonly from: number
 }
-
-/** Where the nodes of the cluster answer HTTP. */
-export type NodeAddresses = Readonly<Record<string, string>>
 
 /** Answers name so many derived events; all of them are in the outbox. */
 const answeredMax = 100
@@ -47,15 +50,13 @@ export class Partition {
   /** Of all events, whichever bundle takes them: where a new bundle begins to read. */
   readonly marks = new Marks()
   readonly #clock = new Clock()
-  nodes: NodeAddresses = {}
   appliedIndex = 0
-  /** The routing epoch: it rises with each freeze, so that whoever works for an older one is told. */
-  epoch = 1
   /** Hashes of the state at the entries that asked for them; not part of it. */
   readonly digests = new Map<number, string>()
   /** The text of each version, by `name@version`. */
   #texts = new Map<string, string>()
   #derived: DerivedEvent[] = []
+  #fired = 0
 
   constructor(name: string) {
     this.name = name
@@ -64,6 +65,13 @@ export class Partition {
   /** Whether time alone may make it say something, so that ticks are needed. */
   get waiting(): boolean {
     return [...this.active.values()].some(({ pipeline }) => pipeline.waiting)
+  }
+
+  /** The sinks of the bundles in force, each under the key `bundle/phase`. */
+  get sinks(): { readonly key: string; readonly sink: Sink }[] {
+    return [...this.active.values()].flatMap(({ bundle }) =>
+      bundle.sinks.map((sink) => ({ key: `${bundle.name}/${sink.name}`, sink })),
+    )
   }
 
   /** Applies an entry and answers whoever proposed it.
@@ -107,8 +115,6 @@ export class Partition {
   save(): PartitionState {
     return {
       appliedIndex: this.appliedIndex,
-      epoch: this.epoch,
-      nodes: this.nodes,
       texts: [...this.#texts],
       clock: this.#clock.save(),
       marks: this.marks.save(),
@@ -122,8 +128,6 @@ export class Partition {
   load(state: PartitionState): void {
     const { intake, outbox, active, staged } = state
     this.appliedIndex = state.appliedIndex
-    this.epoch = state.epoch
-    this.nodes = state.nodes
     this.#texts = new Map(state.texts)
     this.#clock.load(state.clock)
     this.marks.load(state.marks)
@@ -152,19 +156,15 @@ export class Partition {
       case 'define':
         return this.#define(JSON.parse(body) as Definition, index)
       case 'activate':
-        return this.#activate(body, index)
+        return this.#activate(body)
       case 'abort':
-        return this.#abort(body)
+        return this.staged.delete(body)
       case 'settings':
-        this.nodes = { ...this.nodes, ...(JSON.parse(body) as NodeAddresses) }
         return null
       case 'freeze':
-        this.intake.frozen = JSON.parse(body) as Freeze
-        this.epoch = Math.max(this.epoch, this.intake.frozen.epoch)
-        return this.intake.frozen
       case 'thaw':
-        this.intake.frozen = null
-        return null
+        this.intake.follow(entry, index)
+        return this.intake.frozen
       case 'delivered':
         for (const [sink, sequence] of JSON.parse(body) as [string, number][]) {
           this.outbox.deliveredUpTo(sink, sequence)
@@ -178,19 +178,25 @@ export class Partition {
   #events(entry: Entry, index: number): EventsAnswer {
     const { events, duplicates, refused } = this.intake.take(entry, index)
     this.#derived = []
+    this.#fired = 0
+    const late = new Set<number>()
     for (const { time } of events) {
       this.marks.note(time, index, this.#clock)
       this.#clock.observe(time, this.intake.leaderMs)
     }
-    for (const installed of this.active.values()) installed.apply(events, this.intake.leaderMs)
+    for (const installed of this.active.values())
+      installed.apply(events, this.intake.leaderMs, late)
     this.#forget()
-    return { accepted: events.length, duplicates, refused, derived: this.#derived }
+    const said = { derived: this.#derived, fired: this.#fired }
+    return { accepted: events.length, duplicates, refused, late: [...late], ...said }
   }
 
   /** Ids whose events no query would count any more need not be known. */
   #forget(): void {
     let counted = Infinity
     for (const { pipeline, bundle } of this.active.values()) {
+      // A bundle that has taken no event counts none of those that are known.
+      if (pipeline.clock.watermark === -Infinity) continue
       const windows = bundle.queries.map(({ query }) => query.range.windowMs)
       counted = Math.min(counted, pipeline.clock.watermark - Math.max(0, ...windows))
     }
@@ -201,15 +207,12 @@ export class Partition {
     const bundle = compileBundle(text)
     const { name, version } = bundle
     const inForce = this.active.get(name)?.bundle.version ?? 0
-    if (version <= inForce) {
-      const message = `version ${inForce} of ${name} is in force; give the new one a higher def_version`
-      throw new CeptraError('ERR_BUNDLE_VERSION', message)
-    }
+    assertNewer(bundle, inForce)
     this.#remember(`${name}@${version}`, text)
     const staged = new Staged(this.name, text, Math.min(from, index + 1))
     staged.live = staged.from > index
     this.staged.set(name, staged)
-    return { name, version, inForce, warnings: bundle.warnings }
+    return null
   }
 
   #remember(key: string, text: string): void {
@@ -219,10 +222,12 @@ export class Partition {
     if (this.#texts.size > textsMax && oldest !== undefined) this.#texts.delete(oldest)
   }
 
-  /** The staged version takes over with what it knows. Alerts that both have go on silently; the difference is told. */
-  #activate(name: string, index: number): unknown {
+  /** The staged version takes over with what it knows. Alerts that both have go on silently; the difference is told.
+   *  @param wanted the id of the version, or the name of the bundle for whichever version waits. */
+  #activate(wanted: string): null {
+    const [name = ''] = wanted.split('@')
     const staged = this.staged.get(name)
-    if (staged === undefined) {
+    if (staged === undefined || ![name, bundleId(staged.installed.bundle)].includes(wanted)) {
       throw new CeptraError('ERR_BUNDLE_UNKNOWN', `no version of ${name} waits; define one first`)
     }
     if (!staged.live) throw new Error(`${name} is activated before it has read the log`)
@@ -233,33 +238,35 @@ export class Partition {
     this.staged.delete(name)
     const known = new Set(before?.ongoing().map(alertKey))
     const now = installed.pipeline.ongoing()
-    for (const firing of now) if (!known.has(alertKey(firing))) this.#emit(installed, firing)
-    const kept = new Set(now.map(alertKey))
-    for (const firing of before?.ongoing() ?? []) {
-      // An alert is told once and ended once, so its end needs an id of its own.
-      const id = derivedId([firing.id, 'ended by', installed.bundle.version])
-      if (!kept.has(alertKey(firing))) this.#emit(installed, { ...firing, id, status: 'resolved' })
-    }
-    return { name, version: installed.bundle.version, index, derived: this.#derived }
+    for (const firing of now) if (!known.has(alertKey(firing))) this.#emit(installed.bundle, firing)
+    if (before !== undefined) this.#endAlerts(before, new Set(now.map(alertKey)), installed.bundle)
+    return null
   }
 
-  #abort(name: string): unknown {
-    if (!this.staged.delete(name)) {
-      throw new CeptraError('ERR_BUNDLE_UNKNOWN', `no version of ${name} waits`)
+  /** Ends the alerts of a version that its successor does not have, under the labels that they were told with. */
+  #endAlerts(before: Pipeline, kept: ReadonlySet<string>, { version }: Bundle): void {
+    for (const firing of before.ongoing().filter((each) => !kept.has(alertKey(each)))) {
+      // An alert is told once and ended once, so its end needs an id of its own.
+      const id = derivedId([firing.id, 'ended by', version])
+      const time = Math.max(firing.time, before.clock.watermark)
+      this.#emit({ ...before.bundle, version }, { ...firing, id, time, status: 'resolved' })
     }
-    return { name }
   }
 
   #install(text: string): Installed {
-    const installed: Installed = new Installed(this.name, compileBundle(text), (firing) => {
-      this.#emit(installed, firing)
+    const bundle = compileBundle(text)
+    const installed = new Installed(this.name, bundle, (firing) => {
+      this.#emit(bundle, firing)
     })
     this.active.set(installed.bundle.name, installed)
     return installed
   }
 
-  #emit({ bundle }: Installed, firing: Firing): void {
-    const derived = this.outbox.add(describe(this.name, bundle, firing))
+  #emit(bundle: Bundle, firing: Firing): void {
+    const sinks = (): string[] =>
+      this.sinks.filter(({ sink }) => sink.channel === firing.rule.channel).map(({ key }) => key)
+    const derived = this.outbox.add(describe(this.name, bundle, firing), sinks)
+    if (firing.status === 'firing') this.#fired++
     if (this.#derived.length < answeredMax) this.#derived.push(derived.event)
   }
 }
@@ -267,8 +274,6 @@ export class Partition {
 /** A partition as plain data. */
 export interface PartitionState {
   readonly appliedIndex: number
-  readonly epoch: number
-  readonly nodes: NodeAddresses
   readonly texts: readonly (readonly [string, string])[]
   readonly clock: ClockState
   readonly marks: readonly (readonly [number, Mark])[]
@@ -278,12 +283,19 @@ export interface PartitionState {
   readonly staged: readonly StagedState[]
 }
 
+/** @param inForce 0 when no version is. @throws ERR_BUNDLE_VERSION */
+export function assertNewer({ name, version }: Bundle, inForce: number): void {
+  if (version > inForce) return
+  const message = `version ${inForce} of ${name} is in force; give the new one a higher def_version`
+  throw new CeptraError('ERR_BUNDLE_VERSION', message)
+}
+
 const alertKey = ({ rule, lane }: Firing): string => `${rule.name}\0${lane}`
 
 /** The CloudEvent of a firing, with what explains it. */
 export function describe(
   partition: string,
-  { name, version, labels }: Installed['bundle'],
+  { name, version, labels }: Bundle,
   { rule, status, id, time, windowEnd, data, values, at, since, readings, index, offset }: Firing,
 ): Omit<Derived, 'sequence'> {
   return {

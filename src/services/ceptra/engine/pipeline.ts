@@ -1,4 +1,4 @@
-import type { Bundle, Source } from '../language/bundle.js'
+import type { Bundle } from '../language/bundle.js'
 import type { Expression } from '../language/cel.js'
 import { toPlain } from '../language/cel.js'
 import type { Rule } from '../language/rules.js'
@@ -48,13 +48,12 @@ export class Pipeline {
   readonly counts: PipelineCounts = { late: 0, errors: 0 }
   /** Each once, however many queries share it. */
   readonly #lanes: readonly Lanes[]
-  /** Who wants the samples of a metric. */
-  readonly #samplers: ReadonlyMap<string, readonly Sampler[]>
-  /** The expressions of a source for the labels of the bundle, in their order. */
-  readonly #labels: ReadonlyMap<Source, readonly (Expression | undefined)[]>
+  readonly #sources: readonly SourcePlan[]
   readonly #judgement: Judgement
   readonly #variables: object
   readonly #rules: readonly RuleState[]
+  /** The rules with `hold` or `unless`. */
+  readonly #timed: readonly RuleState[]
   readonly #emit: (firing: Firing) => void
   trace: Trace | null = null
 
@@ -68,13 +67,13 @@ export class Pipeline {
       bundle.laneDomains,
     )
     this.#lanes = [...new Set(queries.map(({ lanes }) => lanes))]
-    this.#samplers = samplersOf(bundle, queries)
-    this.#labels = new Map(bundle.sources.map((source) => [source, labelsOf(bundle, source)]))
+    this.#sources = planSources(bundle, queries)
     const judgement = new Judgement(bundle.labels, bundle.version, queries)
     const surroundings = { partition, bundle, judgement, queries }
     this.#judgement = judgement
     this.#variables = variablesOf(judgement, new Map())
     this.#rules = bundle.rules.map((rule) => new RuleState(rule, surroundings))
+    this.#timed = this.#rules.filter(({ rule }) => rule.holdMs !== null || rule.unless !== null)
   }
 
   /** Whether time alone may make it say something. */
@@ -84,6 +83,10 @@ export class Pipeline {
 
   get overflows(): number {
     return this.#lanes.reduce((total, { overflows }) => total + overflows, 0)
+  }
+
+  get alertCount(): number {
+    return this.#rules.reduce((total, { alertCount }) => total + alertCount, 0)
   }
 
   get laneCount(): number {
@@ -152,9 +155,15 @@ export class Pipeline {
     for (const [position, rule] of this.#rules.entries()) rule.load(state.rules[position] as never)
   }
 
-  #sourcesOf(event: Event, leaderMs: number): Source[] {
-    this.#enter(event, [], { at: event.time, leaderMs })
-    return this.bundle.sources.filter(({ when }) => when === null || this.#evaluate(when) === true)
+  #sourcesOf(event: Event, leaderMs: number): readonly SourcePlan[] {
+    this.#enter(event, noValues, { at: event.time, leaderMs })
+    let taken = this.#sources
+    // No list is made for an event that all sources take, which is the usual case.
+    for (const source of this.#sources) {
+      if (source.when === null || this.#evaluate(source.when) === true) continue
+      taken = taken.filter((each) => each !== source)
+    }
+    return taken
   }
 
   #enter(
@@ -166,27 +175,27 @@ export class Pipeline {
   }
 
   /** A label that has no value for an event is the empty text, as in Prometheus. */
-  #labelsOf(sources: readonly Source[]): LabelValues {
+  #labelsOf(sources: readonly SourcePlan[]): LabelValues {
     return this.bundle.labels.map((_, position) => {
-      for (const source of sources) {
-        const expression = this.#labels.get(source)?.[position]
+      for (const { labels } of sources) {
+        const expression = labels[position]
         const value = expression === undefined ? undefined : this.#evaluate(expression)
-        if (value !== undefined && value !== null) return String(toPlain(value))
+        if (value !== undefined && value !== null) return asLabel(value)
       }
       return ''
     })
   }
 
-  #measure({ samples }: Source, event: Event, values: LabelValues): void {
-    for (const { name, expression } of samples) {
+  #measure({ samples }: SourcePlan, event: Event, values: LabelValues): void {
+    for (const { expression, samplers } of samples) {
       const value = asSample(this.#evaluate(expression))
-      if (value !== null) this.#count(name, event, values, value)
+      if (value !== null) this.#count(samplers, event, values, value)
     }
   }
 
-  #count(metric: string, event: Event, values: LabelValues, value: number): void {
+  #count(samplers: readonly Sampler[], event: Event, values: LabelValues, value: number): void {
     const { watermark } = this.clock
-    for (const { lanes, queries } of this.#samplers.get(metric) ?? []) {
+    for (const { lanes, queries } of samplers) {
       if (!lanes.accepts(event.time, watermark)) this.counts.late++
       else if (lanes.add(values, event.time, value, watermark) && this.trace !== null) {
         for (const query of queries) this.trace.sample(query, event, values, value)
@@ -204,7 +213,7 @@ export class Pipeline {
 
   #runTimers(): void {
     const { watermark } = this.clock
-    for (const rule of this.#rules) {
+    for (const rule of this.#timed) {
       if (!rule.isDue(watermark)) continue
       for (const { status, match } of rule.takeDue(watermark)) {
         this.#emit({ ...match, rule: rule.rule, status })
@@ -213,13 +222,35 @@ export class Pipeline {
   }
 
   #evaluate(expression: Expression): unknown {
-    try {
-      return expression.evaluate(this.#variables)
-    } catch {
-      this.counts.errors++
-      return undefined
-    }
+    const value = expression.attempt(this.#variables)
+    if (value === undefined) this.counts.errors++
+    return value
   }
+}
+
+const noValues: LabelValues = []
+
+/** A source with everything looked up that is the same for each event. */
+interface SourcePlan {
+  readonly when: Expression | null
+  /** Its expressions for the labels of the bundle, in their order. */
+  readonly labels: readonly (Expression | undefined)[]
+  readonly samples: readonly {
+    readonly expression: Expression
+    readonly samplers: readonly Sampler[]
+  }[]
+}
+
+function planSources(bundle: Bundle, queries: readonly QueryValues[]): SourcePlan[] {
+  const samplers = samplersOf(bundle, queries)
+  return bundle.sources.map(({ when, labels, samples }) => ({
+    when,
+    labels: bundle.labels.map((label) => labels.find(({ name }) => name === label)?.expression),
+    samples: samples.map(({ name, expression }) => ({
+      expression,
+      samplers: samplers.get(name) ?? [],
+    })),
+  }))
 }
 
 /** Samples, and the positions of the queries that look at them. */
@@ -238,9 +269,6 @@ function samplersOf({ queries }: Bundle, values: readonly QueryValues[]): Map<st
   return samplers
 }
 
-const labelsOf = ({ labels }: Bundle, source: Source): (Expression | undefined)[] =>
-  labels.map((label) => source.labels.find(({ name }) => name === label)?.expression)
-
 interface PipelineState {
   readonly clock: ClockState
   readonly counts: PipelineCounts
@@ -248,9 +276,20 @@ interface PipelineState {
   readonly rules: readonly unknown[]
 }
 
+/** A list or an object becomes its JSON: `String` would call what the sender named `toString`. */
+function asLabel(value: unknown): string {
+  if (typeof value === 'string') return value
+  if (typeof value === 'boolean' || typeof value === 'number') return String(value)
+  const plain = toPlain(value)
+  return typeof plain === 'string' ? plain : JSON.stringify(plain)
+}
+
+/** No sum of such samples is infinite, which a snapshot could not hold. */
+const sampleMax = 1e290
+
 /** A number is a sample, true is 1, anything else is none. */
 function asSample(value: unknown): number | null {
   if (value === true) return 1
   if (typeof value === 'bigint') return Number(value)
-  return typeof value === 'number' && Number.isFinite(value) ? value + 0 : null
+  return typeof value === 'number' && Math.abs(value) <= sampleMax ? value + 0 : null
 }

@@ -10,9 +10,8 @@ import { derivedId } from './hash.js'
 import type { LabelValues } from './lanes.js'
 import { laneKey } from './lanes.js'
 import type { QueryValues } from './query-values.js'
-import { paneEnd, paneOf } from './panes.js'
-import type { Judgement } from './scope.js'
-import { variablesOf } from './scope.js'
+import type { Judgement, RuleWindow } from './scope.js'
+import { variablesOf, windowEndOf } from './scope.js'
 
 /** What fired: plain data, so that it can wait in a snapshot. */
 export interface Match {
@@ -51,9 +50,7 @@ export class RuleState {
   /** What its expressions see. */
   readonly variables: object
   readonly #positions: readonly number[]
-  /** The finest pane of its queries; 0 when it reads none. */
-  readonly #paneMs: number
-  readonly #windowMs: number
+  readonly #window: RuleWindow
   readonly #alerts: Alerts | null
   readonly #deadlines: Deadlines<Match> | null
 
@@ -64,16 +61,21 @@ export class RuleState {
     this.variables = variablesOf(judgement, rule.bindings)
     this.#positions = rule.by.map((label) => bundle.labels.indexOf(label))
     const windows = rule.queries.flatMap((position) => queries[position]?.lanes ?? [])
-    this.#paneMs =
-      windows.length === 0 ? 0 : Math.min(...windows.map(({ window }) => window.paneMs))
-    this.#windowMs = Math.max(0, ...windows.map(({ windowMs }) => windowMs))
+    this.#window = {
+      paneMs: windows.length === 0 ? 0 : Math.min(...windows.map(({ window }) => window.paneMs)),
+      windowMs: Math.max(0, ...windows.map(({ windowMs }) => windowMs)),
+    }
     this.#alerts = rule.holdMs === null ? null : new Alerts(rule.holdMs)
     this.#deadlines = rule.unless === null ? null : new Deadlines(rule.unless.withinMs)
   }
 
+  get alertCount(): number {
+    return this.#alerts?.size ?? 0
+  }
+
   /** Whether time alone may make it fire or end. */
   get waiting(): boolean {
-    return (this.#alerts?.size ?? 0) > 0 || this.#deadlines?.waiting === true
+    return this.alertCount > 0 || this.#deadlines?.waiting === true
   }
 
   /** Judges the event under judgement. @returns what fires at once. */
@@ -81,12 +83,13 @@ export class RuleState {
     const { event, at, values } = this.#judgement.moment
     const isNewest = at !== event.time
     if (isNewest && !this.#judgesAgain(event.time, at)) return null
-    this.#judgement.windowEnd = this.#end(at)
-    this.#judgement.windowStart = this.#judgement.windowEnd - this.#windowMs
+    this.#judgement.window = this.#window
     const { unless, when } = this.rule
-    const lane = laneKey(values, this.#positions)
-    if (unless !== null && this.#holds(unless.when, counts)) this.#deadlines?.prevent(lane, at)
+    if (unless !== null && this.#holds(unless.when, counts)) {
+      this.#deadlines?.prevent(laneKey(values, this.#positions), at)
+    }
     if (!this.#holds(when, counts)) return null
+    const lane = laneKey(values, this.#positions)
     if (this.#deadlines === null && this.#alerts?.extend(lane, this.#judgement.windowEnd) === true)
       return null
     const match = this.#match(lane, counts)
@@ -112,6 +115,7 @@ export class RuleState {
 
   /** Whether its condition holds for the event under judgement, whatever else it remembers. */
   matches(): boolean {
+    this.#judgement.window = this.#window
     return this.#holds(this.rule.when, { errors: 0 })
   }
 
@@ -145,21 +149,14 @@ export class RuleState {
 
   /** A late event is judged in the newest window too, where it may tip the scales; not by rules that look at it alone. */
   #judgesAgain(own: number, newest: number): boolean {
-    return this.#paneMs > 0 && this.rule.unless === null && this.#end(newest) !== this.#end(own)
-  }
-
-  /** The last millisecond of the window that holds a moment in its last pane. */
-  #end(at: number): number {
-    return this.#paneMs === 0 ? at : paneEnd(paneOf(at, this.#paneMs), this.#paneMs)
+    if (this.#window.paneMs === 0 || this.rule.unless !== null) return false
+    return windowEndOf(this.#window, newest) !== windowEndOf(this.#window, own)
   }
 
   #holds(expression: Expression, counts: { errors: number }): boolean {
-    try {
-      return expression.evaluate(this.variables) === true
-    } catch {
-      counts.errors++
-      return false
-    }
+    const value = expression.attempt(this.variables)
+    if (value === undefined) counts.errors++
+    return value === true
   }
 
   #match(lane: string, counts: { errors: number }): Match {
@@ -184,18 +181,26 @@ export class RuleState {
   #payload(counts: { errors: number }): Record<string, unknown> {
     const data: Record<string, unknown> = {}
     for (const { name, expression } of this.rule.payload) {
-      try {
-        data[name] = toPlain(expression.evaluate(this.variables))
-      } catch {
-        counts.errors++
-      }
+      const value = expression.attempt(this.variables)
+      if (value === undefined) counts.errors++
+      else data[name] = toPlain(value)
     }
     return data
   }
 
   #begin(match: Match): Match {
-    const { lane, values, data, windowEnd, index, offset } = match
-    this.#alerts?.start({ lane, values, data, since: windowEnd, last: windowEnd, index, offset })
+    const { lane, values, data, windowEnd, at, readings, index, offset } = match
+    this.#alerts?.start({
+      lane,
+      values,
+      data,
+      since: windowEnd,
+      last: windowEnd,
+      at,
+      readings,
+      index,
+      offset,
+    })
     return match
   }
 
@@ -212,10 +217,15 @@ export class RuleState {
   }
 
   #told(alert: Alert, status: 'firing' | 'resolved', windowEnd: number): Match {
-    const { lane, values, since, data, index, offset } = alert
+    const { lane, values, since, data, at, readings, index, offset } = alert
     const id = this.#id([index, offset, lane, status, windowEnd])
-    const moment = { windowEnd, time: windowEnd, at: windowEnd, since }
-    return { id, lane, values, ...moment, data, readings: {}, index, offset }
+    const moment = {
+      windowEnd,
+      time: status === 'firing' && this.#deadlines === null ? at : windowEnd,
+      at,
+      since,
+    }
+    return { id, lane, values, ...moment, data, readings, index, offset }
   }
 
   #id(parts: readonly (string | number)[]): string {

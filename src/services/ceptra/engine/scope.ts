@@ -3,6 +3,7 @@ import type { Rule } from '../language/rules.js'
 import type { Event } from './event.js'
 import { partitionKeyOf } from './event.js'
 import type { LabelValues } from './lanes.js'
+import { paneEnd, paneOf } from './panes.js'
 import type { QueryValues } from './query-values.js'
 
 /** The event under judgement, and in which window. */
@@ -15,6 +16,18 @@ export interface Moment {
   readonly leaderMs: number
 }
 
+/** The finest pane and the longest window among the queries of a rule; 0 when it reads none. */
+export interface RuleWindow {
+  readonly paneMs: number
+  readonly windowMs: number
+}
+
+const noWindow: RuleWindow = { paneMs: 0, windowMs: 0 }
+
+/** The last millisecond of the window that holds a moment in its last pane. */
+export const windowEndOf = ({ paneMs }: RuleWindow, at: number): number =>
+  paneMs === 0 ? at : paneEnd(paneOf(at, paneMs), paneMs)
+
 const nanoseconds = (ms: number): bigint => BigInt(Number.isFinite(ms) ? ms : 0) * 1_000_000n
 
 /** What the expressions of a bundle are asked about. There is one for a bundle, and `moment` moves on from event to event. */
@@ -24,8 +37,8 @@ export class Judgement {
   readonly version: number
   #moment: Moment | null = null
   #labels: Readonly<Record<string, string>> | null = null
-  windowStart = 0
-  windowEnd = 0
+  /** That of the rule which is asked. */
+  window = noWindow
 
   constructor(labelNames: readonly string[], version: number, queries: readonly QueryValues[]) {
     this.#labelNames = labelNames
@@ -36,11 +49,16 @@ export class Judgement {
   set moment(moment: Moment) {
     this.#moment = moment
     this.#labels = null
+    this.window = noWindow
   }
 
   get moment(): Moment {
     if (this.#moment === null) throw new Error('no event is being judged')
     return this.#moment
+  }
+
+  get windowEnd(): number {
+    return windowEndOf(this.window, this.moment.at)
   }
 
   get labels(): Readonly<Record<string, string>> {
@@ -60,33 +78,51 @@ export class Judgement {
 /** The variables of expressions. Whatever costs anything is computed when an expression looks at it. */
 export function variablesOf(judgement: Judgement, bindings: Rule['bindings']): object {
   const aliases = [...bindings].map(([alias, queries]) => [alias, metrics(judgement, queries)])
-  return {
-    get payload(): unknown {
-      return judgement.moment.event.payload
-    },
-    get headers(): Event['headers'] {
-      return judgement.moment.event.headers
-    },
-    get labels(): Readonly<Record<string, string>> {
-      return judgement.labels
-    },
-    get partition_key(): string {
-      return partitionKeyOf(judgement.moment.event.headers)
-    },
-    get window_start_ns(): bigint {
-      return nanoseconds(judgement.windowStart)
-    },
-    get window_end_ns(): bigint {
-      return nanoseconds(judgement.windowEnd)
-    },
-    get watermark_ns(): bigint {
-      return nanoseconds(judgement.moment.watermark)
-    },
-    get processing_time_ns(): bigint {
-      return nanoseconds(judgement.moment.leaderMs)
-    },
-    rule_version: BigInt(judgement.version),
-    ...(Object.fromEntries(aliases) as object),
+  return Object.assign(new Variables(judgement), Object.fromEntries(aliases) as object)
+}
+
+/** A class, because V8 reads getters of an object literal through a dictionary. */
+class Variables {
+  readonly #judgement: Judgement
+
+  constructor(judgement: Judgement) {
+    this.#judgement = judgement
+  }
+
+  get payload(): unknown {
+    return this.#judgement.moment.event.payload
+  }
+
+  get headers(): Event['headers'] {
+    return this.#judgement.moment.event.headers
+  }
+
+  get labels(): Readonly<Record<string, string>> {
+    return this.#judgement.labels
+  }
+
+  get partition_key(): string {
+    return partitionKeyOf(this.headers)
+  }
+
+  get window_start_ns(): bigint {
+    return nanoseconds(this.#judgement.windowEnd - this.#judgement.window.windowMs)
+  }
+
+  get window_end_ns(): bigint {
+    return nanoseconds(this.#judgement.windowEnd)
+  }
+
+  get watermark_ns(): bigint {
+    return nanoseconds(this.#judgement.moment.watermark)
+  }
+
+  get processing_time_ns(): bigint {
+    return nanoseconds(this.#judgement.moment.leaderMs)
+  }
+
+  get rule_version(): bigint {
+    return BigInt(this.#judgement.version)
   }
 }
 

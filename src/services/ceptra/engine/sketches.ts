@@ -1,4 +1,5 @@
 import type { PaneWindow, Series } from './panes.js'
+import { firstAbove } from './search.js'
 
 /** Numbers with how often each was seen, by pane, and counted over the window that was read last. Counts are whole numbers, so
  *  moving the window adds and subtracts without an error. */
@@ -8,8 +9,11 @@ class Bag {
   #panes: { readonly pane: number; readonly counts: Map<number, number> }[] = []
   #end = -Infinity
   readonly counts = new Map<number, number>()
-  /** Changes whenever `counts` gets or loses a number. */
-  version = 0
+  /** The sum of `counts`. */
+  total = 0
+  /** The numbers of `counts` up to `#cutoff`, rising. */
+  #sorted: number[] = []
+  #cutoff = -Infinity
 
   constructor(window: PaneWindow) {
     this.#window = window
@@ -42,14 +46,29 @@ class Bag {
     this.#end = end
   }
 
+  /** At least so many of the smallest numbers in the window, rising, or all there are. Twice as many are kept in order from then on, so
+   *  that few events have to sort. */
+  smallest(count: number): readonly number[] {
+    const kept = this.#sorted.length
+    if (kept < Math.min(count, this.counts.size) || kept > 4 * count) {
+      this.#sorted = [
+        ...Float64Array.from(this.counts.keys())
+          .sort()
+          .subarray(0, 2 * count),
+      ]
+      this.#cutoff = this.#sorted[2 * count - 1] ?? Infinity
+    }
+    return this.#sorted
+  }
+
   /** Keeps only the smallest numbers of a pane. */
   keepSmallest(pane: number, most: number): void {
-    const end = this.#end
-    this.moveTo(-Infinity)
     const counts = this.#panes.find((entry) => entry.pane === pane)?.counts
     const sorted = Float64Array.from(counts?.keys() ?? []).sort()
-    for (const key of sorted.subarray(most)) counts?.delete(key)
-    this.moveTo(end)
+    for (const key of sorted.subarray(most)) {
+      if (this.#covers(pane, this.#end)) this.#count(key, -(counts?.get(key) ?? 0))
+      counts?.delete(key)
+    }
   }
 
   expire(upTo: number): void {
@@ -82,7 +101,10 @@ class Bag {
     const after = before + change
     if (after === 0) this.counts.delete(key)
     else this.counts.set(key, after)
-    if (before === 0 || after === 0) this.version++
+    this.total += change
+    if (key > this.#cutoff) return
+    if (before === 0) this.#sorted.splice(firstAbove(this.#sorted, key), 0, key)
+    if (after === 0) this.#sorted.splice(firstAbove(this.#sorted, key) - 1, 1)
   }
 }
 
@@ -91,7 +113,7 @@ const words = new Uint32Array(double.buffer)
 const highWord = new Uint8Array(new Uint32Array([1]).buffer)[0] === 1 ? 1 : 0
 
 /** A double rounded to seven bits after its first one: at most 0.4 % away. Whole numbers up to 256 are exact. */
-export function rounded(value: number): number {
+function rounded(value: number): number {
   double[0] = value + 0
   words[highWord] = (((words[highWord] ?? 0) + 0x1000) & ~0x1fff) >>> 0
   words[1 - highWord] = 0
@@ -102,8 +124,6 @@ export function rounded(value: number): number {
 export class QuantileSeries implements Series {
   readonly #bag: Bag
   readonly #quantile: number
-  #sorted: number[] = []
-  #sortedVersion = -1
 
   constructor(window: PaneWindow, quantile: number) {
     this.#bag = new Bag(window)
@@ -120,13 +140,7 @@ export class QuantileSeries implements Series {
 
   value(endPane: number): number {
     this.#bag.moveTo(endPane)
-    const { counts, version } = this.#bag
-    if (this.#sortedVersion !== version) {
-      this.#sorted = [...counts.keys()].sort((a, b) => a - b)
-      this.#sortedVersion = version
-    }
-    let total = 0
-    for (const count of counts.values()) total += count
+    const { total } = this.#bag
     if (total === 0) return Number.NaN
     const rank = this.#quantile * (total - 1)
     const below = this.#atRank(Math.floor(rank))
@@ -149,7 +163,7 @@ export class QuantileSeries implements Series {
 
   #atRank(rank: number): number {
     let seen = 0
-    for (const value of this.#sorted) {
+    for (const value of this.#bag.smallest(Infinity)) {
       seen += this.#bag.counts.get(value) ?? 0
       if (seen > rank) return value
     }
@@ -165,8 +179,6 @@ const hashSpace = 2 ** 53
  *  1.6 %). */
 export class DistinctSeries implements Series {
   readonly #bag: Bag
-  #estimate = 0
-  #estimateVersion = -1
 
   constructor(window: PaneWindow) {
     this.#bag = new Bag(window)
@@ -184,14 +196,10 @@ export class DistinctSeries implements Series {
 
   value(endPane: number): number {
     this.#bag.moveTo(endPane)
-    const { counts, version } = this.#bag
+    const { counts } = this.#bag
     if (counts.size < hashesMax) return counts.size === 0 ? Number.NaN : counts.size
-    if (this.#estimateVersion !== version) {
-      const hashes = Float64Array.from(counts.keys()).sort()
-      this.#estimate = ((hashesMax - 1) * hashSpace) / (hashes[hashesMax - 1] ?? hashSpace)
-      this.#estimateVersion = version
-    }
-    return Math.round(this.#estimate)
+    const last = this.#bag.smallest(hashesMax)[hashesMax - 1] ?? hashSpace
+    return Math.round(((hashesMax - 1) * hashSpace) / last)
   }
 
   expire(pane: number): void {

@@ -1,3 +1,4 @@
+import type { WireEntry } from '../engine/entries.js'
 import { decodeEntry } from '../engine/entries.js'
 import { Intake } from '../engine/intake.js'
 import type { DerivedEvent } from '../engine/outbox.js'
@@ -5,16 +6,20 @@ import { describe } from '../engine/partition.js'
 import { Pipeline } from '../engine/pipeline.js'
 import type { Bundle } from '../language/bundle.js'
 import { compileBundle } from '../language/bundle.js'
-import type { WireEntry } from '../node/calls.js'
 
 /** Alerts of two versions over the same log. */
 export interface ComparisonResult {
   readonly events: number
+  /** Whether it ended before the log did, because a version had too many alerts to list. */
+  readonly isCut: boolean
   readonly onlyOld: readonly DerivedEvent[]
   readonly onlyNew: readonly DerivedEvent[]
   /** Alerts that both have, as the new version says them. */
   readonly both: readonly DerivedEvent[]
 }
+
+/** All alerts wait in memory, and travel in one answer. */
+const spansMax = 20_000
 
 interface Span {
   readonly event: DerivedEvent
@@ -26,6 +31,7 @@ interface Span {
 class Version {
   readonly #pipeline: Pipeline
   readonly spans: Span[] = []
+  readonly #lanes = new Map<string, Span[]>()
 
   constructor(partition: string, bundle: Bundle) {
     this.#pipeline = new Pipeline(partition, bundle, (firing) => {
@@ -34,7 +40,7 @@ class Version {
       if (firing.status === 'resolved') this.#close(lane, firing.windowEnd)
       else {
         const end = firing.rule.holdMs === null ? firing.windowEnd : Infinity
-        this.spans.push({ event, lane, end })
+        this.#open({ event, lane, end })
       }
     })
   }
@@ -43,8 +49,21 @@ class Version {
     return this.#pipeline
   }
 
+  /** Whether it has an alert of the same rule and lane, at a time that overlaps. */
+  has({ lane, event, end }: Span): boolean {
+    const spans = this.#lanes.get(lane) ?? []
+    return spans.some((own) => own.event.windowend <= end && event.windowend <= own.end)
+  }
+
+  #open(span: Span): void {
+    const spans = this.#lanes.get(span.lane) ?? []
+    this.#lanes.set(span.lane, spans)
+    spans.push(span)
+    this.spans.push(span)
+  }
+
   #close(lane: string, end: number): void {
-    const open = this.spans.findLast((span) => span.lane === lane)
+    const open = this.#lanes.get(lane)?.at(-1)
     if (open !== undefined) open.end = end
   }
 }
@@ -56,6 +75,7 @@ export class Comparison {
   readonly #old: Version | null
   readonly #new: Version
   #events = 0
+  #isCut = false
 
   constructor(partition: string, { before, after }: { before: string | null; after: string }) {
     this.#old = before === null ? null : new Version(partition, compileBundle(before))
@@ -64,9 +84,11 @@ export class Comparison {
 
   take(entries: readonly WireEntry[]): void {
     for (const { index, payload } of entries) {
+      this.#isCut = Math.max(this.#new.spans.length, this.#old?.spans.length ?? 0) > spansMax
+      if (this.#isCut) return
       const entry = decodeEntry(payload)
       const leaderMs = this.#intake.clock(entry.leaderMs)
-      const events = entry.kind === 'events' ? this.#intake.take(entry, index).events : []
+      const events = this.#intake.follow(entry, index)
       this.#events += events.length
       for (const version of [this.#old, this.#new]) {
         if (entry.kind === 'tick') version?.pipeline.advance(leaderMs)
@@ -81,12 +103,10 @@ export class Comparison {
     const events = (spans: readonly Span[]): DerivedEvent[] => spans.map(({ event }) => event)
     return {
       events: this.#events,
-      onlyOld: events(before.filter((span) => !after.some((other) => isSame(span, other)))),
-      onlyNew: events(after.filter((span) => !before.some((other) => isSame(span, other)))),
-      both: events(after.filter((span) => before.some((other) => isSame(span, other)))),
+      isCut: this.#isCut,
+      onlyOld: events(before.filter((span) => !this.#new.has(span))),
+      onlyNew: events(after.filter((span) => this.#old?.has(span) !== true)),
+      both: events(after.filter((span) => this.#old?.has(span))),
     }
   }
 }
-
-const isSame = (a: Span, b: Span): boolean =>
-  a.lane === b.lane && a.event.windowend <= b.end && b.event.windowend <= a.end

@@ -1,4 +1,5 @@
 import type { ClockState } from '../engine/clock.js'
+import type { WireEntry } from '../engine/entries.js'
 import { decodeEntry } from '../engine/entries.js'
 import type { Event } from '../engine/event.js'
 import { Intake } from '../engine/intake.js'
@@ -8,7 +9,6 @@ import { paneOf } from '../engine/panes.js'
 import { Pipeline } from '../engine/pipeline.js'
 import { compileBundle } from '../language/bundle.js'
 import type { Rule } from '../language/rules.js'
-import type { WireEntry } from '../node/calls.js'
 import type { Part } from './parts.js'
 import { partsOf } from './parts.js'
 
@@ -42,6 +42,8 @@ export interface Explanation {
   readonly event: { readonly id: string; readonly source: string; readonly time: string }
   /** Whether a source of the bundle takes the event at all. */
   readonly taken: boolean
+  /** Whether it came when its window was over, so that some query does not count it. */
+  readonly late: boolean
   readonly matched: boolean
   readonly labels: Readonly<Record<string, string>>
   /** The conditions of the rule, each with what it came to. */
@@ -50,6 +52,11 @@ export interface Explanation {
   readonly readings: Readonly<Record<string, number | null>>
   readonly contributions: readonly Contribution[]
   readonly contributionCount: number
+}
+
+interface Found {
+  readonly event: Event
+  readonly queries: Set<number>
 }
 
 const contributionsMax = 1_000
@@ -61,7 +68,9 @@ export class Evidence {
   readonly #pipeline: Pipeline
   readonly #rule: Rule
   readonly #lanes: readonly Lanes[]
-  readonly #found = new Map<string, { readonly event: Event; readonly queries: Set<number> }>()
+  /** A window may hold millions of events: all are counted, and the newest kept. */
+  #found: Found[] = []
+  #foundCount = 0
   #target: Event | null = null
   #explanation: Explanation | null = null
 
@@ -86,8 +95,7 @@ export class Evidence {
       const entry = decodeEntry(payload)
       const leaderMs = this.#intake.clock(entry.leaderMs)
       if (entry.kind === 'tick') this.#pipeline.advance(leaderMs)
-      if (entry.kind !== 'events') continue
-      for (const event of this.#intake.take(entry, index).events) this.#apply(event, leaderMs)
+      for (const event of this.#intake.follow(entry, index)) this.#apply(event, leaderMs)
     }
     return this.#explanation
   }
@@ -122,23 +130,33 @@ export class Evidence {
   }
 
   #note(query: number, event: Event): void {
-    const key = `${event.index}:${event.offset}`
-    const known = this.#found.get(key) ?? { event, queries: new Set<number>() }
-    this.#found.set(key, known)
-    known.queries.add(query)
+    if (this.#found.at(-1)?.event !== event) {
+      if (this.#found.length === 2 * contributionsMax) this.#found = this.#newestFound()
+      this.#found.push({ event, queries: new Set() })
+      this.#foundCount++
+    }
+    this.#found.at(-1)?.queries.add(query)
+  }
+
+  #newestFound(): Found[] {
+    return this.#found.toSorted((a, b) => a.event.time - b.event.time).slice(-contributionsMax)
   }
 
   #apply(event: Event, leaderMs: number): void {
     if (this.#explanation !== null) return
+    const lateBefore = this.#pipeline.counts.late
     const taken = this.#pipeline.apply(event, leaderMs)
     const { entry, offset } = this.#question
     if (event.index !== entry.index || event.offset !== offset) return
-    this.#explanation = this.#explain(event, { taken, leaderMs })
+    const late = this.#pipeline.counts.late > lateBefore
+    this.#explanation = { ...this.#explain(event, { taken, leaderMs }), late }
   }
 
-  #explain(event: Event, { taken, leaderMs }: { taken: boolean; leaderMs: number }): Explanation {
+  #explain(
+    event: Event,
+    { taken, leaderMs }: { taken: boolean; leaderMs: number },
+  ): Omit<Explanation, 'late'> {
     const judged = this.#pipeline.judgedAgain(this.#rule, event, { at: this.#at, leaderMs })
-    const found = [...this.#found.values()].sort((a, b) => a.event.time - b.event.time)
     return {
       event: told(event),
       taken,
@@ -146,12 +164,12 @@ export class Evidence {
       labels: judged.labels,
       parts: partsOf(this.#rule, judged.variables),
       readings: judged.readings,
-      contributions: found.slice(-contributionsMax).map((item) => this.#contribution(item)),
-      contributionCount: found.length,
+      contributions: this.#newestFound().map((item) => this.#contribution(item)),
+      contributionCount: this.#foundCount,
     }
   }
 
-  #contribution({ event, queries }: { event: Event; queries: ReadonlySet<number> }): Contribution {
+  #contribution({ event, queries }: Found): Contribution {
     const names = [...queries].map((query) => this.#pipeline.bundle.queries[query]?.name ?? '')
     return { ...told(event), index: event.index, queries: names, payload: event.payload }
   }

@@ -1,48 +1,115 @@
-import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { Share, ShareAnswer } from '../cluster/routing.js'
+import { joinAnswers, shareOut } from '../cluster/routing.js'
 import type { EventsAnswer } from '../engine/partition.js'
-import { CeptraError } from '../errors.js'
-import type { Ceptra } from '../node/ceptra.js'
-import { bodyOf, redirectToLeader } from './request.js'
+import { CeptraError, messageOf } from '../errors.js'
+import type { Services } from '../node/services.js'
+import { bodyOf, invalid, wholeNumber } from './request.js'
 
-/** Most bytes of events in one request: it becomes one entry of the log. */
-const bodyBytesMax = 1024 * 1024
+/** Most bytes of events in one request: it becomes one entry of each partition's log. */
+const bodyLimit = 1024 * 1024
 
 /** POST /append: events as CloudEvents (one, a batch, or in the headers), or as lines of JSON. */
-export function appendRoutes(app: FastifyInstance, node: () => Ceptra): void {
-  app.post(
-    '/append',
-    { bodyLimit: bodyBytesMax, config: { role: 'client' } },
-    async (request, reply) => {
-      const partition = node().onlyPartition
-      if (!redirectToLeader(partition, request, reply)) return { reason: 'TRANSIENT_REDIRECT' }
-      const { frozen } = partition.view
-      if (frozen?.routes[0] !== undefined) {
-        reply.header('location', new URL('/append', frozen.routes[0]).href).status(307)
-        return { reason: 'PERMANENT_EPOCH' }
-      }
-      const lines = readLines(request)
-      const key = String(request.headers['idempotency-key'] ?? '').replaceAll('\n', ' ')
-      const { index, answer } = await partition.propose<EventsAnswer>('events', `${key}\n${lines}`)
-      if (answer.refused.length > 0 && answer.accepted + answer.duplicates.length === 0) {
-        reply.status(answer.refused.some(({ reason }) => reason === 'PERMANENT_EPOCH') ? 409 : 400)
-      }
-      return { index, ...answer }
-    },
+export function appendRoutes(app: FastifyInstance, services: () => Services): void {
+  app.post('/append', { bodyLimit, config: { role: 'client' } }, (request, reply) =>
+    append(services(), request, reply),
+  )
+}
+
+async function append(
+  services: Services,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<object> {
+  const { partitions, peers } = services
+  const shares = shareOut(readLines(request), partitions.names.length)
+  const targets = shares.map(({ partition }) => partitions.get(partition))
+  // A follower may not have heard yet that a freeze has ended.
+  await partitions.forReading(targets.filter(({ view }) => view.frozen !== null))
+  const routes = targets.map(({ view }) => view.frozen?.routes[0])
+  if (routes[0] !== undefined && routes.every((route) => route === routes[0])) {
+    return redirect(reply, routes[0], 'PERMANENT_EPOCH')
+  }
+  assertEpoch(services, request)
+  // Several partitions have no one leader that a sender could stay with, so their events are passed on.
+  const only = partitions.names.length === 1 ? targets[0] : undefined
+  if (only?.leads === false) return redirect(reply, peers.leaderUrlOf(only), 'TRANSIENT_REDIRECT')
+  const key = String(request.headers['idempotency-key'] ?? '')
+  const answer = joinAnswers(await Promise.all(shares.map((share) => write(services, share, key))))
+  if (answer.accepted + answer.duplicates.length === 0) {
+    reply.status(answer.refused.some(({ reason }) => reason === 'PERMANENT_EPOCH') ? 409 : 400)
+  }
+  return answer
+}
+
+async function write(
+  { partitions, peers }: Services,
+  share: Share,
+  key: string,
+): Promise<ShareAnswer> {
+  const partition = partitions.get(share.partition)
+  if (partition.view.frozen === null) {
+    return {
+      share,
+      ...(await peers.propose<EventsAnswer>(
+        partition,
+        'events',
+        `${key}\n${share.lines.join('\n')}`,
+      )),
+    }
+  }
+  const message = `${partition.name} is frozen; \`ceptra thaw ${partition.name}\` ends that`
+  const refused = share.lines.map((_, offset) => ({
+    offset,
+    reason: 'PERMANENT_EPOCH' as const,
+    message,
+  }))
+  return {
+    share,
+    index: null,
+    answer: { accepted: 0, duplicates: [], refused, late: [], derived: [], fired: 0 },
+  }
+}
+
+function redirect(reply: FastifyReply, server: string, reason: string): object {
+  const location = new URL('/append', server).href
+  reply.header('location', location).status(307)
+  return { reason, message: `nothing was stored here: send the events to ${location} (curl: -L)` }
+}
+
+/** A sender that says by which `/routing` it goes is refused when there was a cutover, or a change of nodes, since. */
+function assertEpoch({ node }: Services, { headers }: FastifyRequest): void {
+  if (headers['routing-epoch'] === undefined) return
+  const observed = wholeNumber('the header Routing-Epoch', headers['routing-epoch'])
+  const expected = Math.max(...node.control.routing().map(({ routingEpoch }) => routingEpoch))
+  if (observed >= expected) return
+  throw new CeptraError(
+    'ERR_ROUTING_EPOCH',
+    `the routing epoch is ${expected}, not ${observed}: read /routing again`,
   )
 }
 
 /** The events of a request, one on each line. */
-function readLines(request: FastifyRequest): string {
+function readLines(request: FastifyRequest): string[] {
+  let lines: string[]
+  try {
+    lines = linesOf(request, bodyOf(request).trim())
+  } catch (error) {
+    throw invalid(
+      `the request cannot be read (${messageOf(error)}); lines of JSON need the content type application/x-ndjson`,
+    )
+  }
+  if (lines.length === 0) throw invalid('the request has no events')
+  return lines
+}
+
+function linesOf(request: FastifyRequest, body: string): string[] {
   const type = request.headers['content-type'] ?? ''
-  const body = bodyOf(request).trim()
   if (request.headers['ce-id'] !== undefined)
-    return JSON.stringify(fromHeaders(request, type, body))
-  if (body === '') throw new CeptraError('ERR_PAYLOAD_INVALID', 'the request has no events')
-  if (/ndjson|jsonl|json-seq/.test(type)) return body.replaceAll(/\s*\n\s*/g, '\n')
-  const value = parseJson(body)
-  const events = Array.isArray(value) ? value : [value]
-  if (events.length === 0) throw new CeptraError('ERR_PAYLOAD_INVALID', 'the request has no events')
-  return events.map((event) => JSON.stringify(event)).join('\n')
+    return [JSON.stringify(fromHeaders(request, type, body))]
+  if (body === '' || /ndjson|jsonl/.test(type))
+    return body.split('\n').filter((line) => line.trim() !== '')
+  return [JSON.parse(body) as unknown].flat().map((event) => JSON.stringify(event))
 }
 
 /** A CloudEvent in binary mode: attributes in headers, data in the body. */
@@ -50,15 +117,6 @@ function fromHeaders({ headers }: FastifyRequest, type: string, body: string): o
   const attributes = Object.entries(headers)
     .filter(([name]) => name.startsWith('ce-'))
     .map(([name, value]) => [name.slice(3), decodeURIComponent(String(value))] as const)
-  const data = type.includes('json') && body !== '' ? parseJson(body) : body
+  const data = type.includes('json') && body !== '' ? (JSON.parse(body) as unknown) : body
   return { specversion: '1.0', ...Object.fromEntries(attributes), datacontenttype: type, data }
-}
-
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text) as unknown
-  } catch (cause) {
-    const hint = 'send many events with content-type application/x-ndjson'
-    throw new CeptraError('ERR_PAYLOAD_INVALID', `the body is no JSON; ${hint}`, { cause })
-  }
 }

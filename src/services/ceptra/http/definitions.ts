@@ -1,75 +1,61 @@
-import type { FastifyInstance } from 'fastify'
-import { compileBundle } from '../language/bundle.js'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { CeptraError, messageOf } from '../errors.js'
-import { compareVersions } from '../node/explainer.js'
-import type { Ceptra } from '../node/ceptra.js'
-import { bodyOf, leaderRoute, observer } from './request.js'
+import type { Bundle } from '../language/bundle.js'
+import { compileBundle } from '../language/bundle.js'
+import type { Services } from '../node/services.js'
+import { compareVersions } from '../partition/explainer.js'
+import { totalsOf } from '../partition/totals.js'
+import { bodyOf, observer, operator } from './request.js'
 
-interface Defined {
-  readonly name: string
-  readonly version: number
-  /** The version in force; 0 for none. */
-  readonly inForce: number
-  readonly warnings: readonly string[]
-}
-
-/** How long a first version may read the log before its definition is answered. */
-const warmupMs = 60_000
-
-/** Bundles: define, look at, activate, give up. */
-export function definitionRoutes(app: FastifyInstance, node: () => Ceptra): void {
+/** Bundles: define, look at, try, activate, give up. */
+export function definitionRoutes(app: FastifyInstance, services: () => Services): void {
   app.get('/v1/definitions', observer, async () => {
-    const { bundles, staged } = await node().onlyPartition.ask('status', null)
-    return { active: bundles, staged }
+    const views = (await services().partitions.forReading()).map(({ view }) => view)
+    return {
+      active: totalsOf(views.flatMap(({ bundles }) => bundles)),
+      staged: totalsOf(views.flatMap(({ staged }) => staged)),
+    }
   })
 
   app.get<{ Params: { name: string } }>(
     '/v1/definitions/:name',
     observer,
     async ({ params }, reply) => {
-      const text = await node().onlyPartition.ask('definition', params.name)
-      if (text === null)
-        throw new CeptraError('ERR_BUNDLE_UNKNOWN', `there is no bundle ${params.name}`)
-      return reply.type('application/yaml').send(text)
+      const [first] = await services().partitions.forReading()
+      const text = await first?.ask('definition', params.name)
+      if (typeof text === 'string') return reply.type('application/yaml').send(text)
+      throw new CeptraError(
+        'ERR_BUNDLE_UNKNOWN',
+        `there is no bundle ${params.name}; \`ceptra status\` lists them`,
+      )
     },
   )
 
   app.post('/v1/definitions/validate', observer, (request) => {
-    const { name, version, rules, queries, warnings } = readBundle(bodyOf(request))
+    const { name, version, rules, queries, warnings } = bundleOf(request)
     return { name, version, rules: rules.length, queries: queries.length, warnings }
   })
 
-  leaderRoute(app, node, '/v1/definitions', async (partition, text) => {
-    readBundle(text)
-    const from = await node().historyStart(partition, text)
-    const { answer } = await partition.propose<Defined>('define', JSON.stringify({ text, from }))
-    if (answer.inForce > 0) return { ...answer, state: 'staged' }
-    await partition.warmedUp(answer.name, warmupMs)
-    await partition.propose('activate', answer.name)
-    return { ...answer, state: 'active' }
-  })
-
-  // Reads the log of this very node: nobody else is disturbed.
+  // It reads the log of this very node: nobody else is disturbed.
   app.post('/v1/backtest', observer, async (request) => {
-    const text = bodyOf(request)
-    readBundle(text)
-    await node().onlyPartition.look()
-    return compareVersions(node().onlyPartition, text)
+    const bundle = bundleOf(request)
+    return compareVersions(await services().partitions.forReading(), bundle)
   })
 
-  leaderRoute(app, node, '/v1/activate', async (partition, body) => {
-    await partition.warmedUp(body, warmupMs)
-    return (await partition.propose('activate', body)).answer
-  })
-
-  leaderRoute(app, node, '/v1/abort', async (partition, body) => {
-    return (await partition.propose('abort', body)).answer
-  })
+  app.post('/v1/definitions', operator('define'), (request) =>
+    services().versions.define(bundleOf(request)),
+  )
+  app.post('/v1/activate', operator('activate'), (request) =>
+    services().versions.activate(bodyOf(request).trim()),
+  )
+  app.post('/v1/abort', operator('abort'), (request) =>
+    services().versions.abort(bodyOf(request).trim()),
+  )
 }
 
-function readBundle(text: string): ReturnType<typeof compileBundle> {
+function bundleOf(request: FastifyRequest): Bundle {
   try {
-    return compileBundle(text)
+    return compileBundle(bodyOf(request))
   } catch (error) {
     throw new CeptraError('ERR_BUNDLE_INVALID', messageOf(error), { cause: error })
   }

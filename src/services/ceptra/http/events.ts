@@ -1,39 +1,43 @@
 import type { FastifyInstance } from 'fastify'
 import { CeptraError } from '../errors.js'
-import type { Ceptra } from '../node/ceptra.js'
-import { observer } from './request.js'
-import { explainDerived, explainEvent } from '../node/explainer.js'
+import type { Services } from '../node/services.js'
+import { stateOf } from '../node/state.js'
+import { explainDerived, explainEvent } from '../partition/explainer.js'
+import { latestEvents } from '../partition/totals.js'
+import type { WithQuery } from './request.js'
+import { observer, wholeNumber } from './request.js'
+
+const limitMax = 1_000
 
 /** Derived events, and why they are there. */
-export function eventRoutes(app: FastifyInstance, node: () => Ceptra): void {
-  app.get<{ Querystring: { after?: string; limit?: string } }>('/v1/events', async ({ query }) => {
-    const after = query.after === undefined ? null : Number(query.after)
-    const limit = Math.min(1_000, Math.max(1, Number(query.limit ?? 20) || 20))
-    return { events: await node().onlyPartition.ask('events', { after, limit }) }
-  })
-
-  app.get<{ Params: { id: string } }>('/v1/why/:id', observer, async ({ params }) => {
-    const explanation = await explainDerived(node().onlyPartition, params.id)
-    if (explanation !== null) return explanation
-    throw new CeptraError(
-      'ERR_EVENT_UNKNOWN',
-      `there is no alert ${params.id}; \`ceptra events\` lists them`,
+export function eventRoutes(app: FastifyInstance, services: () => Services): void {
+  app.get<WithQuery>('/v1/events', observer, async ({ query }) => {
+    const { partitions } = services()
+    const { partition: name, after } = query
+    const limit = Math.min(limitMax, Math.max(1, wholeNumber('limit', query['limit'] ?? 20)))
+    const some = await partitions.forReading(
+      name === undefined ? undefined : [partitions.get(name)],
     )
+    if (after === undefined) return { events: await latestEvents(some, limit) }
+    if (some.length > 1) {
+      throw new CeptraError(
+        'ERR_PAYLOAD_INVALID',
+        'each partition numbers its events by itself: add partition=p0',
+      )
+    }
+    return { events: await some[0]?.ask('events', { after: wholeNumber('after', after), limit }) }
   })
 
-  app.get<{ Querystring: { rule?: string; event?: string } }>(
-    '/v1/why',
-    observer,
-    async ({ query }) => {
-      const { rule, event } = query
-      if (rule === undefined || event === undefined) {
-        throw new CeptraError('ERR_PAYLOAD_INVALID', 'say which: /v1/why?rule=NAME&event=ID')
-      }
-      const explanation = await explainEvent(node().onlyPartition, rule, event)
-      if (explanation !== null) return explanation
-      throw new CeptraError('ERR_EVENT_UNKNOWN', `no event ${event} came, or it is too long ago`)
-    },
+  app.get<{ Params: { id: string } }>('/v1/why/:id', observer, async ({ params }) =>
+    explainDerived(await services().partitions.forReading(), params.id),
   )
 
-  app.get('/v1/state', observer, () => node().state())
+  app.get<WithQuery>('/v1/why', observer, async ({ query: { rule, event } }) => {
+    if (typeof rule !== 'string' || typeof event !== 'string') {
+      throw new CeptraError('ERR_PAYLOAD_INVALID', 'say which: /v1/why?rule=NAME&event=ID')
+    }
+    return explainEvent(await services().partitions.forReading(), rule, event)
+  })
+
+  app.get('/v1/state', observer, () => stateOf(services()))
 }

@@ -1,52 +1,85 @@
 import type { FastifyInstance } from 'fastify'
+import { controlPartition } from '../cluster/recovery.js'
 import type { Freeze } from '../engine/intake.js'
 import { CeptraError } from '../errors.js'
-import type { Ceptra } from '../node/ceptra.js'
-import { leaderRoute, observer } from './request.js'
+import type { Services } from '../node/services.js'
+import type { PartitionService } from '../partition/partition-service.js'
+import type { WithQuery } from './request.js'
+import { Fields, observer, operator, wholeNumber } from './request.js'
 
-/** What an operator does to partitions. */
-export function operatorRoutes(app: FastifyInstance, node: () => Ceptra): void {
-  // FreezePartitionGroup of the recovery plans.
-  leaderRoute(app, node, '/admin/freeze', async (partition, body) => {
-    const { epoch, routes = [] } = parse(body) as Partial<Freeze>
-    const freeze = { epoch: epoch ?? partition.view.epoch + 1, routes }
-    if (freeze.epoch < partition.view.epoch) {
-      const message = `${partition.name} is at epoch ${partition.view.epoch} already; epochs only rise`
-      throw new CeptraError('ERR_SETTING', message)
+/** What an operator does to the partition that the body names, or to all. */
+export function operatorRoutes(app: FastifyInstance, services: () => Services): void {
+  // FreezePartitionGroup of the recovery plans. It needs no majority of `_control`.
+  app.post('/admin/freeze', operator('freeze'), async (request) => {
+    const { node, peers } = services()
+    const fields = new Fields(request, ['partition', 'routes'])
+    const freeze: Freeze = { epoch: node.control.cutover().epoch, routes: fields.urls('routes') }
+    const some = named(services(), fields)
+    await Promise.all(
+      some.map((partition) => peers.propose(partition, 'freeze', JSON.stringify(freeze))),
+    )
+    return { partitions: some.map(({ name }) => name), ...freeze }
+  })
+
+  app.post('/admin/thaw', operator('thaw'), async (request) => {
+    const some = named(services(), new Fields(request, ['partition']))
+    await Promise.all(some.map((partition) => services().peers.propose(partition, 'thaw', '')))
+    return { partitions: some.map(({ name }) => name) }
+  })
+
+  app.post('/admin/transfer-leader', operator('transferLeadership'), async (request) => {
+    const fields = new Fields(request, ['partition', 'target_replica_id'])
+    return { leaders: await transfer(services(), fields) }
+  })
+
+  app.post('/v1/digest', operator('digest'), async () => {
+    const { node, partitions, peers } = services()
+    const all = partitions.all()
+    if (all.some(({ view }) => view.staged.some(({ live }) => !live))) {
+      throw new CeptraError(
+        'ERR_WARMUP',
+        'a version reads the log, and events would wait behind the digest: ask when it is ready',
+      )
     }
-    return {
-      partition: partition.name,
-      ...(await partition.propose<Freeze>('freeze', JSON.stringify(freeze))).answer,
-    }
+    const asked = all.map(
+      async (each) => [each.name, (await peers.propose(each, 'digest', '')).index] as const,
+    )
+    return { indexes: Object.fromEntries(await Promise.all(asked)), nodes: node.control.urls() }
   })
 
-  leaderRoute(app, node, '/admin/thaw', async (partition) => {
-    await partition.propose('thaw', '')
-    return { partition: partition.name, frozen: null }
-  })
-
-  leaderRoute(app, node, '/admin/transfer-leader', async (partition, body) => {
-    const { target_replica_id: target = null } = parse(body) as { target_replica_id?: string }
-    return { partition: partition.name, leader: await partition.transferLeadership(target) }
-  })
-
-  leaderRoute(app, node, '/v1/digest', async (partition) => {
-    const { index } = await partition.propose('digest', '')
-    return { partition: partition.name, index, nodes: partition.view.nodes }
-  })
-
-  app.get<{ Params: { index: string } }>('/v1/digest/:index', observer, async ({ params }) => {
-    const index = Number(params.index)
-    const sha256 = await node().onlyPartition.digestAt(index)
-    return { node: node().node.nodeId, index, sha256 }
-  })
+  app.get<WithQuery & { Params: { index: string } }>(
+    '/v1/digest/:index',
+    observer,
+    async ({ params, query }) => {
+      const { node, partitions } = services()
+      const index = wholeNumber('the index', params.index)
+      const sha256 = await partitions.get(query['partition'] ?? 'p0').digestAt(index)
+      return { node: node.nodeId, index, sha256 }
+    },
+  )
 }
 
-function parse(body: string): unknown {
-  if (body === '') return {}
-  try {
-    return JSON.parse(body) as unknown
-  } catch (cause) {
-    throw new CeptraError('ERR_PAYLOAD_INVALID', 'the body must be a JSON object', { cause })
+function named({ partitions }: Services, fields: Fields): PartitionService[] {
+  const name = fields.text('partition')
+  return name === undefined ? partitions.all() : [partitions.get(name)]
+}
+
+/** With neither a partition nor a target, this node hands over whatever it leads and another one could.
+ *  @returns the new leaders by partition. */
+async function transfer(services: Services, fields: Fields): Promise<Record<string, string>> {
+  const { node, partitions } = services
+  const to = fields.text('target_replica_id')
+  const canHandOver = (name: string): boolean => {
+    const status = node.partition(name)?.status()
+    return status?.role === 'leader' && status.voters.length > 1
   }
+  const names =
+    (to ?? fields.text('partition')) === undefined
+      ? [...partitions.names, controlPartition].filter(canHandOver)
+      : named(services, fields).map(({ name }) => name)
+  const moves = names.map(async (partition) => {
+    const { leader } = await node.cluster.transferLeadership({ partition, to })
+    return [partition, leader] as const
+  })
+  return Object.fromEntries(await Promise.all(moves))
 }

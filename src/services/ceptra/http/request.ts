@@ -1,18 +1,30 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { ClustorError } from 'clustor'
+import { isHttpUrl } from '../address.js'
+import { parseLine } from '../engine/event.js'
 import { CeptraError, messageOf } from '../errors.js'
-import type { Ceptra } from '../node/ceptra.js'
-import type { PartitionService } from '../node/partition-service.js'
+import { RequestError } from '../http-request.js'
 
-/** What the reference of ceptra calls a refusal, beside the code. */
+/** What a sender of events goes by, beside the code: whether to try again, and how. */
 const reasons: Readonly<Record<string, string>> = {
   ERR_BUSY: 'TRANSIENT_BACKPRESSURE',
   ERR_DISK_FULL: 'TRANSIENT_BACKPRESSURE',
   ERR_FROZEN: 'PERMANENT_EPOCH',
+  ERR_ROUTING_EPOCH: 'PERMANENT_EPOCH',
   ERR_LIMIT: 'PERMANENT_PAYLOAD',
   ERR_PAYLOAD_INVALID: 'PERMANENT_PAYLOAD',
   ERR_NOT_LEADER: 'TRANSIENT_REDIRECT',
   ERR_NO_LEADER: 'TRANSIENT_REDIRECT',
+}
+
+/** Of the engine's errors, where neither 503 nor 409 is right or follows by itself. */
+const statuses: Readonly<Record<string, number>> = {
+  ERR_CERTIFICATE: 401,
+  ERR_CLOSED: 503,
+  ERR_FORBIDDEN: 403,
+  ERR_INVALID_ARGUMENT: 400,
+  ERR_NOT_FOUND: 404,
+  ERR_TOO_LARGE: 413,
 }
 
 const tooLarge = 'a request has at most 1 MiB of events: send them in several'
@@ -28,10 +40,11 @@ export function sendError(given: unknown, _request: FastifyRequest, reply: Fasti
 }
 
 function classify(error: unknown): { status: number; code: string; retryable: boolean } {
-  if (error instanceof CeptraError) return error
+  if (error instanceof CeptraError || error instanceof RequestError) return error
   if (error instanceof ClustorError) {
     const { code, retryable } = error
-    return { code, retryable, status: retryable ? 503 : code === 'ERR_TOO_LARGE' ? 413 : 500 }
+    const status = statuses[code] ?? (retryable ? 503 : error.effect === 'refused' ? 409 : 500)
+    return { code, status, retryable: status === 503 }
   }
   const { statusCode = 500, code = 'ERR_INTERNAL' } = error as {
     statusCode?: number
@@ -40,46 +53,76 @@ function classify(error: unknown): { status: number; code: string; retryable: bo
   return { status: statusCode, code, retryable: false }
 }
 
-/** Sends the caller to the node that leads, with the same method and body.
- *  @returns whether this node leads. */
-export function redirectToLeader(
-  partition: PartitionService,
-  request: FastifyRequest,
-  reply: FastifyReply,
-): boolean {
-  if (partition.leads) return true
-  const { leaderUrl } = partition
-  if (leaderUrl === null) {
-    throw new CeptraError('ERR_NO_LEADER', `${partition.name} has no leader that this node knows`)
-  }
-  reply.header('location', new URL(request.url, leaderUrl).href).status(307)
-  return false
-}
-
 /** Routes that read. */
 export const observer = { config: { role: 'observer' } }
+/** Routes that change something, under the name that the audit log has for the call. */
+export const operator = (call: string) => ({ config: { role: 'operator', call } })
+export const admin = (call: string) => ({ config: { role: 'admin', call } })
 
-/** A change, made by the node that leads; others send the caller there. */
-export function leaderRoute(
-  app: FastifyInstance,
-  node: () => Ceptra,
-  path: string,
-  change: (partition: PartitionService, body: string) => Promise<unknown>,
-): void {
-  app.post(path, { config: { role: 'operator' } }, async (request, reply) => {
-    const partition = node().onlyPartition
-    if (!redirectToLeader(partition, request, reply)) return { reason: 'TRANSIENT_REDIRECT' }
-    return change(partition, bodyOf(request).trim())
-  })
+export interface WithQuery {
+  Querystring: Readonly<Record<string, string | undefined>>
 }
+
+/** The JSON object in a body. Every method throws ERR_PAYLOAD_INVALID naming the field. */
+export class Fields {
+  readonly #values: Readonly<Record<string, unknown>>
+
+  /** @param known another field is refused: a misspelt `partition` would mean all partitions. */
+  constructor(request: FastifyRequest, known: readonly string[]) {
+    const values =
+      typeof request.body === 'object' ? request.body : parseLine(bodyOf(request).trim() || '{}')
+    if (typeof values !== 'object' || values === null)
+      throw invalid('the body must be a JSON object')
+    const odd = Object.keys(values).find((name) => !known.includes(name))
+    if (odd !== undefined)
+      throw invalid(`the body has no field ${odd}; there are ${known.join(', ')}`)
+    this.#values = values as Record<string, unknown>
+  }
+
+  text(name: string): string | undefined {
+    const value = this.#values[name]
+    if (value === undefined || typeof value === 'string') return value
+    throw invalid(`${name} must be a string`)
+  }
+
+  number(name: string): number {
+    return wholeNumber(name, this.#values[name])
+  }
+
+  texts(name: string): string[] {
+    const value = this.#values[name] ?? []
+    if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value
+    throw invalid(`${name} must be a list of strings`)
+  }
+
+  urls(name: string): string[] {
+    const urls = this.texts(name)
+    if (urls.every(isHttpUrl)) return urls
+    throw invalid(`${name} must begin with http:// or https://`)
+  }
+}
+
+export function wholeNumber(name: string, value: unknown): number {
+  const number = typeof value === 'string' && value !== '' ? Number(value) : value
+  if (typeof number === 'number' && Number.isSafeInteger(number) && number >= 0) return number
+  throw invalid(`${name} must be a whole number`)
+}
+
+export const invalid = (message: string): CeptraError =>
+  new CeptraError('ERR_PAYLOAD_INVALID', message)
 
 /** The body of a request; empty when it has none. */
 export const bodyOf = ({ body }: FastifyRequest): string => (typeof body === 'string' ? body : '')
 
-/** Hands over every body as text, whatever its type says. */
+/** Hands over every body as text, whatever its type says. Below `/admin` it is JSON, whose fields the audit log records. */
 export function takeText(app: FastifyInstance): void {
   app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', { parseAs: 'string' }, (_, body, done) => {
-    done(null, body)
+  app.addContentTypeParser('*', { parseAs: 'string' }, ({ url }, body, done) => {
+    done(null, url.startsWith('/admin/') ? objectOrText(String(body)) : body)
   })
+}
+
+function objectOrText(text: string): unknown {
+  const value = parseLine(text)
+  return typeof value === 'object' ? value : text
 }

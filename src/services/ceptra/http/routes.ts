@@ -1,17 +1,18 @@
 import type { FastifyInstance } from 'fastify'
-import type { Ceptra } from '../node/ceptra.js'
+import type { Services } from '../node/services.js'
 import { appendRoutes } from './append.js'
 import { definitionRoutes } from './definitions.js'
 import { eventRoutes } from './events.js'
-import { feedRoutes } from './feeds.js'
 import { operatorRoutes } from './operator.js'
+import { peerRoutes } from './peers.js'
 import { probeRoutes } from './probes.js'
+import { recoveryRoutes } from './recovery.js'
 import { sendError, takeText } from './request.js'
 
 /** Everything that ceptra answers on the admin listener of its node, as one plugin.
- *  @param node throws while the node opens. */
+ *  @param services throws while the node opens. */
 export const routes =
-  (node: () => Ceptra) =>
+  (services: () => Services) =>
   (app: FastifyInstance): void => {
     app.setErrorHandler(sendError)
     takeText(app)
@@ -21,8 +22,9 @@ export const routes =
       eventRoutes,
       operatorRoutes,
       probeRoutes,
-      feedRoutes,
+      peerRoutes,
+      recoveryRoutes,
     ]) {
-      add(app, node)
+      add(app, services)
     }
   }

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import { compileAs, located } from './compile.js'
 import type { NamedExpression } from './compile.js'
 import { Field } from './fields.js'
@@ -100,6 +101,10 @@ function typeOf(phase: Field): string {
   }
   return type
 }
+
+/** Names one text of a bundle, such as `quakes@2#9f2c41d07b3e`: a version that waits may be defined again. */
+export const bundleId = ({ name, version, text }: Bundle): string =>
+  `${name}@${version}#${createHash('sha256').update(text).digest('hex').slice(0, 12)}`
 
 const nameOf = (phase: Field): string => phase.get('name').text()
 

@@ -1,6 +1,5 @@
 import type { ASTNode, Environment, TypeCheckResult } from '@marcbachmann/cel-js'
 import { library, linearMatches } from './cel-library.js'
-import { noValue } from './metric.js'
 import type { Quick } from './quick.js'
 import { compileQuick, unsure } from './quick.js'
 
@@ -21,7 +20,9 @@ export interface Expression {
   readonly type: string
   readonly references: readonly MetricReference[]
   /** @throws when it has no value for this event, such as for a missing field. */
-  evaluate(scope: Scope): unknown
+  readonly evaluate: (scope: Scope) => unknown
+  /** The same for every event: quicker, and undefined when it has no value. */
+  readonly attempt: (scope: Scope) => unknown
 }
 
 /** An expression that is none, with the place in its text. */
@@ -59,7 +60,8 @@ export class Expressions {
         source,
         type: checked.type ?? 'dyn',
         references,
-        evaluate: quickly(compileQuick(ast), parsed),
+        evaluate: parsed,
+        attempt: quickly(compileQuick(ast), parsed),
       }
     } catch (error) {
       if (error instanceof ExpressionError) throw error
@@ -85,13 +87,15 @@ export class Expressions {
 }
 
 /** The quick way where there is one, and the evaluator when it is unsure. */
-function quickly(quick: Quick | null, full: (scope: Scope) => unknown): Expression['evaluate'] {
-  if (quick === null) return (scope) => full(scope)
+function quickly(quick: Quick | null, evaluate: Expression['evaluate']): Expression['attempt'] {
   return (scope) => {
-    const value = quick(scope)
-    if (value === unsure) return full(scope)
-    if (value === noValue) throw noValue
-    return value
+    const value = quick === null ? unsure : quick(scope)
+    if (value !== unsure) return value
+    try {
+      return evaluate(scope)
+    } catch {
+      return undefined
+    }
   }
 }
 
@@ -149,7 +153,7 @@ function withLinearPatterns(source: string, ast: ASTNode): string {
 /** Turns a value of CEL into one that JSON can hold: whole numbers are bigints there. */
 export function toPlain(value: unknown): unknown {
   if (typeof value === 'bigint') return Number(value)
-  if (value instanceof Date) return value.toISOString()
+  if (value instanceof Date) return value.toJSON()
   if (Array.isArray(value)) return value.map(toPlain)
   if (value instanceof Map) return toPlain(Object.fromEntries(value))
   if (typeof value !== 'object' || value === null) return value

@@ -8,6 +8,9 @@ const unitMs: Readonly<Record<string, number>> = {
   y: 31_536_000_000,
 }
 
+/** A century: added to the time of any event, it still gives a date. */
+const durationMsMax = 100 * 31_536_000_000
+
 /** Reads a duration as Prometheus writes it: `90s`, `1h30m`, `250ms`.
  *  @returns milliseconds, or null for anything else, zero included. */
 export function parseDuration(text: string): number | null {
@@ -16,5 +19,5 @@ export function parseDuration(text: string): number | null {
   for (const [, count, unit] of text.matchAll(/(\d+)(ms|[smhdwy])/g)) {
     total += Number(count) * (unitMs[unit ?? ''] ?? Number.NaN)
   }
-  return total > 0 && Number.isSafeInteger(total) ? total : null
+  return total > 0 && total <= durationMsMax ? total : null
 }

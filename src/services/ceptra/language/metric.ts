@@ -6,7 +6,7 @@ export interface Readings {
 }
 
 /** One error for all: absent values are common, and making an error costs more than a rule. */
-export const noValue = new Error('the query has no value here')
+const noValue = new Error('the query has no value here')
 
 /** What a rule sees as `alias["query"]`. It is computed when it is looked at, so that a query that no rule reaches costs
  *  nothing. */

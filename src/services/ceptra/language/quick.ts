@@ -1,10 +1,10 @@
 import type { ASTNode } from '@marcbachmann/cel-js'
-import { Metric, noValue } from './metric.js'
+import { Metric } from './metric.js'
 
 /** Computes an expression without the evaluator of CEL: most conditions compare fields and queries with constants, and are asked for
- *  every event. What is out of the ordinary for an event, such as a missing field or a text where a number is compared, is left to the
+ *  every event. What is out of the ordinary for an event, such as a text where a number is compared, is left to the
  *  evaluator, so there is one meaning.
- *  @returns the value, `unsure`, or `noValue` for a query without samples. */
+ *  @returns the value, `unsure`, or undefined for a missing field and a query without samples. */
 export type Quick = (scope: object) => unknown
 
 export const unsure = Symbol('ask the evaluator')
@@ -15,7 +15,14 @@ interface Part {
   readonly read: Quick
 }
 
-const variables: ReadonlySet<string> = new Set(['payload', 'headers', 'labels'])
+type Fields = Readonly<Record<string, unknown>>
+
+/** Each has a function of its own, so that V8 sees one name at each place. */
+const variables = new Map<string, Quick>([
+  ['payload', (scope) => (scope as Fields)['payload'] ?? unsure],
+  ['headers', (scope) => (scope as Fields)['headers']],
+  ['labels', (scope) => (scope as Fields)['labels']],
+])
 
 /** @returns null for an expression that has more in it. */
 export function compileQuick(node: ASTNode): Quick | null {
@@ -27,8 +34,10 @@ function compile({ op, args }: ASTNode): Part | null {
   switch (op) {
     case 'value':
       return constant(args)
-    case 'id':
-      return variables.has(args) ? varying((scope) => scope[args as keyof typeof scope]) : null
+    case 'id': {
+      const read = variables.get(args)
+      return read === undefined ? null : varying(read)
+    }
     case '.':
     case '[]':
       return field(args)
@@ -38,7 +47,7 @@ function compile({ op, args }: ASTNode): Part | null {
     case '||':
       return join(args, op === '&&')
     default:
-      return op in binary ? operation(op as keyof typeof binary, args as [ASTNode, ASTNode]) : null
+      return isOperator(op) ? operation(op, args as [ASTNode, ASTNode]) : null
   }
 }
 
@@ -60,23 +69,28 @@ function field([target, given]: [ASTNode, ASTNode | string]): Part | null {
 
 function property(target: ASTNode, key: string): Part | null {
   const part = compile(target)
-  if (part === null || part.constant) return null
+  if (part === null || part.constant || key in Object.prototype) return null
+  const { read } = part
   return varying((scope) => {
-    const object = part.read(scope) as Readonly<Record<string, unknown>> | null | undefined
-    const isPlain = typeof object === 'object' && object?.constructor === Object
-    return isPlain && Object.hasOwn(object, key) ? (object[key] ?? unsure) : unsure
+    const object = read(scope) as Fields | undefined
+    if (object === undefined) return undefined
+    const value = object.constructor === Object ? object[key] : null
+    return value === null ? unsure : value
   })
 }
 
-/** `alias["query"].value` */
+/** `alias["query"].value`. A rule asks with the same scope for every event, so the query is looked up once. */
 function metric([alias, query]: readonly [ASTNode, ASTNode]): Part | null {
   if (alias.op !== 'id' || variables.has(alias.args) || query.op !== 'value') return null
-  const [name, key] = [alias.args, query.args as string]
+  let lastScope: object | null = null
+  let found: Metric | null = null
   return varying((scope) => {
-    const found = (scope as Readonly<Record<string, Readonly<Record<string, unknown>>>>)[name]?.[
-      key
-    ]
-    return found instanceof Metric ? (found.read() ?? noValue) : unsure
+    if (scope !== lastScope) {
+      const named = ((scope as Fields)[alias.args] as Fields | undefined)?.[query.args as string]
+      found = named instanceof Metric ? named : null
+      lastScope = scope
+    }
+    return found === null ? unsure : found.read()
   })
 }
 
@@ -85,7 +99,7 @@ function negation(node: ASTNode): Part | null {
   if (part === null || part.constant) return null
   return varying((scope) => {
     const value = part.read(scope)
-    return typeof value === 'boolean' ? !value : value === noValue ? noValue : unsure
+    return typeof value === 'boolean' ? !value : value === undefined ? undefined : unsure
   })
 }
 
@@ -97,39 +111,62 @@ function join([first, second]: [ASTNode, ASTNode], isAnd: boolean): Part | null 
   return varying((scope) => {
     const one = left.read(scope)
     if (one === !isAnd) return !isAnd
-    if (one !== isAnd && one !== noValue) return unsure
+    if (one !== isAnd && one !== undefined) return unsure
     const other = right.read(scope)
     if (other === !isAnd) return !isAnd
-    if (other !== isAnd && other !== noValue) return unsure
-    return one === noValue || other === noValue ? noValue : isAnd
+    if (other !== isAnd && other !== undefined) return unsure
+    return one === undefined || other === undefined ? undefined : isAnd
   })
 }
 
-const binary = {
-  '==': (a: unknown, b: unknown) => a === b,
-  '!=': (a: unknown, b: unknown) => a !== b,
-  '<': (a: number, b: number) => a < b,
-  '<=': (a: number, b: number) => a <= b,
-  '>': (a: number, b: number) => a > b,
-  '>=': (a: number, b: number) => a >= b,
-  '+': (a: number, b: number) => a + b,
-  '-': (a: number, b: number) => a - b,
-  '*': (a: number, b: number) => a * b,
-  '/': (a: number, b: number) => a / b,
-} as const
+const operators = ['==', '!=', '<', '<=', '>', '>=', '+', '-', '*', '/'] as const
+type Operator = (typeof operators)[number]
+
+const isOperator = (op: string): op is Operator => operators.includes(op as Operator)
+
+function compute(operator: Operator, a: number, b: number): number | boolean {
+  switch (operator) {
+    case '>':
+      return a > b
+    case '>=':
+      return a >= b
+    case '<':
+      return a < b
+    case '<=':
+      return a <= b
+    case '==':
+      return a === b
+    case '!=':
+      return a !== b
+    case '+':
+      return a + b
+    case '-':
+      return a - b
+    case '*':
+      return a * b
+    case '/':
+      return a / b
+  }
+}
 
 /** Two numbers, or two values of one type where they are compared for equality. */
-function operation(operator: keyof typeof binary, nodes: [ASTNode, ASTNode]): Part | null {
+function operation(operator: Operator, nodes: [ASTNode, ASTNode]): Part | null {
   const [left, right] = [compile(nodes[0]), compile(nodes[1])]
   // Whole constants have an arithmetic of their own.
   if (left === null || right === null || (left.constant && right.constant)) return null
-  const compute = binary[operator] as (a: unknown, b: unknown) => unknown
+  // Most comparisons have a constant on the right, which needs no call.
+  const fixed = right.constant ? right.read({}) : null
   const isEquality = operator === '==' || operator === '!='
   return varying((scope) => {
-    const [a, b] = [left.read(scope), right.read(scope)]
-    if (typeof a === 'number' && typeof b === 'number') return compute(a, b)
+    const a = left.read(scope)
+    const b = fixed ?? right.read(scope)
+    if (typeof a === 'number' && typeof b === 'number') return compute(operator, a, b)
     if (a === unsure || b === unsure) return unsure
-    if (a === noValue || b === noValue) return noValue
-    return isEquality && typeof a === typeof b && typeof a !== 'object' ? compute(a, b) : unsure
+    if (a === undefined || b === undefined) return undefined
+    const isAlike =
+      typeof a === 'string'
+        ? typeof b === 'string'
+        : typeof a === 'boolean' && typeof b === 'boolean'
+    return isEquality && isAlike ? (a === b) === (operator === '==') : unsure
   })
 }

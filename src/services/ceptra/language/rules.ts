@@ -156,6 +156,8 @@ function readAttributes(emit: Field): Record<string, string> {
         `metadata becomes attributes of the event: "${name}" must be lower-case letters and digits`,
       )
     }
+    if (['specversion', 'id', 'time'].includes(name))
+      value.fail(`ceptra sets the attribute ${name}: choose another name`)
     attributes[name] = value.text()
   }
   return attributes

@@ -1,177 +1,174 @@
-import type { ConnectionOptions } from 'node:tls'
+import { setTimeout } from 'node:timers/promises'
 import type { NodeOptions } from 'clustor'
 import { Node } from 'clustor'
-import { Client } from 'clustor/client'
-import { CeptraError } from '../errors.js'
+import { adminUrl, hostOf, portOf } from '../address.js'
+import { Activations } from '../cluster/activations.js'
+import type { FeedSource } from '../cluster/feeds.js'
+import { Feed } from '../cluster/feeds.js'
+import { Identity, NodeNames, nodeOf } from '../cluster/identity.js'
+import { Peers } from '../cluster/peers.js'
+import { Versions } from '../cluster/versions.js'
+import { CeptraError, hasCode } from '../errors.js'
 import { routes } from '../http/routes.js'
-import type { Bundle } from '../language/bundle.js'
-import { compileBundle } from '../language/bundle.js'
+import { startDuties } from '../partition/duties.js'
+import { Partitions } from '../partition/partitions.js'
 import { registerMetrics } from '../telemetry/registry.js'
 import type { SystemLog } from '../telemetry/system-log.js'
+import { Background } from '../waiting.js'
 import { ConsolePage } from './console-page.js'
-import { Duties } from './duties.js'
-import { hostOf, portOf } from './environment.js'
-import type { FeedSource } from './feeds.js'
-import { Feeds } from './feeds.js'
-import type { PartitionView } from './partition-service.js'
-import { PartitionService } from './partition-service.js'
-import type { Readiness } from './readiness.js'
 import { healthOf, readinessOf } from './readiness.js'
+import type { Services } from './services.js'
 
 /** How to open a node of ceptra. */
 export interface CeptraOptions {
-  readonly node: Omit<NodeOptions, 'admin' | 'onProblem'>
+  readonly node: Omit<NodeOptions, 'admin' | 'onProblem' | 'machines' | 'partitions'>
+  readonly partitionCount: number
   /** Where to answer HTTP, `host:port`. */
   readonly adminBind: string
   /** The host that others reach this node at; by default the one it binds. */
   readonly advertiseHost?: string
   /** Null for a node that is its own control plane. */
   readonly feeds: FeedSource | null
-  readonly certificateExpiresAtMs: number | null
-  /** How to connect to the other nodes, where they ask for certificates. */
-  readonly tls?: ConnectionOptions
   readonly systemLog: SystemLog
 }
 
-/** A node asks nobody on its own machine for a certificate, so that the address there is plain. */
-const isLoopback = (host: string): boolean => /^(localhost|127\..*|\[?::1\]?)$/.test(host)
+/** Why a node has to be closed. */
+export type Ending =
+  | { readonly kind: 'failed'; readonly error: unknown }
+  | { readonly kind: 'left-behind'; readonly why: string }
+  | { readonly kind: 'force-recovery' }
 
-/** A node as it describes itself. */
-export interface NodeState {
-  readonly cluster: string
-  readonly node: string
-  readonly url: string
-  readonly ready: boolean
-  readonly reasons: readonly string[]
-  readonly partitions: readonly PartitionState[]
-}
+/** Log that stays behind a snapshot, so that `ceptra why`, backtests and new versions can read it; the bytes are for all partitions. */
+const retainLogMs = 24 * 3_600_000
+const retainLogBytes = 8 * 1024 ** 3
 
-interface PartitionState extends PartitionView {
-  readonly name: string
-  readonly role: string
-  readonly leader: string | null
-  readonly leaderUrl: string | null
-  readonly term: number
-  readonly commitIndex: number
-  readonly why: readonly string[]
-}
+/** Busy engines leave the thread of Raft waiting for a core now and then, and alerts go out once a second anyway. */
+const elections = { electionTimeoutMsMin: 500, electionTimeoutMsMax: 1_000 }
 
 /** A node of ceptra: the log, an engine for each partition, and HTTP in front of them. */
 export class Ceptra {
-  readonly node: Node
-  readonly partitions: readonly PartitionService[]
-  readonly systemLog: SystemLog
-  readonly certificateExpiresAtMs: number | null
-  readonly url: string
-  feeds: Feeds | null = null
-  #duties: Duties | null = null
-  #client: Promise<Client> | null = null
-  readonly #options: CeptraOptions
+  readonly services: Services
+  readonly ending: Promise<Ending>
+  readonly #background: Background
 
-  /** Listeners open first, then the feeds are read: the control plane may be this very node. */
+  /** Resolves when the listeners are open. The node finds its cluster and reads the feeds afterwards: it may be their source itself. */
   static async open(options: CeptraOptions): Promise<Ceptra> {
-    const { systemLog, adminBind, feeds } = options
+    const { systemLog, adminBind, partitionCount } = options
     let ceptra: Ceptra | null = null
-    const opened = (): Ceptra => {
-      if (ceptra !== null) return ceptra
-      throw new CeptraError('ERR_NO_LEADER', 'the node still opens its logs')
+    const services = (): Services => {
+      if (ceptra !== null) return ceptra.services
+      throw new CeptraError('ERR_NO_LEADER', 'the node is starting')
     }
-    const node = await Node.open({
+    const identity = options.node.tls === undefined ? null : new Identity(options.node.tls)
+    const partitions = new Partitions(partitionCount, () => opening)
+    const opening: Promise<Node> = Node.open({
+      ...elections,
+      retainLogMs,
+      retainLogBytes: Math.floor(retainLogBytes / partitionCount),
       ...options.node,
-      admin: { listen: adminBind, routes: [(app) => routes(opened)(app as never)] },
+      machines: { ceptra: partitions.makeMachine },
+      partitions: partitions.names,
+      admin: { listen: adminBind, routes: [(app) => routes(services)(app as never)] },
       onProblem: ({ code, message }) => systemLog.tell('node', message, { code }),
     })
-    try {
-      ceptra = new Ceptra(node, [await PartitionService.open(node, 'p0')], options)
-      ceptra.#watch()
-      if (feeds !== null) ceptra.feeds = await Feeds.open(feeds, systemLog)
-      return ceptra
-    } catch (error) {
-      await (ceptra?.close() ?? node.close())
+    const node = await partitions.attach().catch(async (error: unknown) => {
+      await partitions.close()
       throw error
+    })
+    ceptra = new Ceptra({ node, partitions, identity }, options)
+    return ceptra
+  }
+
+  private constructor(
+    parts: Pick<Services, 'node' | 'partitions' | 'identity'>,
+    options: CeptraOptions,
+  ) {
+    const { node, partitions, identity } = parts
+    const { systemLog, adminBind, feeds } = options
+    let end: (ending: Ending) => void = () => undefined
+    this.ending = Promise.race([
+      new Promise<Ending>((resolve) => (end = resolve)),
+      node.whenLeftBehind().then(({ message }): Ending => ({ kind: 'left-behind', why: message })),
+    ])
+    const tls = () => identity?.tls
+    const onWrongSource = (error: Error): void => end({ kind: 'failed', error })
+    const peers = new Peers(node, tls)
+    const port = portOf(node.admin?.addresses[0] ?? adminBind)
+    this.services = {
+      ...parts,
+      url: adminUrl(`${hostOf(adminBind)}:${port}`, options.advertiseHost),
+      dataDir: options.node.dataDir,
+      peers,
+      versions: new Versions({ node, partitions, peers }),
+      feeds: feeds === null ? [] : Feed.allOf(feeds, { systemLog, tls, onWrongSource }),
+      systemLog,
+      forceRecovery: () => end({ kind: 'force-recovery' }),
     }
+    this.#background = new Background((kind, message) => systemLog.tell(kind, message))
+    this.#show()
+    this.#work()
+    if (identity !== null) this.#tendIdentity(identity, options.node)
   }
 
-  private constructor(node: Node, partitions: readonly PartitionService[], options: CeptraOptions) {
-    this.#options = options
-    this.node = node
-    this.partitions = partitions
-    this.systemLog = options.systemLog
-    this.certificateExpiresAtMs = options.certificateExpiresAtMs
-    const [address = options.adminBind] = node.admin?.addresses ?? []
-    const scheme = isLoopback(hostOf(address)) ? 'http' : 'https'
-    this.url = `${scheme}://${options.advertiseHost ?? hostOf(options.adminBind)}:${portOf(address)}`
-  }
-
-  /** A client of the log, for the rare entry that another node must take. */
-  client(): Promise<Client> {
-    const members = Object.values(this.#options.node.members ?? {})
-    const endpoints = members.map(({ clientListen }) => clientListen)
-    this.#client ??= Client.connect({
-      endpoints: endpoints.length > 0 ? endpoints : [this.node.status().clientListen],
-      ...(this.#options.tls === undefined ? {} : { tls: this.#options.tls }),
+  /** Resolves when the node has found its cluster and has opened every partition.
+   *  @throws why a log cannot be opened; ERR_SETTING when the cluster has another number of partitions; ERR_CLOSED. */
+  async started(): Promise<void> {
+    const { node, partitions } = this.services
+    await node.ready().catch((error: unknown) => {
+      // An old copy of the directory is left behind as soon as the others can do without it.
+      if (!hasCode(error, 'ERR_LOG_ROLLED_BACK')) throw error
     })
-    this.#client.catch(() => {
-      this.#client = null
-    })
-    return this.#client
-  }
-
-  get onlyPartition(): PartitionService {
-    const [partition] = this.partitions
-    if (partition === undefined) throw new Error('a node has at least one partition')
-    return partition
-  }
-
-  readiness(): Readiness {
-    const { partitions, certificateExpiresAtMs } = this
-    const isPlacementStale = this.feeds?.isPlacementStale ?? false
-    return readinessOf({ partitions, certificateExpiresAtMs, isPlacementStale })
-  }
-
-  /** The first entry of the log that matters to a bundle: what its windows, alerts and deadlines may still reach. */
-  async historyStart(partition: PartitionService, text: string): Promise<number> {
-    const start = await partition.ask('startOfLast', reachMs(compileBundle(text)))
-    return Math.max(start, partition.status.firstIndex)
-  }
-
-  /** What the node is and does, for people. */
-  async state(): Promise<NodeState> {
-    await Promise.all(this.partitions.map((partition) => partition.look()))
-    const { cluster, node } = this.node.status()
-    const partitions = this.partitions.map(({ name, status, leaderUrl, view }) => {
-      const { role, leader, term, commitIndex, why } = status
-      return { name, role, leader, leaderUrl, term, commitIndex, why, ...view }
-    })
-    const { ready, reasons } = this.readiness()
-    return { cluster, node, url: this.url, ready, reasons, partitions }
+    const { signal } = this.#background
+    while (!node.control.hasBegun) await setTimeout(20, undefined, { signal })
+    const count = node.control.routing().length
+    if (count !== partitions.names.length) {
+      const message = `CEPTRA_PARTITIONS must be ${count}, as when the cluster began, for it decides where each key goes; it is ${partitions.names.length}`
+      throw new CeptraError('ERR_SETTING', message)
+    }
+    await Promise.all(partitions.names.map((name) => node.whenOpen(name)))
   }
 
   async close(): Promise<void> {
-    this.feeds?.close()
-    await this.#duties?.close()
-    await (await this.#client?.catch(() => null))?.close()
-    await this.node.close()
-    await Promise.all(this.partitions.map((partition) => partition.close()))
+    await Promise.all([this.#background.close(), this.services.node.close()])
+    await this.services.partitions.close()
   }
 
-  #watch(): void {
-    this.#duties = new Duties(this, (error) => {
-      this.systemLog.tell('duties', error.message)
-    })
-    this.node.health.add('ceptra', () => healthOf(this.readiness()))
-    const page = new ConsolePage(this)
-    this.node.pages.add(
+  #show(): void {
+    const { node, partitions } = this.services
+    node.health.add('ceptra', () => healthOf(readinessOf(this.services)))
+    const page = new ConsolePage(partitions)
+    node.pages.add(
       { name: 'ceptra', key: 'e' },
       (about) => page.show(about),
       () => ({ count: page.firing, of: 'alerts firing' }),
     )
-    if (this.node.registry !== null) registerMetrics(this.node.registry, this)
+    if (node.registry !== null) registerMetrics(node.registry, this.services)
   }
-}
 
-function reachMs({ queries, rules }: Bundle): number {
-  const windows = queries.map(({ query }) => 2 * query.range.windowMs)
-  const memories = rules.map(({ holdMs, unless }) => (holdMs ?? 0) + 2 * (unless?.withinMs ?? 0))
-  return Math.max(0, ...windows) + Math.max(0, ...memories)
+  #work(): void {
+    const { node, partitions, peers, feeds, url } = this.services
+    const background = this.#background
+    const activations = new Activations(node, partitions)
+    background.repeat('control', 100, async () => {
+      if (!node.control.hasBegun) return
+      // Around restored logs a cluster begins with closed gates. No version of ceptra with a control plane could come back behind this one.
+      if (!node.usesGate('feeds')) await node.cluster.finalizeUpgrade()
+      if (peers.urlOf(node.nodeId) !== url) await node.control.announce(url)
+      await activations.tend()
+    })
+    for (const name of partitions.names) startDuties(name, this.services, background)
+    for (const feed of feeds) background.repeat('feed', 500, () => feed.poll(background.signal))
+  }
+
+  #tendIdentity(identity: Identity, { members = {}, nodeId }: CeptraOptions['node']): void {
+    const background = this.#background
+    background.repeat('identity', 10_000, () => Promise.resolve().then(() => identity.renew()))
+    if (nodeOf(identity.spiffe) !== null) return
+    const peers = Object.entries(members).flatMap(([name, { listen }]) =>
+      name === nodeId ? [] : [listen],
+    )
+    const names = new NodeNames(this.services.node, identity, peers)
+    background.repeat('identity', 500, () => names.meetPeers())
+    background.repeat('identity', 500, () => names.enterOwn())
+  }
 }

@@ -1,9 +1,11 @@
 import type { ItemFacts, Mark, PageFacts, Picture, SectionFacts } from 'clustor/admin'
 import type { Derived } from '../engine/outbox.js'
-import type { Ceptra } from './ceptra.js'
-import type { DerivedExplanation } from './explainer.js'
-import { explainDerived } from './explainer.js'
-import type { PartitionService } from './partition-service.js'
+import { isRetryable } from '../errors.js'
+import type { DerivedExplanation } from '../partition/explainer.js'
+import { explainDerived } from '../partition/explainer.js'
+import type { Partitions } from '../partition/partitions.js'
+import type { BundleStatus } from '../partition/queries.js'
+import { latestEvents, totalsOf } from '../partition/totals.js'
 
 const alertsMax = 30
 const evidenceMax = 20
@@ -15,42 +17,46 @@ const keptMax = 20
 
 /** What the console of a node says about alerts: which there are, and one of them with its evidence. */
 export class ConsolePage {
-  readonly #ceptra: Ceptra
+  readonly #partitions: Partitions
   readonly #explained = new Map<string, Promise<DerivedExplanation | null>>()
 
-  constructor(ceptra: Ceptra) {
-    this.#ceptra = ceptra
+  constructor(partitions: Partitions) {
+    this.#partitions = partitions
   }
 
   /** How many alerts fire, as of the last look. */
   get firing(): number {
-    const { bundles } = this.#ceptra.onlyPartition.view
-    return bundles.reduce((sum, each) => sum + each.alerts, 0)
+    return this.#bundles.reduce((sum, each) => sum + each.alerts, 0)
   }
 
   /** @param about the id of an alert; the newest one when it is empty. */
   async show(about: string): Promise<PageFacts> {
-    const partition = this.#ceptra.onlyPartition
-    await partition.look()
-    const alerts = (await partition.ask('events', { after: null, limit: alertsMax })).toReversed()
+    const alerts = (await latestEvents(await this.#partitions.forReading(), alertsMax)).toReversed()
     const chosen =
       alerts.find(({ event }) => event.id === about) ??
       alerts.find(({ event }) => event.status === 'firing')
-    const explained = chosen && (await this.#explain(partition, chosen.event.id))
+    const explained = chosen && (await this.#explain(chosen.event.id))
     const { firing } = this
     return {
       state: firing === 0 ? 'No alert is firing.' : `${firing} ${plural(firing, 'alert')} firing.`,
-      note: judgedUntil(partition),
+      note: judgedUntil(this.#bundles),
       ...(explained ? { wide: [pictured(explained)], broad: evidence(explained) } : {}),
-      narrow: [alertList(alerts, chosen), bundleList(partition)],
+      narrow: [alertList(alerts, chosen), bundleList(this.#bundles)],
     }
   }
 
-  #explain(partition: PartitionService, id: string): Promise<DerivedExplanation | null> {
+  get #bundles(): BundleStatus[] {
+    return totalsOf(this.#partitions.open.flatMap(({ view }) => view.bundles))
+  }
+
+  #explain(id: string): Promise<DerivedExplanation | null> {
     const known = this.#explained.get(id)
     if (known !== undefined) return known
     // What the log does not tell any more is shown without its evidence.
-    const found = explainDerived(partition, id).catch(() => null)
+    const found = explainDerived(this.#partitions.open, id).catch((error: unknown) => {
+      if (isRetryable(error)) this.#explained.delete(id)
+      return null
+    })
     this.#explained.set(id, found)
     const [oldest = ''] = this.#explained.keys()
     if (this.#explained.size > keptMax) this.#explained.delete(oldest)
@@ -58,8 +64,8 @@ export class ConsolePage {
   }
 }
 
-function judgedUntil({ view }: PartitionService): string {
-  const watermarks = view.bundles.flatMap(({ watermark }) => watermark ?? [])
+function judgedUntil(bundles: readonly BundleStatus[]): string {
+  const watermarks = bundles.flatMap(({ watermark }) => watermark ?? [])
   if (watermarks.length === 0) return 'No event was judged yet.'
   return `Events up to ${moment(Math.min(...watermarks))} are judged for good.`
 }
@@ -160,15 +166,17 @@ function alertList(alerts: readonly Derived[], chosen: Derived | undefined): Sec
       .slice(0, at)
       .findLast((later) => later.event.status === 'resolved' && nameOf(later) === nameOf(alert))
     const note =
-      end === undefined ? `since ${moment(alert.at)}` : `${moment(alert.at)} to ${moment(end.at)}`
+      end === undefined
+        ? `since ${moment(alert.at)}`
+        : `${moment(alert.at)} to ${moment(Date.parse(end.event.time))}`
     const says = { text: nameOf(alert), about: alert.event.id }
     return [{ says, note, isOver: end !== undefined, isCurrent: alert === chosen }]
   })
   return { title: 'Alerts', items, ...(items.length === 0 && { note: 'None lately.' }) }
 }
 
-function bundleList({ view }: PartitionService): SectionFacts {
-  const rows = view.bundles.map(({ name, version, rules, lanes, late }) => ({
+function bundleList(bundles: readonly BundleStatus[]): SectionFacts {
+  const rows = bundles.map(({ name, version, rules, lanes, late }) => ({
     cells: [name, ...[version, rules, lanes, late].map((value) => value.toLocaleString('en-US'))],
   }))
   return {

@@ -1,5 +1,7 @@
 import type { Health } from 'clustor/admin'
-import type { PartitionService } from './partition-service.js'
+import type { Peers } from '../cluster/peers.js'
+import type { PartitionService } from '../partition/partition-service.js'
+import type { Services } from './services.js'
 
 /** Partitions that must be ready for the node to be. */
 const threshold = 0.99
@@ -13,7 +15,7 @@ const backlogMax = 1_000
 export const reasonTable = {
   placement_feed_stale: {
     blocks: true,
-    help: 'the routing feed was not read for 30 s; look at CEPTRA_CONTROL_PLANE_URL',
+    help: 'the routing feed was not read yet, or not for 30 s; look at CEPTRA_CONTROL_PLANE_URL',
   },
   leader_unknown: {
     blocks: true,
@@ -49,20 +51,17 @@ export interface Readiness {
   readonly partitions: Readonly<Record<string, PartitionReadiness>>
 }
 
-/** What readiness is decided by. */
-export interface ReadinessFacts {
-  readonly partitions: readonly PartitionService[]
-  readonly isPlacementStale: boolean
-  readonly certificateExpiresAtMs: number | null
-}
-
-export function readinessOf({ partitions, ...facts }: ReadinessFacts): Readiness {
-  const reports = partitions.map((partition) => [partition.name, judge(partition)] as const)
-  const ratio = reports.filter(([, { ready }]) => ready).length / Math.max(1, reports.length)
+export function readinessOf({ partitions, feeds, identity, peers }: Services): Readiness {
+  const reports = partitions.names.map((name) => {
+    const partition = partitions.find(name)
+    return [name, partition === undefined ? closed : judge(partition, peers)] as const
+  })
+  const readyCount = reports.filter(([, { ready }]) => ready).length
   const reasons = new Set(reports.flatMap(([, report]) => report.reasons))
-  if (ratio < threshold) reasons.add('partitions_below_threshold')
-  if (facts.isPlacementStale) reasons.add('placement_feed_stale')
-  const expiresAtMs = facts.certificateExpiresAtMs ?? Infinity
+  if (!isEnough(readyCount, reports.length)) reasons.add('partitions_below_threshold')
+  if (feeds.some(({ name, isStale }) => name === 'placement' && isStale))
+    reasons.add('placement_feed_stale')
+  const expiresAtMs = identity?.expiresAtMs ?? Infinity
   if (expiresAtMs - Date.now() < certificateMsMin) reasons.add('certificate_expiring')
   return {
     ready: [...reasons].every((reason) => !reasonTable[reason].blocks),
@@ -72,9 +71,19 @@ export function readinessOf({ partitions, ...facts }: ReadinessFacts): Readiness
   }
 }
 
-function judge({ status, view, lagMs }: PartitionService): PartitionReadiness {
+/** Whether so many ready partitions reach the threshold. */
+export const isEnough = (readyCount: number, count: number): boolean =>
+  readyCount / count >= threshold
+
+const closed: PartitionReadiness = {
+  ready: false,
+  reasons: ['leader_unknown'],
+  metrics: { apply_lag_ms: 0, replication_lag_ms: 0 },
+}
+
+function judge({ status, view, lagMs, leads }: PartitionService, peers: Peers): PartitionReadiness {
   const found: Partial<Record<ReadinessReason, boolean>> = {
-    leader_unknown: status.leader === null,
+    leader_unknown: !leads && peers.urlOf(status.leader) === null,
     apply_lag_exceeded: lagMs.apply > applyLagMsMax,
     replication_lag_exceeded: lagMs.replication > replicationLagMsMax,
     warmup_pending: view.staged.some(({ live }) => !live),

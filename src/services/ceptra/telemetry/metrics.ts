@@ -18,7 +18,7 @@ const counter = (help: string, ...labels: string[]): MetricRow => ({
   help,
 })
 
-/** Every metric of ceptra, once. docs/metrics.md repeats the table; a test compares the two. */
+/** Every metric of ceptra, once. docs/operational_runbook.md repeats the table; a test compares the two. */
 export const metricTable = {
   clustor_feed_staleness_ms: gauge('Time since a feed of the control plane was read last.', 'feed'),
   clustor_feed_latency_ms: gauge('How long the last read of a feed took.', 'feed'),

@@ -1,50 +1,45 @@
-import type { Ceptra } from '../node/ceptra.js'
-import { feedNames } from '../node/feed-schemas.js'
-import type { BundleStatus } from '../node/queries.js'
-import type { PartitionService } from '../node/partition-service.js'
+import { feedNames } from '../cluster/feed-schemas.js'
+import { readinessOf } from '../node/readiness.js'
+import type { Services } from '../node/services.js'
+import type { PartitionService } from '../partition/partition-service.js'
+import type { BundleStatus } from '../partition/queries.js'
 import type { MetricName, Sample } from './metrics.js'
 
 type Samples = Partial<Record<MetricName, Sample[]>>
 
-/** A node that is its own control plane knows at once what the feeds would say. */
-const own: readonly Sample[] = feedNames.map((feed) => ({ labels: { feed }, value: 0 }))
-const ownFeeds: Samples = {
-  clustor_feed_staleness_ms: [...own],
-  clustor_feed_latency_ms: [...own],
-}
-
 /** The values of all metrics at one moment. */
-export function takeSamples(ceptra: Ceptra): Samples {
-  const { ready, partitions } = ceptra.readiness()
-  const samples: Samples = {
-    ceptra_partitions_total: [{ labels: {}, value: ceptra.partitions.length }],
-    ceptra_ready_partitions_ratio: [{ labels: {}, value: ready ? 1 : 0 }],
-    clustor_system_logs_total: ceptra.systemLog.counts.map(([kind, value]) => ({
-      labels: { kind },
-      value,
-    })),
-    ...(ceptra.feeds?.samples() ?? ownFeeds),
+export function takeSamples(services: Services): Samples {
+  const { node, partitions, feeds, identity, systemLog } = services
+  const samples: Samples = {}
+  const add: Add = (name, value, labels) => (samples[name] ??= []).push({ labels, value })
+  const sumOf = (name: MetricName): number =>
+    (samples[name] ?? []).reduce((sum, { value }) => sum + value, 0)
+  for (const [kind, value] of systemLog.counts) add('clustor_system_logs_total', value, { kind })
+  for (const feed of feedNames) {
+    // A node that is its own control plane knows at once what the feeds would say.
+    const { stalenessMs = 0, latencyMs = 0 } = feeds.find(({ name }) => name === feed) ?? {}
+    add('clustor_feed_staleness_ms', stalenessMs, { feed })
+    add('clustor_feed_latency_ms', latencyMs, { feed })
   }
-  const { certificateExpiresAtMs } = ceptra
-  if (certificateExpiresAtMs !== null) {
-    const value = certificateExpiresAtMs - Date.now()
-    samples.ceptra_security_cert_expiry_ms = [{ labels: {}, value }]
+  if (identity !== null)
+    add('ceptra_security_cert_expiry_ms', identity.expiresAtMs - Date.now(), {})
+  for (const [name, { ready }] of Object.entries(readinessOf(services).partitions)) {
+    add('ceptra_partition_ready', Number(ready), { partition_id: name })
   }
-  const add = (name: MetricName, value: number, labels: Sample['labels']): void => {
-    ;(samples[name] ??= []).push({ labels, value })
-  }
-  for (const partition of ceptra.partitions) {
-    add('ceptra_partition_ready', partitions[partition.name]?.ready === true ? 1 : 0, {
-      partition_id: partition.name,
-    })
-    addPartition(partition, add)
-  }
+  for (const partition of partitions.open) addPartition(partition, node.nodeId, add)
+  add('ceptra_partitions_total', partitions.names.length, {})
+  add(
+    'ceptra_ready_partitions_ratio',
+    sumOf('ceptra_partition_ready') / partitions.names.length,
+    {},
+  )
+  add('ceptra_pending_entries_total', sumOf('ceptra_partition_pending_entries'), {})
   return samples
 }
 
 type Add = (name: MetricName, value: number, labels: Sample['labels']) => void
 
-function addPartition(partition: PartitionService, add: Add): void {
+function addPartition(partition: PartitionService, nodeId: string, add: Add): void {
   const { status, view, lagMs } = partition
   const labels = { partition_id: partition.name }
   const { waitingProposals, inFlightProposals } = status.pending
@@ -62,8 +57,8 @@ function addPartition(partition: PartitionService, add: Add): void {
     status: 'quorum',
   })
   add('ceptra_partition_pending_entries', behind, { ...labels, status: 'apply' })
-  add('ceptra_pending_entries_total', waitingProposals + inFlightProposals + behind, {})
   for (const { node, replica, matchIndex } of status.peers) {
+    if (replica === status.replica) continue
     add('ceptra_partition_match_index', matchIndex, {
       ...labels,
       replica_id: node ?? String(replica),
@@ -71,7 +66,7 @@ function addPartition(partition: PartitionService, add: Add): void {
   }
   add('ceptra_partition_match_index', status.durableIndex, {
     ...labels,
-    replica_id: partition.nodeId,
+    replica_id: nodeId,
   })
   add('ceptra_apply_lag_ms', lagMs.apply, labels)
   add('ceptra_replication_lag_ms', lagMs.replication, labels)

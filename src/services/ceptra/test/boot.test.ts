@@ -2,9 +2,11 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
-import { readSettings } from '../node/environment.js'
-import { preflight } from '../node/preflight.js'
+import { optionsOf } from '../boot/boot.js'
+import { readSettings } from '../boot/environment.js'
+import { preflight } from '../boot/preflight.js'
 import { createIdentities } from './support/identities.js'
+import { freePort } from './support/run.js'
 
 type Environment = Record<string, string>
 
@@ -12,6 +14,7 @@ const folder = await mkdtemp(path.join(tmpdir(), 'ceptra-settings-'))
 const issue = await createIdentities(folder)
 const own = await issue('node', 'n1')
 const other = await issue('node', 'n2', ['shop.example'])
+const stranger = await (await createIdentities(`${folder}/elsewhere`))('node', 'n1')
 await writeFile(`${folder}/empty`, '')
 test.after.always(() => rm(folder, { recursive: true, force: true, maxRetries: 5 }))
 
@@ -102,6 +105,14 @@ const mistakes: readonly (readonly [string, Partial<Environment>, RegExp])[] = [
     { CEPTRA_SNAPSHOT_DIR: `${folder}/empty` },
     /CEPTRA_SNAPSHOT_DIR: /,
   ],
+  [
+    'another authority',
+    { CEPTRA_TLS_TRUST_BUNDLE: `${stranger}/ca.pem` },
+    /BUNDLE: .* lacks the authority/,
+  ],
+  ['the name of another node', { CEPTRA_NODE_ID: 'n2' }, /CEPTRA_NODE_ID: n2 is not n1/],
+  ['a name that is none', { CEPTRA_NODE_ID: 'node one' }, /CEPTRA_NODE_ID must be/],
+  ['no partitions', { CEPTRA_PARTITIONS: '0' }, /CEPTRA_PARTITIONS must be/],
   ['the former stub', { CEPTRA_STUB_RUNTIME: '1' }, /CEPTRA_STUB_RUNTIME means nothing any more/],
 ]
 
@@ -119,7 +130,21 @@ test('the settings of the runbook are enough, and its defaults hold', async (t) 
     warmup: '/warmup',
     activation_barrier: '/activation',
   })
-  t.is((await preflight(settings)).spiffe, 'spiffe://shop/node/n1')
+  t.deepEqual(await preflight(settings), { cluster: 'shop', nodeId: 'n1' })
+})
+
+test('the variables of the Raft client become options of the engine', async (t) => {
+  const port = await freePort()
+  const environment = {
+    ...right,
+    CEPTRA_ADMIN_BIND: `127.0.0.1:${port}`,
+    CEPTRA_RAFT_BIND: `127.0.0.1:${port + 1}`,
+    CEPTRA_RAFT_CLIENT_RETRY_ATTEMPTS: '7',
+  }
+
+  const { node } = await optionsOf(environment, { standalone: false })
+
+  t.like(node, { connectTimeoutMs: 5_000, unreachableFailures: 7, reconnectMsMin: 50 })
 })
 
 for (const [name, change, message] of mistakes) {

@@ -1,8 +1,10 @@
 import test from 'ava'
 import { library } from '../language/cel-library.js'
-import { Metric, noValue } from '../language/metric.js'
+import { Metric } from '../language/metric.js'
 import { compileQuick, unsure } from '../language/quick.js'
 import { randomNumbers } from './support/random.js'
+
+Error.stackTraceLimit = 0
 
 const random = randomNumbers(20_261_217)
 const pick = <Item>(items: readonly Item[]): Item =>
@@ -14,6 +16,10 @@ const leaves = [
   'payload["flag"]',
   'payload.missing',
   'payload.deep.number',
+  'payload.missing.number',
+  'payload.text.length',
+  'payload.toString',
+  'headers.missing',
   'payload.nothing',
   'payload.list',
   'headers.type',
@@ -65,12 +71,12 @@ test('the quick way says what the evaluator of CEL says, or leaves it to it', (t
     }
     const quick = compileQuick(parsed.ast)
     const scope = makeScope()
-    const value = quick?.(scope) ?? unsure
+    const value = quick === null ? unsure : quick(scope)
     if (value === unsure) continue
     decided++
     const { payload } = scope as { payload: object }
     const about = `${source} with ${JSON.stringify(payload)}`
-    let expected: unknown = noValue
+    let expected: unknown
     try {
       expected = parsed(scope)
     } catch {

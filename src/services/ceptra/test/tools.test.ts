@@ -1,4 +1,5 @@
 import test from 'ava'
+import { isEnough } from '../node/readiness.js'
 import { checkCatalog } from '../telemetry/catalog.js'
 import { guardMetrics } from '../telemetry/guard.js'
 import { readPlan, validatePlan } from '../tools/dr-plan.js'
@@ -44,6 +45,11 @@ const wrongPlans: readonly (readonly [string, object, RegExp])[] = [
     'a group twice',
     { partition_groups: [plan.partition_groups[0], plan.partition_groups[0]] },
     /p0 is listed twice/,
+  ],
+  [
+    'a freeze that is a text',
+    { partition_groups: [{ group_id: 'p0', freeze_issued: 'false' }] },
+    /\[0\].freeze_issued must be a boolean/,
   ],
   ['one cluster', { dr_cluster: 'berlin' }, /are the same/],
   ['an epoch that is a text', { target_epoch: '2' }, /target_epoch must be a number/],
@@ -100,4 +106,8 @@ test('an export with a name in _seconds fails, and a catalog has such names as a
       checkCatalog([milliseconds, { ...alias, ...wrong }])
     })
   }
+})
+
+test('99 ready partitions of 100 reach the threshold, and 98 do not', (t) => {
+  t.deepEqual([isEnough(98, 100), isEnough(99, 100)], [false, true])
 })

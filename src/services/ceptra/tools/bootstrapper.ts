@@ -1,5 +1,7 @@
 import { Command } from 'commander'
-import { clientOf } from '../cli/server.js'
+import type { ServerOptions } from '../cli/server.js'
+import { clientOf, ownServer, withServer } from '../cli/server.js'
+import { applyPlan } from './apply-plan.js'
 import { planPods, planPreStop, readSpec } from './pod-plan.js'
 import { readJson, runTool } from './tool.js'
 
@@ -7,16 +9,27 @@ const program = new Command('bootstrapper').description(
   'which pods vote in the control plane, and how one leaves in order',
 )
 
-program
-  .command('plan')
+withServer(program.command('plan'))
   .description('elect voters and learners, and assign partitions')
   .argument('<spec>', 'a JSON file: cp_quorum, partitions, pods')
-  .action((file: string) => {
-    console.log(JSON.stringify(planPods(readSpec(readJson(file))), null, 2))
+  .option(
+    '--apply',
+    'make the cluster so; without a majority this forces a recovery, which can lose events',
+  )
+  .action(async (file: string, options: ServerOptions & { apply?: true }) => {
+    const spec = readSpec(readJson(file))
+    const plan = planPods(spec)
+    if (options.apply) {
+      await applyPlan(spec, plan, {
+        client: clientOf(options),
+        connect: (server) => clientOf({ ...options, server }),
+        say: (line) => process.stderr.write(`bootstrapper: ${line}\n`),
+      })
+    }
+    console.log(JSON.stringify(plan, null, 2))
   })
 
-program
-  .command('pre-stop')
+const preStop = withServer(program.command('pre-stop'), ownServer())
   .description(
     'what a pod does before it stops; without arguments, this node hands over its leaderships at once',
   )
@@ -24,41 +37,24 @@ program
   .argument('[pod]', 'the one that stops')
   .argument('[leader]', 'the one that leads')
   .argument('[epoch]', 'the epoch in force')
-  .option(
-    '--server <url>',
-    'the node that stops',
-    process.env['CEPTRA_SERVER'] ?? 'http://127.0.0.1:26020',
-  )
-  .action(
-    async (
-      spec?: string,
-      pod?: string,
-      leader?: string,
-      epoch?: string,
-      options?: { server: string },
-    ) => {
-      if (spec === undefined) {
-        await handOver(options?.server ?? '')
-        return
-      }
-      if (pod === undefined || leader === undefined || !/^\d+$/.test(epoch ?? '')) {
-        throw new Error('pre-stop takes SPEC POD LEADER EPOCH, the epoch a whole number')
-      }
-      const plan = planPreStop(readSpec(readJson(spec)), { pod, leader, epoch: Number(epoch) })
-      console.log(JSON.stringify(plan, null, 2))
-    },
-  )
+
+preStop.action(async (spec?: string, pod?: string, leader?: string, epoch?: string) => {
+  if (spec === undefined) return handOver(preStop.opts())
+  if (pod === undefined || leader === undefined || !/^\d+$/.test(epoch ?? '')) {
+    throw new Error('pre-stop takes SPEC POD LEADER EPOCH, the epoch a whole number')
+  }
+  const plan = planPreStop(readSpec(readJson(spec)), { pod, leader, epoch: Number(epoch) })
+  console.log(JSON.stringify(plan, null, 2))
+})
 
 await runTool(program)
 
-/** Leaves nothing to do for a node that does not lead. */
-async function handOver(server: string): Promise<void> {
-  const client = clientOf({ server })
-  const { partitions } = await client.state()
-  if (!partitions.some(({ role }) => role === 'leader')) {
-    console.log('this node leads nothing')
-    return
-  }
-  const { leader } = await client.post<{ leader: string }>('/admin/transfer-leader', '')
-  console.log(`${leader} leads now`)
+async function handOver(options: ServerOptions): Promise<void> {
+  const { leaders } = await clientOf(options).post<{ leaders: Record<string, string> }>(
+    '/admin/transfer-leader',
+  )
+  const lines = Object.entries(leaders).map(
+    ([partition, leader]) => `${leader} leads ${partition} now`,
+  )
+  console.log(lines.join('\n') || 'this node leads nothing that another one could')
 }

@@ -1,4 +1,6 @@
 import { CeptraError } from '../errors.js'
+import type { Shape } from './shape.js'
+import { assertShape } from './shape.js'
 
 /** The plan of a cutover from one cluster to another. */
 export interface CutoverPlan {
@@ -19,7 +21,7 @@ export interface CutoverPlan {
 }
 
 /** What a cutover has done: auditors get it with the incident. */
-export interface CutoverReport {
+interface CutoverReport {
   readonly primary_cluster: string
   readonly dr_cluster: string
   readonly fenced_groups: readonly string[]
@@ -28,26 +30,19 @@ export interface CutoverReport {
   readonly reconciled_epoch: number
 }
 
-const fields: Readonly<Record<keyof CutoverPlan, 'string' | 'number' | 'list'>> = {
+const shape: Record<keyof CutoverPlan, Shape> = {
   primary_cluster: 'string',
   dr_cluster: 'string',
-  partition_groups: 'list',
-  wal_shipments: 'list',
-  ingress_routes: 'list',
+  partition_groups: [{ group_id: 'string', freeze_issued: 'boolean' }],
+  wal_shipments: [{ group_id: 'string', verified: 'boolean', last_applied_offset: 'number' }],
+  ingress_routes: ['string'],
   source_epoch: 'number',
   target_epoch: 'number',
 }
 
 /** @throws ERR_PAYLOAD_INVALID naming the field that is missing or of the wrong kind. */
 export function readPlan(value: unknown): CutoverPlan {
-  if (typeof value !== 'object' || value === null) throw refusal('the plan must be a JSON object')
-  const plan = value as Record<string, unknown>
-  for (const [name, kind] of Object.entries(fields)) {
-    const given = plan[name]
-    const isRight = kind === 'list' ? Array.isArray(given) : typeof given === kind
-    if (!isRight)
-      throw refusal(`${name} must be a ${kind}${given === undefined ? '; it is missing' : ''}`)
-  }
+  assertShape(value, shape, 'plan')
   return value as CutoverPlan
 }
 
@@ -60,7 +55,9 @@ export function validatePlan(plan: CutoverPlan): CutoverReport {
   const repeated = groups.find((id, position) => groups.indexOf(id) !== position)
   if (repeated !== undefined) throw refusal(`partition group ${repeated} is listed twice`)
   if (plan.primary_cluster === plan.dr_cluster)
-    throw refusal('primary_cluster and dr_cluster are the same')
+    throw refusal(
+      `primary_cluster and dr_cluster are the same; for a recovery in place the primary is ${plan.dr_cluster}@${plan.source_epoch}`,
+    )
   const open = plan.partition_groups.find(({ freeze_issued: isFrozen }) => !isFrozen)
   if (open !== undefined) {
     throw refusal(

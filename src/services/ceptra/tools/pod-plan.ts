@@ -1,4 +1,5 @@
 import { CeptraError } from '../errors.js'
+import { assertShape } from './shape.js'
 
 /** The pods of a StatefulSet, and what is wanted of them. */
 export interface PodSpec {
@@ -25,10 +26,15 @@ export interface PreStopPlan {
 
 /** @throws ERR_PAYLOAD_INVALID for what is no such spec. */
 export function readSpec(value: unknown): PodSpec {
-  const { cp_quorum: quorum, partitions, pods } = (value ?? {}) as Partial<PodSpec>
-  if (typeof quorum === 'number' && Array.isArray(partitions) && Array.isArray(pods))
-    return value as PodSpec
-  throw new CeptraError('ERR_PAYLOAD_INVALID', 'the spec needs cp_quorum, partitions and pods')
+  const pod = { name: 'string', ordinal: 'number', ready: 'boolean' } as const
+  assertShape(value, { cp_quorum: 'number', partitions: ['string'], pods: [pod] }, 'spec')
+  const spec = value as PodSpec
+  if (spec.cp_quorum > 0 && new Set(spec.pods.map(({ name }) => name)).size === spec.pods.length)
+    return spec
+  throw new CeptraError(
+    'ERR_PAYLOAD_INVALID',
+    'the spec needs a cp_quorum from 1, and each pod once',
+  )
 }
 
 /** The first ready pods vote, all others learn; partitions go round the ready ones.

@@ -1,7 +1,7 @@
-import { setTimeout } from 'node:timers/promises'
-import { listBackup, verifyBackup } from 'clustor'
+import type { BackupContents } from 'clustor'
 import { CeptraError } from '../errors.js'
-import type { NodeState } from '../node/ceptra.js'
+import type { NodeState } from '../node/state.js'
+import { until } from '../waiting.js'
 import type { CutoverPlan } from './dr-plan.js'
 
 /** Logs are shipped every ten seconds. */
@@ -39,25 +39,31 @@ async function untilShipped(
   partitions: NodeState['partitions'],
   place: string,
 ): Promise<void> {
-  const endMs = performance.now() + shippedWithinMs
-  while (performance.now() < endMs) {
+  const { listBackup } = await import('clustor')
+  const isThere = async (): Promise<boolean> => {
     const shipped = await listBackup(place)
-    const isThere = partitions.every(({ name, appliedIndex }) =>
+    return partitions.every(({ name, appliedIndex }) =>
       shipped.some(
         (one) => one.cluster === cluster && one.partition === name && one.lastIndex >= appliedIndex,
       ),
     )
-    if (isThere) return
-    await setTimeout(pauseMs)
   }
+  await until(isThere, shippedWithinMs, pauseMs)
 }
+
+/** The engine takes a while to load, and most calls of the tool do without it. */
+const verifyBackup = async (place: string): Promise<readonly BackupContents[]> =>
+  (await import('clustor')).verifyBackup(place)
 
 /** @throws when a log that the plan calls verified is not there, is damaged, or ends too early. */
 export async function compareShipments(plan: CutoverPlan, place: string): Promise<void> {
   const shipped = await verifyBackup(place)
-  for (const { group_id: group, last_applied_offset: offset } of plan.wal_shipments) {
+  const [primary] = plan.primary_cluster.split('@')
+  // A cold start has nothing to ship.
+  const claimed = plan.wal_shipments.filter((each) => each.verified && each.last_applied_offset > 0)
+  for (const { group_id: group, last_applied_offset: offset } of claimed) {
     const found = shipped.find(
-      ({ cluster, partition }) => cluster === plan.primary_cluster && partition === group,
+      ({ cluster, partition }) => cluster === primary && partition === group,
     )
     const problem =
       found === undefined

@@ -21,7 +21,7 @@ export async function runTool(program: Command): Promise<void> {
 /** @throws naming the file. */
 export function readJson(file: string): unknown {
   try {
-    return JSON.parse(readFileSync(file, 'utf8')) as unknown
+    return JSON.parse(readFileSync(file, 'utf8').trim()) as unknown
   } catch (cause) {
     throw new Error(`${file} cannot be read as JSON: ${messageOf(cause)}`, { cause })
   }

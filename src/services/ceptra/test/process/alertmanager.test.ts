@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
-import { ceptra, end, freePort, startDev } from '../support/run.js'
+import { LocalNode } from '../support/local-node.js'
+import { end, eventually, freePort } from '../support/run.js'
 
 interface Alert {
   readonly labels: Readonly<Record<string, string>>
@@ -30,46 +30,50 @@ workflow:
     - {name: out, type: sink.http, options: {channel: orders, format: alertmanager, url: "${url}"}}
 `
 
-test('a real Alertmanager shows the alert, with a link to its evidence', async (t) => {
-  if (!existsSync('/usr/bin/prometheus-alertmanager')) {
-    t.pass('Alertmanager is not installed here (Debian: apt-get install prometheus-alertmanager)')
-    return
-  }
-  const folder = await mkdtemp(path.join(tmpdir(), 'ceptra-alertmanager-'))
-  const url = `http://127.0.0.1:${await freePort()}`
-  await writeFile(
-    `${folder}/config.yml`,
-    'route: {receiver: nobody}\nreceivers: [{name: nobody}]\n',
-  )
-  await writeFile(`${folder}/orders.yaml`, bundle(url))
-  const alertmanager = spawn(
-    'prometheus-alertmanager',
-    [
-      `--config.file=${folder}/config.yml`,
-      `--storage.path=${folder}/data`,
-      `--web.listen-address=${url.slice(7)}`,
-      '--cluster.listen-address=',
-    ],
-    { stdio: 'ignore' },
-  )
-  const { server, child } = await startDev()
-  t.teardown(async () => {
-    await end(child)
-    await end(alertmanager, 'SIGKILL')
-    await rm(folder, { recursive: true, force: true, maxRetries: 5 })
-  })
+const ifInstalled = existsSync('/usr/bin/prometheus-alertmanager') ? test : test.skip
 
-  const event = JSON.stringify({ id: 'o1', time: Date.now(), shop: 'berlin', amount: 5_000 })
-  await writeFile(`${folder}/events.ndjson`, `${event}\n`)
-  t.is((await ceptra('define', `${folder}/orders.yaml`, '--server', server)).code, 0)
-  t.is((await ceptra('load', `${folder}/events.ndjson`, '--server', server)).code, 0)
+ifInstalled(
+  'a real Alertmanager shows the alert with a link to its evidence, until it ends (needs prometheus-alertmanager)',
+  async (t) => {
+    const folder = await mkdtemp(path.join(tmpdir(), 'ceptra-alertmanager-'))
+    const url = `http://127.0.0.1:${await freePort()}`
+    await writeFile(
+      `${folder}/config.yml`,
+      'route: {receiver: nobody}\nreceivers: [{name: nobody}]\n',
+    )
+    const alertmanager = spawn(
+      'prometheus-alertmanager',
+      [
+        `--config.file=${folder}/config.yml`,
+        `--storage.path=${folder}/data`,
+        `--web.listen-address=${url.slice(7)}`,
+        '--cluster.listen-address=',
+      ],
+      { stdio: 'ignore' },
+    )
+    t.teardown(async () => {
+      await end(alertmanager, 'SIGKILL')
+      await rm(folder, { recursive: true, force: true, maxRetries: 5 })
+    })
 
-  const shown = async (): Promise<Alert[]> =>
-    (await (await fetch(`${url}/api/v2/alerts`)).json()) as Alert[]
-  while ((await shown()).length === 0) await setTimeout(100)
-  const [alert] = await shown()
-  t.deepEqual(alert?.labels, { alertname: 'large_order', bundle: 'orders', shop: 'berlin' })
-  t.deepEqual(alert?.annotations, { amount: '5000' })
-  const evidence = (await (await fetch(alert?.generatorURL ?? '')).json()) as { matched: boolean }
-  t.true(evidence.matched)
-})
+    const event = JSON.stringify({ id: 'o1', time: Date.now(), shop: 'berlin', amount: 5_000 })
+    const { client } = await LocalNode.start(t)
+    await client.define(bundle(url))
+    await client.append([event])
+
+    const shown = async (): Promise<Alert[]> =>
+      (await (await fetch(`${url}/api/v2/alerts`)).json()) as Alert[]
+    await eventually(async () => (await shown().catch(() => [])).length > 0)
+    const [alert] = await shown()
+    t.deepEqual(alert?.labels, { alertname: 'large_order', bundle: 'orders', shop: 'berlin' })
+    t.deepEqual(alert?.annotations, { amount: '5000' })
+    const evidence = (await (await fetch(alert?.generatorURL ?? '')).json()) as { matched: boolean }
+    t.true(evidence.matched)
+
+    await client.define(
+      bundle(url).replace('def_version: 1', 'def_version: 2').replace('> 1000', '> 9000'),
+    )
+    await client.activate('orders')
+    await eventually(async () => (await shown()).length === 0)
+  },
+)

@@ -1,5 +1,9 @@
 import test from 'ava'
-import { SingleNode } from '../support/single.js'
+import { Client } from 'clustor/client'
+import { LocalNode } from '../support/local-node.js'
+import { failures, watchBundle } from '../support/logins.js'
+import { startReceiver } from '../support/receiver.js'
+import { eventually } from '../support/run.js'
 
 interface Answer {
   readonly accepted?: number
@@ -88,9 +92,8 @@ const cases: readonly {
 ]
 
 test('events come in every form that CloudEvents has, and each refusal says why', async (t) => {
-  const node = await SingleNode.start()
-  t.teardown(() => node.remove())
-  const url = `${node.ceptra.url}/append`
+  const node = await LocalNode.start(t)
+  const url = `${node.services.url}/append`
 
   for (const {
     name,
@@ -120,11 +123,40 @@ test('events come in every form that CloudEvents has, and each refusal says why'
   t.is(frozen.status, 409)
   t.like(await frozen.json(), { refused: [{ reason: 'PERMANENT_EPOCH' }] })
   await client.post('/admin/freeze', JSON.stringify({ routes: ['http://127.0.0.1:9'] }))
-  await node.ceptra.onlyPartition.look()
   const sentOn = await fetch(url, { method: 'POST', body: '{}', redirect: 'manual' })
   t.is(sentOn.headers.get('location'), 'http://127.0.0.1:9/append')
   await client.post('/admin/thaw', '')
-  await node.ceptra.onlyPartition.look()
   const thawed = await fetch(url, { method: 'POST', body: JSON.stringify(event('j')) })
   t.like(await thawed.json(), { accepted: 1 })
+})
+
+test('a client of the log cannot write past the routes, and an odd body changes nothing', async (t) => {
+  const { services, client } = await LocalNode.start(t)
+  await using raw = await Client.connect({ endpoints: [services.node.status().clientListen] })
+
+  await t.throwsAsync(raw.propose('p0', Buffer.from('junk')), { message: /POST \/append/ })
+  for (const body of ['null', '5', '{"partiton":"p0"}', '{"routes":["madrid"]}']) {
+    await t.throwsAsync(client.post('/admin/freeze', body), { code: 'ERR_PAYLOAD_INVALID' })
+  }
+  t.like(await client.append(failures(1)), { accepted: 4 })
+})
+
+test('a storm of alerts reaches its sink in order, and not again after a restart', async (t) => {
+  const receiver = await startReceiver()
+  t.teardown(() => receiver.close())
+  const node = await LocalNode.start(t)
+  await node.client.define(watchBundle({ least: 1, url: receiver.url }))
+  const users = Array.from({ length: 900 }, (_, number) => `u${number}`)
+
+  t.like(await node.client.append(failures(1, users)), { fired: 900 })
+  await eventually(async () => (await node.client.state()).partitions[0]?.backlog === 0)
+  await node.close()
+  await node.open()
+  await node.client.append(failures(1, ['last']))
+  await eventually(() => receiver.events.length > 900)
+
+  t.deepEqual(
+    receiver.events.map(({ data }) => data['user']),
+    [...users, 'last'],
+  )
 })

@@ -1,97 +1,82 @@
-import type { ChildProcessByStdio } from 'node:child_process'
-import type { Readable } from 'node:stream'
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
-import { chmod, mkdir, mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
-import { text } from 'node:stream/consumers'
-import { createInterface } from 'node:readline'
+import { readdir } from 'node:fs/promises'
+import { createServer } from 'node:net'
 import test from 'ava'
-import { createIdentities } from '../support/identities.js'
-import { end, freePort, launcher } from '../support/run.js'
+import { portOf } from '../../address.js'
+import { Cluster } from '../support/cluster.js'
+import { eventually } from '../support/run.js'
 
-type Environment = Record<string, string>
+test('an answer that is no feed, or a taken port, ends the boot with the name of the variable', async (t) => {
+  const cluster = await Cluster.prepare(t, { count: 1 })
 
-const folder = await mkdtemp(path.join(tmpdir(), 'ceptra-boot-'))
-const issue = await createIdentities(folder)
-const own = await issue('node', 'n1')
-test.after.always(() => rm(folder, { recursive: true, force: true, maxRetries: 5 }))
+  const { code, stderr } = await cluster.run('n1', 'CEPTRA_CP_FEATURE_PATH=/healthz ceptra start')
+  t.regex(stderr, /healthz is no feature_manifest feed.*CEPTRA_CP_FEATURE_PATH/)
+  t.is(code, 1)
 
-/** The variables of a node that starts. */
-async function environment(): Promise<Environment> {
-  const port = await freePort()
-  return {
-    PATH: process.env['PATH'] ?? '',
-    CEPTRA_ADMIN_BIND: `127.0.0.1:${port}`,
-    CEPTRA_RAFT_BIND: `127.0.0.1:${port + 1}`,
-    CEPTRA_NODE_ID: 'n1',
-    CEPTRA_DATA_DIR: path.join(folder, `data-${port}`),
-    CEPTRA_CONTROL_PLANE_URL: `http://127.0.0.1:${port}`,
-    CEPTRA_TLS_IDENTITY_CERT: `${own}/cert.pem`,
-    CEPTRA_TLS_IDENTITY_KEY: `${own}/key.pem`,
-    CEPTRA_TLS_TRUST_BUNDLE: `${own}/ca.pem`,
+  for (const [offset, name] of [
+    [0, 'ADMIN'],
+    [1, 'RAFT'],
+    [11, 'RAFT'],
+  ] as const) {
+    const port = portOf(cluster.url()) + offset
+    const squatter = createServer().listen(port, '127.0.0.1')
+    await once(squatter, 'listening')
+    const outcome = await cluster.run('n1', 'ceptra start')
+    squatter.close()
+    t.regex(outcome.stderr, new RegExp(`CEPTRA_${name}_BIND: 127.0.0.1:${port} .*EADDRINUSE`))
   }
-}
-
-type Started = ChildProcessByStdio<null, null, Readable>
-
-const start = (env: Environment, ...flags: string[]): Started =>
-  spawn(process.execPath, [launcher, 'start', ...flags], {
-    env,
-    stdio: ['ignore', 'ignore', 'pipe'],
-  })
-
-test('a wrong variable ends the process with a message that names it', async (t) => {
-  const child = start({ ...(await environment()), CEPTRA_CP_FEATURE_PATH: '/healthz' })
-
-  const message = await text(child.stderr)
-
-  t.regex(message, /healthz is no feature_manifest feed/)
-  t.is(child.exitCode ?? ((await once(child, 'exit')) as [number])[0], 1)
 })
 
-test('a taken port is named', async (t) => {
-  const first = await environment()
-  const child = start(first)
-  t.teardown(() => end(child))
-  await started(child)
+test('a node is alive but not ready until its control plane answers, and keeps its files where the variables say', async (t) => {
+  const cluster = await Cluster.prepare(t, { count: 2 })
+  const [wal, snapshots] = [`${cluster.folder}/volume-1`, `${cluster.folder}/volume-2`]
+  const env = {
+    CEPTRA_CONTROL_PLANE_URL: cluster.url('n2'),
+    CEPTRA_WAL_DIR: wal,
+    CEPTRA_SNAPSHOT_DIR: snapshots,
+  }
+  const reasons = () =>
+    cluster
+      .client('n1')
+      .state()
+      .then(
+        (state) => state.reasons.join(),
+        () => '',
+      )
 
-  const second = start({ ...first, CEPTRA_DATA_DIR: `${folder}/second` })
-  const message = await text(second.stderr)
+  cluster.spawn('n1', { peers: ['n1'], env })
+  await eventually(async () => (await reasons()) === 'placement_feed_stale')
+  t.is((await fetch(`${cluster.url()}/healthz`)).status, 200)
+  const probe = await fetch(`${cluster.url()}/readyz`)
+  t.is(probe.status, 503)
+  t.like(await probe.json(), { ready: false, threshold: 0.99, partitions: { p0: { ready: true } } })
+  await cluster.startNodes(['n2'], { peers: [] })
+  await cluster.ready('n1')
 
-  t.regex(message, new RegExp(`EADDRINUSE|${first['CEPTRA_RAFT_BIND'] ?? ''}`))
+  await cluster.must(
+    'n1',
+    'clustor snapshot create --partition p0 --endpoints unix:$CEPTRA_DATA_DIR/admin.sock',
+  )
+  const filesIn = async (folder: string) => (await readdir(folder, { recursive: true })).join('\n')
+  t.regex(await filesIn(wal), /^p0.*durability\.log$/m)
+  t.regex(await filesIn(snapshots), /^p0.*manifest/m)
+  t.notRegex(await filesIn(cluster.folder), /\.write_probe/)
+
+  await cluster.kill('n2')
+  await eventually(() => (cluster.said['n1'] ?? '').includes('kind=feed_stale feed=placement'))
+  t.is(await reasons(), 'placement_feed_stale')
+  t.regex(
+    await (await fetch(`${cluster.url()}/metrics`)).text(),
+    /^clustor_feed_staleness_ms\{feed="placement"\} [3-9]\d{4}$/m,
+  )
 })
 
-test('a node keeps its log and snapshots where the variables say, and is ready once its feeds were read', async (t) => {
-  const env: Environment = {
-    ...(await environment()),
-    CEPTRA_WAL_DIR: `${folder}/volume-1`,
-    CEPTRA_SNAPSHOT_DIR: `${folder}/volume-2`,
-  }
-  await mkdir(`${folder}/volume-1`)
-  await chmod(`${folder}/volume-1`, 0o755)
-  const child = start(env)
-  t.teardown(() => end(child))
-  await started(child)
-  const url = `http://${env['CEPTRA_ADMIN_BIND'] ?? ''}`
+test('a node that waits for its peers says so, and ends at a signal', async (t) => {
+  const cluster = await Cluster.prepare(t, { count: 2 })
 
-  while ((await fetch(`${url}/readyz`)).status !== 200)
-    await new Promise((resolve) => setTimeout(resolve, 100))
-  t.true(existsSync(`${folder}/volume-1/p0/durability.log`))
-  t.false(existsSync(`${folder}/volume-1/.write_probe`))
-  const metrics = await (await fetch(`${url}/metrics`)).text()
-  t.regex(metrics, /clustor_feed_staleness_ms\{feed="placement"\} \d+/)
-  t.notRegex(metrics, /_seconds(\{|\s)/)
-  const routing = (await (await fetch(`${url}/routing`)).json()) as { partition_id: string }[]
-  t.is(routing[0]?.partition_id, 'p0')
+  cluster.spawn('n1')
+  await eventually(() => (cluster.said['n1'] ?? '').includes('n2 did not'))
+
+  t.is((await fetch(`${cluster.url()}/readyz`)).status, 503)
+  t.is(await cluster.kill('n1', 'SIGINT'), 0)
 })
-
-async function started(child: Started): Promise<void> {
-  const lines = createInterface({ input: child.stderr })
-  for (;;) {
-    const [line] = (await once(lines, 'line')) as [string]
-    if (line.includes('kind=started')) return
-  }
-}

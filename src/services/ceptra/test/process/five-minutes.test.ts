@@ -1,5 +1,5 @@
 import test from 'ava'
-import { ceptra, end, startDev } from '../support/run.js'
+import { end, run as shell, startDev } from '../support/run.js'
 
 interface Explained {
   readonly confirmed: boolean
@@ -10,7 +10,7 @@ test('the first five minutes: one alert for a week of earthquakes, and the three
   const { server, child } = await startDev()
   t.teardown(() => end(child))
   const run = async (...flags: string[]): Promise<string> => {
-    const { code, stdout, stderr } = await ceptra(...flags, '--server', server)
+    const { code, stdout, stderr } = await shell(`ceptra ${flags.join(' ')} --server ${server}`)
     t.is(code, 0, stderr)
     return stdout
   }

@@ -63,43 +63,45 @@ function makeSamples(): Sample[] {
   return samples
 }
 
-test('values are those of a real Prometheus, for every function, aggregation and matcher', async (t) => {
-  if (!existsSync('/usr/bin/prometheus')) {
-    t.pass('Prometheus is not installed here (Debian: apt-get install prometheus)')
-    return
-  }
-  const samples = makeSamples()
-  const prometheus = await startPrometheus(openMetrics(samples))
-  t.teardown(() => prometheus.close())
-  const moments = [10, 37, 61, 119].map((minutes) => startMs + minutes * 60_000)
+const ifInstalled = existsSync('/usr/bin/prometheus') ? test : test.skip
 
-  let compared = 0
-  for (const text of queries) {
-    const query = parseQuery(text)
-    const lanes = new Lanes(query, labels, new Map())
-    for (const { metric, values, timeMs, value } of samples) {
-      if (metric === query.range.metric) lanes.add(values, timeMs, value, -Infinity)
-    }
-    for (const moment of moments) {
-      const atMs = paneEnd(paneOf(moment, lanes.window.paneMs), lanes.window.paneMs)
-      const expected = await ask(prometheus.server, text, atMs)
-      // topk keeps the labels of the series that it leaves a value.
-      const keyOf = (values: LabelValues): string =>
-        query.aggregation === 'topk' ? values.join() : lanes.keyOf(values)
-      const wanted = new Map(expected.map(({ values, value }) => [keyOf(values), value]))
-      const actual = valuesOf(lanes, { query, samples, atMs, keyOf })
-      t.deepEqual([...actual.keys()].sort(), [...wanted.keys()].sort(), text)
-      const tolerance = query.range.fn === 'quantile_over_time' ? 4e-3 : 1e-13
-      for (const [lane, value] of actual) {
-        const other = wanted.get(lane) ?? Number.NaN
-        const isEqual = Math.abs(value - other) <= tolerance * Math.abs(other)
-        t.true(isEqual, `${text} ${lane}: ${value} is not ${other}`)
-        compared++
+ifInstalled(
+  'values are those of a real Prometheus, for every function, aggregation and matcher (needs prometheus)',
+  async (t) => {
+    const samples = makeSamples()
+    const prometheus = await startPrometheus(openMetrics(samples))
+    t.teardown(() => prometheus.close())
+    const moments = [10, 37, 61, 119].map((minutes) => startMs + minutes * 60_000)
+
+    let compared = 0
+    for (const text of queries) {
+      const query = parseQuery(text)
+      const lanes = new Lanes(query, labels, new Map())
+      for (const { metric, values, timeMs, value } of samples) {
+        if (metric === query.range.metric) lanes.add(values, timeMs, value, -Infinity)
+      }
+      for (const moment of moments) {
+        const atMs = paneEnd(paneOf(moment, lanes.window.paneMs), lanes.window.paneMs)
+        const expected = await ask(prometheus.server, text, atMs)
+        // topk keeps the labels of the series that it leaves a value.
+        const keyOf = (values: LabelValues): string =>
+          query.aggregation === 'topk' ? values.join() : lanes.keyOf(values)
+        const wanted = new Map(expected.map(({ values, value }) => [keyOf(values), value]))
+        const actual = valuesOf(lanes, { query, samples, atMs, keyOf })
+        t.deepEqual([...actual.keys()].sort(), [...wanted.keys()].sort(), text)
+        const tolerance = query.range.fn === 'quantile_over_time' ? 4e-3 : 1e-13
+        for (const [lane, value] of actual) {
+          const other = wanted.get(lane) ?? Number.NaN
+          const isEqual = Math.abs(value - other) <= tolerance * Math.abs(other)
+          t.true(isEqual, `${text} ${lane}: ${value} is not ${other}`)
+          compared++
+        }
       }
     }
-  }
-  t.true(compared > 500, `${compared} values were compared`)
-})
+    t.log(`${compared} values of ${queries.length} queries`)
+    t.true(compared > 500, `${compared} values were compared`)
+  },
+)
 
 interface Reading {
   readonly query: Query
@@ -110,7 +112,7 @@ interface Reading {
 
 function valuesOf(lanes: Lanes, { query, samples, atMs, keyOf }: Reading): Map<string, number> {
   const found = new Map<string, number>()
-  for (const { values } of samples) {
+  for (const values of new Set(samples.map((sample) => sample.values))) {
     const value = lanes.read(query, values, atMs)
     if (value !== undefined) found.set(keyOf(values), value)
   }

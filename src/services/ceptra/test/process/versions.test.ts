@@ -4,8 +4,9 @@ import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
 import type { ComparisonResult } from '../../explain/comparison.js'
-import { packageFolder } from '../support/run.js'
-import { SingleNode } from '../support/single.js'
+import { failures, watchBundle } from '../support/logins.js'
+import { eventually, freePort, packageFolder } from '../support/run.js'
+import { LocalNode } from '../support/local-node.js'
 
 const clustor = path.dirname(createRequire(import.meta.url).resolve('clustor/package.json'))
 const quakes = readFileSync(`${packageFolder}examples/quakes.yaml`, 'utf8')
@@ -17,11 +18,19 @@ const version = (number: number, least: number): string =>
     .replace('def_version: 1', `def_version: ${number}`)
     .replace('.value >= 3', `.value >= ${least}`)
 
+const shortLog = {
+  snapshotLogBytes: 65_536,
+  logKeepBytes: 0,
+  retainLogMs: 0,
+  retainLogBytes: 0,
+  segmentBytes: 131_072,
+  payloadBytesMax: 65_536,
+}
+
 const timeOf = (line: string): number => (JSON.parse(line) as { time: number }).time
 
 test('a new version is tried on the log, reads it, and takes over without repeating what is known', async (t) => {
-  const node = await SingleNode.start()
-  t.teardown(() => node.remove())
+  const node = await LocalNode.start(t)
   const { client } = node
   t.is((await client.define(quakes)).state, 'active')
   // Up to a few minutes after the alert, which then goes on.
@@ -49,6 +58,13 @@ test('a new version is tried on the log, reads it, and takes over without repeat
       ['resolved', 3],
     ],
   )
+  const ended = (await client.events(1))[0]?.event.id ?? ''
+  t.like(
+    await client.why(ended),
+    { confirmed: true, contributionCount: 3 },
+    'the end of an alert leads to its beginning',
+  )
+  t.is((await client.define(version(3, 40))).state, 'active', 'the same text again changes nothing')
   await t.throwsAsync(client.define(version(3, 5)), { message: /version 3 of quakes is in force/ })
   await t.throwsAsync(client.define('bundle: {name: x}\nworkflow: {}'), {
     message: /line 2: .*source.events/,
@@ -56,21 +72,14 @@ test('a new version is tried on the log, reads it, and takes over without repeat
 })
 
 test('a node whose log was cut starts from its snapshot: events are known, alerts are there', async (t) => {
-  const bytes = {
-    snapshotLogBytes: 65_536,
-    logKeepBytes: 0,
-    segmentBytes: 131_072,
-    payloadBytesMax: 65_536,
-  }
-  const node = await SingleNode.start(bytes)
-  t.teardown(() => node.remove())
+  const node = await LocalNode.start(t, shortLog)
   await node.client.define(quakes)
   for (let from = 0; from < events.length; from += 100) {
     await node.client.append(events.slice(from, from + 100))
   }
   const before = await node.client.events(9)
   const alertIndex = before[0]?.index ?? 0
-  for (let round = 0; node.ceptra.onlyPartition.status.firstIndex <= alertIndex; round++) {
+  for (let round = 0; node.services.partitions.get('p0').status.firstIndex <= alertIndex; round++) {
     await node.client.append(
       events.slice(0, 100).map((line) => line.replace('"id": "', `"id": "${round}-`)),
     )
@@ -85,4 +94,54 @@ test('a node whose log was cut starts from its snapshot: events are known, alert
   await t.throwsAsync(node.client.why(before[0]?.event.id ?? ''), {
     message: /is gone: the log begins at/,
   })
+})
+
+test('an activation that was decided is carried out after a restart, and one that was not can be given up', async (t) => {
+  const node = await LocalNode.start(t)
+  const barriers = () => node.services.node.control.barriers()
+  t.like(await node.client.post('/v1/backtest', quakes), { events: 0 })
+  await node.client.define(quakes)
+  await node.client.append(events)
+  await node.client.define(version(2, 2))
+  await node.client.post('/v1/abort', 'quakes')
+  t.deepEqual(barriers(), [])
+  await t.throwsAsync(node.client.activate('quakes'), { message: /version 1 is in force/ })
+
+  await node.client.define(version(2, 4))
+  await eventually(() => barriers()[0]?.state === 'Ready')
+  for (const barrier of barriers()) await node.services.node.control.passBarrier(barrier)
+  await node.close()
+  await node.open()
+
+  await eventually(() => node.services.partitions.get('p0').view.bundles[0]?.version === 2)
+  await eventually(() => barriers().length === 0)
+})
+
+test('a replica whose log begins too late for a new version takes a copy from the others', async (t) => {
+  const member = async () => {
+    const port = await freePort()
+    return { listen: `127.0.0.1:${port}`, clientListen: `127.0.0.1:${port + 1}` }
+  }
+  const members = { n1: await member(), n2: await member(), n3: await member() }
+  const [first, , short] = await Promise.all([
+    LocalNode.start(t, { members, nodeId: 'n1' }),
+    LocalNode.start(t, { members, nodeId: 'n2' }),
+    LocalNode.start(t, { members, nodeId: 'n3', ...shortLog }),
+  ])
+  const { client } = first
+  const { index = 0 } = await client.append(failures(10))
+  while (short.services.partitions.get('p0').status.firstIndex <= index)
+    await client.append(failures(50))
+
+  t.regex((await client.define(watchBundle())).warnings.join(), /windows lack older events/)
+  await short.close()
+  t.deepEqual((await client.define(watchBundle({ version: 2 }))).warnings, [])
+  await client.activate('watch')
+  await short.open()
+  await eventually(() => short.services.partitions.find('p0')?.view.bundles[0]?.version === 2)
+
+  t.regex(short.said.join(), /takes a copy from the others/)
+  const { indexes } = await client.post<{ indexes: { p0: number } }>('/v1/digest')
+  const digestOf = ({ services }: LocalNode) => services.partitions.get('p0').digestAt(indexes.p0)
+  t.is(await digestOf(short), await digestOf(first))
 })

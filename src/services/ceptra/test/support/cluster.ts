@@ -1,90 +1,172 @@
 import type { ChildProcess } from 'node:child_process'
 import { spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { createInterface } from 'node:readline'
-import { CeptraClient } from '../../client.js'
-import { end, freePort, launcher } from './run.js'
+import type { ExecutionContext } from 'ava'
+import { clientOf } from '../../cli/server.js'
+import type { CeptraClient } from '../../client.js'
+import { createIdentities, issueForeign } from './identities.js'
+import type { Environment, Outcome } from './run.js'
+import { end, eventually, freePort, launcher, run } from './run.js'
 
-const names = ['n1', 'n2', 'n3'] as const
-export type NodeName = (typeof names)[number]
+interface ClusterOptions {
+  readonly name?: string
+  /** Of the nodes `n1`, `n2`, …; three unless said. */
+  readonly count?: number
+  /** Certificates with SPIFFE names as a service mesh gives them, and TLS on the admin ports. */
+  readonly isForeign?: boolean
+  readonly env?: Environment
+}
 
-/** Three real processes that tests kill and start again. */
+/** Real processes, started with the variables of the runbook, that tests kill and start again. */
 export class Cluster {
-  readonly #folder: string
-  readonly #ports: ReadonlyMap<NodeName, number>
-  readonly #children = new Map<NodeName, ChildProcess>()
+  readonly folder: string
+  /** What each node has written to standard error. */
+  readonly said: Record<string, string> = {}
+  readonly #nodes: ReadonlyMap<string, Environment>
+  readonly #children = new Map<string, ChildProcess>()
 
-  static async start(): Promise<Cluster> {
+  /** Makes certificates and variables, and starts nothing. */
+  static async prepare(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
+    const { name, count = 3, isForeign = false, env } = options
     const folder = await mkdtemp(path.join(tmpdir(), 'ceptra-cluster-'))
-    const port = await freePort()
-    const cluster = new Cluster(folder, new Map(names.map((name, at) => [name, port + 3 * at])))
-    await Promise.all(names.map((name) => cluster.startNode(name)))
+    const issue = isForeign ? null : await createIdentities(folder, name)
+    const nodes = new Map<string, Environment>()
+    while (nodes.size < count) {
+      const node = `n${nodes.size + 1}`
+      const own = await (issue?.('node', node) ?? issueForeign(folder, node))
+      const port = await freePort()
+      nodes.set(node, {
+        ...(isForeign ? { CEPTRA_NODE_ID: node, CEPTRA_ADVERTISE_HOST: '127.0.0.1' } : {}),
+        CEPTRA_ADMIN_BIND: `${isForeign ? '0.0.0.0' : '127.0.0.1'}:${port}`,
+        CEPTRA_RAFT_BIND: `127.0.0.1:${port + 1}`,
+        CEPTRA_CONTROL_PLANE_URL: `${isForeign ? 'https' : 'http'}://127.0.0.1:${port}`,
+        CEPTRA_DATA_DIR: `${folder}/${node}`,
+        CEPTRA_TLS_IDENTITY_CERT: `${own}/cert.pem`,
+        CEPTRA_TLS_IDENTITY_KEY: `${own}/key.pem`,
+        CEPTRA_TLS_TRUST_BUNDLE: `${own}/ca.pem`,
+        ...env,
+      })
+    }
+    const cluster = new Cluster(folder, nodes)
+    t.teardown(async () => {
+      if (!t.passed) t.log(Object.entries(cluster.said).flat().join('\n'))
+      await Promise.all(cluster.names.map((node) => cluster.kill(node)))
+      await rm(folder, { recursive: true, force: true, maxRetries: 5 })
+    })
     return cluster
   }
 
-  private constructor(folder: string, ports: ReadonlyMap<NodeName, number>) {
-    this.#folder = folder
-    this.#ports = ports
+  static async start(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
+    const cluster = await Cluster.prepare(t, options)
+    await cluster.startNodes(cluster.names)
+    return cluster
   }
 
-  get urls(): string[] {
-    return names.map((name) => this.url(name))
+  private constructor(folder: string, nodes: ReadonlyMap<string, Environment>) {
+    this.folder = folder
+    this.#nodes = nodes
   }
 
-  url(name: NodeName): string {
-    return `http://127.0.0.1:${this.#ports.get(name) ?? 0}`
+  get names(): string[] {
+    return [...this.#nodes.keys()]
   }
 
-  client(): CeptraClient {
-    return new CeptraClient(this.urls)
+  env(name = 'n1'): Environment {
+    return this.#nodes.get(name) ?? {}
   }
 
-  /** Starts a node and resolves when it answers. */
-  async startNode(name: NodeName): Promise<void> {
-    const addressOf = (port = 0): string => `127.0.0.1:${port}`
-    const members = [...this.#ports].map(
-      ([member, port]) => `${member}=${addressOf(port + 1)}/${addressOf(port + 2)}`,
+  url(name = 'n1'): string {
+    return this.env(name)['CEPTRA_CONTROL_PLANE_URL'] ?? ''
+  }
+
+  /** For one node, or for all. */
+  client(name?: string): CeptraClient {
+    const server = (name === undefined ? this.names : [name]).map((each) => this.url(each)).join()
+    return clientOf({
+      server,
+      identity: path.dirname(this.env(name)['CEPTRA_TLS_IDENTITY_CERT'] ?? ''),
+    })
+  }
+
+  /** Runs a command as on the machine of a node, in the folder of the cluster. */
+  run(name: string, command: string): Promise<Outcome> {
+    return run(command, { env: this.env(name), cwd: this.folder })
+  }
+
+  /** The same for one that must succeed. @returns its output. */
+  async must(name: string, command: string): Promise<string> {
+    const { code, stdout, stderr } = await this.run(name, command)
+    if (code !== 0) throw new Error(`${command} ended with ${code}: ${stdout}${stderr}`)
+    return stdout
+  }
+
+  write(file: string, content: string | object): Promise<void> {
+    return writeFile(
+      path.join(this.folder, file),
+      typeof content === 'string' ? content : JSON.stringify(content),
     )
-    const child = spawn(
-      process.execPath,
-      [
-        launcher,
-        'dev-node',
-        `--node=${name}`,
-        `--members=${members.join(',')}`,
-        `--data-dir=${path.join(this.#folder, name)}`,
-        `--admin-bind=${addressOf(this.#ports.get(name))}`,
-      ],
-      { stdio: ['pipe', 'ignore', 'pipe'] },
+  }
+
+  /** @param options.peers the nodes that it is told of; without any it is standalone. */
+  spawn(name: string, { peers = this.names, env = {} } = {}): void {
+    const addresses = peers.map((peer) => `${peer}=${this.env(peer)['CEPTRA_RAFT_BIND'] ?? ''}`)
+    const flags = [
+      launcher,
+      'start',
+      '--end-with-stdin',
+      `--role=${peers.length === 0 ? 'standalone' : 'auto'}`,
+    ]
+    const child = spawn(process.execPath, flags, {
+      env: { ...this.env(name), CEPTRA_PEER_RAFT_ADDRS: addresses.join(), ...env },
+    })
+    child.stderr.on(
+      'data',
+      (text: Buffer) => (this.said[name] = `${this.said[name] ?? ''}${String(text)}`),
     )
     this.#children.set(name, child)
-    const lines = createInterface({ input: child.stderr })
-    for (;;) {
-      const [line] = (await once(lines, 'line')) as [string]
-      if (line.includes('kind=started')) return
-    }
   }
 
-  /** SIGKILL: nothing is flushed, nobody is told. */
-  async kill(name: NodeName): Promise<void> {
+  /** Starts nodes, and resolves when they are ready. */
+  async startNodes(
+    names: readonly string[],
+    options?: Parameters<Cluster['spawn']>[1],
+  ): Promise<void> {
+    for (const name of names) this.spawn(name, options)
+    for (const name of names) await this.ready(name)
+  }
+
+  ready(name: string): Promise<void> {
+    return eventually(() =>
+      this.client(name)
+        .get('/readyz')
+        .then(
+          () => true,
+          () => false,
+        ),
+    )
+  }
+
+  /** @returns the exit code. */
+  async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
     const child = this.#children.get(name)
-    if (child !== undefined) await end(child, 'SIGKILL')
+    if (child !== undefined) await end(child, signal)
+    return child?.exitCode ?? null
   }
 
-  async leader(): Promise<NodeName> {
-    for (;;) {
-      const { partitions } = await this.client().state()
-      const leader = names.find((name) => name === partitions[0]?.leader)
-      if (leader !== undefined) return leader
-      await new Promise((resolve) => setTimeout(resolve, 50))
-    }
+  /** The node that leads `p0`. */
+  async leader(): Promise<string> {
+    let leader = ''
+    await eventually(
+      async () => (leader = (await this.client().state()).partitions[0]?.leader ?? '') !== '',
+    )
+    return leader
   }
 
-  async stop(): Promise<void> {
-    await Promise.all(names.map((name) => this.kill(name)))
-    await rm(this.#folder, { recursive: true, force: true, maxRetries: 5 })
+  /** How many events a node has taken in all its partitions. */
+  async taken(name?: string): Promise<number> {
+    const { partitions } = await this.client(name).state()
+    return partitions.reduce((sum, { taken }) => sum + taken, 0)
   }
 }

@@ -1,8 +1,10 @@
 import path from 'node:path'
+import { hostOf, isHttpUrl, portOf } from '../address.js'
+import { feedNames, pathVariables } from '../cluster/feed-schemas.js'
+import type { FeedSource } from '../cluster/feeds.js'
 import { CeptraError } from '../errors.js'
-import type { FeedSource } from './feeds.js'
 
-/** Every variable of a node, once: what it is for, and its default. docs/operations.md repeats the table; a test compares them. */
+/** Every variable of a node, once: what it is for, and its default. docs/operational_runbook.md repeats the table; a test compares them. */
 export const variables = {
   CEPTRA_ADMIN_BIND: { default: '127.0.0.1:26020', help: 'where the node answers HTTP' },
   CEPTRA_RAFT_BIND: { default: '127.0.0.1:26021', help: 'where the node listens for the others' },
@@ -45,12 +47,16 @@ export const variables = {
   },
   CEPTRA_RAFT_CLIENT_BACKOFF_MS: { default: '50', help: 'the first pause before a new connection' },
   CEPTRA_NODE_ID: {
-    default: 'the advertised host',
+    default: 'the name in the certificate, else the advertised host',
     help: 'the name of the node, the same for ever',
   },
   CEPTRA_PEER_RAFT_ADDRS: {
     default: 'none',
     help: 'the other nodes: id=host:port, with commas between them',
+  },
+  CEPTRA_PARTITIONS: {
+    default: '1',
+    help: 'how many partitions the cluster has, the same on every node and for ever',
   },
 } as const
 export type VariableName = keyof typeof variables
@@ -75,8 +81,9 @@ export interface Settings {
     readonly attempts: number
     readonly backoffMs: number
   }
-  readonly nodeId: string
-  /** Raft addresses by node, this one among them. */
+  readonly nodeId: string | null
+  readonly partitionCount: number
+  /** Raft addresses by node; this one may be among them. */
   readonly peers: Readonly<Record<string, string>>
 }
 
@@ -100,13 +107,23 @@ export function readSettings(
   }
   const feeds = standalone ? null : readFeeds(read)
   const raftClient = {
-    timeoutMs: read.count('CEPTRA_RAFT_CLIENT_TIMEOUT_MS'),
-    attempts: read.count('CEPTRA_RAFT_CLIENT_RETRY_ATTEMPTS'),
-    backoffMs: read.count('CEPTRA_RAFT_CLIENT_BACKOFF_MS'),
+    timeoutMs: read.count('CEPTRA_RAFT_CLIENT_TIMEOUT_MS', 50, 60_000),
+    attempts: read.count('CEPTRA_RAFT_CLIENT_RETRY_ATTEMPTS', 1, 100),
+    backoffMs: read.count('CEPTRA_RAFT_CLIENT_BACKOFF_MS', 1, 60_000),
   }
   const dataDir = path.resolve(read.text('CEPTRA_DATA_DIR'))
   const advertiseHost = read.optional('CEPTRA_ADVERTISE_HOST') ?? hostOf(adminBind)
-  const nodeId = read.optional('CEPTRA_NODE_ID') ?? advertiseHost
+  const nodeId = read.optional('CEPTRA_NODE_ID') ?? null
+  if (nodeId !== null && !namePattern.test(nodeId)) {
+    throw read.refusal(
+      'CEPTRA_NODE_ID',
+      'must be up to 63 letters, digits, dots, dashes or underscores',
+    )
+  }
+  const peers = readPeers(read)
+  if (standalone && Object.keys(peers).some((name) => name !== nodeId)) {
+    throw read.refusal('CEPTRA_PEER_RAFT_ADDRS', 'must name no other node with --role=standalone')
+  }
   return {
     adminBind,
     raftBind,
@@ -122,13 +139,18 @@ export function readSettings(
     backupTo: read.optional('CEPTRA_BACKUP_TO') ?? null,
     raftClient,
     nodeId,
-    peers: { ...readPeers(read), [nodeId]: `${advertiseHost}:${portOf(raftBind)}` },
+    partitionCount: read.count('CEPTRA_PARTITIONS', 1, partitionsMax),
+    peers,
   }
 }
 
-export const hostOf = (address: string): string => address.slice(0, address.lastIndexOf(':'))
-export const portOf = (address: string): number =>
-  Number(address.slice(address.lastIndexOf(':') + 1))
+/** Clients of the log, such as the command `clustor`, have the tenth port after that of the nodes. */
+export const clientAddressOf = (raft: string): string => `${hostOf(raft)}:${portOf(raft) + 10}`
+
+/** Each has a thread on every node. */
+export const partitionsMax = 64
+
+const namePattern = /^[A-Za-z0-9][\w.-]{0,62}$/
 
 class Reader {
   readonly #environment: Environment
@@ -157,14 +179,15 @@ class Reader {
   address(name: VariableName): string {
     const value = this.text(name)
     const [, host, port] = /^(\[[^\]]+\]|[^:\s]+):(\d+)$/.exec(value) ?? []
-    if (host === undefined || Number(port) > 65_535) throw this.refusal(name, 'must be host:port')
+    if (host === undefined || Number(port) < 1 || Number(port) > 65_535)
+      throw this.refusal(name, 'must be host:port')
     return value
   }
 
-  count(name: VariableName): number {
+  count(name: VariableName, least: number, most: number): number {
     const value = Number(this.text(name))
-    if (Number.isSafeInteger(value) && value > 0) return value
-    throw this.refusal(name, 'must be a whole number from 1')
+    if (Number.isSafeInteger(value) && value >= least && value <= most) return value
+    throw this.refusal(name, `must be a whole number from ${least} to ${most}`)
   }
 
   refusal(name: VariableName, rule: string): CeptraError {
@@ -174,7 +197,7 @@ class Reader {
 
 function readFeeds(read: Reader): FeedSource {
   const url = read.required('CEPTRA_CONTROL_PLANE_URL')
-  if (!/^https?:\/\//.test(url) || !URL.canParse(url)) {
+  if (!isHttpUrl(url)) {
     throw read.refusal('CEPTRA_CONTROL_PLANE_URL', 'must begin with http:// or https://')
   }
   const feedPath = (name: VariableName): string => {
@@ -182,15 +205,8 @@ function readFeeds(read: Reader): FeedSource {
     if (value.startsWith('/')) return value
     throw read.refusal(name, 'must begin with /')
   }
-  return {
-    url,
-    paths: {
-      placement: feedPath('CEPTRA_CP_ROUTING_PATH'),
-      feature_manifest: feedPath('CEPTRA_CP_FEATURE_PATH'),
-      warmup: feedPath('CEPTRA_CP_WARMUP_PATH'),
-      activation_barrier: feedPath('CEPTRA_CP_ACTIVATION_PATH'),
-    },
-  }
+  const paths = feedNames.map((name) => [name, feedPath(pathVariables[name])])
+  return { url, paths: Object.fromEntries(paths) as FeedSource['paths'] }
 }
 
 function readSpiffe(read: Reader): string | null {
@@ -205,7 +221,7 @@ function readPeers(read: Reader): Record<string, string> {
   return Object.fromEntries(
     entries.map((entry) => {
       const [, id, address] = /^([^=]+)=(\S+:\d+)$/.exec(entry.trim()) ?? []
-      if (id !== undefined && address !== undefined) return [id, address]
+      if (id !== undefined && namePattern.test(id) && address !== undefined) return [id, address]
       throw read.refusal('CEPTRA_PEER_RAFT_ADDRS', `must be id=host:port, …; "${entry}" is not`)
     }),
   )

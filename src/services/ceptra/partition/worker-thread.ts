@@ -15,6 +15,7 @@ Error.stackTraceLimit = 0
 
 const { name } = workerData as { name: string }
 let partition = new Partition(name)
+let restoring: Uint8Array[] = []
 let evidence: Evidence | null = null
 let comparison: Comparison | null = null
 
@@ -31,18 +32,27 @@ const calls: Calls = {
       }
     }),
 
-  replay: ({ bundle, entries }) =>
-    entries
-      .map(({ index, payload }) => partition.replay(bundle, decodeEntry(payload), index))
-      .at(-1) ?? false,
+  replay: ({ bundle, from, entries }) =>
+    partition.staged.get(bundle)?.next === from &&
+    !entries.some(({ index, payload }) => partition.replay(bundle, decodeEntry(payload), index)),
 
   query: ({ what, argument }) => queries[what](partition, argument as never),
 
-  save: () => [...encodeState(partition)],
+  save: () => encodeState(partition).flatMap(chunksOf),
 
-  restore: (lines) => {
+  beginRestore: () => {
+    restoring = []
+    return null
+  },
+
+  restore: (chunk) => {
+    restoring.push(chunk)
+    return null
+  },
+
+  endRestore: () => {
     const restored = new Partition(name)
-    decodeState(restored, lines)
+    decodeState(restored, restoring.splice(0))
     partition = restored
     return null
   },
@@ -53,7 +63,7 @@ const calls: Calls = {
   },
 
   compare: (versions) => {
-    comparison = new Comparison(name, versions)
+    comparison = new Comparison(versions.partition, versions)
     return null
   },
 
@@ -66,6 +76,15 @@ const calls: Calls = {
 
   explain: (entries) => evidence?.take(entries) ?? null,
 }
+
+const chunkBytes = 1024 * 1024
+
+/** Copies with memory of their own, which moves to the other thread without another copy. */
+const chunksOf = (part: Uint8Array): Uint8Array<ArrayBuffer>[] =>
+  Array.from(
+    { length: Math.ceil(part.length / chunkBytes) },
+    (_, at) => new Uint8Array(part.subarray(at * chunkBytes, (at + 1) * chunkBytes)),
+  )
 
 /** Digests that somebody may still ask for. */
 const digestsMax = 100
@@ -91,5 +110,9 @@ parentPort?.on('message', ({ id, call, argument }: Request) => {
   } catch (error) {
     reply = { id, fault: messageOf(error) }
   }
-  parentPort?.postMessage(reply)
+  const moved = call === 'save' ? (reply.result as ReturnType<Calls['save']> | undefined) : []
+  parentPort?.postMessage(
+    reply,
+    moved?.map(({ buffer }) => buffer),
+  )
 })

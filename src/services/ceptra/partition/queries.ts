@@ -1,20 +1,12 @@
 import type { Mark } from '../engine/marks.js'
-import type { Derived } from '../engine/outbox.js'
 import type { Partition } from '../engine/partition.js'
 import type { Pipeline } from '../engine/pipeline.js'
-import type { Sink } from '../language/bundle.js'
-
-/** A sink with the events that it does not have yet. */
-export interface Delivery {
-  /** `bundle/phase`. */
-  readonly key: string
-  readonly sink: Sink
-  readonly events: readonly Derived[]
-  readonly backlog: number
-}
+import { bundleId, compileBundle } from '../language/bundle.js'
 
 /** A bundle as its partition has it. */
 export interface BundleStatus {
+  /** Names its text, as barriers and warm-ups do. */
+  readonly id: string
   readonly name: string
   readonly version: number
   readonly rules: number
@@ -33,15 +25,14 @@ export const queries = {
     appliedIndex: partition.appliedIndex,
     waiting: partition.waiting,
     frozen: partition.intake.frozen,
-    epoch: partition.epoch,
+    lastEventIndex: partition.intake.lastIndex,
     taken: partition.intake.taken,
     repeated: partition.intake.repeated,
-    nodes: partition.nodes,
     dedupSize: partition.intake.dedup.size,
     dedupWindowMs: partition.intake.dedup.windowMs(partition.intake.leaderMs),
     derived: partition.outbox.sequence,
     dropped: partition.outbox.dropped,
-    backlog: deliveries(partition, 0).reduce((total, { backlog }) => total + backlog, 0),
+    backlog: sinksOf(partition).reduce((total, { backlog }) => total + backlog, 0),
     bundles: [...partition.active.values()].map(({ pipeline }) => statusOf(pipeline)),
     staged: [...partition.staged.values()].map(({ installed, live, next, from }) => ({
       ...statusOf(installed.pipeline),
@@ -55,28 +46,27 @@ export const queries = {
   events: (partition: Partition, { after, limit }: { after: number | null; limit: number }) =>
     after === null ? partition.outbox.latest(limit) : partition.outbox.after(after, { limit }),
 
-  /** The alerts that go on, for sinks that forget what they do not hear again. */
-  ongoing: (partition: Partition, _: null) =>
-    [...partition.active.values()]
-      .flatMap(({ bundle }) =>
-        bundle.sinks.map((sink) => ({ key: `${bundle.name}/${sink.name}`, sink })),
-      )
-      .filter(({ sink }) => sink.format === 'alertmanager')
-      .map(({ key, sink }) => ({
-        key,
-        sink,
-        events: partition.ongoing().filter(({ channel }) => channel === sink.channel),
-      })),
+  /** The alerts of a channel that go on, for sinks that forget what they do not hear again. */
+  ongoing: (partition: Partition, channel: string) =>
+    partition.ongoing().filter((alert) => alert.channel === channel),
 
-  deliveries: (partition: Partition, { limit }: { limit: number }) => deliveries(partition, limit),
+  sinks: (partition: Partition, _: null) => sinksOf(partition),
+
+  /** The next events that a sink does not have yet. */
+  undelivered: (
+    { outbox }: Partition,
+    { key, ...wanted }: { key: string; channel: string; limit: number },
+  ) => outbox.after(outbox.cursor(key), wanted),
 
   /** A derived event with the text of the version that said it, and where to begin to read for an explanation. */
   derived: (partition: Partition, id: string) => {
-    const derived = partition.outbox.find(id)
-    if (derived === undefined) return null
+    const found = partition.outbox.find(id)
+    if (found === undefined) return null
+    const isEnd = found.event.status === 'resolved'
+    const derived = (isEnd ? partition.outbox.beginningOf(found) : undefined) ?? found
     const { bundle, event, at, index } = derived
     const text = partition.textOf(bundle, event.defversion) ?? null
-    return { derived, text, start: startOf(partition, { bundle, at, index }) }
+    return { derived, text, start: startOf(partition, { bundle, at, index }, text) }
   },
 
   digestAt: (partition: Partition, index: number) => partition.digests.get(index) ?? null,
@@ -106,14 +96,18 @@ export const queries = {
 
 export type Queries = typeof queries
 
+/** The state of a partition as the engine told it a moment ago. */
+export type PartitionView = ReturnType<Queries['status']>
+
 function statusOf(pipeline: Pipeline): BundleStatus {
   const { bundle, clock, counts } = pipeline
   return {
+    id: bundleId(bundle),
     name: bundle.name,
     version: bundle.version,
     rules: bundle.rules.length,
     lanes: pipeline.laneCount,
-    alerts: pipeline.ongoing().length,
+    alerts: pipeline.alertCount,
     late: counts.late,
     errors: counts.errors,
     overflows: pipeline.overflows,
@@ -121,25 +115,25 @@ function statusOf(pipeline: Pipeline): BundleStatus {
   }
 }
 
-/** The first entry that may matter to the windows of a moment, and the bundle's clock there. */
+/** The first entry that may matter to the windows of a moment, and the bundle's clock there.
+ *  @param text of the version that judged; null for the one in force. */
 function startOf(
-  { active }: Partition,
+  { active, marks }: Partition,
   { bundle, at, index }: { bundle: string; at: number; index: number },
+  text: string | null = null,
 ): Mark {
   const installed = active.get(bundle)
-  const windows = installed?.bundle.queries.map(({ query }) => query.range.windowMs) ?? []
+  const judge =
+    text === null || text === installed?.bundle.text ? installed?.bundle : compileBundle(text)
+  const windows = judge?.queries.map(({ query }) => query.range.windowMs) ?? []
   // A pane more than the window, because windows are whole panes.
-  const longest = Math.max(0, ...windows) * 1.01 + 1_000
-  const mark = installed?.marks.before(at - longest, at)
-  return mark ?? { index, clock: { lead: null, newest: null, watermark: null } }
+  const fromMs = at - Math.max(0, ...windows) * 1.01 - 1_000
+  const own = judge === installed?.bundle ? installed?.marks.before(fromMs, at) : null
+  if (own && own.index <= index) return own
+  // The version in force has not read that far back; the partition knows where those events are.
+  const first = Math.min(index, marks.before(fromMs, at)?.index ?? index)
+  return { index: first, clock: { lead: null, newest: null, watermark: null } }
 }
 
-function deliveries({ active, outbox }: Partition, limit: number): Delivery[] {
-  return [...active.values()].flatMap(({ bundle }) =>
-    bundle.sinks.map((sink) => {
-      const key = `${bundle.name}/${sink.name}`
-      const events = outbox.after(outbox.cursor(key), { channel: sink.channel, limit })
-      return { key, sink, events, backlog: outbox.backlog(key, sink.channel) }
-    }),
-  )
-}
+const sinksOf = ({ sinks, outbox }: Partition) =>
+  sinks.map(({ key, sink }) => ({ key, sink, backlog: outbox.backlog(key, sink.channel) }))

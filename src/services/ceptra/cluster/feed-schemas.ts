@@ -4,6 +4,13 @@ import { CeptraError } from '../errors.js'
 export const feedNames = ['placement', 'feature_manifest', 'warmup', 'activation_barrier'] as const
 export type FeedName = (typeof feedNames)[number]
 
+export const pathVariables = {
+  placement: 'CEPTRA_CP_ROUTING_PATH',
+  feature_manifest: 'CEPTRA_CP_FEATURE_PATH',
+  warmup: 'CEPTRA_CP_WARMUP_PATH',
+  activation_barrier: 'CEPTRA_CP_ACTIVATION_PATH',
+} as const
+
 /** What each feed must have: a list of objects with these fields, or one object. */
 const schemas: Readonly<
   Record<FeedName, { readonly isList: boolean; readonly fields: readonly string[] }>
@@ -20,7 +27,7 @@ export function checkFeed(name: FeedName, url: string, status: number, text: str
   const refuse = (what: string): never => {
     throw new CeptraError(
       'ERR_SETTING',
-      `${url} is no ${name} feed: ${what}; look at CEPTRA_CONTROL_PLANE_URL`,
+      `${url} is no ${name} feed: ${what}; look at CEPTRA_CONTROL_PLANE_URL and ${pathVariables[name]}`,
     )
   }
   if (status !== 200 && status !== 204) refuse(`it answered ${status}`)

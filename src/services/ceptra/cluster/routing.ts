@@ -1,0 +1,65 @@
+import { parseLine, partitionKeyOf } from '../engine/event.js'
+import { keyHash } from '../engine/hash.js'
+import type { EventsAnswer } from '../engine/partition.js'
+
+/** The events of a request that go to one partition. */
+export interface Share {
+  readonly partition: string
+  readonly lines: string[]
+  /** The position of each in the request. */
+  readonly offsets: number[]
+}
+
+/** What became of a request with events. Offsets are positions in the request. */
+export interface AppendAnswer extends EventsAnswer {
+  /** The entry that holds the events, by partition. */
+  readonly indexes: Readonly<Record<string, number>>
+  /** The same, when all went to one partition. */
+  readonly index?: number | undefined
+}
+
+/** Shares events out by their keys. A line that is no event has the empty key, and is refused by its partition. */
+export function shareOut(lines: string[], partitionCount: number): Share[] {
+  if (partitionCount === 1) return [{ partition: 'p0', lines, offsets: [...lines.keys()] }]
+  const shares = new Map<number, Share>()
+  for (const [offset, line] of lines.entries()) {
+    const number = Number(keyHash(partitionKeyOf(parseLine(line))) % BigInt(partitionCount))
+    const share = shares.get(number) ?? { partition: `p${number}`, lines: [], offsets: [] }
+    shares.set(number, share)
+    share.lines.push(line)
+    share.offsets.push(offset)
+  }
+  return [...shares.values()]
+}
+
+/** What a partition said to its share. */
+export interface ShareAnswer {
+  readonly share: Share
+  /** Null when nothing was written. */
+  readonly index: number | null
+  readonly answer: EventsAnswer
+}
+
+export function joinAnswers(parts: readonly ShareAnswer[]): AppendAnswer {
+  const placed = <Item extends { readonly offset: number }>(
+    pick: (answer: EventsAnswer) => readonly Item[],
+  ): Item[] =>
+    parts
+      .flatMap(({ share, answer }) =>
+        pick(answer).map((item) => ({ ...item, offset: share.offsets[item.offset] ?? 0 })),
+      )
+      .sort((a, b) => a.offset - b.offset)
+  const written = parts.flatMap(({ share, index }) =>
+    index === null ? [] : [[share.partition, index] as const],
+  )
+  return {
+    index: parts.length === 1 ? written[0]?.[1] : undefined,
+    indexes: Object.fromEntries(written),
+    accepted: parts.reduce((sum, { answer }) => sum + answer.accepted, 0),
+    duplicates: placed(({ duplicates }) => duplicates),
+    refused: placed(({ refused }) => refused),
+    late: placed(({ late }) => late.map((offset) => ({ offset }))).map(({ offset }) => offset),
+    derived: parts.flatMap(({ answer }) => answer.derived),
+    fired: parts.reduce((sum, { answer }) => sum + answer.fired, 0),
+  }
+}

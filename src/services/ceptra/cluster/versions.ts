@@ -1,0 +1,183 @@
+import type { Node } from 'clustor'
+import { assertNewer } from '../engine/partition.js'
+import type { Definition } from '../engine/partition.js'
+import { CeptraError, hasCode } from '../errors.js'
+import type { Bundle } from '../language/bundle.js'
+import { bundleId } from '../language/bundle.js'
+import type { PartitionService } from '../partition/partition-service.js'
+import type { Partitions } from '../partition/partitions.js'
+import { until } from '../waiting.js'
+import { runs, stages, warmupWindowMs } from './activations.js'
+import type { Peers } from './peers.js'
+
+/** What became of a definition. */
+export interface DefinitionAnswer {
+  readonly name: string
+  readonly version: number
+  /** `staged` while an older version is in force. */
+  readonly state: 'active' | 'staged'
+  /** The version that was in force; 0 for none. */
+  readonly inForce: number
+  readonly warnings: readonly string[]
+}
+
+/** Where the logs of one node begin, by partition. */
+export type LogStarts = Readonly<Record<string, number>>
+
+interface VersionPorts {
+  readonly node: Node
+  readonly partitions: Partitions
+  readonly peers: Peers
+}
+
+/** How long a request waits for an activation. */
+const activationMs = 60_000
+const barrierMs = 24 * 3_600_000
+
+/** Changes the rules of all partitions. A barrier in `_control`, named as the bundle, holds the decision; every step is safe to repeat. */
+export class Versions {
+  readonly #ports: VersionPorts
+
+  constructor(ports: VersionPorts) {
+    this.#ports = ports
+  }
+
+  /** Stages a version in every partition, and activates it when it is the first. @throws ERR_BUNDLE_VERSION; as `activate`. */
+  async define(bundle: Bundle): Promise<DefinitionAnswer> {
+    const { name, version, warnings } = bundle
+    const id = bundleId(bundle)
+    const all = await this.#ports.partitions.caughtUp()
+    const inForce = versionInForce(all, name)
+    const known = { name, version, inForce, warnings }
+    if (all.some((partition) => runs(partition, id))) {
+      await this.#complete(name, id)
+      return { ...known, state: 'active' }
+    }
+    assertNewer(bundle, inForce)
+    await this.#raise(name, id)
+    const starts = await this.#logStarts()
+    const lacking = all.filter((partition) => !stages(partition, id))
+    const gaps = await Promise.all(
+      lacking.map((partition) => this.#stage(partition, bundle, starts)),
+    )
+    if (inForce === 0) await this.#complete(name, id)
+    return {
+      ...known,
+      warnings: [...warnings, ...gaps.flat()],
+      state: inForce === 0 ? 'active' : 'staged',
+    }
+  }
+
+  /** Resolves when the version that waits is in force in every partition. @throws ERR_BUNDLE_UNKNOWN; ERR_WARMUP after a minute. */
+  async activate(name: string): Promise<{ readonly name: string; readonly version: number }> {
+    const all = await this.#ports.partitions.caughtUp()
+    const { id, version } = stagedVersion(all, name)
+    const lacking = all.find((partition) => !stages(partition, id) && !runs(partition, id))
+    if (lacking !== undefined) {
+      const message = `the definition of ${name} was interrupted before it reached ${lacking.name}: define it again`
+      throw new CeptraError('ERR_BUNDLE_UNKNOWN', message)
+    }
+    await this.#raise(name, id)
+    await this.#complete(name, id)
+    return { name, version }
+  }
+
+  /** Gives up the version that waits. @throws ERR_BUNDLE_UNKNOWN; ERR_BARRIER when its activation is decided. */
+  async abort(name: string): Promise<{ readonly name: string }> {
+    const { node, partitions, peers } = this.#ports
+    const all = await partitions.caughtUp()
+    const barrier = node.control.barriers().find(({ id }) => id === name)
+    await node.control.withdrawBarrier(barrier ?? { id: name, bundle: stagedVersion(all, name).id })
+    await Promise.all(all.map((partition) => peers.propose(partition, 'abort', name)))
+    return { name }
+  }
+
+  #raise(id: string, bundle: string): Promise<void> {
+    const { node, partitions } = this.#ports
+    const limits = { threshold: 1, deadlineMs: Date.now() + barrierMs, windowMs: warmupWindowMs }
+    return node.control.raiseBarrier({ id, bundle, partitions: partitions.names, ...limits })
+  }
+
+  /** By replica, for the nodes that answer. */
+  async #logStarts(): Promise<ReadonlyMap<number, LogStarts>> {
+    const { node, peers, partitions } = this.#ports
+    const nodes = (await node.cluster.nodes()).filter(({ isConnected }) => isConnected)
+    const asked = nodes.map(async ({ node: name, replica }) => {
+      if (name === node.nodeId) return [replica, logStartsOf(partitions)] as const
+      const url = peers.urlOf(name)
+      const starts =
+        url === null ? {} : await peers.call<LogStarts>(`${url}/v1/log-starts`).catch(() => ({}))
+      return [replica, starts] as const
+    })
+    return new Map(await Promise.all(asked))
+  }
+
+  /** Every replica reads from the same entry, so a majority must have it; the others can take a copy from them.
+   *  @returns a warning when that is later than the version's windows reach. */
+  async #stage(
+    partition: PartitionService,
+    bundle: Bundle,
+    starts: ReadonlyMap<number, LogStarts>,
+  ): Promise<string[]> {
+    const { name, status } = partition
+    const firsts = status.voters.flatMap((replica) => starts.get(replica)?.[name] ?? [])
+    if (firsts.length <= status.voters.length / 2) {
+      const message = `${firsts.length} of the ${status.voters.length} voters of ${name} answer HTTP: nodes must reach each other's CEPTRA_ADMIN_BIND`
+      throw new CeptraError('ERR_UNREACHABLE', message)
+    }
+    const wanted = await partition.ask('startOfLast', reachMs(bundle))
+    const definition: Definition = { text: bundle.text, from: Math.max(wanted, ...firsts) }
+    await this.#ports.peers.propose(partition, 'define', JSON.stringify(definition))
+    if (definition.from === wanted) return []
+    return [
+      `the log of ${name} begins at entry ${definition.from} on some node: the version's windows lack older events`,
+    ]
+  }
+
+  /** Passes the barrier as soon as it is ready. From then on the leaders do the rest, with this node or without it. */
+  async #complete(id: string, bundle: string): Promise<void> {
+    const { node, partitions } = this.#ports
+    const barrier = () => node.control.barriers().find((each) => each.bundle === bundle)
+    const isActive = await until(async () => {
+      if (barrier()?.state === 'Ready')
+        await node.control.passBarrier({ id, bundle }).catch(ignoreRace)
+      return partitions.all().every((partition) => runs(partition, bundle))
+    }, activationMs)
+    if (isActive) return node.control.finishBarrier({ id, bundle })
+    const { state = 'withdrawn', missing = [] } = barrier() ?? {}
+    const where = missing.length === 0 ? '' : ` for ${missing.join(', ')}`
+    const message = `${id} is not in force yet: its barrier is ${state}${where}; /warmup says how far each node is, and \`ceptra activate ${id}\` goes on`
+    throw new CeptraError('ERR_WARMUP', message)
+  }
+}
+
+export const logStartsOf = ({ open }: Partitions): LogStarts =>
+  Object.fromEntries(open.map(({ name, status }) => [name, status.firstIndex]))
+
+/** Another replica has reported meanwhile, or another request has done it. */
+function ignoreRace(error: unknown): void {
+  if (!hasCode(error, 'ERR_BARRIER') && !hasCode(error, 'ERR_NOT_FOUND')) throw error
+}
+
+function versionInForce(all: readonly PartitionService[], name: string): number {
+  const bundles = all.flatMap(({ view }) => view.bundles).filter((each) => each.name === name)
+  return Math.max(0, ...bundles.map(({ version }) => version))
+}
+
+function stagedVersion(
+  all: readonly PartitionService[],
+  name: string,
+): { id: string; version: number } {
+  const staged = all.flatMap(({ view }) => view.staged).find((each) => each.name === name)
+  if (staged !== undefined) return staged
+  const inForce = versionInForce(all, name)
+  const help = inForce === 0 ? 'define one first' : `version ${inForce} is in force`
+  throw new CeptraError('ERR_BUNDLE_UNKNOWN', `no version of ${name} waits; ${help}`)
+}
+
+/** How far back the windows, alerts and deadlines of a bundle reach. */
+function reachMs({ queries, rules }: Bundle): number {
+  const windows = queries.map(({ query }) => 2 * query.range.windowMs)
+  const memories = rules.map(({ holdMs, unless }) => (holdMs ?? 0) + 2 * (unless?.withinMs ?? 0))
+  return Math.max(0, ...windows) + Math.max(0, ...memories)
+}

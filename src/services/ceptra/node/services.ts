@@ -1,0 +1,25 @@
+import type { Node } from 'clustor'
+import type { Feed } from '../cluster/feeds.js'
+import type { Identity } from '../cluster/identity.js'
+import type { Peers } from '../cluster/peers.js'
+import type { Versions } from '../cluster/versions.js'
+import type { Partitions } from '../partition/partitions.js'
+import type { SystemLog } from '../telemetry/system-log.js'
+
+/** The parts of a running node, as routes, probes and metrics use them. */
+export interface Services {
+  readonly node: Node
+  /** Where it answers HTTP. */
+  readonly url: string
+  readonly dataDir: string
+  readonly partitions: Partitions
+  readonly peers: Peers
+  readonly versions: Versions
+  /** None on a node that is its own control plane. */
+  readonly feeds: readonly Feed[]
+  /** Null without certificates. */
+  readonly identity: Identity | null
+  readonly systemLog: SystemLog
+  /** Closes the node, makes it the only voter of its logs, and opens it again. */
+  readonly forceRecovery: () => void
+}

@@ -1,0 +1,51 @@
+import type { Node } from 'clustor'
+import { hasCode } from '../errors.js'
+import type { SystemLog } from '../telemetry/system-log.js'
+import type { Background } from '../waiting.js'
+import { Deliveries } from './deliveries.js'
+import type { PartitionService } from './partition-service.js'
+import type { Partitions } from './partitions.js'
+
+interface DutyPorts {
+  readonly node: Node
+  readonly url: string
+  readonly partitions: Partitions
+  readonly systemLog: SystemLog
+}
+
+/** What a node does for a partition by itself: staged versions read the log, and where it leads time goes on and alerts go out. */
+export function startDuties(name: string, ports: DutyPorts, background: Background): void {
+  const repeat = (
+    kind: string,
+    pauseMs: number,
+    task: (partition: PartitionService) => Promise<void>,
+  ): void => {
+    background.repeat(kind, pauseMs, async () => {
+      const partition = ports.partitions.find(name)
+      if (partition !== undefined) await task(partition)
+    })
+  }
+  const deliveries = new Deliveries({ ...ports, signal: background.signal })
+  repeat('warmup', 100, (partition) => warmUp(partition, ports))
+  repeat('duties', 1_000, async (partition) => {
+    await partition.look()
+    if (!partition.leads) return
+    if (partition.view.waiting) await partition.propose('tick', '')
+    await deliveries.start(partition)
+  })
+}
+
+/** A replica that was away when a version was defined may lack the entries that it begins with; the others have what it made of them. */
+async function warmUp(partition: PartitionService, { node, systemLog }: DutyPorts): Promise<void> {
+  try {
+    await partition.warmUp()
+  } catch (error) {
+    if (!hasCode(error, 'ERR_INDEX_COMPACTED')) throw error
+    await partition.look()
+    const { firstIndex } = partition.status
+    if (!partition.view.staged.some(({ live, next }) => !live && next < firstIndex)) return
+    node.repairs.replace(partition.name)
+    const message = `the log of ${partition.name} begins too late for a new version: this node takes a copy from the others`
+    systemLog.tell('warmup', message)
+  }
+}

@@ -1,0 +1,170 @@
+import type { WireEntry } from '../engine/entries.js'
+import { decodeEntry } from '../engine/entries.js'
+import { readEvent } from '../engine/event.js'
+import type { Mark } from '../engine/marks.js'
+import type { Derived } from '../engine/outbox.js'
+import { CeptraError } from '../errors.js'
+import type { ComparisonResult } from '../explain/comparison.js'
+import type { Explanation, Question } from '../explain/evidence.js'
+import type { Bundle } from '../language/bundle.js'
+import { EngineThread } from './engine-thread.js'
+import type { PartitionService } from './partition-service.js'
+
+/** Why there is a derived event: what was judged, and of which events. */
+export interface DerivedExplanation extends Explanation {
+  /** For the id of an alert's end, the event with which the alert began. */
+  readonly derived: Derived
+  /** Whether the values computed again from the log are those that the alert was made with. */
+  readonly confirmed: boolean
+}
+
+/** Each reading of the log has a thread with windows of its own, and anybody who may read can ask for one. */
+const readersMax = 4
+let readerCount = 0
+
+/** Explains a derived event by reading the log again. @throws ERR_EVENT_UNKNOWN, ERR_EVENT_FORGOTTEN */
+export async function explainDerived(
+  partitions: readonly PartitionService[],
+  id: string,
+): Promise<DerivedExplanation> {
+  for (const partition of partitions) {
+    const found = await partition.ask('derived', id)
+    if (found === null) continue
+    const { derived, text, start } = found
+    const { index, offset, at, event } = derived
+    if (text === null || event.status !== 'firing')
+      throw forgotten(`what made ${id} is not kept any more`)
+    const entry = await readEntry(partition, index)
+    const explanation = await explain(
+      partition,
+      { entry, offset, at, rule: event.rule, text },
+      start,
+    )
+    return { ...explanation, derived, confirmed: agrees(derived.readings, explanation.readings) }
+  }
+  throw new CeptraError(
+    'ERR_EVENT_UNKNOWN',
+    `there is no alert ${id}; \`ceptra events\` lists them`,
+  )
+}
+
+/** Explains what a rule made of an event, by the ids of both. @throws ERR_BUNDLE_UNKNOWN, and as explainDerived. */
+export async function explainEvent(
+  partitions: readonly PartitionService[],
+  rule: string,
+  eventId: string,
+): Promise<Explanation> {
+  for (const partition of partitions) {
+    const { name, text, rules } = await partition.ask('ruleText', rule)
+    if (name === null || text === null) {
+      throw new CeptraError(
+        'ERR_BUNDLE_UNKNOWN',
+        `there is no rule ${rule}; there are ${rules.join(', ') || 'none'}`,
+      )
+    }
+    const index = await partition.ask('eventIndex', eventId)
+    if (index === null) continue
+    const entry = await readEntry(partition, index)
+    const { offset, time } = findEvent(entry, eventId)
+    const start = await partition.ask('start', { bundle: name, at: time, index })
+    return explain(partition, { entry, offset, rule, text }, start)
+  }
+  throw new CeptraError('ERR_EVENT_UNKNOWN', `no event ${eventId} came, or it is too long ago`)
+}
+
+/** Runs a new version, and the one in force, over everything that the logs still have. */
+export function compareVersions(
+  partitions: readonly PartitionService[],
+  { name, text: after }: Bundle,
+): Promise<ComparisonResult> {
+  return withReader(async (thread) => {
+    const results: ComparisonResult[] = []
+    for (const partition of partitions) {
+      const { view, status } = partition
+      const isInForce = view.bundles.some((bundle) => bundle.name === name)
+      const before = isInForce ? await partition.ask('definition', name) : null
+      await thread.call('compare', { partition: partition.name, before, after })
+      for await (const page of partition.pages(status.firstIndex, view.appliedIndex)) {
+        await thread.call('compareWith', page)
+      }
+      const result = await thread.call('comparison', null)
+      if (result !== null) results.push(result)
+    }
+    return {
+      events: results.reduce((sum, { events }) => sum + events, 0),
+      isCut: results.some(({ isCut }) => isCut),
+      onlyOld: results.flatMap(({ onlyOld }) => onlyOld),
+      onlyNew: results.flatMap(({ onlyNew }) => onlyNew),
+      both: results.flatMap(({ both }) => both),
+    }
+  })
+}
+
+function explain(
+  partition: PartitionService,
+  place: Omit<Question, 'partition' | 'clock'>,
+  start: Mark,
+): Promise<Explanation> {
+  assertKept(partition, start.index)
+  return withReader(async (thread) => {
+    await thread.call('ask', { ...place, partition: partition.name, clock: start.clock })
+    for await (const page of partition.pages(start.index, place.entry.index)) {
+      const explanation = await thread.call('explain', page)
+      if (explanation !== null) return explanation
+    }
+    throw forgotten(`entry ${place.entry.index} does not hold that event any more`)
+  })
+}
+
+async function withReader<Result>(
+  read: (thread: EngineThread) => Promise<Result>,
+): Promise<Result> {
+  if (readerCount >= readersMax) {
+    throw new CeptraError(
+      'ERR_BUSY',
+      `this node runs ${readersMax} explanations or backtests: ask again, or ask another node`,
+    )
+  }
+  const thread = new EngineThread('reader')
+  readerCount++
+  try {
+    return await read(thread)
+  } finally {
+    readerCount--
+    await thread.close()
+  }
+}
+
+async function readEntry(partition: PartitionService, index: number): Promise<WireEntry> {
+  assertKept(partition, index)
+  for await (const [entry] of partition.pages(index, index)) if (entry !== undefined) return entry
+  throw forgotten(`the log has no entry ${index}`)
+}
+
+/** The log is cut behind snapshots; what stands before can be listed, but not explained. */
+function assertKept({ status }: PartitionService, index: number): void {
+  if (index >= status.firstIndex) return
+  throw forgotten(
+    `entry ${index} is gone: the log begins at ${status.firstIndex} here; another node may still have it`,
+  )
+}
+
+function findEvent({ index, payload }: WireEntry, id: string): { offset: number; time: number } {
+  const { body, leaderMs } = decodeEntry(payload)
+  for (const [offset, line] of body.split('\n').slice(1).entries()) {
+    const event = readEvent(line, { index, offset, leaderMs })
+    if (typeof event !== 'string' && event.id === id) return event
+  }
+  throw forgotten(`entry ${index} does not hold event ${id}`)
+}
+
+/** Sums over several series may differ in the last bit, when the log was read from another place. */
+function agrees(recorded: Derived['readings'], again: Derived['readings']): boolean {
+  return Object.entries(recorded).every(([name, value]) => {
+    const other = again[name] ?? null
+    if (value === null || other === null) return value === other
+    return Math.abs(value - other) <= 1e-9 * Math.max(Math.abs(value), Math.abs(other))
+  })
+}
+
+const forgotten = (message: string): CeptraError => new CeptraError('ERR_EVENT_FORGOTTEN', message)

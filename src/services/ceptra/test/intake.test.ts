@@ -1,0 +1,115 @@
+import test from 'ava'
+import { shareOut } from '../cluster/routing.js'
+import { Clock } from '../engine/clock.js'
+import { decodeState, digestOf, encodeState } from '../engine/codec.js'
+import { Dedup } from '../engine/dedup.js'
+import { keyHash } from '../engine/hash.js'
+import { IdKey, IdTable } from '../engine/id-table.js'
+import { Partition } from '../engine/partition.js'
+import { TestEngine } from './support/engine.js'
+import { randomNumbers } from './support/random.js'
+
+const minuteMs = 60_000
+
+test('a key goes to the partition of its FNV-1a hash', (t) => {
+  t.deepEqual(['tenant-42', 'tenant-43', ''].map(keyHash), [
+    0x2944b77b49f24de2n,
+    0x2944b87b49f24f95n,
+    0xcbf29ce484222325n,
+  ])
+  t.like(
+    shareOut(['{"source":"tenant-42"}', '{"source":"tenant-42","partitionkey":"tenant-43"}'], 3),
+    [
+      { partition: 'p1', offsets: [0] },
+      { partition: 'p2', offsets: [1] },
+    ],
+  )
+})
+
+test('no event stops the engine, or leaves a state that a snapshot changes', (t) => {
+  const engine = new TestEngine()
+
+  const { accepted, refused } = engine.send([
+    { id: 'before all dates', time: -9e15 },
+    `{"id":"deep","user":${'['.repeat(50_000)}${']'.repeat(50_000)}}`,
+    { id: 'no method', user: { toString: 1, valueOf: 1 }, amount: 1 },
+    { id: 'no class', constructor: null, user: { constructor: 1 } },
+    { id: 'large', amount: 1.7e308 },
+    { id: 'larger', amount: 1.7e308 },
+  ])
+
+  t.is(accepted, 4)
+  t.deepEqual(
+    refused.map(({ offset }) => offset),
+    [0, 1],
+  )
+  const restored = new Partition('p0')
+  decodeState(restored, encodeState(engine.partition))
+  t.is(digestOf(restored), digestOf(engine.partition))
+  t.is(engine.valueAfter({ id: 'next', amount: 2 }), 3)
+})
+
+test('an id counts once whatever its payload is, until no window would count it again', (t) => {
+  const engine = new TestEngine()
+  const event = { id: 'a', time: engine.leaderMs, amount: 1 }
+  engine.send([event])
+  const wait = (minutes: number): void => {
+    engine.leaderMs += minutes * minuteMs
+    engine.send([{ id: `at ${engine.leaderMs}` }])
+  }
+
+  wait(29)
+  t.like(engine.send([{ ...event, amount: 2 }]), { accepted: 0, duplicates: [{ index: 3 }] })
+  wait(31)
+  t.like(engine.send([event]), { accepted: 1, late: [0] })
+})
+
+test('an event from the future leaves nothing, and the repetition of its request does not call it known', (t) => {
+  const engine = new TestEngine()
+  const request = [{ id: 'now' }, { id: 'soon', time: engine.leaderMs + 10_000 }]
+
+  t.like(engine.send(request, 'key'), { accepted: 1, refused: [{ reason: 'FUTURE_SKEW' }] })
+  engine.leaderMs += 10_000
+  t.like(engine.send(request, 'key'), { accepted: 1, duplicates: [{ offset: 0 }] })
+})
+
+test('the watermark stays 200 ms behind the leader, and old events move it alone', (t) => {
+  const [live, history] = [new Clock(), new Clock()]
+
+  live.observe(3_000, 300)
+  t.is(live.watermark, 100)
+  live.observe(3_200, 500)
+  t.is(live.watermark, 300)
+  history.observe(0, 2_000_000)
+  history.advance(3_000_000)
+  t.is(history.watermark, -2_000)
+})
+
+test('a table of ids answers as a map does, also when it is made from its records', (t) => {
+  const random = randomNumbers(5)
+  const units = ['', '\0', 'a', 'b', '\x7f', '\x80', 'ý', 'þ', 'ÿ', '\ud800', '\uffff']
+  const text = (): string => [0, 1].map(() => units[Math.floor(random() * units.length)]).join('')
+  const known = new Map<string, number>()
+  let table = new IdTable()
+
+  for (let round = 1; round <= 5_000; round++) {
+    if (round % 1_000 === 0) table = new IdTable(table.records.slice())
+    const [source, id] = [text(), text()]
+    const key = new IdKey().ofEvent(source, id)
+    t.is(table.find(key), known.get(`${source}|${id}`))
+    if (known.has(`${source}|${id}`)) continue
+    table.add(key, round ** 3)
+    known.set(`${source}|${id}`, round ** 3)
+  }
+})
+
+test('ids are bounded by memory, and the window says how far back they reach', (t) => {
+  const dedup = new Dedup(64 * 1024)
+  const key = (number: number): IdKey => new IdKey().ofEvent('web', `e${number}`)
+
+  for (let ms = 0; ms < 10_000; ms++) dedup.add(key(ms), ms, { eventMs: ms, leaderMs: ms })
+
+  const oldest = 10_000 - dedup.windowMs(10_000)
+  t.true(dedup.size > 1_000 && dedup.size < 2_000, `${dedup.size} ids`)
+  t.deepEqual([dedup.find(key(oldest - 1)), dedup.find(key(oldest))], [undefined, oldest])
+})

@@ -1,0 +1,131 @@
+import test from 'ava'
+import { Cluster } from '../support/cluster.js'
+import { failures, watchBundle } from '../support/logins.js'
+import { randomNumbers } from '../support/random.js'
+import { eventually } from '../support/run.js'
+
+test('partitions with different leaders take one request, and one barrier changes the rules of all', async (t) => {
+  const cluster = await Cluster.start(t, { env: { CEPTRA_PARTITIONS: '2' } })
+  const client = cluster.client('n3')
+  await client.post('/admin/transfer-leader', { partition: 'p0', target_replica_id: 'n1' })
+  await client.post('/admin/transfer-leader', { partition: 'p1', target_replica_id: 'n2' })
+  await client.define(watchBundle())
+
+  const lines = [...failures(10, ['u0', 'u1']), ...failures(5, ['u2', 'u3'])]
+  const answer = await client.append([...lines, 'no event', lines[0] ?? '', lines[1] ?? ''])
+  t.like(answer, {
+    accepted: 30,
+    fired: 2,
+    refused: [{ offset: 30 }],
+    duplicates: [{ offset: 31 }, { offset: 32 }],
+  })
+  t.like((await client.state()).partitions, [{ taken: 15 }, { taken: 15 }])
+  for (const { id } of answer.derived)
+    t.like(await client.why(id), { confirmed: true, contributionCount: 10 })
+  t.like(await client.get('/routing'), [
+    { partition_id: 'p0', leader_url: cluster.url('n1'), members: ['n1', 'n2', 'n3'] },
+    { partition_id: 'p1', leader_url: cluster.url('n2') },
+  ])
+
+  await cluster.write('new.yaml', watchBundle({ version: 2, least: 5 }))
+  t.regex(
+    await cluster.must('n3', 'ceptra backtest new.yaml'),
+    /30 events: 2 alerts stay, 0 go, 2 come/,
+  )
+  t.regex(await cluster.must('n3', 'ceptra define new.yaml'), /version 2 waits/)
+  const warmups = () => client.get<{ shadow_apply_state: string }[]>('/warmup')
+  await eventually(
+    async () =>
+      (await warmups()).filter((each) => each.shadow_apply_state === 'Ready').length === 6,
+  )
+  t.like(await client.get('/activation'), {
+    barrier_id: 'watch',
+    partitions: ['p0', 'p1'],
+    state: 'Ready',
+  })
+
+  await cluster.kill('n1')
+  t.regex(await cluster.must('n3', 'ceptra activate watch'), /version 2 is in force/)
+  t.is(await client.get('/activation'), null)
+  const events = await client.events(9)
+  t.deepEqual(events.map(({ labels }) => labels['user']).sort(), ['u0', 'u1', 'u2', 'u3'])
+  for (const { event } of events)
+    t.like(await client.why(event.id), { confirmed: true, matched: true })
+
+  t.regex(
+    (await cluster.run('n1', 'CEPTRA_PARTITIONS=3 ceptra start')).stderr,
+    /CEPTRA_PARTITIONS must be 2/,
+  )
+  await cluster.startNodes(['n1'])
+  t.regex(await cluster.must('n1', 'ceptra digest'), /3 of 3 nodes are equal at entry \d+ of p1/)
+  await cluster.must('n1', 'ceptra freeze p1')
+  t.like(await client.append(failures(1, ['u0', 'u1'])), {
+    accepted: 1,
+    refused: [{ reason: 'PERMANENT_EPOCH' }],
+  })
+  t.regex(
+    (await cluster.run('n1', 'ceptra freeze p7')).stderr,
+    /there is no partition p7; there are p0, p1/,
+  )
+})
+
+test('founders with names from elsewhere enter themselves as nodes, and a later one needs its role first', async (t) => {
+  const cluster = await Cluster.prepare(t, { isForeign: true, env: { CEPTRA_PARTITIONS: '2' } })
+  const founders = ['n1', 'n2']
+  await cluster.startNodes(founders, { peers: founders })
+  const client = cluster.client('n1')
+  const roles = async () => (await client.get<{ roles: object }>('/clustor/v1/roles')).roles
+  await eventually(async () => Object.keys(await roles()).length === 2)
+  t.deepEqual(await roles(), {
+    'URI:spiffe://mesh/ceptra/n1': 'node',
+    'URI:spiffe://mesh/ceptra/n2': 'node',
+  })
+
+  cluster.spawn('n3')
+  await eventually(() => /ceptra\/n3.*no role: clustor roles set/.test(cluster.said['n3'] ?? ''))
+  await cluster.must(
+    'n1',
+    'clustor roles set spiffe://mesh/ceptra/n3 node --endpoints unix:$CEPTRA_DATA_DIR/admin.sock',
+  )
+  await cluster.ready('n3')
+
+  await cluster.client('n3').define(watchBundle())
+  t.like(await cluster.client('n3').append(failures(10)), { accepted: 40, fired: 4 })
+  const stranger = `curl -s -o /dev/null -w '%{http_code}' --cacert $CEPTRA_TLS_TRUST_BUNDLE -d '{"id":"x"}' ${cluster.url()}/append`
+  t.is(await cluster.must('n1', stranger), '401')
+})
+
+test('a rule that works for seconds costs neither the office nor the time of another partition', async (t) => {
+  const cluster = await Cluster.start(t, { env: { CEPTRA_PARTITIONS: '2' } })
+  const client = cluster.client()
+  await client.define(
+    watchBundle().replace(/when: .*/, 'when: payload.text.matches("(a|b)*a(a|b){40}$")'),
+  )
+  const terms = async () =>
+    (await client.get<{ lease_epoch: number }[]>('/routing')).map((row) => row.lease_epoch)
+  const before = await terms()
+  const random = randomNumbers(3)
+
+  const text = Array.from({ length: 20_000 }, () => (random() < 0.5 ? 'a' : 'b')).join('')
+
+  // Events double until the rule takes longer than any election, however fast the machine is.
+  for (let length = 1, tookMs = 0; tookMs < 2_000; length *= 2) {
+    const slow = Array.from({ length }, (_, at) =>
+      JSON.stringify({ id: `${length}-${at}`, partitionkey: 'u0', text }),
+    )
+    const startedAtMs = performance.now()
+    let otherCount = 0
+    let isDone = false as boolean
+    const batches = Array.from({ length: Math.ceil(slow.length / 40) }, (_, at) =>
+      slow.slice(40 * at, 40 * at + 40),
+    )
+    const judged = Promise.all(batches.map((lines) => client.append(lines))).finally(
+      () => (isDone = true),
+    )
+    for (; !isDone; otherCount++) await client.append(failures(1, ['u1']))
+    await judged
+    tookMs = performance.now() - startedAtMs
+    if (tookMs >= 2_000) t.true(otherCount > 5, `${otherCount} other requests in ${tookMs} ms`)
+  }
+  t.deepEqual(await terms(), before)
+})

@@ -1,0 +1,42 @@
+import type { EntryKind } from '../../engine/entries.js'
+import type { EventsAnswer } from '../../engine/partition.js'
+import { Partition } from '../../engine/partition.js'
+
+/** A partition without a log, whose leader's clock a test sets. */
+export class TestEngine {
+  readonly partition = new Partition('p0')
+  leaderMs = Date.UTC(2024, 0, 1)
+
+  /** Its rule fires for every event, with the value of the query as `value` and the event's `user`. */
+  constructor(query = 'sum(sum_over_time(amount[1m]))') {
+    const text = `
+bundle: {name: echo, def_version: 1}
+workflow:
+  name: echo
+  phases:
+    - {name: feed, type: source.events, options: {labels: {user: payload.user}, samples: {amount: payload.amount}}}
+    - {name: w, type: aggregate.promql, options: {queries: {q: {expression: '${query}'}}}}
+    - name: judge
+      type: classify.cel
+      options:
+        bindings: {w: phase.w.metrics}
+        rules: [{name: echo, when: "true", emit: {payload: {value: 'w["q"].value', user: payload.user}}}]
+`
+    this.apply('define', JSON.stringify({ text, from: 2 }), 0)
+    this.apply('activate', 'echo', 0)
+  }
+
+  apply(kind: EntryKind, body: string, leaderMs = this.leaderMs): unknown {
+    return this.partition.apply({ kind, leaderMs, body }, this.partition.appliedIndex + 1)
+  }
+
+  send(events: readonly (object | string)[], key = ''): EventsAnswer {
+    const lines = events.map((event) => (typeof event === 'string' ? event : JSON.stringify(event)))
+    return this.apply('events', [key, ...lines].join('\n')) as EventsAnswer
+  }
+
+  /** The value of the query after an event. */
+  valueAfter(event: object): unknown {
+    return this.send([event]).derived[0]?.data['value']
+  }
+}
