@@ -170,6 +170,7 @@ StatusOr<LogOptions> ToLogOptions(Napi::Object object) {
   const std::string codec = TextProperty(object, "ledgerCodec", "binary");
   options.ledger_codec = codec == "json" ? LedgerCodec::kJson : LedgerCodec::kBinary;
   options.segment_bytes_max = NumberProperty(object, "segmentBytes", options.segment_bytes_max);
+  options.segment_bytes_first = NumberProperty(object, "segmentBytesFirst", 0);
   options.block_alignment =
       static_cast<uint32_t>(NumberProperty(object, "blockAlignmentBytes", options.block_alignment));
   options.group_bytes_max = NumberProperty(object, "groupBytesMax", options.group_bytes_max);

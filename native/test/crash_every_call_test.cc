@@ -195,6 +195,15 @@ TEST(CrashAtEveryCall, OfJsonSegments) {
   CrashAtEveryCall(script, options);
 }
 
+// The long entry outgrows the spare that waits for it.
+TEST(CrashAtEveryCall, OfSegmentsThatGrow) {
+  LogOptions options = SmallOptions();
+  options.segment_bytes_first = 64 << 10;
+  options.segment_bytes_max = 512 << 10;
+  options.payload_bytes_max = 256 << 10;
+  CrashAtEveryCall({Append(1, 50'000, 'a'), Append(1, 140'000, 'b'), Append(1, 100, 'c')}, options);
+}
+
 // W10, W17: removed segments come back as new ones, with their old blocks in them.
 TEST(CrashAtEveryCall, OfRecycledSegments) {
   std::vector<Step> script;

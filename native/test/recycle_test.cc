@@ -68,6 +68,19 @@ TailEnd EndOf(const LogFixture& log) {
 
 }  // namespace
 
+TEST(Growth, DoublesTheLedgerOverRestartsUpToItsLimit) {
+  LogFixture log;
+  log.options.segment_bytes_first = 64 << 10;
+  log.options.ledger_bytes_max = 48 << 10;
+  CHECK(log.Open());
+
+  for (const size_t kibibytes : {16u, 32u, 48u, 48u}) {
+    CHECK_EQ(log.env->Bytes(log.LedgerPath()).size(), kibibytes << 10);
+    while (log.log->Stats().ledger_switches == 0) CHECK_OK(log.Append("x"));
+    CHECK(log.Reopen());
+  }
+}
+
 TEST(Recycling, TurnsRemovedSegmentsIntoSparesUpToTheLimit) {
   for (const uint32_t spares_max : {0u, 1u, 3u}) {
     LogFixture log(RecycleOptions());

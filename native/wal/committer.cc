@@ -21,7 +21,10 @@ PlanLimits PlanLimitsOf(const LogOptions& options, const SegmentHeader& pattern)
 }
 
 SpareLimits SpareLimitsOf(const LogOptions& options) {
-  return {options.segment_bytes_max, options.headroom_bytes, options.spares_max};
+  const uint64_t full = options.segment_bytes_max;
+  const uint64_t first = options.segment_bytes_first;
+  return {full, options.headroom_bytes, options.spares_max,
+          first == 0 ? full : std::min(first, full)};
 }
 
 // What writes with entries leave of a tail that has no successor.
@@ -52,6 +55,7 @@ Status Committer::Start(CommitterStart start) {
   end_segment_ = start.end_segment;
   RETURN_IF_ERROR(sealer_.UseKeys(env_, keys_.Get()));
   ledger_.nonces()->ExpectEncryption(tail_.WillEncrypt());
+  spares_.GrowTo(2 * tail_.segment_bytes());
   if (!tail_.HasRoom(0)) {
     // No append waits yet: a first segment of written zeros, which costs every sync into it less.
     spares_.Prepare(&cancelled_);
@@ -192,6 +196,7 @@ Status Committer::Rotate(RoomFor what) {
     if (helped.ok() || !helped.IsShortage()) rotated = std::move(helped);
   }
   RETURN_IF_ERROR(rotated);
+  spares_.GrowTo(2 * tail_.segment_bytes());
   catalog_.AddSegment(tail_.header());
   RETURN_IF_ERROR(sealer_.UseSegment(tail_.header(), 0));
   StatusOr<std::unique_ptr<SegmentMac>> mac = SegmentMac::Create(tail_.header(), keys_.Get().get());
@@ -232,7 +237,13 @@ Status Committer::EnsureRoom(GroupPlan* plan) {
   const RoomFor what = plan->entry_count > 0 ? RoomFor::kEntries : RoomFor::kState;
   RETURN_IF_ERROR(writer_.EnsureRoom(what));
   const uint64_t block_bytes = BlockBuilder::BytesMax(*plan, tail_.block_alignment(), tail_.form());
-  if (!TailHasRoom(block_bytes, what) || !tail_.HasCurrentKeys()) RETURN_IF_ERROR(Rotate(what));
+  if (!TailHasRoom(block_bytes, what) || !tail_.HasCurrentKeys()) {
+    // The next segment may have another form than the tail, in which the block is longer.
+    const SegmentHeader& next = tail_.pattern();
+    spares_.GrowTo(kSegmentHeaderBytes + kTrailerPageBytes +
+                   BlockBuilder::BytesMax(*plan, next.block_alignment, next.form()));
+    RETURN_IF_ERROR(Rotate(what));
+  }
   if (sealer_.is_on()) RETURN_IF_ERROR(EnsureNonces(*plan, what));
   // The first block of a segment repeats the hard state, so that older segments can go.
   if (tail_.IsEmpty() && !plan->hard_state) plan->hard_state = end_.hard_state;
@@ -315,9 +326,12 @@ void Committer::NoteState() {
   if (stats_.quarantined) stats_.quarantine = quarantine_;
 }
 
-// A spare is made once the tail is a quarter full: a log that hardly grows needs none.
+// A spare is made once the tail is a quarter full: a log that hardly grows needs none. A small one
+// is made quickly, and a few elections fill a quarter of a small tail.
 void Committer::UpdateMaintenance() {
-  const bool wants_spare = spares_.Wanted() && tail_.offset() > tail_.segment_bytes() / 4;
+  const uint64_t quarters = spares_.IsSmall(tail_.segment_bytes()) ? 3 : 1;
+  const bool wants_spare =
+      spares_.Wanted() && tail_.offset() > tail_.segment_bytes() / 4 * quarters;
   wants_spare_.store(wants_spare, std::memory_order_relaxed);
   wants_ledger_.store(ledger_.WantsNext(), std::memory_order_relaxed);
   const bool wanted =

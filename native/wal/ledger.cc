@@ -1,5 +1,6 @@
 #include "wal/ledger.h"
 
+#include <algorithm>
 #include <span>
 #include <utility>
 #include <vector>
@@ -33,7 +34,15 @@ Ledger::Ledger(Env* env, LogPaths paths, const LogOptions& options)
       entry_tag_(options.ledger == LedgerSetting::kInline ? LedgerTag::kEntryInline
                                                           : LedgerTag::kEntryOrdered),
       prefix_{options.start.segment, options.start.index},
-      nonces_(options.ledger == LedgerSetting::kInline ? kNoncesAheadInline : kNoncesAhead) {}
+      nonces_(options.ledger == LedgerSetting::kInline ? kNoncesAheadInline : kNoncesAhead),
+      next_bytes_(options.segment_bytes_first == 0
+                      ? bytes_max_
+                      : std::min(options.segment_bytes_first / 4, bytes_max_)) {}
+
+void Ledger::NoteFileBytes(uint64_t file_bytes) {
+  file_bytes_ = file_bytes;
+  next_bytes_ = std::clamp(2 * file_bytes, next_bytes_.load(), bytes_max_);
+}
 
 LedgerRecord Ledger::Record(LedgerTag tag, uint64_t term, uint64_t index, uint64_t segment_seq) {
   return {term, index, segment_seq, static_cast<uint8_t>(tag), env_->WallClockMs()};
@@ -50,7 +59,7 @@ Status Ledger::WriteAdded() {
 
 Status Ledger::Create() {
   StatusOr<std::unique_ptr<File>> file =
-      CreateZeroFile(env_, paths_.LedgerNext(), bytes_max_, nullptr);
+      CreateZeroFile(env_, paths_.LedgerNext(), next_bytes_, nullptr);
   if (!file.ok()) return file.status();
   recorded_settings_ = settings_;
   return SwitchTo(std::move(*file));
@@ -60,7 +69,7 @@ Status Ledger::Adopt(const LedgerScan& scan) {
   StatusOr<std::unique_ptr<File>> file = env_->OpenFile(paths_.Ledger(), OpenMode::kReadWrite);
   if (!file.ok()) return file.status();
   file_ = std::move(*file);
-  file_bytes_ = scan.file_bytes;
+  NoteFileBytes(scan.file_bytes);
   // On a fresh page: a write that tears takes none of the records along that this open relied on.
   offset_ = NextLedgerPageSlot(scan.end_offset, slot_bytes_);
   newest_ = {scan.proven_block, scan.proof_segment, scan.proof_last_index, 0, false};
@@ -102,7 +111,7 @@ StatusOr<std::unique_ptr<File>> Ledger::TakeNext() {
   const MutexLock lock(&next_mutex_);
   next_state_.store(kTaken, std::memory_order_relaxed);
   if (next_ != nullptr) return std::move(next_);
-  return CreateZeroFile(env_, paths_.LedgerNext(), bytes_max_, nullptr);
+  return CreateZeroFile(env_, paths_.LedgerNext(), next_bytes_, nullptr);
 }
 
 // What a file begins with: all that the file before it says and recovery needs.
@@ -135,7 +144,7 @@ Status Ledger::SwitchTo(std::unique_ptr<File> file) {
   // relied on.
   if (!synced.ok()) return Poisoned(synced);
   file_ = std::move(file);
-  file_bytes_ = bytes_max_;
+  NoteFileBytes(next_bytes_);
   offset_ = NextLedgerPageSlot(pending_bytes_, slot_bytes_);
   pending_bytes_ = 0;
   if (newest_is_exact_) recorded_block_ = newest_.block;
@@ -305,7 +314,7 @@ void Ledger::PrepareNext(const std::atomic<bool>* cancelled) {
   const MutexLock lock(&next_mutex_);
   if (next_state_.load(std::memory_order_relaxed) != kNone) return;
   StatusOr<std::unique_ptr<File>> file =
-      CreateZeroFile(env_, paths_.LedgerNext(), bytes_max_, cancelled);
+      CreateZeroFile(env_, paths_.LedgerNext(), next_bytes_, cancelled);
   next_state_.store(file.ok() ? kReady : kFailed, std::memory_order_relaxed);
   if (file.ok()) next_ = std::move(*file);
 }

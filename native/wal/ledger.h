@@ -102,6 +102,7 @@ class Ledger {
   void AddNonces();
   bool HasRoomFor(uint64_t records, uint64_t rest) const;
   Status Switch() EXCLUDES(next_mutex_);
+  void NoteFileBytes(uint64_t file_bytes);
   Status WriteAdded();
   Status WriteAlone(const LedgerRecord& record);
   void AddOpening();
@@ -140,6 +141,8 @@ class Ledger {
   // itself. Changed under next_mutex_, read without it as a hint.
   enum NextState : int { kNone, kReady, kTaken, kFailed };
   std::atomic<int> next_state_{kNone};
+  // Of the next file. It changes only while no such file exists or is being made.
+  std::atomic<uint64_t> next_bytes_;
   Mutex next_mutex_;
   std::unique_ptr<File> next_ GUARDED_BY(next_mutex_);
 };

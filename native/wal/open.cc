@@ -102,6 +102,10 @@ Status CheckOptions(const LogOptions& options) {
       options.segment_bytes_max > kSegmentBytesMax) {
     return Invalid("segment_bytes_max must be a multiple of 4096 from 64 KiB to 1 GiB");
   }
+  if (options.segment_bytes_first % 4096 != 0 ||
+      (options.segment_bytes_first != 0 && options.segment_bytes_first < kSegmentBytesMin)) {
+    return Invalid("segment_bytes_first must be 0 or a multiple of 4096 from 64 KiB on");
+  }
   if (!std::has_single_bit(options.block_alignment) || options.block_alignment < 512 ||
       options.block_alignment > 4096) {
     return Invalid("block_alignment must be 512, 1024, 2048 or 4096");

@@ -94,6 +94,10 @@ struct LogOptions {
   // A file kept for votes and other writes without entries when the disk is full: multiple of
   // 4096, 64 KiB .. 1 GiB.
   uint64_t headroom_bytes = 256 << 10;
+  // The first segment of a log that starts small; each further one is twice as large, up to
+  // segment_bytes_max. The ledger begins with a quarter of it and doubles too. A multiple of 4096
+  // from 64 KiB on, or 0: all files have their full size.
+  uint64_t segment_bytes_first = 0;
   uint32_t sync_stall_ms = 1000;  // LogStats::sync_stalls counts syncs that took longer.
 };
 

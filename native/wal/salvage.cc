@@ -48,6 +48,7 @@ class Salvager {
   Status CopyBlock(const BlockView& block);
   void Damage(uint64_t segment_seq, uint64_t offset, std::string why);
   Status MakeCopy();
+  uint64_t LargestSegmentBytes();
   void JudgeEnd();
   Status FindStrays();
   Status FindStraysIn(uint64_t segment_seq);
@@ -235,6 +236,19 @@ Status Salvager::CopyBlock(const BlockView& block) {
   return copy_->Add(std::move(write));
 }
 
+// Segments differ in size, and every block has to fit into one of the copy.
+uint64_t Salvager::LargestSegmentBytes() {
+  uint64_t largest = 64 << 10;
+  for (const uint64_t segment_seq : segments_) {
+    StatusOr<std::unique_ptr<File>> file =
+        source_->OpenFile(from_.Segment(segment_seq), OpenMode::kReadOnly);
+    if (!file.ok()) continue;
+    const StatusOr<uint64_t> bytes = (*file)->Bytes();
+    if (bytes.ok()) largest = std::max(largest, (*bytes + 4095) / 4096 * 4096);
+  }
+  return std::min<uint64_t>(largest, 1 << 30);
+}
+
 // Where the copied log begins is known from its oldest segment, or from the ledger.
 Status Salvager::MakeCopy() {
   const SegmentHeader& oldest = walker_.header();
@@ -246,7 +260,7 @@ Status Salvager::MakeCopy() {
   options.start.index = ledger_ ? ledger_->prefix_index : 1;
   if (!segments_.empty() && oldest.segment_seq == segments_.front()) {
     options.start.index = oldest.base_index;
-    options.segment_bytes_max = std::max<uint64_t>(oldest.segment_bytes, 64 << 10);
+    options.segment_bytes_max = std::max(oldest.segment_bytes, LargestSegmentBytes());
     options.block_alignment = oldest.block_alignment;
     options.encoding = oldest.form().json ? LogEncoding::kJson : LogEncoding::kBinary;
     options.merkle_leaves = oldest.merkle_leaves;

@@ -58,8 +58,8 @@ bool SpareStore::Adopt(const std::string& path) {
   const StatusOr<std::optional<SpareMarker>> marker = ReadSpareMarker(file->get());
   if (!marker.ok() || !*marker || !Fits(**marker)) return false;
   const uint64_t file_bytes = (*marker)->file_bytes;
-  if (is_headroom ? file_bytes != limits_.headroom_bytes
-                  : file_bytes != limits_.segment_bytes || !HasPlace()) {
+  const bool is_segment = file_bytes == limits_.segment_bytes || IsSmall(file_bytes);
+  if (is_headroom ? file_bytes != limits_.headroom_bytes : !is_segment || !HasPlace()) {
     return false;
   }
   Keep({std::move(*file), path, **marker}, is_headroom ? Role::kHeadroom : Role::kSpare);
@@ -76,6 +76,22 @@ void SpareStore::SetContent(SpareContent content) {
   }
   std::erase_if(spares_, [](const Spare& spare) { return spare.file == nullptr; });
   NoteState();
+}
+
+void SpareStore::GrowTo(uint64_t file_bytes) {
+  const MutexLock lock(&mutex_);
+  while (next_bytes_ < std::min(file_bytes, limits_.segment_bytes)) {
+    next_bytes_ = std::min(2 * next_bytes_, limits_.segment_bytes);
+  }
+}
+
+void SpareStore::DropOutgrown() {
+  std::erase_if(spares_, [env = env_, least = next_bytes_](const Spare& spare) {
+    if (spare.marker.file_bytes >= least) return false;
+    // What cannot be removed now is met again after the next open.
+    [[maybe_unused]] const Status removed = env->RemoveFile(spare.path);
+    return true;
+  });
 }
 
 bool SpareStore::Fits(const SpareMarker& marker) const {
@@ -134,14 +150,16 @@ StatusOr<Spare> SpareStore::Mark(StatusOr<std::unique_ptr<File>> file, const std
 
 void SpareStore::Prepare(const std::atomic<bool>* cancelled) {
   std::string path;
+  uint64_t bytes = 0;
   {
     const MutexLock lock(&mutex_);
     if (!Wanted()) return;
     preparing_ = true;
     path = NextPath();
+    bytes = next_bytes_;
     NoteState();
   }
-  StatusOr<Spare> spare = Make(path, limits_.segment_bytes, cancelled);
+  StatusOr<Spare> spare = Make(path, bytes, cancelled);
   const MutexLock lock(&mutex_);
   preparing_ = false;
   prepared_.Broadcast();
@@ -152,6 +170,7 @@ void SpareStore::Prepare(const std::atomic<bool>* cancelled) {
 
 StatusOr<Spare> SpareStore::Take(bool* late) {
   const MutexLock lock(&mutex_);
+  DropOutgrown();
   *late = spares_.empty();
   StatusOr<Spare> spare = *late ? MakeNow() : StatusOr<Spare>(TakeWaiting());
   taken_ = spare.ok();
@@ -168,10 +187,11 @@ Spare SpareStore::TakeWaiting() {
 
 StatusOr<Spare> SpareStore::MakeNow() {
   const std::string path = NextPath();
-  const uint64_t bytes = limits_.segment_bytes;
+  const uint64_t bytes = next_bytes_;
   StatusOr<Spare> made = Mark(AllocateZeroFile(env_, path, bytes), path, bytes);
   if (!made.status().IsShortage()) return made;
   while (preparing_) prepared_.Wait(&mutex_);
+  DropOutgrown();
   return spares_.empty() ? std::move(made) : StatusOr<Spare>(TakeWaiting());
 }
 

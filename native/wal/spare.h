@@ -27,6 +27,7 @@ struct SpareLimits {
   uint64_t segment_bytes = 0;
   uint64_t headroom_bytes = 0;
   uint32_t spares_max = 0;  // Spares that wait at a time; one is made ahead even when it is 0.
+  uint64_t segment_bytes_first = 0;  // At most segment_bytes.
 };
 
 // How new segments are encrypted. Only files that held the same are used again: else bytes under an
@@ -40,7 +41,11 @@ struct SpareContent {
 class SpareStore {
  public:
   SpareStore(Env* env, LogPaths paths, SpareLimits limits, SpareContent content)
-      : env_(env), paths_(std::move(paths)), limits_(limits), content_(content) {}
+      : env_(env),
+        paths_(std::move(paths)),
+        limits_(limits),
+        content_(content),
+        next_bytes_(limits.segment_bytes_first) {}
 
   // Keeps a spare or the headroom that an earlier process left; false when the file is of no use
   // and may be removed. Before anything else is called.
@@ -48,13 +53,20 @@ class SpareStore {
   // From now on new segments are encrypted like this; spares that held something else go.
   void SetContent(SpareContent content) EXCLUDES(mutex_);
 
+  // Files that are made from now on have at least this length, or that of a full segment.
+  void GrowTo(uint64_t file_bytes) EXCLUDES(mutex_);
+  // Whether segments have not reached their full size with one of this length.
+  bool IsSmall(uint64_t file_bytes) const {
+    return limits_.segment_bytes_first <= file_bytes && file_bytes < limits_.segment_bytes;
+  }
+
   // True when Prepare should run in the background. Any thread.
   bool Wanted() const { return wanted_.load(std::memory_order_relaxed); }
   // Makes a spare when none is there; a failure is left to Take to meet again.
   void Prepare(const std::atomic<bool>* cancelled) EXCLUDES(mutex_);
   // Hands out a spare, or makes one now (*late = true), of which the zeros are not written: who
   // waits for it should wait for no more than its space. Where that is short, waits for a Prepare
-  // that is under way.
+  // that is under way. The file is as long as GrowTo asked for.
   StatusOr<Spare> Take(bool* late) EXCLUDES(mutex_);
   // After Take or TakeHeadroom, exactly one of these: the file became a segment, or it comes back.
   void Used() EXCLUDES(mutex_);
@@ -86,6 +98,7 @@ class SpareStore {
   bool Fits(const SpareMarker& marker) const REQUIRES(mutex_);
   void Keep(Spare spare, Role role) REQUIRES(mutex_);
   StatusOr<Spare> MakeNow() REQUIRES(mutex_);
+  void DropOutgrown() REQUIRES(mutex_);
   Spare TakeWaiting() REQUIRES(mutex_);
   void NoteState() REQUIRES(mutex_);
   std::string NextPath() REQUIRES(mutex_) { return paths_.Spare(next_number_++); }
@@ -104,6 +117,7 @@ class SpareStore {
   // Not held while a spare is prepared or recycled, which takes long.
   Mutex mutex_;
   SpareContent content_ GUARDED_BY(mutex_);
+  uint64_t next_bytes_ GUARDED_BY(mutex_);  // Of the next file; it never falls.
   std::vector<Spare> spares_ GUARDED_BY(mutex_);
   Spare headroom_ GUARDED_BY(mutex_);
   Headroom headroom_state_ GUARDED_BY(mutex_) = Headroom::kMissing;

@@ -19,6 +19,11 @@ export const optionTable = {
     2 * GiB,
     'Size of a log segment; segments are preallocated and zeroed.',
   ),
+  startSmall: switched(
+    'log',
+    false,
+    'Segments begin at 256 KiB and the ledger at 64 KiB, and both double up to their full size. Always on for partitions that are created at run time.',
+  ),
   durability: choice(
     'log',
     'strict',

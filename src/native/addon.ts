@@ -36,6 +36,8 @@ export interface NativeLogOptions {
   readonly replica: number
   readonly durability: 'strict' | 'group'
   readonly segmentBytes: number
+  /** 0: every segment has its full size. */
+  readonly segmentBytesFirst: number
   readonly blockAlignmentBytes: number
   readonly groupBytesMax: number
   readonly groupWritesMax: number

@@ -75,6 +75,9 @@ const localIdentity: LogIdentity = { cluster: 'local', partition: 'log', replica
 /** Segment header, and what a block needs besides frames (docs/reference/wal-format.md, kBlockOverheadBytesMax). */
 const segmentOverheadBytes = 4096 + 256
 
+/** Of a log that starts small: with its ledger and its headroom it stays below 1 MiB. */
+const segmentBytesFirst = 256 * 1024
+
 /** Checks options and fills in defaults.
  *  @param source names the caller in refusals, for example `DurableLog.open`.
  *  @throws ERR_INVALID_ARGUMENT naming the option and its bounds. */
@@ -117,6 +120,7 @@ export function toNativeOptions(settings: LogSettings, details: OpenDetails): Na
     replica,
     durability: settings.durability,
     segmentBytes: settings.segmentBytes,
+    segmentBytesFirst: settings.startSmall ? segmentBytesFirst : 0,
     blockAlignmentBytes: settings.blockAlignmentBytes,
     groupBytesMax: settings.groupBytesMax,
     // The committer counts writes; each has one entry at least.
