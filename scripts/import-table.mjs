@@ -82,7 +82,7 @@ export const rooms = {
   },
   client: {
     pure: false,
-    imports: ['base', 'config', 'security', 'transport', 'key-value'],
+    imports: ['base', 'config', 'flow', 'security', 'transport', 'key-value'],
     importsTypes: ['control-plane'],
     packages: ['msgpackr'],
   },

@@ -1,5 +1,5 @@
 import { createHistogram, performance } from 'node:perf_hooks'
-import { setTimeout as pause } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 import { ClustorError } from '../../src/client.js'
 
 /** Requests that come whether the earlier ones are answered or not, as those of many independent callers do. */
@@ -7,7 +7,8 @@ export interface OpenLoop {
   readonly perSecond: number
   readonly warmUpMs: number
   readonly measuredMs: number
-  readonly request: (round: number) => Promise<unknown>
+  /** One for each connection; they take turns. */
+  readonly senders: readonly ((round: number) => Promise<unknown>)[]
   readonly signal: AbortSignal
 }
 
@@ -28,67 +29,85 @@ export interface OpenLoopResult {
 }
 
 interface Refusal {
+  /** When each of those writes was answered among which it would have waited, and how many were before it. */
+  readonly answeredAtMs: readonly number[]
   readonly answeredBefore: number
   readonly atMs: number
   readonly retryAfterMs: number
   readonly waitingEntries: number
 }
 
+/** Sent in one turn at most: a loading process that has fallen behind still reads its answers. */
+const burstMax = 1_024
+/** One refusal of so many is followed up. */
+const sampleCount = 61
+
 /** Sends at a steady rate, in small groups: a timer is not exact to less than a millisecond. */
 export async function runOpenLoop(loop: OpenLoop): Promise<OpenLoopResult> {
-  const seen = new Seen(performance.now() + loop.warmUpMs)
   const startMs = performance.now()
   const endMs = startMs + loop.warmUpMs + loop.measuredMs
+  const seen = new Seen(startMs + loop.warmUpMs, endMs)
+  const senders = loop.senders.map((send) => ({ send, answeredAtMs: [] }))
   for (let sent = 0, nowMs = startMs; nowMs < endMs; nowMs = performance.now()) {
     const due = Math.floor(((nowMs - startMs) * loop.perSecond) / 1_000)
-    for (; sent < due; sent += 1) seen.follow(loop.request(sent))
-    await pause(1, undefined, { signal: loop.signal })
+    const count = Math.min(due - sent, burstMax) / senders.length
+    for (const { send, answeredAtMs } of senders) {
+      const { answered, failed } = seen.handlers(nowMs, answeredAtMs)
+      for (let at = 0; at < count; at++, seen.underWay++) send(sent++).then(answered, failed)
+    }
+    await (sent < due ? nextTurn() : pause(1))
+    loop.signal.throwIfAborted()
   }
   while (seen.underWay > 0) await pause(10, undefined, { signal: loop.signal })
-  return seen.result(loop.measuredMs)
+  return seen.result()
 }
 
 /** Notes what becomes of each request. */
 class Seen {
   readonly #fromMs: number
+  readonly #untilMs: number
   readonly #latency = createHistogram()
   readonly #answeredAtMs: number[] = []
   readonly #refusals: Refusal[] = []
   /** Requests without an answer. */
   underWay = 0
-  #offered = 0
-  #admitted = 0
+  #refused = 0
   #failed = 0
 
-  constructor(fromMs: number) {
+  constructor(fromMs: number, untilMs: number) {
     this.#fromMs = fromMs
+    this.#untilMs = untilMs
   }
 
-  follow(request: Promise<unknown>): void {
-    const sentMs = performance.now()
+  /** For the requests that one connection sends at one time. */
+  handlers(
+    sentMs: number,
+    ownAnswers: number[],
+  ): { answered: () => void; failed: (error: unknown) => void } {
     const counts = sentMs >= this.#fromMs
-    if (counts) this.#offered += 1
-    this.underWay += 1
-    request.then(
-      () => {
+    return {
+      answered: () => {
+        const nowMs = performance.now()
         this.underWay -= 1
-        this.#noteAnswer(sentMs, counts)
+        this.#answeredAtMs.push(nowMs)
+        ownAnswers.push(nowMs)
+        if (counts) this.#latency.record(Math.max(1, Math.round((nowMs - sentMs) * 1e3)))
       },
-      (error: unknown) => {
+      failed: (error) => {
         this.underWay -= 1
-        if (counts) this.#noteFailure(error)
+        if (counts) this.#noteFailure(error, ownAnswers)
       },
-    )
+    }
   }
 
-  result(measuredMs: number): OpenLoopResult {
-    const perSecond = (count: number): number => (count * 1_000) / measuredMs
-    const ratios = this.#refusals.map((refusal) => this.#ratioOf(refusal)).sort((a, b) => a - b)
+  result(): OpenLoopResult {
+    const perSecond = (count: number): number => (count * 1_000) / (this.#untilMs - this.#fromMs)
+    const ratios = this.#refusals.flatMap(ratioOf).sort((a, b) => a - b)
     const right = ratios.filter((ratio) => ratio >= 0.5 && ratio <= 2)
     return {
-      offeredPerSecond: perSecond(this.#offered),
-      admittedPerSecond: perSecond(this.#admitted),
-      refusedPerSecond: perSecond(this.#refusals.length),
+      offeredPerSecond: perSecond(this.#latency.count + this.#refused + this.#failed),
+      admittedPerSecond: perSecond(this.#latency.count),
+      refusedPerSecond: perSecond(this.#refused),
       failed: this.#failed,
       p50Ms: this.#latency.percentile(50) / 1e3,
       p99Ms: this.#latency.percentile(99) / 1e3,
@@ -97,28 +116,27 @@ class Seen {
     }
   }
 
-  #noteAnswer(sentMs: number, counts: boolean): void {
-    const nowMs = performance.now()
-    this.#answeredAtMs.push(nowMs)
-    if (!counts) return
-    this.#admitted += 1
-    this.#latency.record(Math.max(1, Math.round((nowMs - sentMs) * 1e3)))
-  }
-
-  #noteFailure(error: unknown): void {
+  #noteFailure(error: unknown, ownAnswers: readonly number[]): void {
     const fields = error instanceof ClustorError && error.code === 'ERR_BUSY' ? error.fields : {}
-    const { retryAfterMs, waitingEntries } = fields
+    const { retryAfterMs, waitingEntries, reason } = fields
     if (typeof retryAfterMs !== 'number' || typeof waitingEntries !== 'number') {
       this.#failed += 1
-      return
+    } else if (this.#refused++ % sampleCount === 0) {
+      const answeredAtMs = reason === 'ClientBacklog' ? ownAnswers : this.#answeredAtMs
+      const moment = { answeredBefore: answeredAtMs.length, atMs: performance.now() }
+      this.#refusals.push({ answeredAtMs, ...moment, retryAfterMs, waitingEntries })
     }
-    const answeredBefore = this.#answeredAtMs.length
-    this.#refusals.push({ answeredBefore, atMs: performance.now(), retryAfterMs, waitingEntries })
   }
+}
 
-  /** There is room when half of what waited has its answer. */
-  #ratioOf({ answeredBefore, atMs, retryAfterMs, waitingEntries }: Refusal): number {
-    const answeredMs = this.#answeredAtMs[answeredBefore + Math.ceil(waitingEntries / 2)]
-    return answeredMs === undefined ? 1 : (answeredMs - atMs) / retryAfterMs
-  }
+/** There is room when half of what waited has its answer. Nothing for a refusal behind which the run ended. */
+function ratioOf({
+  answeredAtMs,
+  answeredBefore,
+  atMs,
+  retryAfterMs,
+  waitingEntries,
+}: Refusal): number[] {
+  const answeredMs = answeredAtMs[answeredBefore + Math.ceil(waitingEntries / 2)]
+  return answeredMs === undefined ? [] : [(answeredMs - atMs) / retryAfterMs]
 }

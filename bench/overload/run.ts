@@ -49,12 +49,12 @@ export async function benchOverload(bench: OverloadBench): Promise<OverloadRepor
     bench.onProgress(`${Math.round(perSecond)} writes a second, whatever is answered`)
     const stores = await system.connect(connections, signal)
     const value = Buffer.alloc(payloadBytes, 'x')
+    const once = { exactlyOnce: false }
     const result = await runOpenLoop({
       perSecond,
       warmUpMs: 1_000,
       measuredMs: seconds * 1_000,
-      request: async (round) =>
-        stores[round % stores.length]?.put(`k${round % 10_000}`, value, { exactlyOnce: false }),
+      senders: stores.map((store) => (round) => store.put(`k${round % 10_000}`, value, once)),
       signal,
     })
     return {

@@ -18,7 +18,6 @@ import {
   proposalHeadBytesMax,
   tenantTarget,
   writeOperate,
-  writePropose,
   writeQuery,
   writeStatus,
 } from '../transport/client-codec.js'
@@ -37,8 +36,8 @@ import { NodePool } from './node-pool.js'
 import type { Proposed } from './proposal.js'
 import { ProposalSession } from './proposal-session.js'
 import { RequestQueue } from './request-queue.js'
-import type { RepeatableRequest } from './request-queue.js'
 import { Route } from './route.js'
+import { SingleProposals } from './single-proposals.js'
 import { Subscription } from './subscription.js'
 
 /** How to reach a cluster. Every option of the group `client` may be given too. */
@@ -74,6 +73,7 @@ export interface StatusOptions extends CallOptions {
 interface PartitionAccess {
   readonly route: Route
   readonly session: ProposalSession
+  readonly singles: SingleProposals
   readonly requests: RequestQueue
 }
 
@@ -129,12 +129,11 @@ export class Client {
    *  @throws (by rejection) ERR_TIMEOUT and ERR_ABORTED (the proposal goes on if it was sent: outcome unknown);
    *  ERR_SESSION_EXPIRED (outcome unknown for what was under way); ERR_TOO_LARGE; ERR_BUSY when inflightRequestsMax or
    *  inflightRequestBytesMax are used up; ERR_CLOSED. */
-  propose(
+  async propose(
     partition: string,
     payload: Uint8Array,
     options: ProposalOptions = {},
   ): Promise<Proposed> {
-    if (this.#closed !== null) return Promise.reject(clientClosed())
     return this.#propose(partition, Buffer.from(payload), options)
   }
 
@@ -226,20 +225,14 @@ export class Client {
     return this.close()
   }
 
-  async #propose(
-    partition: string,
-    payload: Uint8Array,
-    options: ProposalOptions,
-  ): Promise<Proposed> {
+  /** @throws at once, not by rejection, for a closed client and a name that is none. */
+  #propose(partition: string, payload: Uint8Array, options: ProposalOptions): Promise<Proposed> {
     const { tenant } = options
     const own = tenant === undefined ? partition : tenantTarget(partition, tenant)
     const target = atEpoch(own, options)
     if (tenant !== undefined && !this.#partitions.has(target)) readName('tenant', tenant, 'propose')
-    const { session, requests } = this.#access(target)
-    if (options.exactlyOnce ?? true) return session.propose(payload, options)
-    const once = { partition: target, isOnce: true, write: proposalWriter(payload) }
-    const answered = await requests.send(once, options)
-    return { index: answered.index, result: answered.payload }
+    const { session, singles } = this.#access(target)
+    return ((options.exactlyOnce ?? true) ? session : singles).propose(payload, options)
   }
 
   async #closeAll(): Promise<void> {
@@ -260,22 +253,18 @@ export class Client {
     let access = this.#partitions.get(partition)
     if (access === undefined) {
       const route = new Route(this.#pool, this.#endpoints, this.#context)
+      const requests = new RequestQueue(route, this.#context, this.#deadlines)
       access = {
         route,
         session: new ProposalSession(partition, route, this.#context, this.#deadlines),
-        requests: new RequestQueue(route, this.#context, this.#deadlines),
+        singles: new SingleProposals(partition, requests, this.#context),
+        requests,
       }
       this.#partitions.set(partition, access)
     }
     return access
   }
 }
-
-const proposalWriter =
-  (payload: Uint8Array): RepeatableRequest['write'] =>
-  (writer, tag) => {
-    writePropose(writer, tag, null, payload)
-  }
 
 function readEndpoints({ endpoints }: ClientOptions): readonly string[] {
   for (const endpoint of endpoints) parsePlace(endpoint)

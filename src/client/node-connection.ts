@@ -46,6 +46,7 @@ export class NodeConnection {
   readonly #channels = new Map<string, number>()
   readonly #pending = new Map<number, PendingRequest>()
   readonly #startedMs: number
+  #lastError: { readonly bytes: Buffer; readonly error: ClustorError } | null = null
   #lastRequest = 0
   /** How long a node that owes an answer may be silent. */
   #silenceMsMax = 0
@@ -166,7 +167,7 @@ export class NodeConnection {
       }
       case frameTypes.error:
         this.#pending.delete(request)
-        pending?.failed(decodeError(body, 8))
+        pending?.failed(this.#readError(body.subarray(8)))
         return
       case frameTypes.entry:
         pending?.entry?.(readEntry(body))
@@ -174,6 +175,14 @@ export class NodeConnection {
       default:
         throw new ClustorError('ERR_PROTOCOL', `type ${describeType(body[0] ?? 0)} is no answer`)
     }
+  }
+
+  /** Refusals for overload come by the thousand, all alike. */
+  #readError(bytes: Buffer): ClustorError {
+    if (this.#lastError?.bytes.equals(bytes) === true) return this.#lastError.error
+    const error = decodeError(bytes, 0)
+    if (error.code === 'ERR_BUSY') this.#lastError = { bytes: Buffer.from(bytes), error }
+    return error
   }
 
   #onClose(error: ClustorError): void {

@@ -19,6 +19,7 @@ import type { NodeConnection } from './node-connection.js'
 import { Proposal } from './proposal.js'
 import type { Proposed, ProposalOwner } from './proposal.js'
 import type { Route, RouteUser } from './route.js'
+import { WriteAdmission } from './write-admission.js'
 
 const noSession = asIndex(0)
 
@@ -33,6 +34,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
   readonly #context: ClientContext
   readonly #deadlines: Deadlines
   readonly #backoff: Backoff
+  readonly #admission: WriteAdmission
   #session: LogIndex = noSession
   #openingOver: NodeConnection | null = null
   /** Before #head: done. From #head to #next: under way. From #next on: to be sent, first those that were sent before. */
@@ -56,6 +58,10 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     this.#deadlines = deadlines
     const { retryMsMin, retryMsMax } = context.options
     this.#backoff = new Backoff({ msMin: retryMsMin, msMax: retryMsMax }, context.random)
+    this.#admission = new WriteAdmission(context, () => ({
+      entries: this.#queue.length - this.#head,
+      bytes: this.#queuedBytes,
+    }))
     route.addUser(this)
     deadlines.add(this)
   }
@@ -66,11 +72,16 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
 
   /** Proposes a payload, which must not change until the promise is settled. Client.propose says what comes of it. */
   propose(payload: Uint8Array, { timeoutMs, signal }: CallOptions): Promise<Proposed> {
-    const refusal = this.#refusal(payload, signal)
-    if (refusal !== null) return Promise.reject(refusal)
-    const deadlineMs = this.#deadlines.start(timeoutMs ?? this.#context.options.requestTimeoutMs)
+    if (this.#closed) return Promise.reject(clientClosed())
+    if (signal?.aborted === true) return Promise.reject(aborted(signal, 'not-applied'))
+    if (!this.#fits(payload)) return this.#admission.refusal(this.#context.timers.now())
+    // A session waits by itself: the pace is learned only to say when a full queue has room again.
+    if (!this.busy) this.#admission.admits(this.#context.timers.now())
+    const waitMs = timeoutMs ?? this.#context.options.requestTimeoutMs
+    const deadlineMs = this.#deadlines.start(waitMs)
     return new Promise((resolve, reject) => {
       const proposal = new Proposal(payload, deadlineMs, this, resolve, reject)
+      proposal.calledMs = deadlineMs - waitMs
       if (signal !== undefined) this.#watch(proposal, signal)
       this.#queue.push(proposal)
       this.#queuedBytes += payload.length
@@ -86,6 +97,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
   proposalAnswered(proposal: Proposal): void {
     this.#route.confirm()
     if (this.#lastError !== null) this.#recovered()
+    this.#admission.answered(proposal.payload.length, proposal.calledMs)
     this.#queuedBytes -= proposal.payload.length
     while (this.#head < this.#next && this.#queue[this.#head]?.isAnswered === true) {
       this.#queue[this.#head++] = undefined
@@ -142,16 +154,11 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     for (const proposal of waiting) proposal.reject(withOutcome(error, outcomeOf(proposal)))
   }
 
-  #refusal(payload: Uint8Array, signal: AbortSignal | undefined): ClustorError | null {
-    if (this.#closed) return clientClosed()
-    if (signal?.aborted === true) return aborted(signal, 'not-applied')
+  #fits(payload: Uint8Array): boolean {
     const { inflightRequestsMax, inflightRequestBytesMax } = this.#context.options
     const count = this.#queue.length - this.#head
     const bytes = this.#queuedBytes + payload.length
-    if (count < inflightRequestsMax && bytes <= inflightRequestBytesMax) return null
-    return new ClustorError('ERR_BUSY', `${count} proposals are under way or waiting`, {
-      fields: { count, bytes },
-    })
+    return count < inflightRequestsMax && bytes <= inflightRequestBytesMax
   }
 
   #watch(proposal: Proposal, signal: AbortSignal): void {

@@ -23,6 +23,8 @@ export class Proposal implements PendingRequest {
   readonly #owner: ProposalOwner
   readonly #resolve: (proposed: Proposed) => void
   readonly #reject: (error: ClustorError) => void
+  /** When it was proposed. */
+  calledMs = 0
   /** How often it was sent. */
   sends = 0
   /** Its id on the connection it was sent over last. */

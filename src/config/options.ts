@@ -408,6 +408,13 @@ export const optionTable = {
     'First pause before a request is tried again; doubled each time, with jitter.',
   ),
   retryMsMax: milliseconds('client', 500, 1, 300_000, 'Longest pause between two attempts.'),
+  clientAdmissionMs: milliseconds(
+    'client',
+    100,
+    0,
+    60_000,
+    'How long a write with `exactlyOnce: false` may wait for others of its client; more are refused with ERR_BUSY before they are sent. 0: no bound.',
+  ),
   inflightProposalsMax: count(
     'client',
     1_024,

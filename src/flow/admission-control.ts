@@ -9,7 +9,8 @@
  *    the same factor: Cardwell et al., 2016).
  *
  *  A queue that comes and goes is no overload: only one that has stood for as long as a write may wait is cut, as CoDel tells good
- *  queues from bad ones (Nichols and Jacobson, 2012). So a burst is taken whole, and who is not overloaded never meets a limit. */
+ *  queues from bad ones (Nichols and Jacobson, 2012). So a burst is taken whole, and who is not overloaded never meets a limit.
+ *  Soon after a refusal nothing counts as a burst: one large batch halves a queue without ending the overload. */
 
 /** Proposals that were called and have no answer yet. */
 export interface Backlog {
@@ -29,6 +30,10 @@ export const roomMin: Backlog = { entries: 256, bytes: 1024 * 1024 }
 
 /** Time over which the pace is averaged. */
 const sampleMs = 50
+/** The same under overload, where it is known and only its changes matter. */
+const averageMs = 250
+/** How long after a refusal the overload is taken to last. */
+const overloadMs = 500
 /** A way that was not seen for so long is measured anew: it may have become longer. */
 const wayMsMax = 30_000
 /** What counts as the same way. */
@@ -45,6 +50,7 @@ export class AdmissionControl {
   #probeMs: number | null = null
   /** When there was room for as much again as waited. */
   #calmMs = -Infinity
+  #refusedMs = -Infinity
   #doneMs = 0
 
   /** @param admissionMs how long a write may wait for others; 0 admits everything. */
@@ -76,10 +82,12 @@ export class AdmissionControl {
   /** Whether one more is taken. */
   admits(backlog: Backlog, nowMs: number): boolean {
     if (backlog.entries === 0) this.#begin(nowMs)
-    const isStanding = nowMs - this.#calmMs >= this.#admissionMs
+    const isStanding = nowMs - this.#calmMs >= this.#admissionMs || this.#isOverloaded(nowMs)
     if (!isStanding || this.#admissionMs === 0 || this.#pace.entries === 0) return true
     const { entries, bytes } = this.room
-    return backlog.entries < entries && backlog.bytes < bytes
+    if (backlog.entries < entries && backlog.bytes < bytes) return true
+    this.#refusedMs = nowMs
+    return false
   }
 
   /** Some got done, and so many are left. */
@@ -106,11 +114,15 @@ export class AdmissionControl {
     this.#probeMs = null
   }
 
+  #isOverloaded(nowMs: number): boolean {
+    return nowMs - this.#refusedMs < overloadMs
+  }
+
   /** Nothing waited. */
   #begin(nowMs: number): void {
     this.#calmMs = nowMs
     this.#doneMs = nowMs
-    this.#sample = null
+    if (!this.#isOverloaded(nowMs)) this.#sample = null
   }
 
   #learnPace(entries: number, bytes: number, nowMs: number): void {
@@ -124,9 +136,11 @@ export class AdmissionControl {
     const passedMs = nowMs - sample.sinceMs
     if (passedMs < sampleMs) return
     const seen = { entries: sample.entries / passedMs, bytes: sample.bytes / passedMs }
-    const isFull = this.#calmMs < sample.sinceMs
+    const isFull = this.#calmMs < sample.sinceMs || this.#refusedMs >= sample.sinceMs
+    // By time, not by sample: answers come in heaps, and the best sample is far above what lasts.
+    const weight = Math.min(1, passedMs / averageMs)
     const next = (before: number, now: number): number =>
-      now > before || !isFull ? Math.max(before, now) : (before + now) / 2
+      isFull && before > 0 ? before + (now - before) * weight : Math.max(before, now)
     this.#pace = {
       entries: next(this.#pace.entries, seen.entries),
       bytes: next(this.#pace.bytes, seen.bytes),

@@ -1,3 +1,4 @@
+import { ClustorError, withoutTrace } from '../base/errors.js'
 import type { Backlog } from './admission-control.js'
 
 /** Why writes are refused for a while: the part of their way that is slowest at the moment, or a limit of their own. */
@@ -6,6 +7,7 @@ export const throttleReasons = {
   ApplyBudget: 'the state machine',
   WALDevice: 'the disk of the leader',
   FollowerLag: 'the answer of another replica',
+  ClientBacklog: 'earlier writes of the same client',
 } as const
 
 export type ThrottleReason = keyof typeof throttleReasons
@@ -35,6 +37,27 @@ export interface Throttle extends Credits {
   readonly retryAfterMs: number
   /** Who was refused, when it said who it is. */
   readonly tenant?: string
+}
+
+/** The refusal that carries a throttle envelope. */
+export function busy(throttle: Throttle): ClustorError {
+  const { waitingEntries, entriesPerSecond, reason, retryAfterMs } = throttle
+  const message =
+    `${waitingEntries} proposals wait already, most of all for ${throttleReasons[reason]}, and ${entriesPerSecond} a second ` +
+    `get done; come back in ${retryAfterMs} ms`
+  return withoutTrace(() => new ClustorError('ERR_BUSY', message, { fields: { ...throttle } }))
+}
+
+/** Those who are refused within a millisecond share one error: making it costs more than the write would. */
+export class SharedRefusal {
+  #last: { readonly error: ClustorError; readonly untilMs: number } | null = null
+
+  at(nowMs: number, describe: () => Throttle): ClustorError {
+    if (this.#last === null || nowMs >= this.#last.untilMs) {
+      this.#last = { error: busy(describe()), untilMs: nowMs + 1 }
+    }
+    return this.#last.error
+  }
 }
 
 /** Times of the stages of a write. */

@@ -90,9 +90,15 @@ export class KeyValueClient {
     return answer.count
   }
 
-  async #change(command: KeyValueCommand, options: ProposalOptions): Promise<KeyValueResult> {
-    const { result } = await this.#calls.propose(encodeCommand(command), options)
-    return decodeResult(result)
+  // Not an async function: a rejection would pass it as an exception, and under overload most writes are rejected.
+  #change(command: KeyValueCommand, options: ProposalOptions): Promise<KeyValueResult> {
+    try {
+      return this.#calls
+        .propose(encodeCommand(command), options)
+        .then(({ result }) => decodeResult(result))
+    } catch (error) {
+      return Promise.reject(error instanceof Error ? error : new Error(String(error)))
+    }
   }
 
   async #ask(query: KeyValueQuery, options: QueryOptions): Promise<KeyValueAnswer> {

@@ -1,9 +1,9 @@
 import type { SessionStamp } from '../apply/command.js'
-import { ClustorError, withoutTrace } from '../base/errors.js'
+import type { ClustorError } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
 import { AdmissionControl } from '../flow/admission-control.js'
 import { PidAdmission, pidGains } from '../flow/pid-admission.js'
-import { creditsOf, slowestStage, throttleReasons } from '../flow/throttle.js'
+import { busy, creditsOf, SharedRefusal, slowestStage } from '../flow/throttle.js'
 import type { Credits, Throttle, ThrottleReason } from '../flow/throttle.js'
 import { Tenants } from '../flow/tenants.js'
 import type { TenantLimits } from '../flow/tenants.js'
@@ -38,6 +38,7 @@ export class ProposalAdmission {
   readonly #parts: AdmissionParts
   readonly #control: AdmissionControl
   readonly #tenants: Tenants
+  readonly #shared = new SharedRefusal()
   readonly #sessions = new Map<LogIndex, RefusedSession>()
 
   constructor(parts: AdmissionParts) {
@@ -53,12 +54,11 @@ export class ProposalAdmission {
     if (stamp !== null && refused !== undefined && stamp.sequence > refused.sequence) {
       return refused.error
     }
-    const throttle = this.#throttle(tenant)
-    if (throttle === null) {
+    const error = this.#throttle(tenant)
+    if (error === null) {
       if (stamp !== null && refused !== undefined) this.#sessions.delete(stamp.session)
       return null
     }
-    const error = busy(throttle)
     if (stamp !== null) this.#remember(stamp, error)
     return error
   }
@@ -97,18 +97,19 @@ export class ProposalAdmission {
   }
 
   /** What holds a proposal back; null for nothing. */
-  #throttle(tenant: string | null): Throttle | null {
+  #throttle(tenant: string | null): ClustorError | null {
     const { queue, times, ticks } = this.#parts
     const { backlog } = queue
     const nowMs = ticks.nowMs()
     const quotaMs = tenant === null ? 0 : this.#tenants.waitMs(tenant, nowMs)
-    if (quotaMs > 0) return this.#describe('TenantQuota', quotaMs, tenant)
+    if (quotaMs > 0) return busy(this.#describe('TenantQuota', quotaMs, tenant))
     if (!queue.isFull) {
       if (this.#control.admits(backlog, nowMs)) return null
       if (this.#tenants.hasShare(tenant, backlog, this.#control.room)) return null
     }
-    const retryAfterMs = this.#control.retryAfterMs(backlog, nowMs)
-    return this.#describe(slowestStage(times.latest), retryAfterMs, tenant)
+    const describe = (): Throttle =>
+      this.#describe(slowestStage(times.latest), this.#control.retryAfterMs(backlog, nowMs), tenant)
+    return tenant === null ? this.#shared.at(nowMs, describe) : busy(describe())
   }
 
   #describe(reason: ThrottleReason, retryAfterMs: number, tenant: string | null): Throttle {
@@ -120,14 +121,6 @@ export class ProposalAdmission {
     if (oldest !== undefined && this.#sessions.size >= sessionsMax) this.#sessions.delete(oldest)
     this.#sessions.set(session, { sequence, error })
   }
-}
-
-function busy(throttle: Throttle): ClustorError {
-  const { waitingEntries, entriesPerSecond, reason, retryAfterMs } = throttle
-  const message =
-    `${waitingEntries} proposals wait already, most of all for ${throttleReasons[reason]}, and ${entriesPerSecond} a second ` +
-    `get done; come back in ${retryAfterMs} ms`
-  return withoutTrace(() => new ClustorError('ERR_BUSY', message, { fields: { ...throttle } }))
 }
 
 const controlOf = ({

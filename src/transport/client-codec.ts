@@ -222,8 +222,13 @@ export function writeAnswer(
   writer.block(payload)
 }
 
+/** Refusals for overload come by the thousand, and share their error. */
+let lastError: { readonly error: unknown; readonly map: Buffer } | null = null
+
 export function writeError(writer: FrameWriter, request: number, error: unknown): void {
-  const map = encodeError(error)
+  if (lastError === null || lastError.error !== error)
+    lastError = { error, map: encodeError(error) }
+  const { map } = lastError
   beginAnswer(writer, { type: frameTypes.error, request }, requestHeadBytes, map.length)
   writer.block(map)
 }
