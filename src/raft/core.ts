@@ -11,7 +11,7 @@ import type { MembershipChange } from './membership.js'
 import type { Message } from './messages.js'
 import { promotableLearner } from './promotion.js'
 import { propose } from './propose.js'
-import { wake, wakeFor } from './quiescence.js'
+import { noteUnreachable, probeUnreachable, wake, wakeFor } from './quiescence.js'
 import { askReadIndex } from './read-index.js'
 import type { AppliedState, CoreOptions } from './core-options.js'
 import type { CoreStatus } from './core-status.js'
@@ -200,10 +200,14 @@ export class Core {
 
   /** Messages to `id` were lost: pipelining to it stops until it answers a probe. */
   reportUnreachable(id: ReplicaId): void {
-    // It may be the leader, which would have no other way of telling that it is gone.
-    wake(this.#state)
+    noteUnreachable(this.#state, id)
     const progress = this.#state.tracker.progressOf(id)
     if (this.#state.role === 'leader' && progress?.state === 'replicate') progress.becomeProbe()
+  }
+
+  /** To be called now and then while the group is quiesced: it wakes when a member that was unreachable answers. */
+  probeUnreachable(): void {
+    probeUnreachable(this.#state)
   }
 
   /** Lets timers run again if the group is quiesced: somebody wants something that is not asked of the core. */

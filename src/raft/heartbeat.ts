@@ -1,3 +1,4 @@
+import type { ReplicaId } from '../base/ids.js'
 import type { Heartbeat, HeartbeatResponse } from './messages.js'
 import type { Progress } from './progress.js'
 import { sendAppend } from './replication.js'
@@ -9,18 +10,23 @@ import { commitTo, hearLeader, type CoreState } from './state.js'
 /** Tells every follower that the leader lives, and asks for a confirmation of the newest read round.
  *  @param mark says that nothing follows until something happens. */
 export function broadcastHeartbeat(state: CoreState, mark: Pick<Heartbeat, 'quiesce'> = {}): void {
-  const context = state.reads.pendingRound
-  for (const to of state.tracker.ids) {
-    const progress = state.tracker.progressOf(to)
-    if (to === state.id || progress === undefined) continue
-    // A follower that lacks entries must not be told that they are committed.
-    const commitIndex =
-      progress.matchIndex < state.commitIndex ? progress.matchIndex : state.commitIndex
-    const { id: from, term, nowTicks: sentTicks } = state
-    const marks = progress.roundTrip.isHigh ? { ...mark, highRoundTrip: true as const } : mark
-    const kind = 'heartbeat'
-    state.messages.push({ kind, from, to, term, commitIndex, context, sentTicks, ...marks })
-  }
+  for (const to of state.tracker.ids) sendHeartbeat(state, to, mark)
+}
+
+export function sendHeartbeat(
+  state: CoreState,
+  to: ReplicaId,
+  mark: Pick<Heartbeat, 'quiesce'> = {},
+): void {
+  const progress = state.tracker.progressOf(to)
+  if (to === state.id || progress === undefined) return
+  // A follower that lacks entries must not be told that they are committed.
+  const commitIndex =
+    progress.matchIndex < state.commitIndex ? progress.matchIndex : state.commitIndex
+  const { id: from, term, nowTicks: sentTicks } = state
+  const marks = progress.roundTrip.isHigh ? { ...mark, highRoundTrip: true as const } : mark
+  const [kind, context] = ['heartbeat', state.reads.pendingRound] as const
+  state.messages.push({ kind, from, to, term, commitIndex, context, sentTicks, ...marks })
 }
 
 /** A follower hears its leader. */

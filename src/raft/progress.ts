@@ -33,6 +33,8 @@ export class Progress {
   recentActive = false
   /** The same for the interval before. */
   previouslyActive = false
+  /** Whether messages to the replica were lost, and nothing was heard of it since. */
+  isUnreachable = false
   /** Check-quorum intervals on end in which this learner kept up. */
   keptUpRounds = 0
 

@@ -1,7 +1,9 @@
 import { noReplica } from '../base/ids.js'
-import { broadcastHeartbeat } from './heartbeat.js'
+import type { ReplicaId } from '../base/ids.js'
+import { broadcastHeartbeat, sendHeartbeat } from './heartbeat.js'
 import type { Message } from './messages.js'
 import { isJoint } from './membership.js'
+import { jointVoteResult } from './quorum.js'
 import { restartElectionTimer, type CoreState } from './state.js'
 
 /** Quiescence, off unless `quiesceTicks` is set: a group in which nothing happens sends nothing, and no timer runs in it.
@@ -10,7 +12,8 @@ import { restartElectionTimer, type CoreState } from './state.js'
  *  same rules, and the safety of Raft rests on no clock (dissertation §3.9). Leases do, so they exclude quiescence. Nothing
  *  is served by a quiesced leader without a quorum either: whatever is asked of it wakes it first. */
 
-/** Whether this leader may fall silent: everybody holds everything, knows it to be committed, and was heard lately. */
+/** Whether this leader may fall silent: everybody holds everything, knows it to be committed, and was heard lately. A minority that
+ *  cannot be reached is not waited for: one dead node would keep thousands of groups awake. */
 export function mayQuiesce(state: CoreState): boolean {
   const { limits, nowTicks, activeTicks, log, commitIndex, applying, tracker, transferee } = state
   if (limits.quiesceTicks === 0 || nowTicks - activeTicks < limits.quiesceTicks) return false
@@ -19,8 +22,10 @@ export function mayQuiesce(state: CoreState): boolean {
   if (state.reads.pendingRound > 0 || state.reads.hasAsked) return false
   // The rounds of a promotion are counted by ticks.
   if (limits.promotionLagEntriesMax > 0 && tracker.configuration.learners.length > 0) return false
+  if (!reachesQuorum(state)) return false
   return tracker.ids.every((id) => {
     const progress = tracker.progressOf(id)
+    if (progress?.isUnreachable === true) return !progress.recentActive
     return progress?.matchIndex === log.lastIndex && progress.recentActive
   })
 }
@@ -45,5 +50,33 @@ export function wakeFor(state: CoreState, message: Message): void {
   const isExpected =
     message.kind === 'heartbeat-response' ||
     (message.kind === 'heartbeat' && message.quiesce === true)
-  if (!isExpected) wake(state)
+  const progress = state.tracker.progressOf(message.from)
+  const isBack = state.role === 'leader' && progress?.isUnreachable === true
+  if (progress !== undefined) progress.isUnreachable = false
+  if (!isExpected || isBack) wake(state)
 }
+
+/** Messages to a replica were lost. That wakes a follower if it is its leader, which has no other way of telling that it is gone, and a
+ *  leader if no quorum is left. */
+export function noteUnreachable(state: CoreState, id: ReplicaId): void {
+  if (id === state.leader) wake(state)
+  const progress = state.tracker.progressOf(id)
+  if (state.role !== 'leader' || progress === undefined) return
+  progress.isUnreachable = true
+  if (state.quiesced) progress.recentActive = progress.previouslyActive = false
+  if (!reachesQuorum(state)) wake(state)
+}
+
+/** A silent leader asks those that it could not reach whether they are back: a learner never speaks first. */
+export function probeUnreachable(state: CoreState): void {
+  if (!state.quiesced || state.role !== 'leader') return
+  for (const id of state.tracker.ids) {
+    if (state.tracker.progressOf(id)?.isUnreachable === true) sendHeartbeat(state, id)
+  }
+}
+
+const reachesQuorum = ({ tracker }: CoreState): boolean =>
+  jointVoteResult(
+    tracker.configuration,
+    (id) => tracker.progressOf(id)?.isUnreachable === false,
+  ) === 'vote-won'

@@ -19,13 +19,15 @@ const silentTicks = 100
 
 /** The clock of a replica: which ticks count, and which a silent one leaves out. */
 export class LoopClock {
-  readonly #ticks: Pick<TickDriver, 'nowMs'>
+  readonly #ticks: TickDriver
   readonly #guard: StallGuard
   readonly #skipped: SkippedTicks
   #count = 0
+  #isResting = false
+  #running: { readonly onTick: () => void; readonly stop: () => void } | null = null
 
   constructor(
-    ticks: Pick<TickDriver, 'nowMs'>,
+    ticks: TickDriver,
     { tickMs, electionTimeoutMsMin }: Pick<ReplicaSettings, 'tickMs' | 'electionTimeoutMsMin'>,
   ) {
     this.#ticks = ticks
@@ -37,12 +39,27 @@ export class LoopClock {
     return this.#guard.count
   }
 
-  /** Leaves a tick out, if it may. Thousands of partitions in which nothing happens would cost a processor else. */
-  rests(isSilent: boolean): boolean {
-    if (!isSilent || this.#count % silentTicks === 0) return false
-    this.#count += 1
+  /** Whether ticks come rarely, and do not count. */
+  get isResting(): boolean {
+    return this.#isResting
+  }
+
+  start(onTick: () => void): void {
+    this.stop()
+    this.#running = { onTick, stop: this.#ticks.start(onTick, this.#isResting ? silentTicks : 1) }
+  }
+
+  stop(): void {
+    this.#running?.stop()
+    this.#running = null
+  }
+
+  /** Rests while the replica is silent: thousands of partitions in which nothing happens would cost a processor else. */
+  follow({ isSilent }: { readonly isSilent: boolean }): void {
+    if (isSilent === this.#isResting || this.#running === null) return
+    this.#isResting = isSilent
     this.#guard.rest(this.#ticks.nowMs())
-    return true
+    this.start(this.#running.onTick)
   }
 
   begin(): Tick {

@@ -9,7 +9,6 @@ import type { LogIndex, ReplicaId, Term } from '../base/ids.js'
 import { noReplica } from '../base/ids.js'
 import { invariant } from '../base/invariant.js'
 import type { Core } from '../raft/core.js'
-import type { InstallSnapshot } from '../raft/messages.js'
 import type { MembershipChangeResult } from '../raft/membership-change.js'
 import type { MembershipChange } from '../raft/membership.js'
 import type { AppliedState } from '../raft/core-options.js'
@@ -44,6 +43,7 @@ export class ReplicaLoop {
   readonly proposals: ProposalQueue
   readonly admission: ProposalAdmission
   readonly leaderless: Leaderless
+  readonly clock: LoopClock
   readonly reads: ReadQueue
   readonly source: FrameSource
   readonly #parts: LoopParts
@@ -52,7 +52,6 @@ export class ReplicaLoop {
   readonly #executor: ReadyExecutor
   readonly #sender: MessageSender
   readonly #pump: ApplyPump
-  readonly #clock: LoopClock
   readonly #transfers: Transfers
   readonly #promotion: LearnerPromotion
   readonly #intake: ProposalIntake
@@ -109,7 +108,7 @@ export class ReplicaLoop {
       quarantined: (error) => this.stop(error),
       stalled: () => parts.changed(),
     })
-    this.#clock = new LoopClock(ticks, settings)
+    this.clock = new LoopClock(ticks, settings)
     this.#schedule()
   }
 
@@ -136,10 +135,6 @@ export class ReplicaLoop {
     return this.#term
   }
 
-  get stallCount(): number {
-    return this.#clock.stallCount
-  }
-
   get pendingWriteCount(): number {
     return this.#executor.pendingWriteCount
   }
@@ -148,50 +143,23 @@ export class ReplicaLoop {
     return this.#core.status()
   }
 
-  receive(incoming: PeerMessage): void {
-    this.#input({ kind: 'message', incoming })
+  /** Notes something for the next turn. */
+  input(input: Input): void {
+    if (this.#stopError !== null) return
+    this.#inputs.push(input)
+    this.#schedule()
   }
 
-  reportUnreachable(replica: ReplicaId): void {
-    this.#input({ kind: 'unreachable', replica })
-  }
-
-  /** @returns false when the tick was left out: the partition is silent, and nobody waits for anything. */
-  tick(): boolean {
-    const { proposals, reads } = this
-    const waiting = proposals.waitingCount + proposals.inFlightCount + reads.pendingCount
-    if (this.#clock.rests(this.#core.isQuiesced && waiting === 0)) return false
-    this.#input({ kind: 'tick' })
-    return true
-  }
-
-  campaign(): void {
-    this.#input({ kind: 'campaign' })
-  }
-
-  /** Hands leadership over; the request hears what came of it. */
-  transferLeadership(request: TransferRequest): void {
-    this.#input({ kind: 'transfer', request })
-  }
-
-  forgetLeader(): void {
-    this.#input({ kind: 'forget-leader' })
+  tick(): void {
+    if (this.clock.isResting) this.#core.probeUnreachable()
+    else this.input({ kind: 'tick' })
+    if (this.clock.isResting && this.#core.hasReady()) this.#schedule()
   }
 
   /** The applier's way to put a committed membership change in force.
    *  @throws ERR_FORMAT_NEWER, ERR_PROTOCOL when the bytes are no change: the replica stops. */
   applyMembership(change: MembershipChange, index: LogIndex): MembershipChangeResult {
     return this.#core.applyMembership(change, index)
-  }
-
-  /** All data of a snapshot that the leader had offered are here. */
-  received(message: InstallSnapshot): void {
-    this.#input({ kind: 'self', message })
-  }
-
-  /** A follower does not take the snapshot that it was offered: it is asked again where it stands. */
-  snapshotFailed(replica: ReplicaId): void {
-    this.#input({ kind: 'snapshot-failed', replica })
   }
 
   /** What a snapshot of the state machine as it is stands for. */
@@ -224,6 +192,7 @@ export class ReplicaLoop {
   stop(error: ClustorError): void {
     if (this.#stopError !== null) return
     this.#stopError = error
+    this.clock.stop()
     for (const input of this.#inputs) {
       if (input.kind === 'transfer') input.request.reject(copyWith(error, 'not-applied'))
     }
@@ -235,12 +204,6 @@ export class ReplicaLoop {
     this.reads.failAll(() => copyWith(error, 'not-applied'))
     this.#parts.stopped(error)
     this.#parts.changed()
-  }
-
-  #input(input: Input): void {
-    if (this.#stopError !== null) return
-    this.#inputs.push(input)
-    this.#schedule()
   }
 
   #schedule(): void {
@@ -263,9 +226,17 @@ export class ReplicaLoop {
         this.#pump.run()
       } while (this.#hasWork())
       if (!this.#transfers.isEmpty) this.#transfers.look(this.#core.status())
+      this.clock.follow({ isSilent: this.#core.isQuiesced && !this.#hasWaiters() })
     } catch (error) {
       this.stop(asClustorError(error))
     }
+  }
+
+  /** Whether something has a deadline, or is to be tried again. */
+  #hasWaiters(): boolean {
+    const { proposals, reads } = this
+    const count = proposals.waitingCount + proposals.inFlightCount + reads.pendingCount
+    return count > 0 || !this.#transfers.isEmpty || this.#executor.isDiskFull
   }
 
   #hasWork(): boolean {
@@ -333,7 +304,7 @@ export class ReplicaLoop {
   }
 
   #tick(): void {
-    const { nowMs, stalledMs, skippedCount, isForDeadlines } = this.#clock.begin()
+    const { nowMs, stalledMs, skippedCount, isForDeadlines } = this.clock.begin()
     this.#core.skipTicks(skippedCount)
     if (stalledMs === 0) this.#core.tick()
     else if (stalledMs >= this.#parts.settings.loopStallMsMax) this.#core.surrenderLeadership()
@@ -384,7 +355,7 @@ export class ReplicaLoop {
   /** Reads are asked before this look at the clock. So if a lease still runs by it, nobody else led when they were
    *  asked, however late the ticks are and however long the process stood still before. */
   #lookAtClock(): void {
-    this.#core.skipTicks(this.#clock.takeSkipped())
+    this.#core.skipTicks(this.clock.takeSkipped())
   }
 
   #drainReady(): void {
@@ -459,15 +430,15 @@ export class ReplicaLoop {
         this.#parts.send(message)
       },
       stepSelf: (message) => {
-        this.#input({ kind: 'self', message })
+        this.input({ kind: 'self', message })
       },
       acknowledge: (acknowledgement) => {
         this.#times.durable(this.#executor.durableIndex)
-        this.#input({ kind: 'durable', acknowledgement })
+        this.input({ kind: 'durable', acknowledgement })
         this.source.notifyDurable()
       },
       unreachable: (replica) => {
-        this.reportUnreachable(replica)
+        this.input({ kind: 'unreachable', replica })
       },
       leadingTerm: () => (this.#role === 'leader' && this.#stopError === null ? this.#term : null),
       diskFull: (error) => {

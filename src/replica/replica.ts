@@ -86,7 +86,6 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   readonly #applier: Applier
   readonly #loop: ReplicaLoop
   readonly #link: ReplicaLink
-  readonly #stopTicks: () => void
   readonly #snapshots: Snapshots | null
   /** Those that wait for something to change. */
   #waiters: (() => void)[] = []
@@ -121,20 +120,17 @@ export class Replica<Machine extends StateMachine = StateMachine> {
       notLeader: (leader, term) => notLeader(options.addressOf(leader), term),
     })
     this.#link = options.connect(
-      (message) => {
-        this.#loop.receive(message)
-      },
-      (replica) => {
-        this.#loop.reportUnreachable(replica)
-      },
+      (incoming) => this.#loop.input({ kind: 'message', incoming }),
+      (replica) => this.#loop.input({ kind: 'unreachable', replica }),
     )
     this.#snapshots = createSnapshots(
       options,
       { applier: this.#applier, loop: this.#loop },
       { betweenBatches: (take) => this.betweenBatches(take), changed: () => this.wake() },
     )
-    this.#stopTicks = ticks.start(() => {
-      if (this.#loop.tick()) this.#snapshots?.tick(ticks.nowMs())
+    this.#loop.clock.start(() => {
+      this.#loop.tick()
+      this.#snapshots?.tick(ticks.nowMs())
     })
   }
 
@@ -226,14 +222,14 @@ export class Replica<Machine extends StateMachine = StateMachine> {
       if (stopError !== null) reject(stopError)
       else {
         const deadlineMs = this.#deadline(options)
-        this.#loop.transferLeadership({ to, deadlineMs, resolve, reject })
+        this.#loop.input({ kind: 'transfer', request: { to, deadlineMs, resolve, reject } })
       }
     })
   }
 
   /** Takes the leader for lost, for example because its process has ended: this replica may vote for another one at once. */
   forgetLeader(): void {
-    this.#loop.forgetLeader()
+    this.#loop.input({ kind: 'forget-leader' })
   }
 
   /** Reads linearizably: sees every write that was answered before the call. ReadIndex, no log entry. The leader reads, or
@@ -327,6 +323,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return changePages(this.#feed(), this.#startOf(options))
   }
 
+  /** What those ask who look at thousands of replicas: a status costs a hundred times as much. */
+  get activity(): { readonly leads: boolean; readonly rests: boolean } {
+    return { leads: this.#loop.role === 'leader', rests: this.#loop.clock.isResting }
+  }
+
   status(): PartitionStatus {
     const { log, settings, addressOf } = this.#options
     const { proposals, admission, reads, stopError, diskError } = this.#loop
@@ -347,7 +348,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
       leaderlessMs: this.#loop.leaderless.forMs,
       sessions: this.#applier.sessions.count,
       fence: this.#applier.fence,
-      stalls: this.#loop.stallCount,
+      stalls: this.#loop.clock.stallCount,
       stopError,
       diskError,
       nameOf: (replica) => addressOf(replica)?.node ?? null,
@@ -366,7 +367,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   /** Campaigns at once instead of waiting for an election timeout. */
   campaign(): void {
-    this.#loop.campaign()
+    this.#loop.input({ kind: 'campaign' })
   }
 
   /** Resolves when the applied index, the role or the leader has moved, or the replica stops.
@@ -484,7 +485,6 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   }
 
   #onStopped(error: ClustorError): void {
-    this.#stopTicks()
     this.#link.detach()
     if (error.code !== 'ERR_CLOSED') this.#options.onStopped?.(error)
   }

@@ -5,16 +5,17 @@ import type { ReplicaId } from '../base/ids.js'
 export interface TickDriver {
   /** Milliseconds on a clock that only rises; its zero means nothing. */
   nowMs(): number
-  /** Calls `onTick` once per tick until the returned function is called. */
-  start(onTick: () => void): () => void
+  /** Calls `onTick` once per tick until the returned function is called.
+   *  @param everyCount one call in so many ticks is enough. */
+  start(onTick: () => void, everyCount?: number): () => void
 }
 
 /** Ticks of the event loop's timer: one each `tickMs`, at most one per turn however long the loop was blocked. All replicas of a process
  *  share the timer, so what they send in a turn leaves together. It does not keep the process alive. */
 export class SystemTicks implements TickDriver {
   readonly #tickMs: number
-  readonly #listeners = new Set<() => void>()
-  #timer: NodeJS.Timeout | null = null
+  /** By the number of ticks between two calls. */
+  readonly #groups = new Map<number, TickGroup>()
 
   constructor(tickMs: number) {
     this.#tickMs = tickMs
@@ -24,25 +25,33 @@ export class SystemTicks implements TickDriver {
     return performance.now()
   }
 
-  start(onTick: () => void): () => void {
+  start(onTick: () => void, everyCount = 1): () => void {
     // A function of its own: who starts twice is called twice.
     const listener = (): void => {
       onTick()
     }
-    this.#listeners.add(listener)
-    this.#timer ??= setInterval(() => {
-      for (const each of this.#listeners) each()
-    }, this.#tickMs).unref()
+    const { listeners, timer } = this.#groups.get(everyCount) ?? this.#addGroup(everyCount)
+    listeners.add(listener)
     return () => {
-      this.#listeners.delete(listener)
-      if (this.#listeners.size === 0) this.#stop()
+      if (!listeners.delete(listener) || listeners.size > 0) return
+      clearInterval(timer)
+      this.#groups.delete(everyCount)
     }
   }
 
-  #stop(): void {
-    if (this.#timer !== null) clearInterval(this.#timer)
-    this.#timer = null
+  #addGroup(everyCount: number): TickGroup {
+    const listeners = new Set<() => void>()
+    const timer = setInterval(() => {
+      for (const each of listeners) each()
+    }, this.#tickMs * everyCount).unref()
+    this.#groups.set(everyCount, { listeners, timer })
+    return { listeners, timer }
   }
+}
+
+interface TickGroup {
+  readonly listeners: Set<() => void>
+  readonly timer: NodeJS.Timeout
 }
 
 /** Tells a stall of this process from a silence of its peers.
@@ -67,7 +76,7 @@ export class StallGuard {
     return this.#count
   }
 
-  /** A tick was left out on purpose. */
+  /** Ticks were left out on purpose until now. */
   rest(nowMs: number): void {
     this.#lastTickMs = nowMs
   }

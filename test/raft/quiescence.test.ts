@@ -132,6 +132,30 @@ test('nobody falls silent while a member lacks entries or is not heard', (t) => 
   t.false(three.replica(1).core.status().quiesced)
 })
 
+test('a group stays silent without a member that is unreachable, and brings it up to date when it answers a probe', (t) => {
+  const three = quiesced().isolate(3)
+  const { core } = three.replica(1)
+  for (const id of [1, 2]) three.replica(id).core.reportUnreachable(asReplica(3))
+  t.true(silent(three))
+  three.replica(1).propose(40)
+  t.true(silent(three.settle().tick(60)))
+
+  three.heal()
+  core.probeUnreachable()
+  three.settle().tick(60)
+
+  t.like(three.replica(3).core.status(), { commitIndex: 2, quiesced: true })
+})
+
+test('a silent leader that can reach no quorum steps down', (t) => {
+  const three = quiesced().isolate(1)
+
+  for (const id of [2, 3]) three.replica(1).core.reportUnreachable(asReplica(id))
+  three.tick(30)
+
+  t.false(three.replica(1).isLeader)
+})
+
 test('a follower that missed the end goes on waiting for its leader, and wakes the group', (t) => {
   const three = cluster(3, settings).elect(1)
   three.block((m) => m.to === 3 && m.kind === 'heartbeat' && m.quiesce === true)

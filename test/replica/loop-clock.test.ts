@@ -4,33 +4,25 @@ import { LoopClock } from '../../src/replica/loop-clock.js'
 
 const settings = { tickMs: 10, electionTimeoutMsMin: 150 }
 
-test('a silent replica takes one tick in a hundred, and none of those left out counts as a stall', (t) => {
+test('a silent replica asks for one tick in a hundred, and those left out count as passed, not as a stall', (t) => {
   let nowMs = 0
-  const clock = new LoopClock({ nowMs: () => nowMs }, settings)
-  const taken: number[] = []
-
-  for (let tick = 0; tick < 300; tick++) {
-    nowMs += 10
-    if (clock.rests(true)) continue
-    taken.push(tick)
-    t.is(clock.begin().stalledMs, 0)
+  const asked = new Set<number>()
+  const start = (_: () => void, everyCount = 1) => {
+    asked.add(everyCount)
+    return () => asked.delete(everyCount)
   }
+  const clock = new LoopClock({ nowMs: () => nowMs, start }, settings)
+  clock.start(() => undefined)
 
-  t.deepEqual(taken, [0, 100, 200])
-  t.is(clock.stallCount, 0)
-})
+  clock.follow({ isSilent: true })
+  t.deepEqual([...asked], [100])
+  nowMs += 500
+  clock.follow({ isSilent: false })
+  nowMs += 10
 
-test('a replica that wakes takes the next tick, and hears of those that have passed', (t) => {
-  let nowMs = 0
-  const clock = new LoopClock({ nowMs: () => nowMs }, settings)
-  const pass = (isSilent: boolean): boolean => {
-    nowMs += 10
-    return clock.rests(isSilent)
-  }
-  pass(true)
-  clock.begin()
-  for (let tick = 0; tick < 50; tick++) pass(true)
-
-  t.false(pass(false))
-  t.is(clock.begin().skippedCount, 50)
+  t.deepEqual([...asked], [1])
+  t.like(clock.begin(), { stalledMs: 0, skippedCount: 50 })
+  clock.stop()
+  clock.follow({ isSilent: true })
+  t.is(asked.size, 0)
 })

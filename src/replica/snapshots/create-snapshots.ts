@@ -33,8 +33,8 @@ export function createSnapshots<Machine extends StateMachine>(
         if (source === undefined) throw unavailable('to be had')
         return source
       },
-      received: (message) => loop.received(message),
-      failed: (replica) => loop.snapshotFailed(replica),
+      received: (message) => loop.input({ kind: 'self', message }),
+      failed: (replica) => loop.input({ kind: 'snapshot-failed', replica }),
     },
   )
 }

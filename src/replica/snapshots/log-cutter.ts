@@ -61,6 +61,11 @@ export class LogCutter {
     return Math.round(this.#marks.bytesSince(this.#parts.store.newest?.index ?? asIndex(0)))
   }
 
+  /** Where the log ended when it was measured last. */
+  get measuredIndex(): number {
+    return this.#marks.lastIndex
+  }
+
   /** Notes how far the log has come. To be called several times a second. */
   measure(): void {
     const { bytesWritten, durableIndex } = this.#parts.log.status()

@@ -41,9 +41,14 @@ export class LogMarks {
     return this.#marks.at(-1)?.bytes ?? 0
   }
 
+  /** Where the log ended at the newest mark. */
+  get lastIndex(): number {
+    return this.#marks.at(-1)?.index ?? 0
+  }
+
   /** The log has taken so many more bytes and ends at `index`. */
   advance(index: LogIndex, moreBytes: number, atMs: number): void {
-    if (index <= (this.#marks.at(-1)?.index ?? 0)) return
+    if (index <= this.lastIndex) return
     this.#marks.push({ index, bytes: this.bytes + moreBytes, atMs })
   }
 

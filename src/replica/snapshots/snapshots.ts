@@ -146,7 +146,7 @@ export class Snapshots {
     this.#scrub.tick(nowMs)
     if (nowMs < this.#nextLookMs) return
     this.#nextLookMs = nowMs + lookMs
-    this.#cutter.measure()
+    if (this.#applier.appliedIndex > this.#cutter.measuredIndex) this.#cutter.measure()
     this.#lookAfterDisk(nowMs)
     if (this.#taking !== null || nowMs < this.#nextTakeMs || !this.#isDue()) return
     // Whoever looks at the status hears of the failure; the next attempt may succeed.
