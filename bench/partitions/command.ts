@@ -9,19 +9,23 @@ import { printReport } from '../report.js'
 interface PartitionsFlags {
   readonly count: number
   readonly atOnce: number
+  readonly busy: number
+  readonly clients: number
   readonly seconds: number
   readonly dir: string
   readonly json?: true
 }
 
-/** `clustor bench partitions`: what partitions cost in which nothing happens. */
+/** `clustor bench partitions`: what many partitions cost. */
 export function addBenchPartitions(bench: Command, context: CommandContext): void {
   bench
     .command('partitions')
-    .description('three node processes with many partitions in which nothing happens')
+    .description('three node processes with many partitions: idle, busy, and with one node killed')
     .option('--count <count>', 'partitions', readPositive, 1_000)
     .option('--at-once <count>', 'how many are created at the same time', readPositive, 16)
-    .option('--seconds <count>', 'measured seconds of silence', readPositive, 10)
+    .option('--busy <count>', 'how many are written to at the same time', readPositive, 100)
+    .option('--clients <count>', 'writers of all busy partitions together', readPositive, 10_000)
+    .option('--seconds <count>', 'measured seconds of each part', readPositive, 10)
     .option('--dir <directory>', 'whose disk is used; what is made there is removed', tmpdir())
     .option('--json', 'print JSON')
     .action(async ({ dir: directory, ...flags }: PartitionsFlags) => {

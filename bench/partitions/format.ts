@@ -8,6 +8,7 @@ export function formatPartitionsReport(report: PartitionsReport): {
   tables: ReportTable[]
 } {
   const kibibytes = (bytes: number): string => `${(bytes / 1024).toFixed(0)} KiB`
+  const share = (report.busyPerSecond * 100) / report.onePerSecond
   const rows = [
     ['created, a second', report.createdPerSecond.toFixed(1)],
     ['processor time of all nodes for one', `${report.createCpuMs.toFixed(0)} ms`],
@@ -17,6 +18,16 @@ export function formatPartitionsReport(report: PartitionsReport): {
     ],
     ['disk of a partition on each node', kibibytes(report.diskBytesEach)],
     ['memory of a partition on each node', kibibytes(report.memoryBytesEach)],
+    [`writes/s of ${report.clients} clients to one partition`, report.onePerSecond.toFixed(0)],
+    [
+      `… to ${report.busy} partitions`,
+      `${report.busyPerSecond.toFixed(0)} (${share.toFixed(0)} %)`,
+    ],
+    ['from kill -9 of a node until all were read', `${(report.failoverMs / 1_000).toFixed(1)} s`],
+    [
+      'processor of the busiest node while it stays down',
+      `${report.degradedCpuPercent.toFixed(1)} %`,
+    ],
   ]
   return {
     notes: [formatMachine(report.machine)],

@@ -1,11 +1,13 @@
-import { mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { LocalCluster } from '../../src/cli/dev/local-cluster.js'
 import { Client } from '../../src/client.js'
+import { runClosedLoop } from '../cluster/closed-loop.js'
 import type { Machine } from '../cluster/machine.js'
 import { describeMachine } from '../cluster/machine.js'
+import { cpuSecondsOf, residentBytesOf } from '../cluster/processes.js'
 
 /** What to measure. */
 export interface PartitionsBench {
@@ -13,6 +15,9 @@ export interface PartitionsBench {
   readonly count: number
   /** Partitions that are being created at the same time. */
   readonly atOnce: number
+  /** Partitions that are written to at the same time, and by how many clients together. */
+  readonly busy: number
+  readonly clients: number
   readonly seconds: number
   readonly onProgress: (text: string) => void
   readonly signal: AbortSignal
@@ -30,56 +35,65 @@ export interface PartitionsReport {
   readonly idleCpuPercent: number
   readonly diskBytesEach: number
   readonly memoryBytesEach: number
+  /** From `kill -9` of a node until every partition has answered a linearizable read. */
+  readonly failoverMs: number
+  /** As idleCpuPercent, while that node is down. */
+  readonly degradedCpuPercent: number
+  readonly busy: number
+  readonly clients: number
+  /** Writes of all clients to one partition, and spread over the busy ones. */
+  readonly onePerSecond: number
+  readonly busyPerSecond: number
 }
 
-/** Logs as small as they can be: most of many partitions hold little. */
-const smallLogs = [
-  '--segment-bytes=256KiB',
-  '--payload-bytes-max=128KiB',
-  '--proposal-bytes-max=64KiB',
-  '--ledger-bytes-max=64KiB',
-  '--headroom-bytes=64KiB',
-  '--spares-max=0',
-]
-const quiesceMs = 2_000
+/** Time for partitions to fall silent. */
+const settleMs = 4_000
+const payloadBytes = 256
+/** A session has 1,024 proposals under way at most. */
+const clientsOfSession = 1_000
 
-/** Three node processes that hold many partitions in which nothing happens. */
+/** Three node processes with default options that hold many partitions: idle, busy, and without one of the nodes. */
 export async function benchPartitions(bench: PartitionsBench): Promise<PartitionsReport> {
-  const { count, seconds, onProgress, signal } = bench
   await mkdir(bench.directory, { recursive: true })
   const directory = await mkdtemp(join(bench.directory, 'clustor-partitions-'))
   const cluster = new LocalCluster({
     cluster: 'bench',
     directory,
     addresses: await freeAddresses(3),
-    nodeFlags: [...smallLogs, `--quiesce-ms=${quiesceMs}`, '--durability=group'],
+    nodeFlags: ['--durability=group'],
     ephemeral: false,
     onLine: () => undefined,
-    onExit: (name, how) => onProgress(`${name} ended: ${how}`),
+    onExit: (name, how) => bench.onProgress(`${name} ended: ${how}`),
   })
   cluster.startAll()
   try {
-    const client = await connect(cluster, signal)
-    const before = await memoryOf(cluster)
-    const cpuBefore = await cpuTicksOfAll(cluster)
-    const createdPerSecond = await createAll(client, bench)
-    const createCpuMs = (((await cpuTicksOfAll(cluster)) - cpuBefore) * 10) / count
-    await client.close()
-    onProgress('waiting until nothing happens')
-    await pause(3 * quiesceMs, undefined, { signal })
-    onProgress(`idle for ${seconds} s`)
-    const idleCpuPercent = await cpuPercent(cluster.pids, seconds, signal)
-    const memory = (await memoryOf(cluster)) - before
-    const diskBytes = (await bytesBelow(directory)) / 3
-    return {
-      ...{ benchmark: 'partitions', machine: describeMachine(directory), count },
-      ...{ createdPerSecond, createCpuMs, idleCpuPercent },
-      diskBytesEach: diskBytes / count,
-      memoryBytesEach: memory / 3 / count,
-    }
+    return await measure(cluster, { ...bench, directory, busy: Math.min(bench.busy, bench.count) })
   } finally {
     await cluster.stopAll()
     await rm(directory, { recursive: true, force: true })
+  }
+}
+
+async function measure(cluster: LocalCluster, bench: PartitionsBench): Promise<PartitionsReport> {
+  const { count, busy, clients, directory, signal } = bench
+  const { pids } = cluster
+  await using client = await connect(cluster, signal)
+  const [memory, cpu, disk] = [
+    residentBytesOf(pids),
+    cpuSecondsOf(pids),
+    await bytesBelow(directory),
+  ]
+  return {
+    ...{ benchmark: 'partitions', machine: describeMachine(directory), count, busy, clients },
+    createdPerSecond: await createAll(client, bench),
+    createCpuMs: ((cpuSecondsOf(pids) - cpu) * 1_000) / count,
+    idleCpuPercent: await idleCpuPercent(cluster, bench),
+    memoryBytesEach: (residentBytesOf(pids) - memory) / 3 / count,
+    diskBytesEach: ((await bytesBelow(directory)) - disk) / 3 / count,
+    onePerSecond: await writesPerSecond(cluster, { ...bench, busy: 1 }),
+    busyPerSecond: await writesPerSecond(cluster, bench),
+    failoverMs: await failOver(cluster, client, bench),
+    degradedCpuPercent: await idleCpuPercent(cluster, bench),
   }
 }
 
@@ -96,51 +110,81 @@ async function connect({ endpoints }: LocalCluster, signal: AbortSignal): Promis
 }
 
 async function createAll(client: Client, bench: PartitionsBench): Promise<number> {
+  const tookMs = await forEachPartition(bench, (number) => {
+    if (number % 100 === 0) bench.onProgress(`${number} partitions`)
+    return client.cluster.createPartition({ partition: `p${number}`, machine: 'key-value' })
+  })
+  return (bench.count * 1_000) / tookMs
+}
+
+async function failOver(
+  cluster: LocalCluster,
+  client: Client,
+  bench: PartitionsBench,
+): Promise<number> {
+  const { signal } = bench
+  await pause(settleMs, undefined, { signal })
+  bench.onProgress('killing n3')
+  await cluster.kill('n3')
+  const options = { timeoutMs: 60_000 }
+  return forEachPartition(bench, (number) => client.keyValue(`p${number}`).get('k', options))
+}
+
+/** @returns how long it took, in milliseconds. */
+async function forEachPartition(
+  { count, atOnce, signal }: PartitionsBench,
+  act: (number: number) => Promise<unknown>,
+): Promise<number> {
   const startMs = performance.now()
   let next = 0
-  const create = async (): Promise<void> => {
-    while (next < bench.count) {
-      const number = next++
-      if (number % 100 === 0) bench.onProgress(`${number} partitions`)
-      await client.cluster.createPartition({ partition: `p${number}`, machine: 'key-value' })
-    }
+  const work = async (): Promise<void> => {
+    while (next < count && !signal.aborted) await act(next++)
   }
-  await Promise.all(Array.from({ length: bench.atOnce }, create))
-  return (bench.count * 1_000) / (performance.now() - startMs)
+  await Promise.all(Array.from({ length: atOnce }, work))
+  signal.throwIfAborted()
+  return performance.now() - startMs
 }
 
 /** Of the busiest process. */
-async function cpuPercent(
-  pids: readonly number[],
-  seconds: number,
-  signal: AbortSignal,
+async function idleCpuPercent(
+  { pids }: LocalCluster,
+  { seconds, signal, onProgress }: PartitionsBench,
 ): Promise<number> {
-  const before = await Promise.all(pids.map(cpuTicksOf))
+  onProgress(`idle for ${seconds} s`)
+  await pause(settleMs, undefined, { signal })
+  const before = pids.map((pid) => ({ pid, used: cpuSecondsOf([pid]) }))
   await pause(seconds * 1_000, undefined, { signal })
-  const after = await Promise.all(pids.map(cpuTicksOf))
-  // The kernel counts in hundredths of a second.
-  return Math.max(...after.map((ticks, at) => (ticks - (before[at] ?? 0)) / seconds))
+  return (Math.max(...before.map(({ pid, used }) => cpuSecondsOf([pid]) - used)) * 100) / seconds
 }
 
-const cpuTicksOfAll = async ({ pids }: LocalCluster): Promise<number> =>
-  (await Promise.all(pids.map(cpuTicksOf))).reduce((sum, ticks) => sum + ticks, 0)
-
-async function cpuTicksOf(pid: number): Promise<number> {
-  const fields = (await readFile(`/proc/${pid}/stat`, 'utf8')).replace(/^.*\) /, '').split(' ')
-  return Number(fields[11]) + Number(fields[12])
-}
-
-async function memoryOf({ pids }: LocalCluster): Promise<number> {
-  const sizes = pids.map(async (pid) => {
-    const text = await readFile(`/proc/${pid}/status`, 'utf8')
-    return Number(/VmRSS:\s+(\d+)/.exec(text)?.[1]) * 1024
-  })
-  return (await Promise.all(sizes)).reduce((sum, bytes) => sum + bytes, 0)
+async function writesPerSecond(cluster: LocalCluster, bench: PartitionsBench): Promise<number> {
+  const { busy, clients, signal } = bench
+  bench.onProgress(`${clients} clients write to ${busy} of them`)
+  const length = Math.ceil(clients / busy / clientsOfSession)
+  const connections = await Promise.all(Array.from({ length }, () => connect(cluster, signal)))
+  const stores = connections.flatMap((each) =>
+    Array.from({ length: busy }, (_, number) => each.keyValue(`p${number}`)),
+  )
+  const value = Buffer.alloc(payloadBytes, 'x')
+  try {
+    const { operations, seconds } = await runClosedLoop({
+      ...{ clients, signal, warmUpMs: 3_000, measuredMs: bench.seconds * 1_000 },
+      request: async (client) => stores[client % stores.length]?.put(`k${client}`, value),
+      onMeasured: () => undefined,
+    })
+    return operations / seconds
+  } finally {
+    await Promise.all(connections.map((each) => each.close()))
+  }
 }
 
 async function bytesBelow(directory: string): Promise<number> {
   const names = await readdir(directory, { recursive: true })
   let bytes = 0
-  for (const name of names) bytes += (await stat(join(directory, name))).blocks * 512
+  for (const name of names) {
+    // A file that is being replaced may be gone.
+    const found = await stat(join(directory, name)).catch(() => null)
+    bytes += (found?.blocks ?? 0) * 512
+  }
   return bytes
 }

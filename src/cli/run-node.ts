@@ -173,7 +173,7 @@ function nodeOptions({
 /** Says once what somebody must look after, such as a full disk, and when that is over. What stops a partition is a problem, and said as such. */
 function sayTroubles(node: Node, logger: Logger): Disposable {
   let known: readonly string[] = []
-  const timer = setInterval(() => {
+  const look = (): void => {
     const running = node.status().partitions.filter(({ role }) => role !== 'stopped')
     const troubled = running.filter(({ troubles }) => troubles.length > 0)
     const names = troubled.map(({ partition }) => partition)
@@ -185,16 +185,20 @@ function sayTroubles(node: Node, logger: Logger): Disposable {
       if (!names.includes(partition)) logger.info({ partition }, `partition ${partition} goes on`)
     }
     known = names
-  }, lookMs)
+    timer = setTimeout(look, Math.max(lookMs, running.length * lookMsEach))
+  }
+  let timer = setTimeout(look, lookMs)
   return {
     [Symbol.dispose]: () => {
-      clearInterval(timer)
+      clearTimeout(timer)
     },
   }
 }
 
 /** How soon a trouble is said. */
 const lookMs = 1_000
+/** Later with many partitions, so that looking takes less than a percent of a processor. */
+const lookMsEach = 20
 
 /** Prints what goes wrong, as JSON lines or as sentences. A sentence that comes again and again, such as that about a peer of
  *  another cluster, is said once. */

@@ -262,6 +262,13 @@ export const optionTable = {
     3_600_000,
     'Idle time after which a partition sends no heartbeats until something happens; 0: never. Equal on all nodes, not with leaseMs.',
   ),
+  quiesceCreatedMs: milliseconds(
+    'raft',
+    1_000,
+    0,
+    3_600_000,
+    'The same for partitions that are created at run time, of which there may be thousands; 0: never. No effect with leaseMs.',
+  ),
   loopStallMsMax: milliseconds(
     'raft',
     1_000,

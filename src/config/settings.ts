@@ -27,6 +27,21 @@ export function readName(setting: string, value: unknown, source: string): strin
   throw refusal(setting, value, source, wanted)
 }
 
+/** What a node keeps in its data directory beside the directories of partitions. */
+const ownFiles = /^(trash$|damaged-|node\.json|anchors\.json|audit\.log|admin\.sock)/
+
+/** The name of a partition, which is that of its directory, too. */
+export function readPartitionName(value: unknown, source: string): string {
+  const name = readName('partition', value, source)
+  if (!ownFiles.test(name)) return name
+  throw refusal(
+    'partition',
+    value,
+    source,
+    'another name: nodes keep files of their own under this one',
+  )
+}
+
 /** A directory path. */
 export function readDirectory(setting: string, value: unknown, source: string): string {
   if (typeof value === 'string' && value !== '' && !value.includes('\0')) return value

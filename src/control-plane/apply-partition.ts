@@ -155,8 +155,8 @@ function founded(
 /** How many partitions each node is to hold, of those that are placed. */
 function loadsOf({ partitions }: ControlState): Map<string, number> {
   const loads = new Map<string, number>()
-  for (const node of partitions.flatMap(({ members }) => members)) {
-    loads.set(node, (loads.get(node) ?? 0) + 1)
+  for (const { members } of partitions) {
+    for (const node of members) loads.set(node, (loads.get(node) ?? 0) + 1)
   }
   return loads
 }

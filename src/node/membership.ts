@@ -26,12 +26,12 @@ import type { Machines } from './control/keeper.js'
 import { LeaderCalls } from './control/leader-calls.js'
 import { leaderHandlers } from './control/leader-handlers.js'
 import type { ReleaseOptions } from './recovery/log-repairs.js'
-import type { MembershipSource } from './members/membership-source.js'
+import type { MembershipSource, StewardSource } from './members/membership-source.js'
 import { PlacementViews } from './control/placement-views.js'
 import { MembershipSteward } from './members/membership-steward.js'
 import type { LeftBehind } from './recovery/set-aside.js'
 import type { PartitionHost } from './partitions/partition-host.js'
-import type { Partition } from '../replica/replica.js'
+import type { Partition, Replica } from '../replica/replica.js'
 import { Upgrades } from './control/upgrades.js'
 import type { StandingFacts } from '../telemetry/facts.js'
 import { ClusterKeys } from './keys/cluster-keys.js'
@@ -89,7 +89,7 @@ export class Membership {
     members.onChange(() => {
       this.#meet()
     })
-    const partitions = (): Partition[] => host.all()
+    const partitions = (): Replica[] => host.all()
     const common = {
       members,
       partitions,
@@ -103,7 +103,7 @@ export class Membership {
       ...common,
       partition: (name) => host.get(name),
       holdersOf: (name) => this.#addressesOf(name),
-      handlers: { ...leaderHandlers(() => this.#source.idle()), decide: decideHere },
+      handlers: { ...leaderHandlers(() => wishes.idle()), decide: decideHere },
     })
     this.#leaderCalls = leaderCalls
     const obey: ControlPlanePorts['obey'] = (rules) => {
@@ -129,10 +129,11 @@ export class Membership {
     this.operations = new ClusterOperations({ ...common, control, ...parts })
     const source = this.control ?? new Admission(common)
     this.#source = source
+    const wishes: StewardSource = source instanceof ControlPlane ? source.placement : source
     const hasControl = this.control !== null
     const enter: MembershipSource['enter'] = (cluster, found) => source.enter(cluster, found)
     this.#search = new ClusterSearch({ ...common, config, hasControl, enter })
-    this.#steward = new MembershipSteward({ ...common, source })
+    this.#steward = new MembershipSteward({ ...common, source: wishes, timers: systemTimers })
     this.#leftBehind = ports.leftBehind
     this.#onProblem = onProblem
     this.#anchors = new AnchorExchange({ ...common, config, anchors: () => host.anchors() })

@@ -9,7 +9,7 @@ import type { ClusterAdministration } from '../control-plane/administration.js'
 import { emptyControlState } from '../control-plane/control-state.js'
 import { ownGates } from '../control-plane/gates.js'
 import { flattenTls } from '../config/tls-settings.js'
-import { readName } from '../config/settings.js'
+import { readName, readPartitionName } from '../config/settings.js'
 import type { Partition } from '../replica/replica.js'
 import { CallGuard } from '../security/call-guard.js'
 import { Credentials } from '../security/credentials.js'
@@ -257,7 +257,7 @@ export class Node {
     name: string,
     options: { readonly stateMachine: MachineFactory<Machine>; readonly retain?: Retain },
   ): Promise<Partition<Machine>> {
-    readName('partition', name, 'openPartition')
+    readPartitionName(name, 'openPartition')
     return this.#partitions.open(name, options)
   }
 

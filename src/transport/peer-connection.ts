@@ -1,4 +1,4 @@
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, withoutTrace } from '../base/errors.js'
 import type { ReplicaId } from '../base/ids.js'
 import {
   asClustorError,
@@ -269,7 +269,9 @@ export class PeerConnection {
 
 function unknownPartition({ name, id }: PartitionKey): ClustorError {
   const message = `this node holds no partition ${name} of id ${id}`
-  return new ClustorError('ERR_PARTITION_UNKNOWN', message, { fields: { name, id } })
+  return withoutTrace(
+    () => new ClustorError('ERR_PARTITION_UNKNOWN', message, { fields: { name, id } }),
+  )
 }
 
 function channelOf(body: Buffer): number {

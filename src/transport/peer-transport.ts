@@ -58,8 +58,8 @@ export interface PeerTransportOptions extends PeerIdentity {
   readonly timers?: Timers
 }
 
-/** Connections that wait for their handshake, or are about to be replaced, beside two per peer. */
-const spareConnections = 16
+/** Beside two per peer: calls, snapshots, and connections that wait for their handshake or are about to be replaced. */
+const spareConnections = 256
 
 /** Connections to the other nodes over TCP: docs/reference/protocol.md §1 to §3. */
 export class TcpPeerTransport implements PeerTransport {

@@ -59,6 +59,31 @@ test('a node that is ready has its partitions open, also when it has just founde
   )
 })
 
+test('a partition is made at run time with a machine of the program, under a name that can be its directory', async (t) => {
+  const node = await Node.open({
+    cluster: 'test',
+    nodeId: 'n1',
+    dataDir: path.join(temporaryDirectory(t), 'n1'),
+    members: { n1: { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' } },
+    machines: { counter: () => new Counter() },
+    startSmall: true,
+  })
+  t.teardown(() => node.close())
+  await node.ready()
+  const create = (partition: string) =>
+    node.cluster.createPartition({ partition, machine: 'counter' })
+
+  await create('visits')
+
+  t.like(await node.partition('visits')?.propose(Buffer.from('7')), { result: 7 })
+  for (const name of ['../outside', '_control', 'trash', 'node.json', '']) {
+    await t.throwsAsync(create(name), { code: 'ERR_INVALID_ARGUMENT' })
+  }
+  await t.throwsAsync(node.cluster.freezePartition({ partition: 'vists' }), {
+    message: /there are default, visits/,
+  })
+})
+
 test('writes that need more memory than there may be are refused by name; reads and deletes go on', async (t) => {
   const store = (await clientOfOne(t, { stateBytesMax: 1_000 })).keyValue(partitionName)
   await store.put('a', 'one')

@@ -1,4 +1,4 @@
-import { readdirSync } from 'node:fs'
+import { cpSync, readdirSync, rmSync } from 'node:fs'
 import test from 'ava'
 
 import type { MemberRow, NodeRow } from '../../src/client.js'
@@ -110,6 +110,29 @@ test('a data directory that was put back to an earlier state is refused, and its
   await nodes.untilReplaced('n1', 1)
   await nodes.kill('n2')
   t.is(await nodes.ask(['n1', 'n3'], countRows), 2 * rowCount)
+  t.true(readdirSync(nodes.dataDir('n1')).some((name) => name.startsWith('damaged-')))
+})
+
+test('an old copy of _control alone is refused as well, and what was decided since stays', async (t) => {
+  const nodes = await StartedNodes.create(t)
+  const [control, copy] = [`${nodes.dataDir('n1')}/_control`, `${nodes.dataDir('n1')}-control`]
+  await Promise.all(founders.map((name) => nodes.start(name, founders)))
+  await nodes.kill('n1')
+  cpSync(control, copy, { recursive: true })
+  await nodes.start('n1', founders)
+  await nodes.kill('n3')
+  await nodes.ask(['n1'], ({ cluster }) =>
+    cluster.createPartition({ partition: 'late', machine: 'key-value' }),
+  )
+  await nodes.ask(['n1'], (client) => client.keyValue('late').put('a', 'one'))
+  await nodes.kill('n1', 'SIGTERM')
+
+  rmSync(control, { recursive: true })
+  cpSync(copy, control, { recursive: true })
+  await Promise.all([nodes.start('n1', founders), nodes.start('n3', founders)])
+
+  await nodes.untilReplaced('n1', 1)
+  t.is(await nodes.ask(founders, (client) => client.keyValue('late').count()), 1)
   t.true(readdirSync(nodes.dataDir('n1')).some((name) => name.startsWith('damaged-')))
 })
 

@@ -1,5 +1,6 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
@@ -125,4 +126,40 @@ test('a node that leaves is replaced in its partitions by another one', async (t
     all.filter((name) => name !== leaving),
   )
   t.is(after?.voters, 3)
+})
+
+test('a partition that is created while a node is away gets its third copy when that is back', async (t) => {
+  const nodes = await StartedNodes.create(t)
+  await Promise.all(founders.map((name) => nodes.start(name, founders)))
+  await nodes.kill('n3')
+  await nodes.ask(['n1', 'n2'], async (client) => {
+    await client.cluster.createPartition({ partition: 'orders', machine: 'key-value' })
+    await client.keyValue('orders').put('a', 'one')
+    const status = () => client.status({ partition: 'orders' }) as Promise<{ quiesced: boolean }>
+    while (!(await status()).quiesced) await pause(50)
+  })
+
+  await nodes.start('n3', founders)
+  await nodes.kill('n1')
+
+  const row = await nodes.ask(['n2', 'n3'], (client) => client.keyValue('orders').get('a'))
+  t.is(Buffer.from(row?.value ?? []).toString(), 'one')
+})
+
+test('a move to a node that is down says what it waits for, and can be taken back', async (t) => {
+  const { nodes, run, rowOf } = await fourNodes(t)
+  await run('partitions', 'create', 'orders', '--replicas', '1')
+  await run('put', 'a', 'one', '--partition', 'orders')
+  const [from = ''] = (await rowOf('orders'))?.nodes ?? []
+  const to = from === 'n3' ? 'n2' : 'n3'
+  await nodes.kill(to)
+
+  const { stderr } = await nodes.command(
+    ['partitions', 'move', 'orders', from, to, '--timeout', '5s'],
+    all,
+  )
+  await run('partitions', 'move', 'orders', to, from)
+
+  t.regex(stderr, new RegExp(`waiting: ${to} does not answer`))
+  t.is(await run('get', 'a', '--partition', 'orders'), 'one\n')
 })

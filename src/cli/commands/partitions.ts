@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { ClustorError } from '../../client.js'
-import type { PartitionRow } from '../../client.js'
+import type { ClusterAdministration, PartitionRow } from '../../client.js'
 import { confirm } from '../confirmation.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'
@@ -12,7 +12,7 @@ export function addPartitions(program: Command, context: CommandContext): void {
   const partitions = program
     .command('partitions')
     .description('list, create, move and delete partitions')
-  const add = (usage: string, description: string): Command => {
+  const add = (usage: string, description: string, timeoutMs = 30_000): Command => {
     const command = addClientFlags(partitions.command(usage).description(description), context)
     return command.setOptionValueWithSource('timeout', timeoutMs, 'default')
   }
@@ -23,9 +23,12 @@ export function addPartitions(program: Command, context: CommandContext): void {
     .option('--machine <kind>', 'state machine that it runs', 'key-value')
     .option('--replicas <count>', 'how many nodes hold it, or `all`; 3, if there are as many')
     .action((name: string, flags: CreateFlags) => create(name, flags, context))
-  add('move <name> <from> <to>', 'let another node hold what one holds of a partition').action(
-    (partition: string, from: string, to: string, flags: ClientFlags) =>
-      move({ partition, from, to }, flags, context),
+  add(
+    'move <name> <from> <to>',
+    'let another node hold what one holds of a partition',
+    moveTimeoutMs,
+  ).action((partition: string, from: string, to: string, flags: ClientFlags) =>
+    move({ partition, from, to }, flags, context),
   )
   add(
     'freeze <name>',
@@ -50,7 +53,7 @@ export function addPartitions(program: Command, context: CommandContext): void {
 }
 
 /** A copy of all data may have to be made first. */
-const timeoutMs = 600_000
+const moveTimeoutMs = 600_000
 
 interface CreateFlags extends ClientFlags {
   readonly machine: string
@@ -98,10 +101,33 @@ async function move(
   context: CommandContext,
 ): Promise<void> {
   await administer(flags, context, async (cluster) => {
+    using _progress = sayProgress(cluster, request.partition, context)
     await cluster.movePartition({ ...request, timeoutMs: flags.timeout })
     const { partition, from, to } = request
     return { line: `${to} holds partition ${partition} in the place of ${from}`, json: request }
   })
+}
+
+const progressMs = 2_000
+
+/** Says what a move waits for, whenever that changes. */
+function sayProgress(
+  cluster: ClusterAdministration,
+  partition: string,
+  { output }: CommandContext,
+): Disposable {
+  let said: string | null = null
+  const look = async (): Promise<void> => {
+    const row = (await cluster.partitions()).find((each) => each.partition === partition)
+    const why = row?.leader === null ? 'the partition has no leader' : (row?.waitsFor ?? said)
+    if (why !== null && why !== said) output.note(`waiting: ${why}`)
+    said = why
+  }
+  const timer = setInterval(() => {
+    // The move itself tells what goes wrong.
+    look().catch(() => undefined)
+  }, progressMs)
+  return { [Symbol.dispose]: () => clearInterval(timer) }
 }
 
 interface FenceFlags extends ClientFlags {

@@ -114,7 +114,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     to,
     timeoutMs,
   }: Parameters<ClusterAdministration['transferLeadership']>[0]): Promise<{ leader: string }> {
-    this.#assertPartition(partition)
+    await this.assertExists(partition)
     const { members, leaderCalls } = this.#ports
     const target = to === undefined ? undefined : members.named(to).at(-1)
     if (to !== undefined && target === undefined) {
@@ -130,7 +130,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     partition,
     timeoutMs,
   }: Parameters<ClusterAdministration['members']>[0]): Promise<readonly MemberRow[]> {
-    this.#assertPartition(partition)
+    await this.assertExists(partition)
     const answer = await this.#ports.leaderCalls.run(partition, { call: 'members' }, timeoutMs)
     // Another node of this cluster made them.
     return readList(answer['members']) as readonly MemberRow[]
@@ -181,16 +181,6 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     ...options
   }: Parameters<ClusterAdministration['revokeCertificate']>[0]): Promise<void> {
     await this.control().decide({ kind: 'revoke', serial: readSerial(serial), untilMs }, options)
-  }
-
-  #assertPartition(name: string): void {
-    const { host, control } = this.#ports
-    if (host.get(name) !== undefined || control?.partition(name) !== undefined) return
-    const own = host.ofUser().map((partition) => partition.name)
-    const known = new Set([...(control?.state.partitions ?? []).map((each) => each.name), ...own])
-    const message = `there is no partition ${name}; there are ${[...known].join(', ') || 'none'}`
-    // Not ERR_PARTITION_UNKNOWN, with which clients go on to ask the next node.
-    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
   }
 
   #rowOf({ node, replica, state, listen, clientListen, zone }: ControlNode): NodeRow {

@@ -2,7 +2,6 @@ import { createHash, randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
-import type { ReplicaId } from '../../base/ids.js'
 import { asReplica } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { ControlChange } from '../../control-plane/control-command.js'
@@ -18,22 +17,21 @@ import type {
 import { assertGatesKnown } from '../../control-plane/gates.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import { readMember, readWords } from '../../control-plane/known-member.js'
-import type { WantedMembers } from '../../control-plane/membership-plan.js'
-import { membersOf, wantedMembers } from '../../control-plane/wanted-members.js'
+import { membersOf } from '../../control-plane/wanted-members.js'
 import { memberIds } from '../../raft/membership.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import { assertNameIsFree } from '../members/admission.js'
 import type { AdmissionPorts } from '../members/admission.js'
 import { ControlMachine, encodeControlCommand } from './control-machine.js'
-import { HoldersNews, isHeldBy } from './holders-watch.js'
-import { emptyTrash, Keeper } from './keeper.js'
+import { isHeldBy, partitionIn, PlacementSource } from './placement-source.js'
+import { Keeper } from './keeper.js'
 import type { Machines } from './keeper.js'
+import { Trash } from './trash.js'
 import type { LeaderCalls } from './leader-calls.js'
 import type { MembershipSource } from '../members/membership-source.js'
 import { readBelonging } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
-import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
 import { ProofCoordinator } from '../proofs/proof-coordinator.js'
 
@@ -58,6 +56,7 @@ export interface DecideOptions {
 }
 
 const tendMs = 200
+const tidyMs = 30_000
 /** Only a cluster that is just being founded is looked at. */
 const readyLookMs = 10
 const enterTimeoutMs = 5_000
@@ -67,19 +66,18 @@ const decideMsMax = 10_000
 /** A node's copy of `_control`, its way to decide something there, and what follows from it here. */
 export class ControlPlane implements MembershipSource {
   readonly proofs: ProofCoordinator
+  readonly placement = new PlacementSource({
+    state: () => (this.#isCurrent() ? this.state : null),
+    partition: (name) => this.#ports.host.get(name),
+    decide: (change) => this.decide(change, { timeoutMs: enterTimeoutMs }),
+  })
   readonly #ports: ControlPlanePorts
   #machine: ControlMachine
   readonly #keeper: Keeper
-  #timer: NodeJS.Timeout | null = null
+  #timers: readonly NodeJS.Timeout[] = []
   #isTending = false
   /** What `_control` said last is written down, and then the keeper hears of it. */
   #following: Promise<void> = Promise.resolve()
-  readonly #holdersNews = new HoldersNews()
-  /** The partitions by name, made anew when they have changed. */
-  #index: { readonly of: unknown; readonly byName: ReadonlyMap<string, ControlPartition> } = {
-    of: null,
-    byName: new Map(),
-  }
   #isLeaving = false
 
   constructor(ports: ControlPlanePorts) {
@@ -99,7 +97,7 @@ export class ControlPlane implements MembershipSource {
       onProblem,
     })
     this.#keeper = new Keeper({
-      dataDir: config.dataDir,
+      trash: new Trash(config.dataDir),
       machines,
       held: () => members.held,
       hold: (held) => members.hold(held),
@@ -123,16 +121,16 @@ export class ControlPlane implements MembershipSource {
 
   /** Takes part in `_control`, and opens what it wanted last: for that a restarted node needs nobody. */
   async start(): Promise<void> {
-    const { members, host, config } = this.#ports
-    await emptyTrash(config.dataDir)
+    const { members, host } = this.#ports
+    this.#keeper.tidy()
     this.#keeper.want(this.#heldHere(members.belonging?.partitions ?? []))
     // One that is opened again begins with an empty state.
     const stateMachine = (): ControlMachine => (this.#machine = this.#newMachine())
     await unlessRepairing((repairing) => host.open(controlPartition, { stateMachine, repairing }))
-    this.#timer = setInterval(() => {
-      this.#tend()
-    }, tendMs)
-    this.#timer.unref()
+    this.#timers = [
+      setInterval(() => this.#tend(), tendMs).unref(),
+      setInterval(() => this.#keeper.tidy(), tidyMs).unref(),
+    ]
   }
 
   /** Resolves when what `_control` wants here is open. @throws why something is not. */
@@ -144,8 +142,8 @@ export class ControlPlane implements MembershipSource {
   }
 
   async close(): Promise<void> {
-    if (this.#timer !== null) clearInterval(this.#timer)
     this.proofs.close()
+    for (const timer of this.#timers) clearInterval(timer)
     await this.#keeper.close()
   }
 
@@ -191,17 +189,9 @@ export class ControlPlane implements MembershipSource {
     return this.#letIn(readMember(request['member']), readWords(request, 'gates'))
   }
 
-  /** The steward asks for every partition that this node leads. */
-  wanted(status: PartitionStatus): WantedMembers | null {
-    if (!this.#isCurrent()) return null
-    const known = this.partition(status.partition)
-    this.#holdersNews.look(known, status)
-    return wantedMembers(this.state, known, status.configuration.incoming)
-  }
-
   /** What `_control` says of a partition. */
   partition(name: string): ControlPartition | undefined {
-    return this.#byName().get(name)
+    return partitionIn(this.state, name)
   }
 
   /** The nodes that belong to a partition, or are to: one of them knows its leader. */
@@ -238,16 +228,6 @@ export class ControlPlane implements MembershipSource {
     if (known.includes(name)) return
     const message = `there is no state machine ${name}; the nodes have ${known.join(', ')}`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { machine: name } })
-  }
-
-  idle(): readonly ReplicaId[] {
-    if (!this.#isCurrent()) return []
-    return this.state.nodes.filter(({ state }) => state !== 'active').map(({ replica }) => replica)
-  }
-
-  /** Everybody reads the addresses in `_control`. */
-  contextOf(): undefined {
-    return undefined
   }
 
   opened(): Promise<void> {
@@ -307,10 +287,11 @@ export class ControlPlane implements MembershipSource {
 
   /** What follows by itself, one thing at a time. What fails is looked at again. */
   #tend(): void {
+    this.placement.tellHolders()
     if (this.#isTending) return
     const isLeader = this.#ports.host.get(controlPartition)?.status().role === 'leader'
     const ofLeader = isLeader ? (this.#beginning() ?? this.#farewell()) : null
-    const change = ofLeader ?? this.#moved() ?? this.#holdersNews.take()
+    const change = ofLeader ?? this.#moved()
     if (change === null) return
     this.#isTending = true
     this.decide(change, { timeoutMs: enterTimeoutMs })
@@ -352,15 +333,6 @@ export class ControlPlane implements MembershipSource {
   #heldHere(partitions: readonly ControlPartition[]): readonly ControlPartition[] {
     const { own, self: replica } = this.#ports.members
     return partitions.filter((each) => isHeldBy(each, { node: own.node, replica }))
-  }
-
-  #byName(): ReadonlyMap<string, ControlPartition> {
-    const { partitions } = this.state
-    if (this.#index.of !== partitions) {
-      const byName = new Map(partitions.map((each) => [each.name, each]))
-      this.#index = { of: partitions, byName }
-    }
-    return this.#index.byName
   }
 
   /** This node listens elsewhere than the cluster knows. */

@@ -1,20 +1,15 @@
-import { existsSync } from 'node:fs'
-import { mkdir, readdir, rename } from 'node:fs/promises'
-import path from 'node:path'
-
 import type { MachineFactory } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
-import { deletedMs } from '../../control-plane/apply-partition.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import type { HeldPartitions } from '../members/node-file.js'
-import { removeWithVolumes } from '../partitions/volumes.js'
+import type { Creation, Trash } from './trash.js'
 
 /** The machines that a node can run, by kind. */
 export type Machines = Readonly<Record<string, MachineFactory>>
 
 /** What a keeper needs from its node. */
 export interface KeeperPorts {
-  readonly dataDir: string
+  readonly trash: Pick<Trash, 'put' | 'restore' | 'empty'>
   readonly machines: Machines
   /** Which creation of each partition the directories here belong to, durably. */
   readonly held: () => HeldPartitions
@@ -28,10 +23,10 @@ export interface KeeperPorts {
 /** Partitions that are opened at the same time: each waits for the disk most of the time. */
 const openingMax = 16
 
-/** How long the files of a deleted partition are kept: a little longer than it can be brought back. */
-const trashMs = deletedMs + 60 * 60 * 1000
-
-/** Opens and closes the partitions of a node as its copy of `_control` wants it. */
+/** Opens and closes the partitions of a node as its copy of `_control` wants it.
+ *
+ *  A directory is noted before it appears and forgotten after it is gone. So whenever the process dies, the next one knows which
+ *  creation each directory belongs to, and never gives the files of a deleted partition to a new one of its name. */
 export class Keeper {
   readonly #ports: KeeperPorts
   #wanted: readonly ControlPartition[] = []
@@ -53,6 +48,15 @@ export class Keeper {
     this.#work = this.#work.then(() => this.#keep())
   }
 
+  /** To be called now and then: tries again what the disk has refused, and empties the trash. */
+  tidy(): void {
+    const codes = [...this.#failures.values()].map(({ code }) => code)
+    if (codes.includes('ERR_IO') || codes.includes('ERR_DISK_FULL')) this.want(this.#wanted)
+    const { trash, onProblem } = this.#ports
+    const tell = (cause: unknown): void => onProblem(failed('the trash', cause))
+    this.#work = this.#work.then(() => trash.empty().catch(tell))
+  }
+
   /** Resolves when everything is as wanted. @throws why a partition could not be opened. */
   async settled(): Promise<void> {
     await this.#work
@@ -69,88 +73,72 @@ export class Keeper {
   async #keep(): Promise<void> {
     this.#isWaiting = false
     const wanted = new Map(this.#wanted.map((each) => [each.name, each]))
-    for (const [name, created] of Object.entries(this.#ports.held())) {
-      if (wanted.get(name)?.created !== created) await this.#try(name, () => this.#drop(name))
+    const { held, isOpen } = this.#ports
+    for (const name of this.#failures.keys()) {
+      if (!wanted.has(name) && !Object.hasOwn(held(), name)) this.#failures.delete(name)
     }
-    const missing = [...wanted.values()].filter(({ name }) => !this.#ports.isOpen(name))
+    for (const [name, created] of Object.entries(held())) {
+      if (wanted.get(name)?.created === created) continue
+      await this.#try(name, () => this.#drop({ name, created }))
+      // The files of the earlier one are still in the way.
+      if (this.#failures.has(name)) wanted.delete(name)
+    }
+    const missing = [...wanted.values()].filter(({ name }) => !isOpen(name))
+    let noted: Promise<void> | undefined
+    const note = (): Promise<void> => (noted ??= this.#hold([...wanted.values()]))
     const openNext = async (): Promise<void> => {
       for (let next = missing.shift(); next !== undefined; next = missing.shift()) {
         const partition = next
-        await this.#try(partition.name, () => this.#open(partition))
+        await this.#try(partition.name, () => this.#open(partition, note))
       }
     }
     await Promise.all(Array.from({ length: openingMax }, openNext))
   }
 
-  async #open(partition: ControlPartition): Promise<void> {
-    const { machines, held, hold, open } = this.#ports
+  /** One write for all: it is as long as there are partitions. */
+  #hold(creations: readonly Creation[]): Promise<void> {
+    const { held, hold } = this.#ports
+    const rows = creations.map(({ name, created }) => [name, created] as const)
+    return hold({ ...held(), ...Object.fromEntries(rows) })
+  }
+
+  async #open(partition: ControlPartition, note: () => Promise<void>): Promise<void> {
+    const { machines, trash, open } = this.#ports
     const machine = machines[partition.machine]
     if (machine === undefined) throw unknownMachine(partition, machines)
-    await restoreFromTrash(this.#ports.dataDir, partition)
-    await hold({ ...held(), [partition.name]: partition.created })
+    await note()
+    await trash.restore(partition)
     await open(partition, machine)
   }
 
-  /** The files first, then the note: after a crash they are looked for again. */
-  async #drop(name: string): Promise<void> {
-    const { dataDir, held, hold, close } = this.#ports
-    await close(name)
-    await moveToTrash(dataDir, { name, created: held()[name] ?? 0 })
-    const rest = Object.entries(held()).filter(([each]) => each !== name)
+  async #drop(creation: Creation): Promise<void> {
+    const { trash, held, hold, close } = this.#ports
+    await close(creation.name)
+    await trash.put(creation)
+    const rest = Object.entries(held()).filter(([name]) => name !== creation.name)
     await hold(Object.fromEntries(rest))
   }
 
   async #try(name: string, act: () => Promise<void>): Promise<void> {
     if (this.#isClosed) return
     try {
-      this.#failures.delete(name)
       await act()
+      this.#failures.delete(name)
     } catch (cause) {
-      this.#note(name, cause instanceof ClustorError ? cause : failed(name, cause))
+      this.#fail(name, cause instanceof ClustorError ? cause : failed(`partition ${name}`, cause))
     }
   }
 
-  #note(name: string, failure: ClustorError): void {
+  #fail(name: string, failure: ClustorError): void {
+    const isNews = this.#failures.get(name)?.message !== failure.message
     this.#failures.set(name, failure)
-    if (!this.#isClosed) this.#ports.onProblem(failure)
+    if (isNews && !this.#isClosed) this.#ports.onProblem(failure)
   }
 }
 
-function failed(name: string, cause: unknown): ClustorError {
+function failed(what: string, cause: unknown): ClustorError {
   const reason = cause instanceof Error ? cause.message : String(cause)
-  return new ClustorError('ERR_IO', `partition ${name}: ${reason}`, { cause })
-}
-
-const trashIn = (dataDir: string): string => path.join(dataDir, 'trash')
-
-type Creation = Pick<ControlPartition, 'name' | 'created'>
-
-async function moveToTrash(dataDir: string, { name, created }: Creation): Promise<void> {
-  const trash = trashIn(dataDir)
-  await mkdir(trash, { recursive: true })
-  const place = path.join(trash, `${Date.now()}-${created}-${name}`)
-  await rename(path.join(dataDir, name), place).catch(ignoreMissing)
-}
-
-/** A partition that was deleted by mistake, or that is back on this node, goes on with the files that it had. */
-async function restoreFromTrash(dataDir: string, { name, created }: Creation): Promise<void> {
-  const names = await readdir(trashIn(dataDir)).catch(() => [])
-  const own = names.filter((each) => each.replace(/^\d+-/, '') === `${created}-${name}`)
-  const newest = own.sort().at(-1)
-  const place = path.join(dataDir, name)
-  if (newest === undefined || existsSync(place)) return
-  await rename(path.join(trashIn(dataDir), newest), place)
-}
-
-/** Removes what was deleted more than a day ago. */
-export async function emptyTrash(dataDir: string): Promise<void> {
-  const names = await readdir(trashIn(dataDir)).catch(() => [])
-  const old = names.filter((name) => Number(name.split('-')[0]) < Date.now() - trashMs)
-  for (const name of old) await removeWithVolumes(path.join(trashIn(dataDir), name))
-}
-
-function ignoreMissing(error: unknown): void {
-  if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+  return new ClustorError('ERR_IO', `${what}: ${reason}`, { cause })
 }
 
 function unknownMachine({ name, machine }: ControlPartition, machines: Machines): ClustorError {

@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { FenceChange } from '../../apply/fence.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { readPartitionName } from '../../config/settings.js'
 import type {
   AdministrationOptions,
   ClusterAdministration,
@@ -16,6 +17,7 @@ import type { ClusterMembers } from '../members/cluster-members.js'
 import type { ControlPlane } from './control-plane.js'
 import type { LeaderCalls } from './leader-calls.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
+import { withSilentNodes } from './placement-views.js'
 import type { PlacementViews } from './placement-views.js'
 import type { Upgrades } from './upgrades.js'
 
@@ -39,7 +41,10 @@ type Request<Call extends keyof ClusterAdministration> = Parameters<ClusterAdmin
 /** Three copies survive the loss of one node. */
 const replicasDefault = 3
 const replicasMax = 7
+/** That a message lists. */
+const namesMax = 20
 const lookMs = 50
+const ledTimeoutMs = 30_000
 /** Copies of data take their time. */
 export const longTimeoutMs = 10 * 60_000
 
@@ -73,15 +78,17 @@ export class PartitionOperations {
     ...options
   }: Request<'createPartition'>): Promise<void> {
     const control = this.control()
+    readPartitionName(name, 'createPartition')
     control.assertMachine(machine)
     assertReplicas(replicas)
     if (replicas !== undefined && !isPlaced(control)) {
       throw gateClosed()
     }
+    const views = await this.#ports.views.nodes()
     const wanted = {
       replicas: replicas === 0 ? null : (replicas ?? replicasDefault),
       atLeast: replicas ?? 1,
-      views: await this.#ports.views.nodes(),
+      views: replicas === undefined ? withSilentNodes(views, replicasDefault) : views,
     }
     await control.decide({ kind: 'create-partition', name, machine, ...wanted }, options)
     await this.#untilLed(name, options)
@@ -133,6 +140,22 @@ export class PartitionOperations {
     throw new ClustorError('ERR_CONTROL_UNAVAILABLE', message)
   }
 
+  /** Nobody leads a name that was mistyped, however long one waits. @throws ERR_INVALID_ARGUMENT */
+  protected async assertExists(name: string): Promise<void> {
+    const { control, host } = this.#ports
+    const isKnown = (): boolean =>
+      (host.get(name) ?? control?.partition(name)) !== undefined || host.opening().includes(name)
+    // It may have been created through another node a moment ago.
+    if (!isKnown()) await control?.hearsAll()
+    if (isKnown()) return
+    const all = [...(control?.state.partitions ?? []), ...host.ofUser()]
+    const known = [...new Set(all.map((each) => each.name))]
+    const others = known.length > namesMax ? `${known.length} others` : known.join(', ') || 'none'
+    const message = `there is no partition ${name}; there are ${others}`
+    // Not ERR_PARTITION_UNKNOWN, with which clients go on to ask the next node.
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
+  }
+
   /** What is said twice changes nothing, so the request needs no key. */
   async #changeFence(
     kind: FenceChange['kind'],
@@ -141,6 +164,7 @@ export class PartitionOperations {
     const { control, leaderCalls } = this.#ports
     // A replica of an older version could not read the entry.
     if (control !== null && !isPlaced(control)) throw gateClosed()
+    await this.assertExists(partition)
     const request = { call: 'fence', kind, epoch: fenceEpoch }
     return Number((await leaderCalls.run(partition, request, timeoutMs))['epoch'])
   }
@@ -149,10 +173,18 @@ export class PartitionOperations {
   async #untilLed(name: string, { timeoutMs }: AdministrationOptions): Promise<void> {
     const { leaderCalls, host, members } = this.#ports
     const control = this.control()
-    const nodes = control.holdersOf(name)
+    if (control.partition(name) === undefined) await control.hearsAll()
+    if (control.holdersOf(name).some(({ replica }) => replica === members.self)) {
+      const missing = (): string =>
+        host.get(name) === undefined ? `is not open on ${members.own.node}` : 'has no leader'
+      await until(
+        () => (host.get(name)?.status().leader ?? null) !== null,
+        timeoutMs ?? ledTimeoutMs,
+        () => `partition ${name} exists, but ${missing()}`,
+      )
+    }
     // Leaders of older versions do not know the question.
     if (isPlaced(control)) await leaderCalls.run(name, { call: 'confirm' }, timeoutMs)
-    if (nodes.some(({ replica }) => replica === members.self)) await host.whenOpen(name)
   }
 
   /** A partition that the program opens itself. */

@@ -28,6 +28,7 @@ export interface PlacementViewPorts {
 /** How full a node is. */
 type Load = Pick<NodeView, 'bytes' | 'whyNot'>
 
+const silent = 'does not answer'
 const freshMs = 2_000
 /** A disk with less than that free gets no more copies. */
 const freeShareMin = 0.05
@@ -38,6 +39,7 @@ const ledMax = 200
 export class PlacementViews {
   readonly #ports: PlacementViewPorts
   readonly #disk: DiskSpace
+  #asking: Promise<readonly NodeView[]> | null = null
   #load = { untilMs: 0, found: Promise.resolve<Load>({ bytes: 0, whyNot: null }) }
 
   constructor(ports: PlacementViewPorts) {
@@ -53,14 +55,19 @@ export class PlacementViews {
   }
 
   /** How full every node is, and which of them do not answer. */
-  async nodes(): Promise<readonly NodeView[]> {
+  nodes(): Promise<readonly NodeView[]> {
+    // Those who ask at the same time share the answers.
+    return (this.#asking ??= this.#askNodes().finally(() => (this.#asking = null)))
+  }
+
+  async #askNodes(): Promise<readonly NodeView[]> {
     const { members, call } = this.#ports
     const others = members.peers.map(async ({ node, address }): Promise<NodeView> => {
       try {
         const { bytes, whyNot } = await call(address, { call: 'load' })
         return { node, bytes: Number(bytes), whyNot: typeof whyNot === 'string' ? whyNot : null }
       } catch {
-        return { node, bytes: 0, whyNot: 'does not answer' }
+        return { node, bytes: 0, whyNot: silent }
       }
     })
     const { bytes, whyNot } = await this.#ownLoad()
@@ -130,6 +137,15 @@ export class PlacementViews {
       return [{ partition, voters, waitsFor: whyNotSettled(partition), frozen }]
     })
   }
+}
+
+/** The views for a partition that would have fewer copies for good only because a node is away for now: that one is chosen last, and
+ *  gets its copy when it is back. */
+export function withSilentNodes(views: readonly NodeView[], count: number): readonly NodeView[] {
+  const readyCount = views.filter(({ whyNot }) => whyNot === null).length
+  if (readyCount >= count) return views
+  const last = { bytes: Number.MAX_SAFE_INTEGER, whyNot: null }
+  return views.map((view) => (view.whyNot === silent ? { ...view, ...last } : view))
 }
 
 function readLed(value: unknown): LedPartition {

@@ -12,7 +12,7 @@ import type { MembershipChange, MembershipConfiguration } from '../../raft/membe
 import type { ControlMap } from '../../transport/control-codec.js'
 import type { ClusterMembers } from './cluster-members.js'
 import { readWhereabouts } from './cluster-search.js'
-import type { MembershipSource } from './membership-source.js'
+import type { MembershipSource, StewardSource } from './membership-source.js'
 import type { Belonging } from './node-file.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
@@ -32,7 +32,7 @@ const askAgainMs = 250
 
 /** How nodes come into a cluster without a control plane: they ask the leader of each partition, and their addresses travel with
  *  the change that adds them. */
-export class Admission implements MembershipSource {
+export class Admission implements MembershipSource, StewardSource {
   readonly #ports: AdmissionPorts
   /** Who has asked to belong to a partition that this node leads. */
   readonly #admitted = new Map<string, Set<ReplicaId>>()

@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { readList } from '../../control-plane/known-member.js'
 import type { RecoveredEntries } from '../../raft/core-options.js'
@@ -41,8 +42,8 @@ export class AnchorExchange {
   readonly #ports: AnchorExchangePorts
   readonly #table: AnchorTable
   readonly #timer: NodeJS.Timeout
-  /** What the others have heard. */
-  #told = ''
+  /** What each of the others has heard, row by row. */
+  readonly #told = new Map<ReplicaId, ReadonlySet<string>>()
   #saving: Promise<void> = Promise.resolve()
 
   /** @throws as AnchorTable. */
@@ -124,23 +125,25 @@ export class AnchorExchange {
     const { config, members, anchors, call } = this.#ports
     // Entries that were answered before their sync may be missing after a crash of the honest log.
     const rows = config.options.answerBeforeSync ? [] : anchors().filter(({ index }) => index > 0)
-    const text = JSON.stringify(rows)
-    if (text === this.#told) return
-    const told = members.peers.map(async ({ address }) => {
-      for (let at = 0; at < rows.length; at += pageRows) {
-        const request = { call: 'note-anchors', rows: rows.slice(at, at + pageRows) }
+    const byText = new Map(rows.map((row) => [JSON.stringify(row), row]))
+    const told = members.peers.map(async ({ replica, address }) => {
+      const known = this.#told.get(replica)
+      const news = [...byText].flatMap(([text, row]) => (known?.has(text) === true ? [] : row))
+      for (let at = 0; at < news.length; at += pageRows) {
+        const request = { call: 'note-anchors', rows: news.slice(at, at + pageRows) }
         await call(address, request, timeoutMs)
       }
+      this.#told.set(replica, new Set(byText.keys()))
     })
-    const outcomes = await Promise.allSettled(told)
     // Whoever did not hear it hears it the next time.
-    if (outcomes.every(({ status }) => status === 'fulfilled')) this.#told = text
+    await Promise.allSettled(told)
   }
 
   #save(): Promise<void> {
     const { members, onProblem } = this.#ports
+    const mayExist = members.partitionFilter()
     const isOfUse = ({ replica, partition }: AnchorRow): boolean =>
-      members.get(replica) !== null && members.mayHold(partition)
+      members.get(replica) !== null && mayExist(partition)
     this.#saving = this.#saving.then(() => this.#table.save(isOfUse)).catch(onProblem)
     return this.#saving
   }

@@ -113,11 +113,11 @@ export class ClusterMembers {
     return this.#record.belonging?.version ?? 0
   }
 
-  /** Whether there may be a partition of this name, as far as `_control` was followed. */
-  mayHold(partition: string): boolean {
-    const { belonging } = this.#record
-    if (belonging === null || belonging.version === 0 || partition.startsWith('_')) return true
-    return belonging.partitions.some(({ name }) => name === partition)
+  /** Tells whether there may be a partition of a name, as far as `_control` was followed until now. */
+  partitionFilter(): (partition: string) => boolean {
+    if (this.version === 0) return () => true
+    const names = new Set(this.#record.belonging?.partitions.map(({ name }) => name))
+    return (partition) => partition.startsWith('_') || names.has(partition)
   }
 
   /** The creations of partitions whose directories are here. */
@@ -155,7 +155,7 @@ export class ClusterMembers {
   async follow({ version, nodes, partitions, gates }: ControlState): Promise<boolean> {
     const { belonging } = this.#record
     const isMember = nodes.some(({ replica }) => replica === this.self)
-    if (belonging === null || version <= belonging.version) return true
+    if (belonging === null || version <= belonging.version) return this.#writing.then(() => true)
     if (!isMember) return false
     const members = nodes.map(({ state: _, ...member }) => member)
     const used = [...new Set([...belonging.gates, ...gates])]

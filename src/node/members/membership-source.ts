@@ -6,6 +6,20 @@ import type { Belonging } from './node-file.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
 
+/** What the steward of a node goes by. */
+export interface StewardSource {
+  /** Who is to belong to a partition that this node leads; null: whoever does. */
+  wanted(status: PartitionStatus): WantedMembers | null
+  /** Changes whenever `wanted` has to be asked again for partitions in which nothing happened; absent: always. */
+  readonly revision?: number
+  /** What travels with the entry that adds a replica. */
+  contextOf?(replica: ReplicaId): Uint8Array | undefined
+  /** Replicas that are to lead nothing. */
+  idle(): readonly ReplicaId[]
+  /** A learner becomes a voter when this has resolved. */
+  beforePromotion?(status: PartitionStatus): Promise<void>
+}
+
 /** Who decides about members: the leaders of partitions when they are asked, or `_control`. */
 export interface MembershipSource {
   /** Gets this node into a cluster that exists.
@@ -13,12 +27,6 @@ export interface MembershipSource {
   enter(cluster: Belonging, found: readonly string[]): Promise<Belonging>
   /** Answers another node; null for a call that it does not know. */
   answer(request: ControlMap): Promise<ControlMap> | null
-  /** Who is to belong to a partition that this node leads; null: whoever does. */
-  wanted(status: PartitionStatus): WantedMembers | null
-  /** What travels with the entry that adds a replica. */
-  contextOf(replica: ReplicaId): Uint8Array | undefined
-  /** Replicas that are to lead nothing. */
-  idle(): readonly ReplicaId[]
   /** A partition runs here. */
   opened(partition: Partition): Promise<void>
   /** A change of a partition's configuration is in force. */

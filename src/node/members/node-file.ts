@@ -78,7 +78,9 @@ export function readAnyNodeFile(dataDir: string): NodeRecord | null {
 export async function writeNodeFile(dataDir: string, record: NodeRecord): Promise<void> {
   const hasGates = (record.belonging?.gates.length ?? 0) > 0
   const format = hasGates ? formats.withGates : formats.withoutGates
-  await replaceFile(pathIn(dataDir), `${JSON.stringify({ format, ...record }, null, 2)}\n`)
+  // It is written at every change, and with many partitions indentation would be most of it.
+  const indent = (record.belonging?.partitions.length ?? 0) > 20 ? 0 : 2
+  await replaceFile(pathIn(dataDir), `${JSON.stringify({ format, ...record }, null, indent)}\n`)
 }
 
 /** The record of a directory that holds nothing yet. */

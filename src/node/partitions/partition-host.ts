@@ -30,6 +30,7 @@ import { isDamage, LogRepairs } from '../recovery/log-repairs.js'
 import { PartitionDisk } from './partition-disk.js'
 import { retainOptions } from '../option-groups.js'
 import type { Retain } from '../option-groups.js'
+import { isInternal, partitionSettings } from './partition-settings.js'
 import { openStorage, restoreNewest, storageSettings } from './partition-storage.js'
 import type { PartitionStorage } from './partition-storage.js'
 import { PeerRegister } from '../members/peer-register.js'
@@ -100,7 +101,7 @@ export class PartitionHost {
   }
 
   /** All of them, `_control` too. */
-  all(): Partition[] {
+  all(): Replica[] {
     return [...this.#open.values()].map(({ replica }) => replica)
   }
 
@@ -290,7 +291,7 @@ export class PartitionHost {
     await this.#belong()
     const replaced = await this.repairs.replacedLog(name)
     const keys = this.#keys
-    const storage = await this.#openStorage(name)
+    const storage = await this.#openStorage(name, options.created)
     const { log } = storage
     try {
       const founders = options.founders ?? this.#ports.members.belonging?.founders ?? []
@@ -369,7 +370,10 @@ export class PartitionHost {
       machine,
       random: new SeededRandom(randomBytes(4).readUInt32LE()),
       ticks: this.#ticks,
-      settings: { ...config.options, ...retainOptions(options.retain) },
+      settings: {
+        ...partitionSettings(config.options, name, created),
+        ...retainOptions(options.retain),
+      },
       tenants: new Map(Object.entries(config.tenants)),
       observer: observerOf(name),
       readGate: isInternal(name) ? undefined : this.#ports.readGateOf(name),
@@ -406,11 +410,10 @@ export class PartitionHost {
     return PeerRegister.open({ partition: name, replica: self, directory, log, isFounder })
   }
 
-  #openStorage(name: string): Promise<PartitionStorage> {
+  #openStorage(name: string, created?: number): Promise<PartitionStorage> {
     const { config, members } = this.#ports
     return openStorage({
-      ...storageSettings(config),
-      ...(isInternal(name) ? smallLog : {}),
+      ...storageSettings({ ...config, options: partitionSettings(config.options, name, created) }),
       spendReserve: () => this.#disk.spendReserve(),
       currentKeys: () => this.#keys,
       directory: this.#directoryOf(name),
@@ -457,15 +460,6 @@ interface PartitionParts<Machine extends StateMachine> {
   readonly register: PeerRegister
   readonly machine: Machine
 }
-
-/** What the control plane decides is little: its log need not take the room of a user's. */
-const smallLog = {
-  segmentBytes: 1024 * 1024,
-  payloadBytesMax: 512 * 1024,
-  ledgerBytesMax: 64 * 1024,
-}
-
-const isInternal = (partition: string): boolean => partition.startsWith('_')
 
 /** The register first: the log holds the lock of their directory. */
 async function closeOne({ register, replica }: OpenPartition): Promise<void> {

@@ -132,9 +132,10 @@ export class ProofCoordinator {
   }
 }
 
-function isDue({ pendingEntries, loss, failure, isListed, replica }: PartitionProof): boolean {
-  if (pendingEntries === 0 || loss !== null) return false
-  return failure !== null || (isListed && replica.status().role === 'leader')
+function isDue(proof: PartitionProof): boolean {
+  const { loss, failure, isListed, replica } = proof
+  const isOurs = failure !== null || (isListed && replica.activity.leads)
+  return isOurs && loss === null && proof.pendingEntries > 0
 }
 
 /** Null when it failed; the proofs know why. */

@@ -1,0 +1,123 @@
+/** What a node does with its copy of `_control` as far as partitions go: which are held here, and who holds those that it leads. */
+import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import type { ControlChange, HoldersNote } from '../../control-plane/control-command.js'
+import type { ControlPartition, ControlState } from '../../control-plane/control-state.js'
+import type { WantedMembers } from '../../control-plane/membership-plan.js'
+import { wantedMembers } from '../../control-plane/wanted-members.js'
+import { memberIds } from '../../raft/membership.js'
+import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { Partition } from '../../replica/replica.js'
+import { storeCommitIndex } from '../members/membership-steward.js'
+import type { StewardSource } from '../members/membership-source.js'
+
+/** Whether a node is to hold a partition: it is wanted there, or still belongs to it. */
+export const isHeldBy = (
+  { replicas, members, holders }: ControlPartition,
+  { node, replica }: { readonly node: string; readonly replica: ReplicaId },
+): boolean => replicas === null || members.includes(node) || holders.replicas.includes(replica)
+
+/** As many as a command takes. */
+const notesMax = 200
+
+/** What a source needs from its node. */
+export interface PlacementSourcePorts {
+  /** The node's copy of `_control`; null while it replays what the node has seen before. */
+  readonly state: () => ControlState | null
+  readonly partition: (name: string) => Partition | undefined
+  readonly decide: (change: ControlChange) => Promise<unknown>
+}
+
+/** Tells the steward what `_control` wants, and `_control` who belongs to the placed partitions that this node leads. */
+export class PlacementSource implements StewardSource {
+  readonly #ports: PlacementSourcePorts
+  /** What `_control` does not know yet. */
+  readonly #notes = new Map<string, HoldersNote>()
+  #isTelling = false
+  #toldCount = 0
+
+  constructor(ports: PlacementSourcePorts) {
+    this.#ports = ports
+  }
+
+  /** It rises with each telling, too: what got lost is seen again at the next look. */
+  get revision(): number {
+    return (this.#ports.state()?.version ?? 0) + this.#toldCount
+  }
+
+  wanted(status: PartitionStatus): WantedMembers | null {
+    const state = this.#ports.state()
+    if (state === null) return null
+    const known = partitionIn(state, status.partition)
+    const note = noteOf(known, status)
+    const isNews = note !== null && !isSameSet(note.replicas, known?.holders.replicas ?? [])
+    if (isNews) this.#notes.set(note.name, note)
+    else this.#notes.delete(status.partition)
+    return wantedMembers(state, known, status.configuration.incoming)
+  }
+
+  /** Every voter is noted as a holder first. Else a second move, which wants it no more, would have its keeper drop a copy that the
+   *  partition counts on. */
+  async beforePromotion(status: PartitionStatus): Promise<void> {
+    const state = this.#ports.state()
+    const note = state && noteOf(partitionIn(state, status.partition), status)
+    if (note === null) return
+    await this.#ports.decide({ kind: 'note-holders', partitions: [await this.#secure(note)] })
+  }
+
+  idle(): readonly ReplicaId[] {
+    const nodes = this.#ports.state()?.nodes ?? []
+    return nodes.filter(({ state }) => state !== 'active').map(({ replica }) => replica)
+  }
+
+  /** To be called now and then. */
+  tellHolders(): void {
+    if (this.#isTelling || this.#notes.size === 0) return
+    const partitions = [...this.#notes.values()].slice(0, notesMax)
+    for (const { name } of partitions) this.#notes.delete(name)
+    this.#isTelling = true
+    const end = (): void => {
+      this.#isTelling = false
+      this.#toldCount += 1
+    }
+    this.#tell(partitions).then(end, end)
+  }
+
+  async #tell(notes: readonly HoldersNote[]): Promise<void> {
+    const secured = await Promise.allSettled(notes.map((note) => this.#secure(note)))
+    const partitions = secured.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
+    if (partitions.length > 0) await this.#ports.decide({ kind: 'note-holders', partitions })
+  }
+
+  /** Whoever is missing from a note drops its copy, so the others must know of its removal after a restart, too. */
+  async #secure(note: HoldersNote): Promise<HoldersNote> {
+    const partition = this.#ports.partition(note.name)
+    if (partition === undefined) throw new ClustorError('ERR_CLOSED', 'the partition was closed')
+    await storeCommitIndex(partition)
+    return note
+  }
+}
+
+const indexes = new WeakMap<ControlState['partitions'], ReadonlyMap<string, ControlPartition>>()
+
+/** Finds a partition among thousands; the index lasts until one of them changes. */
+export function partitionIn(
+  { partitions }: ControlState,
+  name: string,
+): ControlPartition | undefined {
+  const index = indexes.get(partitions) ?? new Map(partitions.map((each) => [each.name, each]))
+  indexes.set(partitions, index)
+  return index.get(name)
+}
+
+/** Null for a partition that is not placed, and when `_control` has heard something newer. */
+function noteOf(
+  known: ControlPartition | undefined,
+  { configuration, appliedIndex: index }: PartitionStatus,
+): HoldersNote | null {
+  if (known === undefined || known.replicas === null || known.holders.index >= index) return null
+  return { name: known.name, created: known.created, replicas: memberIds(configuration), index }
+}
+
+const isSameSet = (a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean =>
+  a.length === b.length && a.every((id) => b.includes(id))

@@ -1,0 +1,23 @@
+import type { Options } from '../../config/options.js'
+
+/** Whether a partition is the node's own. */
+export const isInternal = (partition: string): boolean => partition.startsWith('_')
+
+/** The options of a node as they apply to one of its partitions.
+ *  @param created the change of `_control` that made it: 1 founded the cluster, 0 is none. */
+export function partitionSettings(options: Options, name: string, created = 0): Options {
+  if (isInternal(name)) return { ...options, ...internal }
+  if (created <= 1) return options
+  // There may be thousands of them, so one costs next to nothing until it is used.
+  const quiesceMs = options.leaseMs > 0 ? 0 : options.quiesceCreatedMs
+  // Only the steward promotes learners: it tells `_control` first.
+  return { ...options, startSmall: true, quiesceMs, promotionLagEntriesMax: 0 }
+}
+
+/** What the control plane decides is little, and the age of each copy is told by the heartbeats of its leader. */
+const internal = {
+  segmentBytes: 1024 * 1024,
+  payloadBytesMax: 512 * 1024,
+  ledgerBytesMax: 64 * 1024,
+  quiesceMs: 0,
+}

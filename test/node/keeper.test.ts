@@ -1,0 +1,118 @@
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+
+import { firstPartition } from '../../src/control-plane/apply-partition.js'
+import { KeyValueMachine } from '../../src/key-value/machine.js'
+import { Keeper } from '../../src/node/control/keeper.js'
+import { Trash } from '../../src/node/control/trash.js'
+import type { HeldPartitions } from '../../src/node/members/node-file.js'
+import { temporaryDirectory } from '../support/temporary-directory.js'
+
+const orders = (created: number) => [
+  firstPartition({ name: 'orders', machine: 'key-value', created, founders: [] }),
+]
+
+/** A data directory in which each creation of a partition writes its number. */
+class Directory {
+  /** Creations that began with no files, and those that found the files of another one. */
+  readonly begun: number[] = []
+  readonly mistaken: number[] = []
+  readonly #path: string
+  #held: HeldPartitions = {}
+
+  constructor(path: string) {
+    this.#path = path
+  }
+
+  /** The keeper of a new process. @param fails whether a step, counted from 0, does not happen. */
+  keeper(fails: (step: number) => boolean = () => false): Keeper {
+    const trash = new Trash(this.#path)
+    let [count, isOpen] = [0, false]
+    const step = async (act: () => unknown): Promise<void> => {
+      if (fails(count++)) throw new Error('the disk says no')
+      await act()
+    }
+    return new Keeper({
+      machines: { 'key-value': () => new KeyValueMachine() },
+      trash: {
+        put: (creation) => step(() => trash.put(creation)),
+        restore: (creation) => step(() => trash.restore(creation)),
+        empty: () => trash.empty(),
+      },
+      held: () => this.#held,
+      hold: (held) => step(() => (this.#held = held)),
+      isOpen: () => isOpen,
+      open: ({ created }) => step(() => this.#open(created)).then(() => (isOpen = true)),
+      close: () => step(() => (isOpen = false)),
+      onProblem: () => undefined,
+    })
+  }
+
+  get creation(): number | null {
+    const file = join(this.#path, 'orders', 'log')
+    return existsSync(file) ? Number(readFileSync(file, 'utf8')) : null
+  }
+
+  #open(created: number): void {
+    if (this.creation === created) return
+    if (this.creation === null) this.begun.push(created)
+    else this.mistaken.push(created)
+    mkdirSync(join(this.#path, 'orders'), { recursive: true })
+    writeFileSync(join(this.#path, 'orders', 'log'), String(created))
+  }
+}
+
+async function keep(keeper: Keeper, created: number): Promise<Keeper> {
+  keeper.want(orders(created))
+  await keeper.settled()
+  return keeper
+}
+
+const steps = ['closing', 'trashing', 'forgetting', 'noting', 'restoring', 'opening']
+
+for (const [at, name] of steps.entries()) {
+  test(`after a crash before ${name}, each partition of one name has its own files, whichever is wanted then`, async (t) => {
+    for (const [first, second] of [
+      [2, 3],
+      [3, 2],
+    ] as const) {
+      const directory = new Directory(temporaryDirectory(t))
+      await keep(await keep(directory.keeper(), 2), 3)
+      await t.throwsAsync(
+        keep(
+          directory.keeper((step) => step >= at),
+          2,
+        ),
+      )
+
+      await keep(await keep(directory.keeper(), first), second)
+
+      t.like(directory, { creation: second })
+      t.deepEqual([directory.begun, directory.mistaken], [[2, 3], []])
+    }
+  })
+
+  test(`a failure of ${name} is told, mixes no files, and is tried again`, async (t) => {
+    const directory = new Directory(temporaryDirectory(t))
+    await keep(directory.keeper(), 2)
+    const keeper = directory.keeper((step) => step === at)
+    await t.throwsAsync(keep(keeper, 3), { code: 'ERR_IO' })
+
+    keeper.tidy()
+    await keeper.settled()
+
+    t.deepEqual([directory.begun, directory.mistaken], [[2, 3], []])
+  })
+}
+
+test('the trash keeps files for a day, and no longer', async (t) => {
+  const path = temporaryDirectory(t)
+  await keep(await keep(new Directory(path).keeper(), 2), 3)
+  const left = async (hours: number): Promise<number> => {
+    await new Trash(path).empty(Date.now() + hours * 3_600_000)
+    return readdirSync(join(path, 'trash')).length
+  }
+
+  t.deepEqual([await left(24), await left(26)], [1, 0])
+})
