@@ -13,6 +13,7 @@ const long = [
   'dist/test/deploy/*.test.js',
   'dist/test/raft/{forwarded-reads,high-round-trip,lease,quiescence}.test.js',
   'dist/test/replica/{batch-window,chaos,replacement}.test.js',
+  'dist/test/sim/placement/*.test.js',
   'dist/test/wal/bench-append.test.js',
 ]
 

@@ -192,7 +192,9 @@ export class SimulatedClient {
   }
 
   #refused(request: Request, error: ClustorError): void {
-    if (this.#parts.withSession) {
+    // In a session, too, that is the answer for good: a repetition hears it again.
+    if (error.code === 'ERR_FROZEN') this.#end(request, 'fail', null)
+    else if (this.#parts.withSession) {
       this.#parts.faults.clientRetry += 1
       this.#elsewhere(error)
     } else if (error.outcome === 'not-applied') {

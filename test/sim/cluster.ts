@@ -15,10 +15,14 @@ import { SimulatedNetwork } from './network.js'
 import { SimulatedNode } from './node.js'
 import { replaysInTurns } from './settings.js'
 import type { Trace } from './trace.js'
-import type { WatchedMachine } from './watched-machine.js'
+import type { InnerMachine, WatchedMachine } from './watched-machine.js'
 
 export interface ClusterOptions {
   readonly nodeCount: number
+  /** Of the configuration before the first entry; all nodes by default. */
+  readonly voterCount?: number
+  /** What a node runs in the place of the key-value machine. */
+  readonly machineOf?: (id: ReplicaId) => InnerMachine
   readonly settings: ReplicaSettings
   readonly createDisk: CreateDisk
 }
@@ -49,7 +53,9 @@ export class Cluster {
     this.#faults = faults
     this.#trace = trace
     this.network = new SimulatedNetwork(this.#split(), faults, trace)
-    this.voters = Array.from({ length: options.nodeCount }, (_, at) => asReplica(at + 1))
+    this.voters = Array.from({ length: options.voterCount ?? options.nodeCount }, (_, at) =>
+      asReplica(at + 1),
+    )
     while (this.nodes.length < options.nodeCount) this.addNode()
   }
 
@@ -58,6 +64,7 @@ export class Cluster {
     const node: SimulatedNode = new SimulatedNode({
       id: asReplica(this.nodes.length + 1),
       voters: this.voters,
+      machine: () => this.#options.machineOf?.(node.id),
       disk: this.createDisk(),
       random: this.#split(),
       settings: this.#options.settings,

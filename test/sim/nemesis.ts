@@ -84,6 +84,11 @@ export class Nemesis {
     if (this.#between(0, 3) > 0) this.#kill(node)
   }
 
+  /** Ends now what was to end later; the network stays as bad as it is. */
+  async relent(): Promise<void> {
+    for (let next = this.#endings.shift(); next; next = this.#endings.shift()) await next.end()
+  }
+
   /** Ends every fault and lets every node run. */
   async heal(): Promise<void> {
     this.#endings = []

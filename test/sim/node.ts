@@ -11,10 +11,13 @@ import { Acquaintances } from './acquaintances.js'
 import { SimulatedClock, stepMs } from './clock.js'
 import type { Disk } from './disk.js'
 import { WatchedMachine } from './watched-machine.js'
+import type { InnerMachine } from './watched-machine.js'
 
 export interface NodeParts {
   readonly id: ReplicaId
   readonly voters: readonly ReplicaId[]
+  /** Undefined for the key-value machine. */
+  readonly machine: () => InnerMachine | undefined
   readonly disk: Disk
   readonly random: SeededRandom
   readonly settings: ReplicaSettings
@@ -33,6 +36,8 @@ export class SimulatedNode {
   readonly id: ReplicaId
   /** Whether it was switched off for good. */
   isGone = false
+  /** Whether its keeper has closed it: it does not start. */
+  isClosed = false
   disk: Disk
   /** How many disks it had, this one included: peers know each other's. */
   incarnation = 1
@@ -90,6 +95,7 @@ export class SimulatedNode {
 
   /** A process opens the disk and runs on it; on a full disk it may not come up. */
   async start(): Promise<void> {
+    if (this.isClosed) return
     const machine = this.#newMachine()
     const stored = await this.#openDisk(machine)
     if (stored === null) return
@@ -209,10 +215,10 @@ export class SimulatedNode {
   }
 
   #newMachine(): WatchedMachine {
-    const { applyStepsMax, random } = this.#parts
-    if (applyStepsMax === null) return new WatchedMachine(null)
+    const { applyStepsMax, random, machine } = this.#parts
+    if (applyStepsMax === null) return new WatchedMachine(null, machine())
     const delay = { stepsMax: applyStepsMax, random: new SeededRandom(random.nextUint32()) }
-    return new WatchedMachine(delay)
+    return new WatchedMachine(delay, machine())
   }
 
   /** Null when the disk is too full for it, or its snapshot has rotted. */

@@ -1,18 +1,5 @@
 import { SeededRandom, integerBetween } from '../../src/base/random.js'
-import { AcknowledgedIsDurable } from './checkers/acknowledged.js'
 import { expect } from './checkers/checker.js'
-import type { Checker } from './checkers/checker.js'
-import { CommittedLog } from './checkers/committed-log.js'
-import { ElectionSafety } from './checkers/election-safety.js'
-import { ExactlyOnce } from './checkers/exactly-once.js'
-import { FreshReads } from './checkers/fresh-reads.js'
-import { LeaderCompleteness } from './checkers/leader-completeness.js'
-import { checkLinearizability } from './checkers/linearizability.js'
-import { Monotone } from './checkers/monotone.js'
-import { NoUnexpectedStop } from './checkers/no-stop.js'
-import { OrderOfIndexes } from './checkers/order-of-indexes.js'
-import { StateMachineSafety } from './checkers/state-machine-safety.js'
-import { SimulatedClient } from './client.js'
 import { Cluster } from './cluster.js'
 import type { CreateDisk } from './disk.js'
 import { noFaults } from './faults.js'
@@ -23,6 +10,7 @@ import { Operator } from './operator.js'
 import { Repairs } from './repairs.js'
 import { drawSettings } from './settings.js'
 import { Trace } from './trace.js'
+import { Workload } from './workload.js'
 
 export interface RunOptions {
   /** Whether the report has the trace, not only its digest. */
@@ -37,6 +25,8 @@ export interface RunOptions {
 
 export interface SeedReport {
   readonly faults: FaultCounts
+  /** What else happened, by name. */
+  readonly events?: Readonly<Record<string, number>>
   readonly steps: number
   readonly operations: number
   /** Of the trace: equal seeds give equal ones. */
@@ -46,7 +36,7 @@ export interface SeedReport {
   readonly failure: string | null
 }
 
-const inMemory: CreateDisk = (random, faults) => new MemoryDisk(random, faults)
+export const inMemory: CreateDisk = (random, faults) => new MemoryDisk(random, faults)
 
 const faultSteps = 500
 /** Before something rots in a round, and after it. */
@@ -66,8 +56,8 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<S
     run.trace.add(`failed: ${failure}`)
   }
   await run.cluster.close()
-  const { faults, trace, clients } = run
-  const operations = clients.reduce((sum, { history }) => sum + history.length, 0)
+  const { faults, trace, workload } = run
+  const operations = workload.clients.reduce((sum, { history }) => sum + history.length, 0)
   const { step: steps, text: traceText } = trace
   return { faults, steps, operations, digest: trace.digest(), traceText, failure }
 }
@@ -76,13 +66,10 @@ class Run {
   readonly trace: Trace
   readonly faults = noFaults()
   readonly cluster: Cluster
-  readonly clients: readonly SimulatedClient[]
+  readonly workload: Workload
   readonly #nemesis: Nemesis
   readonly #operator: Operator
   readonly #repairs: Repairs
-  readonly #checkers: readonly Checker[]
-  /** The first violation that a client met, between two steps. */
-  #clientError: Error | null = null
 
   constructor(
     seed: number,
@@ -98,47 +85,10 @@ class Run {
       createDisk,
     }
     this.cluster = new Cluster(split(), options, this)
-    const committed = new CommittedLog(this.cluster)
-    this.#checkers = [
-      new NoUnexpectedStop(),
-      new ElectionSafety(),
-      new OrderOfIndexes(),
-      new Monotone(),
-      committed,
-      new LeaderCompleteness(committed),
-      new StateMachineSafety(),
-      new ExactlyOnce(),
-    ]
-    const durable = new AcknowledgedIsDurable(committed)
-    const fresh = new FreshReads(committed)
-    this.clients = ['a', 'b', 'c', 'd', 'e'].map(
-      (name, at) =>
-        new SimulatedClient({
-          name,
-          cluster: this.cluster,
-          random: split(),
-          trace,
-          faults: this.faults,
-          withSession: at < 2,
-          readsOnly: at === 4,
-          acknowledged: (result) => {
-            this.#guarded(() => {
-              durable.acknowledged(result, this.cluster)
-            })
-          },
-          asked: () => {
-            const { floor } = fresh
-            return (appliedIndex) => {
-              this.#guarded(() => {
-                fresh.served(floor, appliedIndex)
-              })
-            }
-          },
-        }),
-    )
+    this.workload = new Workload(this.cluster, split, this)
     const { cluster, faults } = this
     this.#nemesis = new Nemesis({ cluster, random: split(), faults, trace, rotCount })
-    const { configurations } = committed
+    const { configurations } = this.workload.committed
     this.#operator = new Operator({ cluster, configurations, random: split(), trace, faults })
     this.#repairs = new Repairs({ cluster, configurations, trace, faults })
   }
@@ -148,7 +98,7 @@ class Run {
     await this.#suffer(faultSteps)
     await this.#nemesis.heal()
     await this.#requireProgress()
-    this.#checkHistory()
+    this.workload.checkHistory()
   }
 
   async playRot(rounds: number): Promise<void> {
@@ -161,7 +111,7 @@ class Run {
       await this.#nemesis.heal()
       await this.#requireProgress()
     }
-    this.#checkHistory()
+    this.workload.checkHistory()
   }
 
   async #suffer(steps: number): Promise<void> {
@@ -175,16 +125,13 @@ class Run {
 
   async #step({ more }: { readonly more: boolean }): Promise<void> {
     this.trace.nextStep()
-    for (const client of this.clients) client.act({ more })
-    await this.cluster.step()
-    if (this.#clientError !== null) throw this.#clientError
-    for (const checker of this.#checkers) checker.check(this.cluster)
+    await this.workload.step({ more })
   }
 
   async #requireProgress(): Promise<void> {
     const healedStep = this.trace.step
     const isDone = (): boolean =>
-      this.clients.every(({ isIdle }) => isIdle) && this.#repairs.isDone && this.cluster.isSettled()
+      this.workload.isIdle && this.#repairs.isDone && this.cluster.isSettled()
     do {
       const waited = this.trace.step - healedStep
       const statuses = this.cluster.nodes.map((node) => node.status()?.why)
@@ -192,7 +139,7 @@ class Run {
       if (this.#repairs.isImpossible) {
         // What remains is known to be right, and stands still.
         this.faults.rotBeyondRepair += 1
-        for (const client of this.clients) client.leave()
+        for (const client of this.workload.clients) client.leave()
         return
       }
       await this.#repairs.act()
@@ -202,19 +149,5 @@ class Run {
       this.#operator.finish()
       await this.#step({ more: waited < 20 })
     } while (!isDone())
-  }
-
-  #checkHistory(): void {
-    const history = this.clients.flatMap((client) => client.history)
-    const verdict = checkLinearizability(history)
-    expect(verdict.kind === 'linearizable', 'linearizability', verdict)
-  }
-
-  #guarded(check: () => void): void {
-    try {
-      check()
-    } catch (error) {
-      this.#clientError ??= error instanceof Error ? error : new Error(String(error))
-    }
   }
 }

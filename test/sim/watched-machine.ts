@@ -24,7 +24,13 @@ export interface ApplyDelay {
   stepsMax: number
 }
 
-const nothing = new Uint8Array(0)
+/** A machine that can be watched. */
+export interface InnerMachine {
+  apply(batch: CommittedBatch): readonly unknown[]
+  snapshot(at: SnapshotMoment): AsyncIterable<Uint8Array>
+  restore(chunks: AsyncIterable<Uint8Array>): Promise<void>
+}
+
 const digestBytes = 16
 
 async function* withHead(
@@ -39,27 +45,29 @@ async function* inOnePiece(bytes: Uint8Array): AsyncGenerator<Uint8Array, void, 
   yield await Promise.resolve(bytes)
 }
 
-/** The key-value machine, remembering what reached it. */
+/** The key-value machine or another one, remembering what reached it. */
 export class WatchedMachine implements StateMachine {
   readonly keyValue = new KeyValueMachine()
   readonly applied: AppliedEntry[] = []
+  readonly #inner: InnerMachine
   readonly #delay: ApplyDelay | null
   /** What is to be done with a batch, and in how many steps. */
   #pending: { steps: number; readonly answer: () => void } | null = null
   readonly #digest = new Digest()
 
   /** @param delay null: `apply` answers without a promise. */
-  constructor(delay: ApplyDelay | null) {
+  constructor(delay: ApplyDelay | null, inner?: InnerMachine) {
+    this.#inner = inner ?? this.keyValue
     this.#delay = delay
   }
 
-  apply(batch: CommittedBatch): readonly Uint8Array[] | Promise<readonly Uint8Array[]> {
+  apply(batch: CommittedBatch): readonly unknown[] | Promise<readonly unknown[]> {
     return this.#delay === null ? this.#apply(batch) : this.#applyLater(batch, this.#delay)
   }
 
   /** The digest travels with the rows: who goes on from a snapshot is held to what all others have applied. */
   snapshot(at: SnapshotMoment): AsyncIterable<Uint8Array> {
-    return withHead(Buffer.from(this.#digest.toString()), this.keyValue.snapshot(at))
+    return withHead(Buffer.from(this.#digest.toString()), this.#inner.snapshot(at))
   }
 
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -67,7 +75,7 @@ export class WatchedMachine implements StateMachine {
     for await (const chunk of chunks) parts.push(Buffer.from(chunk))
     const bytes = Buffer.concat(parts)
     this.#digest.resume(bytes.toString('latin1', 0, digestBytes))
-    await this.keyValue.restore(inOnePiece(bytes.subarray(digestBytes)))
+    await this.#inner.restore(inOnePiece(bytes.subarray(digestBytes)))
   }
 
   /** A step of time passes. */
@@ -87,7 +95,7 @@ export class WatchedMachine implements StateMachine {
   #applyLater(
     batch: CommittedBatch,
     { random, stepsMax }: ApplyDelay,
-  ): Promise<readonly Uint8Array[]> {
+  ): Promise<readonly unknown[]> {
     const steps = integerBetween(random, 0, stepsMax)
     if (steps === 0) return Promise.resolve(this.#apply(batch))
     return new Promise((resolve) => {
@@ -98,17 +106,17 @@ export class WatchedMachine implements StateMachine {
     })
   }
 
-  #apply(batch: CommittedBatch): readonly Uint8Array[] {
-    const results = this.keyValue.apply(batch)
+  #apply(batch: CommittedBatch): readonly unknown[] {
+    const results = this.#inner.apply(batch)
     for (const [at, entry] of batch.entries()) this.#note(entry, results[at])
     return results
   }
 
-  #note({ index, payload }: CommittedEntry, result: Uint8Array | undefined): void {
+  #note({ index, payload }: CommittedEntry, result: unknown): void {
     this.#digest.addNumber(index)
     this.#digest.add(payload)
-    this.#digest.add(result ?? nothing)
-    const command = decodeCommand(payload)
+    this.#digest.add(result instanceof Uint8Array ? result : Buffer.from(JSON.stringify(result)))
+    const command = this.#inner === this.keyValue ? decodeCommand(payload) : null
     const written = command === null || command.kind === 'delete' ? null : command.value
     const value = written === null ? null : Buffer.from(written).toString()
     this.applied.push({ index, value, digest: this.#digest.toString() })

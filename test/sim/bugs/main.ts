@@ -57,7 +57,7 @@ function campaign(bug: PlantedBug | LogBug): string | null {
 
 function runPlanted(bug: PlantedBug): SpawnSyncReturns<string> {
   const copy = plant(bug)
-  const run = simulate(copy, ['--disk', values.disk])
+  const run = simulate(copy, ['--disk', values.disk, ...(bug.flags ?? [])])
   rmSync(copy, { recursive: true })
   return run
 }

@@ -2,6 +2,8 @@
  *  that is not there exactly once fails the campaign, so a bug cannot rot away unseen. */
 export interface PlantedBug extends Edit {
   readonly name: string
+  /** Of the campaign that finds it. */
+  readonly flags?: readonly string[]
   /** What else it takes. */
   readonly also?: readonly Edit[]
 }
@@ -230,8 +232,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a candidate that has not applied a committed change',
     file: 'raft/election.js',
-    text: 'isPromotable(state) && !hasUnappliedChange(state)',
-    replacement: 'isPromotable(state)',
+    text: '!abstains(state) && !hasUnappliedChange(state)',
+    replacement: '!abstains(state)',
     also: [
       {
         file: 'raft/request-vote-response.js',
@@ -243,10 +245,10 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'changes found in the log at a restart are not applied',
     file: 'replica/loop.js',
-    text: 'this.#core.applyMembership(decodeMembershipChange(payload), index)',
+    text: 'this.#core.applyMembership(change, index)',
     replacement: `this.#core.applyMembership(
       index > this.#parts.log.recovered.hardState.commitIndex
-        ? decodeMembershipChange(payload)
+        ? change
         : { transition: 'auto', changes: [{ kind: 'update', id: 1 }] },
       index)`,
   },
@@ -391,6 +393,27 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'node/partitions/partition-storage.js',
     text: 'await snapshots.install();',
     replacement: 'void snapshots.install();',
+  },
+  {
+    name: 'a learner is promoted before _control knows it as a holder',
+    file: 'node/members/membership-steward.js',
+    text: 'await this.#ports.source.beforePromotion?.(status);',
+    replacement: '',
+    flags: ['--placement'],
+  },
+  {
+    name: 'a copy is dropped before the others have stored that its removal is committed',
+    file: 'node/members/membership-steward.js',
+    text: 'partition.closeSession(asIndex(0))',
+    replacement: 'Promise.resolve()',
+    flags: ['--placement'],
+  },
+  {
+    name: 'a frozen partition takes writes',
+    file: 'apply/fence.js',
+    text: 'if (!isFrozen)',
+    replacement: 'if (true)',
+    flags: ['--placement'],
   },
 ]
 
