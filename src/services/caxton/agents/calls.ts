@@ -1,28 +1,46 @@
+import type { AgentLogs } from '../observe/agent-logs.js'
+import type { WorkerPool } from '../sandbox/pool.js'
+import type { Call, CallerQuestion, Ended, Notice, Ran } from '../sandbox/protocol.js'
 import type { Answer, Command } from '../state/commands.js'
-import type { Resident } from '../state/agents.js'
-import type { Message, Waiting } from '../state/types.js'
+import type { Agent, Message } from '../state/types.js'
 import { keyOf } from './effects.js'
-import type { Ran, WorkerPool } from '../sandbox/pool.js'
-import type { Call, Progress } from '../sandbox/protocol.js'
+import { fetchGranted } from './fetch.js'
 
 /** What the calls of agents need of their node. */
-export interface CallPorts {
+interface CallPorts {
   readonly pool: WorkerPool
+  readonly logs: AgentLogs
   readonly propose: (command: Command) => Promise<Answer>
   /** The committed answer to a message that asked, waiting for it so long. */
   readonly answerTo: (message: string, timeoutMs: number) => Promise<Message | null>
-  readonly now: () => number
+  readonly callers: {
+    tell(message: Message, notices: readonly Notice[]): Promise<void>
+    ask(message: Message, question: CallerQuestion): Promise<unknown>
+  }
+}
+
+/** A turn that has begun. */
+export interface OpenTurn {
+  readonly agent: Agent
+  readonly sandbox: string
+  readonly message: Message
+  readonly tries: number
+  /** Whether the node still acts for the agent, once earlier turns are committed. */
+  readonly settled: () => Promise<boolean>
+  /** What was answered when the turn ran before, as JSON. */
+  readonly recall: (key: string) => string | undefined
+  readonly keep: (key: string, value: string) => Promise<unknown>
 }
 
 const askTimeoutMs = 60_000
-const fetchTimeoutMs = 30_000
-const fetchCharactersMax = 1024 * 1024
+const callsMax = 1_000
 
-type FetchCall = Extract<Call, { op: 'fetch' }>
-type AskCall = Extract<Call, { op: 'ask' }>
+/** Whether a turn is over and has nothing to tell, as most are: it needs no `serve`. */
+export const isOver = (ran: Ran): ran is Ended =>
+  ran.kind === 'failed' || (ran.kind === 'done' && ran.notices.length === 0)
 
-/** Answers what an agent asks in the middle of a turn: other agents and granted hosts. An answer is committed before the agent
- *  sees it, so a turn that another node repeats finds it and asks nobody twice. */
+/** Answers what an agent asks in the middle of a turn: other agents, granted hosts, and the MCP client that called it. An answer is
+ *  committed before the agent sees it, so a turn that another node repeats finds it and asks nobody twice. */
 export class Calls {
   readonly #ports: CallPorts
 
@@ -30,67 +48,63 @@ export class Calls {
     this.#ports = ports
   }
 
-  /** Serves a turn until it is done. @param settled whether the node still acts for the agent, once earlier turns are committed. */
-  async serve(
-    resident: Resident,
-    waitingMessage: Waiting,
-    progress: Extract<Progress, { done: false }>,
-    settled: () => Promise<boolean>,
-  ): Promise<Ran> {
-    const { name, limits } = resident.agent
-    const waiting = new Map<number, Promise<[number, string]>>()
-    const add = (calls: readonly Call[]): void => {
-      for (const call of calls) {
-        waiting.set(
-          call.id,
-          this.#answer(resident, waitingMessage, call, settled).then((text) => [call.id, text]),
-        )
-      }
-    }
-    add(progress.calls)
-    while (waiting.size > 0) {
-      const [id, text] = await Promise.race(waiting.values())
-      waiting.delete(id)
-      const ran = await this.#ports.pool.answer(name, id, text, limits.turnMs)
-      if (ran.kind !== 'progress' || ran.progress.done) return ran
-      add(ran.progress.calls)
-    }
-    return { kind: 'failed', error: 'it waits for something that never comes', tookMs: 0 }
+  /** Serves a turn to its end. @returns null when its sandbox was lost; it may run again. */
+  async serve(turn: OpenTurn, first: Ran): Promise<Ended | null> {
+    const begun = performance.now() - first.tookMs
+    const ended = await this.#converse(turn, first)
+    if (ended?.kind === 'failed') this.#ports.pool.drop(turn.sandbox)
+    return ended === null ? null : { ...ended, tookMs: performance.now() - begun }
   }
 
-  async #answer(
-    resident: Resident,
-    { message, tries }: Waiting,
-    call: Call,
-    settled: () => Promise<boolean>,
-  ): Promise<string> {
+  async #converse(turn: OpenTurn, first: Ran): Promise<Ended | null> {
+    const open = new Map<number, Promise<[number, string]>>()
+    let count = 0
+    let ran: Ran | null = first
+    while (ran !== null && ran.kind !== 'failed') {
+      await this.#tell(turn, ran.notices)
+      if (ran.kind === 'done') return ran
+      count += ran.calls.length
+      if (count > callsMax) return failure(`it made more than ${callsMax} calls in one turn`)
+      for (const call of ran.calls) open.set(call.id, this.#answer(turn, call))
+      if (open.size === 0) return failure('it waits for something that never comes')
+      const [id, text] = await Promise.race(open.values())
+      open.delete(id)
+      ran = await this.#ports.pool.answer(turn.sandbox, id, text)
+    }
+    return ran
+  }
+
+  async #tell({ agent, message }: OpenTurn, notices: readonly Notice[]): Promise<void> {
+    if (notices.length === 0) return
+    this.#ports.logs.add(
+      agent.name,
+      notices.filter((notice) => typeof notice === 'string'),
+    )
+    await this.#ports.callers.tell(message, notices)
+  }
+
+  async #answer(turn: OpenTurn, call: Call): Promise<[number, string]> {
     try {
-      // A failed answer is asked for again by the next try, a fetch under the same key, so that the host can tell.
-      const key = keyOf(
-        call.op === 'ask' ? `${message.message_id} ${tries}` : message.message_id,
-        call,
-      )
+      if (!(await turn.settled())) throw new Error('this node acts for the agent no longer')
       const value =
-        call.op === 'ask'
-          ? await this.#ask(resident, message, { ...call, key }, settled)
-          : await this.#fetch(resident, { ...call, key }, settled)
-      return JSON.stringify({ value })
+        call.op === 'ask' ? await this.#ask(turn, call) : await this.#reachOut(turn, call)
+      return [call.id, `{"value":${value}}`]
     } catch (error) {
-      return JSON.stringify({ error: error instanceof Error ? error.message : String(error) })
+      return [call.id, JSON.stringify({ error: (error as Error).message })]
     }
   }
 
   async #ask(
-    { agent }: Resident,
-    message: Message,
-    { to, content, key }: AskCall & { key: string },
-    settled: () => Promise<boolean>,
-  ): Promise<unknown> {
+    { agent, message, tries }: OpenTurn,
+    call: Extract<Call, { op: 'ask' }>,
+  ): Promise<string> {
+    const { to, content } = call
     const waiting = [...(message.waiting ?? []), agent.name]
     if (waiting.includes(to)) {
       throw new Error(`${to} waits for the answer of ${agent.name}: they would wait for ever`)
     }
-    await assertSettled(settled)
+    // The next try of a failed turn asks anew.
+    const key = keyOf(`${message.message_id} ${tries}`, call)
     const question: Message = {
       message_id: key,
       performative: 'request',
@@ -101,57 +115,30 @@ export class Calls {
       ask: true,
       waiting,
     }
-    const at = this.#ports.now()
-    const sent = await this.#ports.propose({ kind: 'send', at, messages: [question] })
+    const sent = await this.#ports.propose({ kind: 'send', at: Date.now(), messages: [question] })
     const refusal = sent.kind === 'sent' ? sent.refused[0] : null
     if (refusal !== null && refusal !== 'duplicate') throw new Error(`${to}: ${refusal}`)
     const answer = await this.#ports.answerTo(key, askTimeoutMs)
     if (answer === null) throw new Error(`${to} has not answered within ${askTimeoutMs} ms`)
-    if (answer.performative === 'failure') {
-      throw new Error(`${to} failed: ${JSON.stringify(answer.content)}`)
-    }
-    return answer.content
+    const text = JSON.stringify(answer.content)
+    if (answer.performative === 'failure') throw new Error(`${to} failed: ${text}`)
+    return text
   }
 
-  async #fetch(
-    { agent, answers }: Resident,
-    call: FetchCall & { key: string },
-    settled: () => Promise<boolean>,
-  ): Promise<unknown> {
-    const known = answers.get(call.key)
-    if (known !== undefined) return JSON.parse(known) as unknown
-    const url = new URL(call.url)
-    if (!agent.hosts.some((host) => host === url.host || host === url.hostname)) {
-      throw new Error(
-        `${agent.name} may not reach ${url.host}: add it to \`hosts\` in its app.yaml`,
-      )
-    }
-    await assertSettled(settled)
-    const answer = await fetchPlain(url, call)
-    const value = JSON.stringify(answer)
-    const { name, epoch } = agent
-    const at = this.#ports.now()
-    await this.#ports.propose({ kind: 'answer', at, agent: name, epoch, key: call.key, value })
-    return answer
+  async #reachOut(
+    { agent, message, recall, keep }: OpenTurn,
+    call: Exclude<Call, { op: 'ask' }>,
+  ): Promise<string> {
+    // Every try has the same key, so that the host can tell a repetition.
+    const key = keyOf(message.message_id, call)
+    const known = recall(key)
+    if (known !== undefined) return known
+    const answer =
+      call.op === 'fetch' ? fetchGranted(agent, call, key) : this.#ports.callers.ask(message, call)
+    const value = JSON.stringify(await answer)
+    await keep(key, value)
+    return value
   }
 }
 
-async function assertSettled(settled: () => Promise<boolean>): Promise<void> {
-  if (!(await settled())) throw new Error('this node acts for the agent no longer')
-}
-
-async function fetchPlain(url: URL, call: FetchCall & { key: string }): Promise<unknown> {
-  const response = await fetch(url, {
-    method: call.method,
-    headers: { ...call.headers, 'idempotency-key': call.key },
-    body: call.body,
-    // A granted host must not lead to another one.
-    redirect: 'manual',
-    signal: AbortSignal.timeout(fetchTimeoutMs),
-  })
-  const body = await response.text()
-  if (body.length > fetchCharactersMax) {
-    throw new Error(`the answer of ${url.host} has ${body.length} characters, too many`)
-  }
-  return { status: response.status, headers: Object.fromEntries(response.headers), body }
-}
+const failure = (error: string): Ended => ({ kind: 'failed', error, tookMs: 0 })

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
 import { CaxtonError } from '../base/errors.js'
-import type { AgentKind, AgentPlan, Limits, Tool } from '../state/types.js'
+import { isListOf, isRecord, isText } from '../base/json.js'
+import type { AgentKind, AgentPlan, Limits } from '../state/types.js'
 import { priorities } from '../state/types.js'
 import { limitMemory } from '../sandbox/memory-limit.js'
 import type { WorkerPool } from '../sandbox/pool.js'
-import type { SandboxPlan } from '../sandbox/protocol.js'
 
 const MiB = 1024 * 1024
 
@@ -25,6 +25,8 @@ export interface GivenAgent {
   readonly capabilities?: readonly string[]
   readonly hosts?: readonly string[]
   readonly env?: Readonly<Record<string, string>>
+  readonly secrets?: NonNullable<AgentPlan['secrets']>
+  readonly fast?: boolean
   readonly limits?: Partial<Limits>
 }
 
@@ -40,54 +42,112 @@ const codeBytesMax = 100 * MiB
 /** Checks an agent as far as that is possible without a message: it must load, and say what it can do.
  *  @throws CaxtonError ERR_INVALID_AGENT with the reason. */
 export async function checkAgent(pool: WorkerPool, given: GivenAgent): Promise<CheckedAgent> {
-  const { name, priority = 'normal' } = given
-  if (!namePattern.test(name)) {
-    throw invalid(name, 'a name has 1 to 63 letters, digits, dots, dashes or underscores')
-  }
-  if (!(priority in priorities)) {
-    throw invalid(name, `priority is ${priority}; it must be ${Object.keys(priorities).join(', ')}`)
-  }
+  checkFields(given)
+  const { name, app = name, priority = 'normal', env = {}, fast = false } = given
   const source = Buffer.from(given.code ?? '', 'base64')
   if (source.length === 0) throw invalid(name, 'it has no code')
   if (source.length > codeBytesMax) throw invalid(name, `its code has ${source.length} bytes`)
-  const limits = { ...defaultLimits, ...given.limits }
-  const kind = kindOf(name, source)
+  const limits = { ...defaultLimits, ...given.limits, ...(fast ? { stateBytes: 0 } : {}) }
+  const kind = await kindOf(name, source)
   const code = kind === 'javascript' ? source : limitedModule(name, source, limits)
+  // In a worker: what an agent does while it loads is bounded there, and holds up nobody.
+  const offers = await pool.describe({ name, app, kind, code, limits, env, state: [] })
+  if (typeof offers === 'string') throw invalid(name, offers)
   const plan: AgentPlan = {
     name,
-    app: given.app ?? name,
+    app,
     kind,
     code: createHash('sha256').update(code).digest('hex'),
     priority: priorities[priority as keyof typeof priorities],
     limits,
     hosts: given.hosts ?? [],
-    env: given.env ?? {},
-    tools:
-      kind === 'javascript'
-        ? await describeScript(pool, { name, app: name, kind, code, limits, env: {}, state: [] })
-        : [],
+    env,
+    secrets: given.secrets ?? {},
+    fast,
+    ...offers,
     description: given.description ?? '',
     capabilities: given.capabilities ?? [],
   }
   return { plan, code }
 }
 
-const wasmMagic = Buffer.from([0, 0x61, 0x73, 0x6d])
+type Check = (value: unknown) => boolean
+const mapOf =
+  (fits: Check): Check =>
+  (value) =>
+    isRecord(value) && Object.values(value).every(fits)
+const isTexts: Check = (value) => isListOf(value, isText)
+const isHeader: Check = (value) => isText(value) && /^[ -~]+$/.test(value)
+const isLimits: Check = (value) =>
+  isRecord(value) &&
+  Object.entries(value).every(
+    ([key, limit]) => key in defaultLimits && Number.isSafeInteger(limit) && Number(limit) > 0,
+  )
 
-function kindOf(name: string, code: Buffer): AgentKind {
-  if (!code.subarray(0, 4).equals(wasmMagic)) return 'javascript'
-  const exported = WebAssembly.Module.exports(compile(name, code)).map((entry) => entry.name)
-  if (exported.includes('handle_message')) return 'module'
-  if (exported.includes('_start')) return 'program'
-  throw invalid(name, 'the module exports neither handle_message nor _start')
+const fields: Readonly<Record<keyof GivenAgent, readonly [fits: Check, expected: string]>> = {
+  name: [
+    (value) => isText(value) && namePattern.test(value),
+    '1 to 63 letters, digits, dots, dashes or underscores',
+  ],
+  app: [isText, 'text'],
+  code: [isText, 'base64'],
+  description: [isText, 'text'],
+  priority: [
+    (value) => isText(value) && Object.hasOwn(priorities, value),
+    `one of ${Object.keys(priorities).join(', ')}`,
+  ],
+  capabilities: [isTexts, 'a list of names'],
+  hosts: [isTexts, 'a list of hosts'],
+  env: [mapOf(isText), 'a map of texts'],
+  secrets: [
+    mapOf(mapOf(isHeader)),
+    'a map of hosts, each with a map of headers in printable ASCII',
+  ],
+  fast: [(value) => typeof value === 'boolean', 'true or false'],
+  limits: [isLimits, `positive integers for ${Object.keys(defaultLimits).join(', ')}`],
 }
 
-function compile(name: string, code: Buffer): WebAssembly.Module {
-  try {
-    return new WebAssembly.Module(code as Uint8Array<ArrayBuffer>)
-  } catch (error) {
-    throw invalid(name, (error as Error).message)
+/** What is deployed is applied by every replica, so nothing of another type may pass. */
+function checkFields(given: GivenAgent): void {
+  for (const [key, value] of Object.entries({ ...given, name: given.name })) {
+    if (!Object.hasOwn(fields, key))
+      throw invalid(
+        given.name,
+        `there is no setting ${key}; known are ${Object.keys(fields).join(', ')}`,
+      )
+    const [fits, expected] = fields[key as keyof GivenAgent]
+    if (!fits(value)) throw invalid(given.name, `${key} must be ${expected}`)
   }
+  const stranger = Object.keys(given.secrets ?? {}).find(
+    (host) => given.hosts?.includes(host) !== true,
+  )
+  if (stranger !== undefined)
+    throw invalid(given.name, `it has secrets for ${stranger}; add that to its hosts`)
+}
+
+const wasmMagic = Buffer.from([0, 0x61, 0x73, 0x6d])
+
+async function kindOf(name: string, code: Buffer): Promise<AgentKind> {
+  if (!code.subarray(0, 4).equals(wasmMagic)) return 'javascript'
+  const compiled = await WebAssembly.compile(code as Uint8Array<ArrayBuffer>).catch(
+    (error: unknown) => {
+      throw invalid(name, (error as Error).message)
+    },
+  )
+  const exported = WebAssembly.Module.exports(compiled).map((entry) => entry.name)
+  const kind = exported.includes('handle_message') ? 'module' : 'program'
+  if (kind === 'program' && !exported.includes('_start'))
+    throw invalid(name, 'the module exports neither handle_message nor _start')
+  const foreign = WebAssembly.Module.imports(compiled).find(
+    ({ module }) => !importedModules[kind].includes(module),
+  )
+  if (foreign === undefined) return kind
+  throw invalid(name, `it imports ${foreign.module}.${foreign.name}; build it for WASI preview 1`)
+}
+
+const importedModules = {
+  module: ['caxton', 'wasi_snapshot_preview1', 'env'],
+  program: ['wasi_snapshot_preview1'],
 }
 
 function limitedModule(name: string, source: Buffer, { memoryBytes }: Limits): Buffer {
@@ -96,13 +156,6 @@ function limitedModule(name: string, source: Buffer, { memoryBytes }: Limits): B
   } catch (error) {
     throw invalid(name, (error as Error).message)
   }
-}
-
-/** Loads a script in a worker: what it does while it loads is bounded, and holds up nobody. */
-async function describeScript(pool: WorkerPool, plan: SandboxPlan): Promise<Tool[]> {
-  const described = await pool.describe(plan)
-  if (typeof described === 'string') throw invalid(plan.name, described)
-  return described
 }
 
 const invalid = (name: string, reason: string): CaxtonError =>

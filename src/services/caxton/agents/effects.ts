@@ -1,35 +1,39 @@
 import { createHash } from 'node:crypto'
-import type { Agent, Message } from '../state/types.js'
-import type { Call, Sent } from '../sandbox/protocol.js'
-
-/** The largest content of a message, as JSON text. */
-export const contentCharactersMax = 1024 * 1024
+import type { Call, SandboxPlan, Sent } from '../sandbox/protocol.js'
+import type { Resident } from '../state/agents.js'
+import type { AgentMachine } from '../state/machine.js'
+import type { Message } from '../state/types.js'
 
 interface Origin {
-  readonly agent: Agent
+  readonly sender: string
+  /** Unique among all turns; the ids of the messages begin with it. */
+  readonly turn: string
   readonly message: Message
   readonly at: number
-  readonly sequence: number
 }
 
-/** Makes messages of what an agent sent in a turn. Their ids say who sent them in which turn, so they are unique without chance. */
-export function messagesOf(sends: readonly Sent[], origin: Origin): Message[] {
-  const { agent, message, at, sequence } = origin
+/** Makes messages of what an agent sent in a turn. */
+export function messagesOf(
+  sends: readonly Sent[],
+  { sender, turn, message, at }: Origin,
+): Message[] {
   return sends.map((sent, position) => ({
-    message_id: `${agent.id.slice(0, 8)}-${sequence}-${position}`,
+    message_id: `${turn}-${position}`,
     performative: sent.performative ?? 'inform',
-    sender: agent.name,
+    sender,
     receiver: sent.to,
-    content: sent.content,
+    content: sent.content ?? null,
     conversation_id: sent.conversation ?? message.conversation_id,
-    ...(sent.inReplyTo === undefined ? {} : { in_reply_to: sent.inReplyTo }),
-    ...(sent.afterMs === undefined ? {} : { due: at + sent.afterMs }),
+    in_reply_to: sent.inReplyTo,
+    due: sent.afterMs === undefined ? undefined : at + sent.afterMs,
   }))
 }
 
-/** The same for each try of a message. */
-export function seedOf(messageId: string): number {
-  return createHash('sha256').update(messageId).digest().readInt32LE(0)
+export function sandboxPlanOf({ codes }: AgentMachine, { agent, state }: Resident): SandboxPlan {
+  const { name, app, kind, limits, env } = agent
+  const code = codes.get(agent.code)
+  if (code === undefined) throw new Error(`the code of ${name} is not here`)
+  return { name, app, kind, code, limits, env, state: [...state] }
 }
 
 /** Names a question to the world by what it asks, so that a turn that runs again finds the answer. */

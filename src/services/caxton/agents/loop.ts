@@ -1,47 +1,34 @@
-import type { Answer, StateChange, Turn } from '../state/commands.js'
-import type { AgentLogs } from '../observe/agent-logs.js'
+import { randomBytes } from 'node:crypto'
+import { setTimeout as pause } from 'node:timers/promises'
 import type { Measures } from '../observe/measures.js'
+import type { WorkerPool } from '../sandbox/pool.js'
+import type { Ended } from '../sandbox/protocol.js'
 import type { Resident } from '../state/agents.js'
-import { nextReady } from '../state/mailbox.js'
-import type { Waiting } from '../state/types.js'
-import type { Calls } from './calls.js'
-import { messagesOf, seedOf } from './effects.js'
-import type { Ran, WorkerPool } from '../sandbox/pool.js'
-import type { Progress, SandboxPlan } from '../sandbox/protocol.js'
+import type { Answer, Command, Turn } from '../state/commands.js'
+import type { AgentMachine } from '../state/machine.js'
+import { readyMessages } from '../state/mailbox.js'
+import type { Agent, Waiting } from '../state/types.js'
+import { isOver } from './calls.js'
+import type { Calls, OpenTurn } from './calls.js'
+import { messagesOf, sandboxPlanOf } from './effects.js'
 
 /** What a loop needs of its node. */
 export interface LoopPorts {
   readonly node: string
   readonly pool: WorkerPool
   readonly measures: Measures
-  readonly logs: AgentLogs
   readonly calls: Calls
-  readonly residentOf: (agent: string) => Resident | undefined
-  readonly codeOf: (sha256: string) => Uint8Array | undefined
+  readonly machine: AgentMachine
   /** Whether this node may act for agents at all: it holds its lease, and no brake is on. */
   readonly mayAct: () => boolean
   /** Whether a majority knows the agent under this epoch still: what is applied here may be old. */
   readonly confirm: (agent: string, epoch: number) => Promise<boolean>
-  readonly propose: (turn: Turn) => Promise<Answer>
-  readonly now: () => number
-}
-
-type Done = Extract<Progress, { done: true }>
-
-/** A turn that was given to the sandbox. */
-interface BegunTurn {
-  readonly waiting: Waiting
-  readonly at: number
-  /** Whether the sandbox was made for it. */
-  readonly isFirst: boolean
-  readonly ran: Promise<Ran>
+  readonly propose: (command: Command) => Promise<Answer>
 }
 
 const batchMax = 32
 /** Turns that were run and whose entries are under way. */
 const uncommittedMax = 64
-const turnsPerSandboxMax = 1_000
-const idleMs = 60_000
 const pauseMs = 100
 const fullPauseMs = 250
 
@@ -50,17 +37,20 @@ const fullPauseMs = 250
 export class AgentLoop {
   readonly #name: string
   readonly #ports: LoopPorts
-  /** Messages whose turns were begun and are not applied here yet. */
+  /** Messages whose turns were proposed and are not applied here yet. */
   readonly #taken = new Set<string>()
   #epoch = 0
   /** Of the latest turn that was proposed. */
   #sequence = 0
+  /** See `Turn.run`. */
+  #run = ''
+  #follows: string | undefined
   #underWay = 0
   #refused = false
-  #busy = false
+  #working: Promise<void> | null = null
   #woken = false
-  #sandboxTurns = 0
-  #timer: NodeJS.Timeout | null = null
+  #isEnded = false
+  #timer: NodeJS.Timeout | undefined
 
   constructor(name: string, ports: LoopPorts) {
     this.#name = name
@@ -70,14 +60,8 @@ export class AgentLoop {
   /** Something may have changed: mail, a turn that was applied, a lease. */
   wake(): void {
     this.#woken = true
-    if (this.#busy) return
-    this.#busy = true
-    this.#run()
-      .catch(() => this.#later(pauseMs))
-      .finally(() => {
-        this.#busy = false
-        if (this.#woken) this.#later(0)
-      })
+    // In a later microtask, so that all that one batch of entries brought is seen together.
+    this.#working ??= Promise.resolve().then(() => this.#work())
   }
 
   /** A turn of this agent is part of the state of this node. */
@@ -86,209 +70,178 @@ export class AgentLoop {
     this.wake()
   }
 
-  /** Lets go of the agent; resolves when the turn under way has ended. */
-  async stop(): Promise<void> {
-    while (this.#busy) await new Promise((resolve) => setTimeout(resolve, 10))
-    this.end()
+  /** The state was replaced as a whole, so nobody tells which turns are in it. */
+  distrust(): void {
+    this.#refused = true
   }
 
-  end(): void {
-    if (this.#timer !== null) clearTimeout(this.#timer)
+  /** Lets go of the agent; resolves when the turn under way has ended. */
+  async stop(): Promise<void> {
+    this.end()
+    await this.#working
     this.#ports.pool.drop(this.#name)
   }
 
-  async #run(): Promise<void> {
-    while (this.#woken) {
-      this.#woken = false
-      const resident = this.#ports.residentOf(this.#name)
-      if (resident === undefined || !this.#isMine(resident)) return
-      if (!this.#isReady(resident)) return
-      const batch = this.#takeReady(resident)
-      if (batch.length > 0) await this.#turns(resident, batch)
+  end(): void {
+    this.#isEnded = true
+    clearTimeout(this.#timer)
+  }
+
+  async #work(): Promise<void> {
+    try {
+      while (this.#woken && !this.#isEnded) {
+        this.#woken = false
+        const resident = this.#ports.machine.residents.get(this.#name)
+        if (resident === undefined || !this.#isMine(resident) || !this.#isReady(resident)) return
+        const { ready, wakeAt } = readyMessages(resident.mailbox, {
+          now: Date.now(),
+          taken: this.#taken,
+          countMax: batchMax,
+        })
+        if (ready.length > 0) await this.#turns(resident, ready)
+        else if (wakeAt !== Infinity) this.#later(wakeAt - Date.now())
+      }
+    } catch (error) {
+      console.error(`${this.#name} starts over: ${(error as Error).message}`)
+      this.#refused = true
+      this.#later(10 * pauseMs)
+    } finally {
+      this.#working = null
     }
   }
 
   #isMine({ agent }: Resident): boolean {
     if (agent.node !== this.#ports.node || agent.wanted !== 'running') return false
-    const restMs = agent.brokenUntil - this.#ports.now()
+    const restMs = agent.brokenUntil - Date.now()
     if (restMs > 0) this.#later(restMs)
     return restMs <= 0 && this.#ports.mayAct()
   }
 
   /** Whether a turn may begin now; if not, the entry that is waited for wakes the loop. */
   #isReady({ agent }: Resident): boolean {
-    if (agent.epoch !== this.#epoch || this.#refused) {
+    // A node that catches up after a restart meets turns of its earlier life.
+    if (agent.epoch !== this.#epoch || agent.sequence > this.#sequence || this.#refused) {
       if (this.#underWay > 0) return false
-      this.#startOver(agent.epoch, agent.sequence)
+      this.#startOver(agent)
     }
     if (this.#underWay >= uncommittedMax) return false
     // A new sandbox begins with the replicated state, so everything before must be in it.
     return this.#ports.pool.has(this.#name) || agent.sequence === this.#sequence
   }
 
-  #startOver(epoch: number, sequence: number): void {
+  #startOver({ epoch, sequence, run = '' }: Agent): void {
     this.#ports.pool.drop(this.#name)
     this.#epoch = epoch
     this.#sequence = sequence
+    this.#follows = run
+    this.#run = randomBytes(6).toString('base64url')
     this.#refused = false
     this.#taken.clear()
   }
 
-  /** The next messages, in their order; when there are none, the time at which to look again is set. */
-  #takeReady({ mailbox }: Resident): Waiting[] {
-    const batch: Waiting[] = []
-    while (batch.length < batchMax) {
-      const next = nextReady(mailbox, this.#ports.now(), this.#taken)
-      if (next === null || typeof next === 'number') {
-        if (batch.length > 0) break
-        if (next === null) this.#later(idleMs, () => this.#ports.pool.drop(this.#name))
-        else this.#later(next - this.#ports.now())
-        break
-      }
-      this.#taken.add(next.message.message_id)
-      batch.push(next)
-    }
-    return batch
-  }
-
-  /** Sends several messages to the sandbox at a time: each way to a thread and back costs more than a turn. They run one after the
-   *  other; behind one that waits for something or fails, the others come back untouched. */
+  /** Sends several messages to the sandbox at a time: each way to a thread and back costs more than a turn. */
   async #turns(resident: Resident, batch: readonly Waiting[]): Promise<void> {
     this.#woken = true
-    const { pool, now, measures } = this.#ports
-    const { turnMs } = resident.agent.limits
-    const plan = pool.has(this.#name) ? null : this.#plan(resident)
-    const begun = batch.map((waiting, position): BegunTurn => {
-      const { message } = waiting
-      const at = now()
-      measures.begun(message.message_id)
-      const input = { message, at, seed: seedOf(message.message_id) }
-      const isFirst = position === 0 && plan !== null
-      const ran = pool.begin(this.#name, input, isFirst ? plan : null, turnMs)
-      return { waiting, at, isFirst, ran }
-    })
-    let goesOn = true
-    for (const turn of begun) {
-      const ran = await turn.ran
-      if (goesOn && ran.kind !== 'lost') goesOn = await this.#finish(resident, turn, ran)
-      else this.#taken.delete(turn.waiting.message.message_id)
+    const { pool, machine, measures, calls } = this.#ports
+    const plan = pool.has(this.#name) ? null : sandboxPlanOf(machine, resident)
+    const messages = batch.map(({ message }) => message)
+    const at = Date.now()
+    measures.begun(this.#name)
+    const results = await pool.run(this.#name, { messages, at, plan })
+    for (const [position, ran] of results.entries()) {
+      const waiting = batch[position] as Waiting
+      const ended = isOver(ran) ? ran : await calls.serve(this.#open(resident, waiting), ran)
+      if (ended === null) return
+      this.#commit(this.#turnOf(resident, waiting, ended, at))
+      measures.ended(this.#name, ended, { isFirst: position === 0 && plan !== null })
     }
-    this.#sandboxTurns += batch.length
-    if (this.#sandboxTurns < turnsPerSandboxMax) return
-    this.#sandboxTurns = 0
-    pool.drop(this.#name)
   }
 
-  /** Serves a turn to its end and commits it. @returns whether later turns may build on it. */
-  async #finish(
-    resident: Resident,
-    { waiting, at, isFirst }: BegunTurn,
-    first: Ran,
-  ): Promise<boolean> {
-    const begun = performance.now()
-    const { message } = waiting
-    let ran = first
-    if (ran.kind === 'progress' && !ran.progress.done) {
-      ran = await this.#ports.calls.serve(resident, waiting, ran.progress, () => this.#settled())
-    }
-    if (ran.kind === 'lost') {
-      this.#taken.delete(message.message_id)
-      return false
-    }
-    const tookMs = ran === first ? ran.tookMs : performance.now() - begun
-    const effects = this.#effects(resident, { message, at, ran })
-    const hasFailed = effects.error !== undefined
-    this.#commit(resident, message.message_id, at, effects, { tookMs })
-    this.#ports.measures.ended(this.#name, { tookMs, isFirst, hasFailed })
-    return !hasFailed
-  }
-
-  #plan({ agent, state }: Resident): SandboxPlan {
-    const { name, app, kind, code, limits, env } = agent
-    const bytes = this.#ports.codeOf(code)
-    if (bytes === undefined) throw new Error(`the code of ${name} is not here`)
-    return { name, app, kind, code: bytes, limits, env, state: [...state] }
-  }
-
-  #effects(
-    { agent, stateCharacters }: Resident,
-    {
+  #open({ agent, answers }: Resident, { message, tries }: Waiting): OpenTurn {
+    const epoch = this.#epoch
+    return {
+      agent,
+      sandbox: this.#name,
       message,
-      at,
-      ran,
-    }: { message: Waiting['message']; at: number; ran: Exclude<Ran, { kind: 'lost' }> },
-  ): Pick<Turn, 'state' | 'sends' | 'error'> {
-    if (ran.kind === 'failed') return { state: [], sends: [], error: ran.error }
-    const { state, sends, logs } = ran.progress as Done
-    this.#ports.logs.add(agent.name, logs)
-    const grown = state.reduce(grow, stateCharacters)
-    if (grown > agent.limits.stateBytes) {
-      const error = `its state would have ${grown} bytes; it may keep ${agent.limits.stateBytes}`
-      return { state: [], sends: [], error }
+      tries,
+      settled: () => this.#settled(),
+      recall: (key) => answers.get(key),
+      keep: (key, value) =>
+        this.#ports.propose({
+          kind: 'answer',
+          at: Date.now(),
+          agent: agent.name,
+          epoch,
+          key,
+          value,
+        }),
     }
-    const origin = { agent, message, at, sequence: this.#sequence + 1 }
-    return { state, sends: messagesOf(sends, origin) }
   }
 
-  #commit(
-    { agent }: Resident,
-    message: string,
-    at: number,
-    effects: Pick<Turn, 'state' | 'sends' | 'error'>,
-    { tookMs }: { tookMs: number },
-  ): void {
-    this.#sequence += 1
-    this.#underWay += 1
-    if (effects.error !== undefined) this.#ports.pool.drop(this.#name)
-    const turn: Turn = {
+  #turnOf({ agent }: Resident, { message }: Waiting, ended: Ended, at: number): Turn {
+    const sequence = this.#sequence + 1
+    const isDone = ended.kind === 'done'
+    const origin = { sender: agent.name, turn: `${this.#run}-${sequence}`, message, at }
+    return {
       kind: 'turn',
       at,
       agent: agent.name,
       epoch: this.#epoch,
-      sequence: this.#sequence,
-      message,
+      sequence,
+      run: this.#run,
+      follows: this.#follows,
+      message: message.message_id,
       node: this.#ports.node,
-      tookMs: Math.round(tookMs * 1_000) / 1_000,
-      ...effects,
+      tookMs: Math.round(ended.tookMs * 1_000) / 1_000,
+      state: isDone ? ended.state : [],
+      sends: isDone ? messagesOf(ended.sends, origin) : [],
+      error: isDone ? undefined : ended.error,
     }
-    this.#propose(turn)
-      .catch(() => {
-        this.#refused = true
-      })
-      .finally(() => {
-        this.#underWay -= 1
-        if (this.#refused) this.#later(pauseMs)
-        else this.wake()
-      })
   }
 
-  async #propose(turn: Turn): Promise<void> {
-    for (;;) {
-      const answer = await this.#ports.propose(turn)
-      if (answer.kind !== 'turned') return
-      if (answer.verdict === 'queue-full') {
-        // The receiver is slower than this agent: wait for it, and let nothing overtake.
-        await new Promise((resolve) => setTimeout(resolve, fullPauseMs))
-        continue
-      }
-      if (answer.verdict !== 'committed') this.#refused = true
+  #commit(turn: Turn): void {
+    // A turn that could not reach out because the node lost its majority is no failure of the agent.
+    if (this.#refused) return
+    this.#sequence = turn.sequence
+    this.#follows = undefined
+    this.#taken.add(turn.message)
+    this.#underWay += 1
+    this.#propose(turn)
+  }
+
+  #propose(turn: Turn): void {
+    this.#ports.propose(turn).then(
+      (answer) => this.#judged(turn, answer.kind === 'turned' ? answer.verdict : 'unknown'),
+      () => this.#judged(turn, 'unknown'),
+    )
+  }
+
+  #judged(turn: Turn, verdict: string): void {
+    if (verdict === 'queue-full' && !this.#isEnded) {
+      // The receiver is slower than this agent: wait for it, and let nothing overtake.
+      setTimeout(() => this.#propose(turn), fullPauseMs)
       return
     }
+    this.#underWay -= 1
+    if (verdict !== 'committed') this.#refused = true
+    if (this.#refused) this.#later(pauseMs)
+    else this.wake()
   }
 
   /** Resolves when every earlier turn is committed: only then may this one touch the world. */
   async #settled(): Promise<boolean> {
-    while (this.#underWay > 0) await new Promise((resolve) => setTimeout(resolve, 1))
-    return (
-      !this.#refused && (await this.#ports.confirm(this.#name, this.#epoch)) && this.#ports.mayAct()
-    )
+    while (this.#underWay > 0) await pause(1)
+    const { confirm, mayAct, machine } = this.#ports
+    const isConfirmed = await confirm(this.#name, this.#epoch).catch(() => false)
+    const isNext = machine.residents.get(this.#name)?.agent.sequence === this.#sequence
+    if (isConfirmed && isNext && mayAct()) return !this.#refused
+    this.#refused = true
+    await pause(pauseMs)
+    return false
   }
 
-  #later(afterMs: number, act: () => void = () => this.wake()): void {
-    if (this.#timer !== null) clearTimeout(this.#timer)
-    this.#timer = setTimeout(act, Math.min(Math.max(afterMs, 0), 2 ** 31 - 1))
+  #later(afterMs: number): void {
+    clearTimeout(this.#timer)
+    this.#timer = setTimeout(() => this.wake(), Math.min(Math.max(afterMs, 0), 2 ** 31 - 1)).unref()
   }
 }
-
-const grow = (sum: number, [key, value]: StateChange): number =>
-  sum + (value === null ? 0 : key.length + value.length)

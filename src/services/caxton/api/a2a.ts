@@ -14,7 +14,7 @@ import type { Host } from '../host/host.js'
 import type { Agent } from '../state/types.js'
 import { version } from '../version.js'
 import { residentOf } from './agents.js'
-import { ask } from './messages.js'
+import { readQuestion } from '../messages/intake.js'
 
 /** `/a2a/NAME`: an agent for other agents, by the A2A protocol over JSON-RPC. */
 export function a2aRoutes(host: Host, app: FastifyInstance): void {
@@ -41,7 +41,7 @@ export function a2aRoutes(host: Host, app: FastifyInstance): void {
 }
 
 function cardOf({ name, description, tools }: Agent, request: FastifyRequest): AgentCard {
-  const url = `http://${request.headers.host ?? 'localhost'}/a2a/${encodeURIComponent(name)}`
+  const url = `${request.protocol}://${request.headers.host ?? 'localhost'}/a2a/${encodeURIComponent(name)}`
   const modes = ['text/plain', 'application/json']
   return AgentCard.fromJSON({
     name,
@@ -71,12 +71,14 @@ const executorOf = (host: Host, agent: string): AgentExecutor => ({
     const text = userMessage.parts
       .map(({ content }) => (content?.$case === 'text' ? content.value : ''))
       .join('')
-    const { content } = await ask(host, {
-      receiver: agent,
-      content: text,
-      conversation_id: contextId,
-      message_id: userMessage.messageId,
-    })
+    const { content } = await host.router.ask(
+      readQuestion({
+        receiver: agent,
+        content: text,
+        conversation_id: contextId,
+        message_id: userMessage.messageId,
+      }),
+    )
     const answer = typeof content === 'string' ? content : JSON.stringify(content)
     bus.publish(
       AgentEvent.message({

@@ -3,6 +3,7 @@ import type { FastifyInstance } from 'fastify'
 import { checkAgent } from '../agents/deploy.js'
 import type { CheckedAgent, GivenAgent } from '../agents/deploy.js'
 import { CaxtonError } from '../base/errors.js'
+import { isListOf, isRecord } from '../base/json.js'
 import type { Host } from '../host/host.js'
 import type { Resident } from '../state/agents.js'
 import type { Wanted } from '../state/types.js'
@@ -15,6 +16,8 @@ export function agentRoutes(host: Host, app: FastifyInstance): void {
     agents: [...host.machine.residents.values()].map(describeAgent),
   }))
   app.post<{ Body: { agents: GivenAgent[] } }>('/v1/agents', async ({ body }, reply) => {
+    if (!isRecord(body) || !isListOf(body.agents, isRecord) || body.agents.length === 0)
+      throw new CaxtonError('ERR_INVALID_AGENT', 400, 'the request names no agents')
     const agents = await deploy(host, body.agents)
     return reply.status(201).send({ agents })
   })
@@ -109,6 +112,7 @@ export function describeAgent({ agent, mailbox }: Resident): Record<string, unkn
     app,
     kind,
     status,
+    fast: agent.fast === true,
     node,
     messages: turns,
     waiting: mailbox.length,

@@ -6,6 +6,7 @@ import type { MemberAction } from '../control/raft-member.js'
 import { runHook } from '../control/hooks.js'
 import type { HookRequest } from '../control/hooks.js'
 import type { Host } from '../host/host.js'
+import type { CallerRequest } from '../messages/callers.js'
 import type { Query } from '../network/reports.js'
 
 /** What nodes ask each other. */
@@ -46,6 +47,7 @@ export function peerRoutes(host: Host, app: FastifyInstance): void {
     }, 100)
     return reply.send({ kept: 'damaged-… in its data directory' })
   })
+  app.post<{ Body: CallerRequest }>('/v1/peer/caller', ({ body }) => host.callers.serve(body))
   app.post('/v1/peer/ping', () => ({ node: host.id }))
   /** Whether this node reaches another one: tells a dead node from a cut way. */
   app.post<{ Body: { node: string } }>('/v1/peer/ping-for', async ({ body }) => {

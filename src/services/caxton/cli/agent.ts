@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { readApp } from './app-files.js'
 import type { DeployFlags } from './app-files.js'
 import { ApiClient } from './api-client.js'
+import { readList, readMemory } from './flags.js'
 import { duration, print, printSilent, printTable } from './output.js'
 import type { Silent } from './output.js'
 
@@ -24,7 +25,13 @@ export function agentCommands(program: Command): void {
     .argument('<path>')
     .option('--name <name>', 'default: the name of the file')
     .option('--priority <level>', 'low, normal, high or critical')
-    .option('--capabilities <list>', 'what it can do, separated by commas')
+    .option('--capabilities <list>', 'what it can do, separated by commas', readList)
+    .option('--hosts <list>', 'hosts that ctx.fetch may reach, separated by commas', readList)
+    .option('--memory <size>', 'default: 10MB', readMemory)
+    .option(
+      '--fast',
+      'skip the log: it runs on every node, at most once for a message, and keeps no state',
+    )
     .option(
       '--header <text...>',
       'for a URL: sent with each call, such as "authorization: Bearer KEY"',

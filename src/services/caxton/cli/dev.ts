@@ -63,6 +63,7 @@ function printHints(servers: readonly string[], pid: number | undefined): void {
     'npx caxton send intake --demo        # or: journalctl -n 9999 | npx caxton send intake -',
     'npx caxton ask desk "what is broken?"',
     `kill -9 ${pid}                        # a node dies; ask again`,
+    `# for an MCP client: {"mcpServers":{"caxton":{"type":"http","url":"${servers[0]}/mcp"}}}`,
   ]
   console.log(`\nIn another terminal:\n  ${hints.join('\n  ')}\n\nCtrl-C ends all three nodes.`)
 }

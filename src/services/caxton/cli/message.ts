@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import type { Message } from '../state/types.js'
 import { ApiClient, ApiError } from './api-client.js'
+import { readCount } from './flags.js'
 import { print } from './output.js'
 
 const demoLog = new URL('../../examples/incident-desk/demo.log', import.meta.url)
@@ -14,7 +15,7 @@ const charactersMax = 200_000
 interface SendFlags {
   readonly demo?: boolean
   readonly conversationId?: string
-  readonly lines: string
+  readonly lines: number
 }
 
 export function messageCommands(program: Command): void {
@@ -25,7 +26,7 @@ export function messageCommands(program: Command): void {
     .argument('[text]', 'text or JSON; - reads standard input, many lines to a message')
     .option('--demo', 'send the log that comes with the package')
     .option('--conversation-id <id>', 'go on with a conversation')
-    .option('--lines <count>', 'lines of standard input to a message', String(linesMax))
+    .option('--lines <count>', 'lines of standard input to a message', readCount, linesMax)
     .action(send)
   program
     .command('ask')
@@ -49,31 +50,36 @@ async function send(
   }
   const isStream = flags.demo === true || text === '-'
   const input = flags.demo === true ? createReadStream(fileURLToPath(demoLog)) : process.stdin
-  const contents = isStream ? piecesOf(input, Number(flags.lines)) : [read(text ?? '')]
+  const contents = isStream ? piecesOf(input, flags.lines) : [read(text ?? '')]
   let messages = 0
   let lines = 0
+  let queued = 0
   for await (const content of contents) {
-    await sendOne(api, { receiver: agent, content, conversation_id: conversation })
+    const receipt = await sendOne(api, { receiver: agent, content, conversation_id: conversation })
+    if (receipt.queued === true) queued += 1
     messages += 1
     lines += isStream ? String(content).split('\n').length : 1
   }
-  print(command, { conversation_id: conversation, messages, lines }, () => {
+  print(command, { conversation_id: conversation, messages, lines, queued }, () => {
     const amount = isStream
       ? `${counted(lines, 'line')} in ${counted(messages, 'message')}`
       : 'sent'
     console.log(`${amount}, conversation ${conversation}`)
+    if (queued > 0)
+      console.error(
+        `${counted(queued, 'message')} queued on this node alone, until it reaches a majority`,
+      )
   })
 }
 
 const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? '' : 's'}`
 
 /** Repeats what met a full mailbox or a change of leader, under the same id: it is taken once. */
-async function sendOne(api: ApiClient, message: Partial<Message>): Promise<void> {
+async function sendOne(api: ApiClient, message: Partial<Message>): Promise<{ queued?: true }> {
   const body = { ...message, message_id: randomUUID() }
   for (let tries = 0; ; tries += 1) {
     try {
-      await api.post('/v1/messages', body)
-      return
+      return await api.post('/v1/messages', body)
     } catch (error) {
       if (!(error instanceof ApiError) || error.status !== 503 || tries >= 100) throw error
       await new Promise((resolve) => setTimeout(resolve, 200))
@@ -103,6 +109,8 @@ async function ask(
 ): Promise<void> {
   const conversation = flags.conversationId ?? randomUUID()
   const answer = await ApiClient.of(command).post<Message>('/v1/ask', {
+    // The client tries the next node when one dies under the request, and the id makes that count once.
+    message_id: randomUUID(),
     receiver: agent,
     content: read(text),
     conversation_id: conversation,

@@ -2,6 +2,7 @@ import { Command } from 'commander'
 import { version } from '../version.js'
 import { agentCommands } from './agent.js'
 import { backupCommands } from './backup.js'
+import { benchCommands } from './bench.js'
 import { clusterChanges } from './cluster-change.js'
 import { clusterViews } from './cluster.js'
 import { devCommand } from './dev.js'
@@ -28,6 +29,7 @@ export function createProgram(): Command {
   for (const add of [operateCommands, traceCommands, backupCommands]) add(program)
   for (const add of [securityCommands, diagnoseCommands]) add(program)
   addCommonOptions(program)
+  benchCommands(program)
   return program
 }
 

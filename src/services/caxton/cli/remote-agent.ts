@@ -19,8 +19,8 @@ export async function readRemote(
   const { host, hostname } = new URL(card ?? url)
   const [kind, given] =
     card === null
-      ? ['mcp', [{ url, headers }, await toolsOf({ url, headers })]]
-      : ['a2a', [{ url: card, headers: { ...headers, 'a2a-version': '1.0' } }]]
+      ? ['mcp', [{ url, headers: {} }, await toolsOf({ url, headers })]]
+      : ['a2a', [{ url: card, headers: { 'a2a-version': '1.0' } }]]
   const text = `import { ${kind}Agent } from './${kind}.js'
 const agent = ${kind}Agent(...${JSON.stringify(given)})
 export default agent.handle
@@ -30,6 +30,7 @@ export const tools = agent.tools`
     name: flags.name ?? hostname.replace(/[^a-zA-Z0-9._-]/g, ''),
     description: `${kind === 'mcp' ? 'the MCP server' : 'the A2A agent'} at ${card ?? url}`,
     hosts: [host],
+    secrets: { [host]: headers },
     code: await bundle(url, { stdin: { contents: text, resolveDir: folder } }),
   }
 }

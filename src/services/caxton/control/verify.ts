@@ -39,7 +39,7 @@ export async function verifyCluster(
   host: Host,
   { deep = false, node }: { deep?: boolean; node?: string },
 ): Promise<unknown> {
-  const { index } = await host.proposals.propose({ kind: 'digest', at: Date.now() })
+  const { index } = await host.proposals.proposeAlone({ kind: 'digest', at: Date.now() })
   const query = { index: String(index), ...(deep ? { deep: 'yes' } : {}) }
   const { rows, silent } = await host.reports.gather<DigestRow>('digest', query, {
     timeoutMs: timeoutMs + 5_000,

@@ -6,6 +6,9 @@ import type { ClustorError, Partition } from 'clustor'
 import type { AdminRoutes } from 'clustor/admin'
 import type { Registry } from 'prom-client'
 import { Emergency } from '../control/emergency.js'
+import { Calls } from '../agents/calls.js'
+import { Callers } from '../messages/callers.js'
+import { Router } from '../messages/router.js'
 import { AgentLoops } from '../agents/loops.js'
 import { WorkerPool } from '../sandbox/pool.js'
 import { Outbox } from '../messages/outbox.js'
@@ -36,6 +39,8 @@ import { Proposals } from './proposals.js'
 import { Reports } from '../network/reports.js'
 
 const partitionName = 'caxton'
+/** The most that the engine allows: the largest turn must fit. */
+const proposalBytesMax = 3 * 1024 * 1024
 const proposeTimeoutMs = 15_000
 const releaseTimeoutMs = 35_000
 
@@ -66,6 +71,8 @@ export class Host {
   readonly pool: WorkerPool
   readonly peers: Peers
   readonly reports: Reports
+  readonly callers: Callers
+  router!: Router
   trace!: TraceStore
   outbox!: Outbox
   credentials: Credentials | null = null
@@ -98,6 +105,7 @@ export class Host {
       (name) => this.addressOf(name),
       key === undefined ? {} : { authorization: `Bearer ${key}` },
     )
+    this.callers = new Callers(this.peers)
     this.reports = new Reports(this.peers, () => this.nodes().map(({ id }) => id))
     this.#ended = new EndedNodes((name) => this.addressOf(name))
   }
@@ -111,7 +119,7 @@ export class Host {
     this.trace = await TraceStore.open(path.join(this.directory, 'trace'))
     this.emergency = await Emergency.open(this.directory, this.pool)
     this.outbox = await Outbox.open(path.join(this.directory, 'outbox'), {
-      deliver: (messages, at) => this.#deliver(messages, at),
+      deliver: (messages) => this.#replay(messages),
       tell: (text) => this.events.tell('info', text),
     })
     this.node = await Node.open({
@@ -130,6 +138,7 @@ export class Host {
         authenticate: (request) => callerOf(request.raw, values['security.api.keys']),
       },
       registry,
+      proposalBytesMax,
       onProblem: reportProblem,
     })
     await this.#openDoors()
@@ -201,6 +210,7 @@ export class Host {
       this.gossip.close()
       this.loops.close()
     }
+    this.answers.close()
     this.#ended.close()
     await Promise.all(this.#doors.map((door) => door.close()))
     this.peers.close()
@@ -222,7 +232,7 @@ export class Host {
   }
 
   #begin(): void {
-    const { partition, peers, pool, measures, machine } = this
+    const { partition, peers } = this
     this.proposals = new Proposals(partition, peers, proposeTimeoutMs)
     const propose = this.proposals.propose.bind(this.proposals)
     this.placement = new Placement({
@@ -242,20 +252,7 @@ export class Host {
       serve: (name) => this.placement.grant(name),
       onChange: () => this.loops.wakeAll(),
     })
-    this.loops = new AgentLoops({
-      node: this.id,
-      pool,
-      machine,
-      measures,
-      logs: this.logs,
-      mayAct: () => this.#mayAct(),
-      confirm: (agent, epoch) =>
-        partition.read((state) => state.residents.get(agent)?.agent.epoch === epoch, {
-          anywhere: true,
-        }),
-      propose: async (command) => (await propose(command)).answer,
-      answerTo: (message, timeoutMs) => this.answerTo(message, timeoutMs),
-    })
+    this.#beginAgents()
     this.gossip = new Gossip({
       node: this.node,
       settings: this.config.values,
@@ -267,6 +264,34 @@ export class Host {
     this.registered = this.#register()
   }
 
+  #beginAgents(): void {
+    const { partition, pool, measures, machine, logs, callers, answers, outbox } = this
+    const { values } = this.config
+    const propose = this.proposals.propose.bind(this.proposals)
+    const answerTo = this.answerTo.bind(this)
+    const calls = new Calls({ pool, logs, callers, propose, answerTo })
+    const shared = { pool, machine, measures, calls, propose }
+    this.loops = new AgentLoops({
+      ...shared,
+      node: this.id,
+      mayAct: () => this.#mayRun() && this.lease.held,
+      confirm: (agent, epoch) =>
+        partition.read((state) => state.residents.get(agent)?.agent.epoch === epoch, {
+          anywhere: true,
+        }),
+    })
+    this.router = new Router({
+      ...shared,
+      answers,
+      answerTo,
+      outbox,
+      queuesWrites: values['coordination.partition.queue_writes'],
+      hasMajority: () => this.lease.isFresh(values['coordination.partition.detection_timeout']),
+      mayRun: () => this.#mayRun() && machine.nodes.get(this.id)?.fence !== 'isolated',
+      log: (agent, text) => logs.add(agent, [text]),
+    })
+  }
+
   #hear(events: readonly AppliedEvent[]): void {
     this.trace.hear(events)
     if (!this.isOpen) return
@@ -276,15 +301,14 @@ export class Host {
     for (const listener of this.#listeners) listener(events)
   }
 
-  #mayAct(): boolean {
-    if (!this.isOpen || this.emergency.isStopped || !this.lease.held) return false
+  #mayRun(): boolean {
+    if (!this.isOpen || this.emergency.isStopped) return false
     return breakerOf(this.machine.settings).state !== 'open'
   }
 
-  async #deliver(messages: readonly Message[], at: number): Promise<number> {
-    const { answer } = await this.proposals.propose({ kind: 'send', at, messages })
-    if (answer.kind !== 'sent') return 0
-    return answer.refused.filter((why) => why !== null && why !== 'duplicate').length
+  async #replay(messages: readonly Message[]): Promise<number> {
+    const answer = await this.proposals.propose({ kind: 'replay', at: Date.now(), messages })
+    return answer.kind === 'done' ? answer.count : 0
   }
 
   #describe(): MemberMeta {

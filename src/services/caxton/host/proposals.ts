@@ -1,15 +1,15 @@
 import { ClustorError } from 'clustor'
 import type { LogIndex, Partition } from 'clustor'
 import type { Answer, CodePart, Command } from '../state/commands.js'
-import { decodeAnswer, encodeCode, encodeCommand } from '../state/commands.js'
+import { decodeAnswers, encodeCode, encodeCommand } from '../state/commands.js'
 import type { AgentMachine } from '../state/machine.js'
 import { CaxtonError, noLeader } from '../base/errors.js'
 import type { Peers } from '../network/peers.js'
 
-/** An answer with the index of its entry: a read there sees the change. */
+/** The answers to an entry, with its index: a read there sees the change. */
 export interface Proposed {
   readonly index: LogIndex
-  readonly answer: Answer
+  readonly answers: readonly Answer[]
 }
 
 /** What a leader tells a node that forwarded payloads: one for each. */
@@ -25,6 +25,13 @@ interface Waiting {
   readonly reject: (error: unknown) => void
 }
 
+interface Gathered {
+  readonly text: string
+  readonly resolve: (answer: Answer) => void
+  readonly reject: (error: unknown) => void
+}
+
+const entryCharactersMax = 64 * 1024
 const pauseMs = 50
 const batchBytesMax = 4 * 1024 * 1024
 
@@ -36,6 +43,8 @@ export class Proposals {
   readonly #timeoutMs: number
   #queue: Waiting[] = []
   #forwarding = false
+  #gathered: Gathered[] = []
+  #gatheredCharacters = 0
 
   constructor(partition: Partition<AgentMachine>, peers: Peers, timeoutMs: number) {
     this.#partition = partition
@@ -43,8 +52,20 @@ export class Proposals {
     this.#timeoutMs = timeoutMs
   }
 
-  /** @throws ERR_NO_LEADER when no majority took it in time; it may still take effect. */
-  propose(command: Command): Promise<Proposed> {
+  /** The commands of one turn of the event loop share an entry.
+   *  @throws ERR_NO_LEADER when no majority took it in time; it may still take effect. */
+  propose(command: Command): Promise<Answer> {
+    return new Promise((resolve, reject) => {
+      const text = JSON.stringify(command)
+      if (this.#gatheredCharacters + text.length > entryCharactersMax) this.#flush()
+      this.#gatheredCharacters += text.length
+      if (this.#gathered.push({ text, resolve, reject }) === 1) setImmediate(() => this.#flush())
+    })
+  }
+
+  /** As `propose`, in an entry of its own. */
+  proposeAlone(command: Command): Promise<Proposed> {
+    this.#flush()
     return this.#send(encodeCommand(command))
   }
 
@@ -54,9 +75,9 @@ export class Proposals {
 
   /** As `propose`, and resolves only when this node shows the change. */
   async settle(command: Command): Promise<Answer> {
-    const { index, answer } = await this.propose(command)
+    const { index, answers } = await this.proposeAlone(command)
     await this.#partition.readAt(index, () => 0)
-    return answer
+    return answers[0] as Answer
   }
 
   /** Proposes what another node forwarded, in its order. */
@@ -70,6 +91,18 @@ export class Proposals {
           return { leader: leaderOf(error) }
         }
       }),
+    )
+  }
+
+  #flush(): void {
+    const gathered = this.#gathered
+    if (gathered.length === 0) return
+    this.#gathered = []
+    this.#gatheredCharacters = 0
+    this.#send(Buffer.from(`[${gathered.map(({ text }) => text).join(',')}]`)).then(
+      ({ answers }) =>
+        gathered.forEach(({ resolve }, position) => resolve(answers[position] as Answer)),
+      (error: unknown) => gathered.forEach(({ reject }) => reject(error)),
     )
   }
 
@@ -96,7 +129,7 @@ export class Proposals {
 
   async #here(payload: Buffer): Promise<Proposed> {
     const { index, result } = await this.#partition.propose(payload)
-    return { index, answer: decodeAnswer(result as Uint8Array) }
+    return { index, answers: decodeAnswers(result as Uint8Array) }
   }
 
   /** One batch at a time, so that nothing overtakes; what comes meanwhile is the next batch. */
@@ -118,7 +151,7 @@ export class Proposals {
       const left = batch.filter((waiting, position) => {
         const answer = answers?.[position]
         if (answer === undefined || 'leader' in answer) return true
-        if ('answer' in answer) waiting.resolve(answer)
+        if ('answers' in answer) waiting.resolve(answer)
         else waiting.reject(new CaxtonError(answer.code, 400, answer.message))
         return false
       })

@@ -1,31 +1,51 @@
 import type { AppliedEvent } from '../state/events.js'
 import type { Message } from '../state/types.js'
 
+interface Waiter {
+  readonly resolve: (answer: Message | null) => void
+  /** Counted down by one timer for all: a timer for each would cost more than a turn of a small agent. */
+  leftMs: number
+}
+
+const sweepEveryMs = 100
+
 /** Who waits on this node for the answer to a message. */
 export class AnswerBoard {
-  readonly #waiting = new Map<string, Set<(answer: Message | null) => void>>()
+  readonly #waiting = new Map<string, Waiter[]>()
+  readonly #timer = setInterval(() => this.#sweep(sweepEveryMs), sweepEveryMs).unref()
 
   /** @returns null when the time is up. */
   wait(message: string, timeoutMs: number): Promise<Message | null> {
     return new Promise((resolve) => {
-      const waiting = this.#waiting.get(message) ?? new Set()
-      this.#waiting.set(message, waiting)
-      const end = (answer: Message | null): void => {
-        clearTimeout(timer)
-        waiting.delete(end)
-        if (waiting.size === 0) this.#waiting.delete(message)
-        resolve(answer)
-      }
-      const timer = setTimeout(end, timeoutMs, null)
-      waiting.add(end)
+      const waiter = { resolve, leftMs: timeoutMs }
+      const others = this.#waiting.get(message)
+      if (others === undefined) this.#waiting.set(message, [waiter])
+      else others.push(waiter)
     })
   }
 
+  give(answer: Message): void {
+    const question = answer.in_reply_to ?? ''
+    for (const { resolve } of this.#waiting.get(question) ?? []) resolve(answer)
+    this.#waiting.delete(question)
+  }
+
   hear(events: readonly AppliedEvent[]): void {
-    for (const event of events) {
-      if (event.kind !== 'answered') continue
-      const waiting = this.#waiting.get(event.message.in_reply_to ?? '') ?? []
-      for (const end of [...waiting]) end(event.message)
+    for (const event of events) if (event.kind === 'answered') this.give(event.message)
+  }
+
+  close(): void {
+    clearInterval(this.#timer)
+    this.#sweep(Infinity)
+  }
+
+  #sweep(passedMs: number): void {
+    for (const [message, waiters] of this.#waiting) {
+      for (const waiter of waiters) {
+        waiter.leftMs -= passedMs
+        if (waiter.leftMs < 0) waiter.resolve(null)
+      }
+      if (waiters.every(({ leftMs }) => leftMs < 0)) this.#waiting.delete(message)
     }
   }
 }

@@ -1,48 +1,57 @@
 import { randomUUID } from 'node:crypto'
-import { contentCharactersMax } from '../agents/effects.js'
 import { CaxtonError } from '../base/errors.js'
-import { performatives } from '../state/types.js'
-import type { Message, Performative } from '../state/types.js'
+import { depthMax, idCharactersMax, isId, isRecord, isTooDeep } from '../base/json.js'
+import { isPerformative, performatives } from '../state/types.js'
+import type { Message } from '../state/types.js'
 
-/** A message as callers of the API write it. Only the receiver is needed. */
-export type GivenMessage = Partial<Omit<Message, 'performative'>> & {
-  readonly performative?: string
+const contentBytesMax = 1024 * 1024
+/** What is accepted together must fit into one entry of the log, also when it comes from the outbox. */
+const batchBytesMax = 2 * contentBytesMax
+
+/** Checks a caller's messages and fills in what is missing; only the receiver is needed. @throws CaxtonError that names the field. */
+export function readMessages(given: unknown): Message[] {
+  if (!Array.isArray(given)) throw invalid('messages must be a list')
+  const messages = given.map((one: unknown) =>
+    readMessage(one, isRecord(one) && one.ask === true ? true : undefined),
+  )
+  if (messages.length > 1) assertFits('the batch', messages, batchBytesMax)
+  return messages
 }
 
-const idCharactersMax = 128
+/** The same for one message whose sender waits for the answer. */
+export const readQuestion = (given: unknown): Message => readMessage(given, true)
 
-/** Checks a caller's message and fills in what is missing. @throws CaxtonError that names the field. */
-export function readMessage(given: GivenMessage): Message {
+function readMessage(given: unknown, ask: Message['ask']): Message {
+  if (!isRecord(given) || given.receiver === undefined) throw invalid('it needs a receiver')
   const { receiver, content = null, performative = 'request', sender = 'client' } = given
-  if (typeof receiver !== 'string' || receiver === '') throw invalid('it needs a receiver')
   if (sender === receiver) throw invalid('sender and receiver are the same')
-  if (!isPerformative(performative)) {
-    throw invalid(`performative is ${performative}; it must be one of ${performatives.join(', ')}`)
-  }
-  const characters = JSON.stringify(content).length
-  if (characters > contentCharactersMax) {
-    throw invalid(`its content has ${characters} characters, more than ${contentCharactersMax}`)
-  }
+  if (!isPerformative(performative))
+    throw invalid(`performative must be one of ${performatives.join(', ')}`)
+  if (isTooDeep(content)) throw invalid(`its content is nested more than ${depthMax} deep`)
+  assertFits('its content', content, contentBytesMax)
   return {
-    message_id: readId('message_id', given.message_id),
+    message_id: readId('message_id', given.message_id ?? randomUUID()),
     performative,
-    sender,
-    receiver,
+    sender: readId('sender', sender),
+    receiver: readId('receiver', receiver),
     content,
-    conversation_id: readId('conversation_id', given.conversation_id),
-    ...(given.in_reply_to === undefined ? {} : { in_reply_to: given.in_reply_to }),
-    ...(given.ask === true ? { ask: true } : {}),
+    conversation_id: readId('conversation_id', given.conversation_id ?? randomUUID()),
+    in_reply_to:
+      given.in_reply_to === undefined ? undefined : readId('in_reply_to', given.in_reply_to),
+    ask,
   }
 }
 
-function readId(field: string, given: string | undefined): string {
-  if (given === undefined) return randomUUID()
-  if (typeof given === 'string' && given !== '' && given.length <= idCharactersMax) return given
+function assertFits(what: string, value: unknown, bytesMax: number): void {
+  const bytes = Buffer.byteLength(JSON.stringify(value))
+  if (bytes > bytesMax)
+    throw invalid(`${what} has ${bytes} bytes; send at most ${bytesMax} at a time`)
+}
+
+function readId(field: string, given: unknown): string {
+  if (isId(given)) return given
   throw invalid(`${field} must be text of 1 to ${idCharactersMax} characters`)
 }
-
-const isPerformative = (text: string): text is Performative =>
-  performatives.some((known) => known === text)
 
 const invalid = (reason: string): CaxtonError =>
   new CaxtonError('ERR_INVALID_MESSAGE', 400, `the message is not valid: ${reason}`)

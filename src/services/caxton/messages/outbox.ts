@@ -7,18 +7,18 @@ export interface Replayed {
   readonly refused: number
 }
 
-interface Queued {
-  readonly at: number
-  readonly messages: readonly Message[]
-}
+/** Messages, or the mark that all entries before `next` were replayed; without `next`, all before the mark. */
+type Entry =
+  { readonly messages: readonly Message[] } | { readonly done: true; readonly next?: number }
 
 interface OutboxPorts {
-  /** Brings messages to the majority. @returns how many were refused. */
-  readonly deliver: (messages: readonly Message[], at: number) => Promise<number>
+  /** Brings messages to the majority. @returns how many became dead letters. */
+  readonly deliver: (messages: readonly Message[]) => Promise<number>
   readonly tell: (text: string) => void
 }
 
 const waitingMax = 100_000
+const batchBytes = 256 * 1024
 
 /** Messages that a node took while no majority could be reached: on its own disk, in their order. When the cluster is whole again
  *  they go to the log; the ids that it knows make sure that none counts twice. */
@@ -26,33 +26,30 @@ export class Outbox {
   readonly #log: DurableLog
   readonly #ports: OutboxPorts
   /** The first entry that is not replayed. */
-  #next: number
-  /** Messages in entries from there on. */
-  #waiting: number
+  #next = 1
+  /** Messages in entries from there on, in all and by conversation. */
+  #waiting = 0
+  readonly #conversations = new Map<string, number>()
+  #appending: Promise<unknown> = Promise.resolve()
   #replaying: Promise<Replayed> | null = null
 
-  private constructor(log: DurableLog, ports: OutboxPorts, next: number, waiting: number) {
+  private constructor(log: DurableLog, ports: OutboxPorts) {
     this.#log = log
     this.#ports = ports
-    this.#next = next
-    this.#waiting = waiting
   }
 
   static async open(directory: string, ports: OutboxPorts): Promise<Outbox> {
     const { log } = await DurableLog.open({ directory })
-    let waiting = 0
-    let next = 1
+    const outbox = new Outbox(log, ports)
+    // What was replayed leaves a mark, since only whole segments are removed.
     for await (const { index, payload } of log.read()) {
       const entry = read(payload)
-      // What was replayed leaves a mark, since whole segments are removed only.
-      if ('done' in entry) {
-        waiting = 0
-        next = index + 1
-      } else {
-        waiting += entry.messages.length
-      }
+      if ('done' in entry) outbox.#next = entry.next ?? index
     }
-    return new Outbox(log, ports, next, waiting)
+    for await (const { index, payload } of log.read()) {
+      if (index >= outbox.#next) outbox.#count(messagesIn(payload), 1)
+    }
+    return outbox
   }
 
   get waiting(): number {
@@ -63,11 +60,17 @@ export class Outbox {
     return this.#waiting >= waitingMax
   }
 
+  /** Whether something of the message's conversation waits here. */
+  holds(message: Message): boolean {
+    return this.#conversations.has(message.conversation_id)
+  }
+
   /** Resolves when the messages are on this node's disk. @returns the id under which they wait. */
   async add(messages: readonly Message[]): Promise<number> {
-    const { index } = await this.#log.append(write({ at: Date.now(), messages }))
-    this.#waiting += messages.length
-    return index
+    const appended = this.#log.append(write({ messages }))
+    this.#count(messages, 1)
+    this.#appending = appended.catch(() => this.#count(messages, -1))
+    return (await appended).index
   }
 
   /** Replays what waits; one at a time. */
@@ -88,24 +91,46 @@ export class Outbox {
     let replayed = 0
     let refused = 0
     while (this.#waiting > 0) {
-      for await (const { index, payload } of this.#log.read({ from: this.#next })) {
-        const entry = read(payload)
-        if (!('done' in entry)) {
-          refused += await this.#ports.deliver(entry.messages, entry.at)
-          replayed += entry.messages.length
-          this.#waiting -= entry.messages.length
-        }
-        this.#next = index + 1
-      }
+      const { messages, next } = await this.#readBatch()
+      refused += await this.#ports.deliver(messages)
+      replayed += messages.length
+      this.#count(messages, -1)
+      this.#next = next
     }
-    const { index } = await this.#log.append(write({ done: true }))
-    this.#next = index + 1
-    await this.#log.truncatePrefix({ before: index })
+    await this.#log.append(write({ done: true, next: this.#next }))
+    await this.#log.truncatePrefix({ before: this.#next })
     this.#ports.tell('Cluster synchronized')
     return { replayed: replayed - refused, refused }
   }
+
+  async #readBatch(): Promise<{ messages: Message[]; next: number }> {
+    await this.#appending
+    const payloads: (readonly Message[])[] = []
+    let next = this.#next
+    let bytes = 0
+    for await (const { index, payload } of this.#log.read({ from: next })) {
+      payloads.push(messagesIn(payload))
+      next = index + 1
+      bytes += payload.length
+      if (bytes >= batchBytes) break
+    }
+    return { messages: payloads.flat(), next }
+  }
+
+  #count(messages: readonly Message[], step: 1 | -1): void {
+    this.#waiting += step * messages.length
+    for (const { conversation_id: id } of messages) {
+      const count = (this.#conversations.get(id) ?? 0) + step
+      if (count === 0) this.#conversations.delete(id)
+      else this.#conversations.set(id, count)
+    }
+  }
 }
 
-const write = (entry: Queued | { done: true }): Buffer => Buffer.from(JSON.stringify(entry))
-const read = (payload: Uint8Array): Queued | { done: true } =>
-  JSON.parse(Buffer.from(payload).toString()) as Queued | { done: true }
+const write = (entry: Entry): Buffer => Buffer.from(JSON.stringify(entry))
+const read = (payload: Uint8Array): Entry => JSON.parse(Buffer.from(payload).toString()) as Entry
+
+function messagesIn(payload: Uint8Array): readonly Message[] {
+  const entry = read(payload)
+  return 'done' in entry ? [] : entry.messages
+}

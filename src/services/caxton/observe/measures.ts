@@ -1,8 +1,9 @@
+import type { Ended } from '../sandbox/protocol.js'
 import { Latency, Rate } from './latency.js'
 
 /** What this node measures of its agents' work. */
 export class Measures {
-  /** From a message being applied here to its turn beginning. */
+  /** From a message being applied here to the next batch of its agent's turns beginning. */
   readonly routing = new Latency()
   /** How long turns take. */
   readonly processing = new Latency()
@@ -18,21 +19,21 @@ export class Measures {
     this.handled.sample()
   }, 1_000).unref()
 
-  arrived(message: string): void {
+  arrived(agent: string): void {
     this.received.add()
-    this.#arrived.set(message, performance.now())
+    if (!this.#arrived.has(agent)) this.#arrived.set(agent, performance.now())
   }
 
-  begun(message: string): void {
-    const at = this.#arrived.get(message)
-    this.#arrived.delete(message)
+  begun(agent: string): void {
+    const at = this.#arrived.get(agent)
+    this.#arrived.delete(agent)
     if (at !== undefined) this.routing.record(performance.now() - at)
   }
 
-  ended(agent: string, turn: { tookMs: number; isFirst: boolean; hasFailed: boolean }): void {
+  ended(agent: string, turn: Ended, { isFirst }: { isFirst: boolean }): void {
     this.handled.add()
-    if (turn.hasFailed) this.crashes += 1
-    if (turn.isFirst) this.startup.record(turn.tookMs)
+    if (turn.kind === 'failed') this.crashes += 1
+    if (isFirst) this.startup.record(turn.tookMs)
     else this.processing.record(turn.tookMs)
     const latency = this.#agents.get(agent) ?? new Latency()
     this.#agents.set(agent, latency)
@@ -46,6 +47,7 @@ export class Measures {
 
   forget(agent: string): void {
     this.#agents.delete(agent)
+    this.#arrived.delete(agent)
   }
 
   close(): void {

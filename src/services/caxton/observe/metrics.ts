@@ -33,7 +33,7 @@ export const metricTable = {
   caxton_agent_memory_used_bytes: [
     'gauge',
     'Memory of the sandboxes on this node.',
-    (host) => host.agentsHere().reduce((sum, name) => sum + host.pool.memoryBytes(name), 0),
+    (host) => host.pool.memoryBytes(),
   ],
   caxton_messages_processed_total: [
     'counter',

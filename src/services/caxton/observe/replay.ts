@@ -1,13 +1,15 @@
 import { WorkerPool } from '../sandbox/pool.js'
-import type { Ran } from '../sandbox/pool.js'
-import { keyOf, seedOf } from '../agents/effects.js'
-import type { Call, SandboxPlan, Sent } from '../sandbox/protocol.js'
+import { keyOf } from '../agents/effects.js'
+import type { Call, Ran, SandboxPlan, Sent } from '../sandbox/protocol.js'
 import { retryDelaysMs } from '../state/agents.js'
 import type { Resident } from '../state/agents.js'
 import type { StateChange } from '../state/commands.js'
 import type { Message } from '../state/types.js'
 import { turnsOf } from './analysis.js'
 import type { TraceStore, Traced } from './trace-store.js'
+
+/** Later turns may have run on a node whose clock is behind. */
+const clockSkewMsMax = 60_000
 
 type TracedTurn = Extract<Traced, { kind: 'turn' }>
 
@@ -64,8 +66,15 @@ async function stateBefore(
 ): Promise<Map<string, string>> {
   const undone = new Map(state)
   const later: TracedTurn[] = []
-  for await (const event of trace.read({ since: turn.at, text: `"agent":"${agent.name}"` })) {
-    if (event.kind === 'turn' && event.turn.agent === agent.name && event.index >= index) {
+  for await (const event of trace.read({
+    since: turn.at - clockSkewMsMax,
+    text: `"agent":"${agent.name}"`,
+  })) {
+    if (
+      event.kind === 'turn' &&
+      event.turn.agent === agent.name &&
+      (event.index > index || (event.index === index && event.turn.sequence >= turn.sequence))
+    ) {
       later.push(event)
     }
   }
@@ -83,18 +92,22 @@ async function runAgain(
   pool: WorkerPool,
   plan: SandboxPlan,
   { message, turn, answers }: TracedTurn,
-): Promise<Ran> {
-  const input = { message, at: turn.at, seed: seedOf(message.message_id) }
-  const { turnMs } = plan.limits
-  let ran = await pool.begin(plan.name, input, plan, turnMs)
-  while (ran.kind === 'progress' && !ran.progress.done) {
-    const [call] = ran.progress.calls
+): Promise<Ran | null> {
+  let [ran = null]: (Ran | null)[] = await pool.run(plan.name, {
+    messages: [message],
+    at: turn.at,
+    plan,
+  })
+  const open: Call[] = []
+  while (ran?.kind === 'waiting') {
+    open.push(...ran.calls)
+    const call = open.shift()
     if (call === undefined) return { kind: 'failed', error: 'it waits for nothing', tookMs: 0 }
     const recorded = answerTo(ports, call, message, answers)
     if (recorded === null) {
       return { kind: 'failed', error: `it asks something new: ${JSON.stringify(call)}`, tookMs: 0 }
     }
-    ran = await pool.answer(plan.name, call.id, recorded, turnMs)
+    ran = await pool.answer(plan.name, call.id, recorded)
   }
   return ran
 }
@@ -106,7 +119,7 @@ function answerTo(
   { message_id: id }: Message,
   answers: TracedTurn['answers'],
 ): string | null {
-  if (call.op === 'fetch') {
+  if (call.op !== 'ask') {
     const value = new Map(answers).get(keyOf(id, call))
     return value === undefined ? null : `{"value":${value}}`
   }
@@ -115,17 +128,17 @@ function answerTo(
   return answer === undefined ? null : JSON.stringify({ value: answer.content })
 }
 
-function compare({ turn, message }: TracedTurn, ran: Ran): ReplayRow {
+function compare({ turn, message }: TracedTurn, ran: Ran | null): ReplayRow {
   const common = { agent: turn.agent, message_id: message.message_id }
   const recorded = effectsOf(
     turn.state,
     turn.sends.map(({ receiver, content }) => ({ to: receiver, content })),
   )
-  if (ran.kind !== 'progress' || !ran.progress.done) {
-    const now = ran.kind === 'failed' ? ran.error : 'it did not end'
+  if (ran?.kind !== 'done') {
+    const now = ran?.kind === 'failed' ? ran.error : 'it did not end'
     return { ...common, verdict: turn.error === now ? 'equal' : 'cannot run', recorded, now }
   }
-  const { state, sends } = ran.progress
+  const { state, sends } = ran
   const now = effectsOf(state, sends)
   return { ...common, verdict: now === recorded ? 'equal' : 'differs', recorded, now }
 }

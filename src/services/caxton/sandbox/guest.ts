@@ -3,7 +3,7 @@
 export const guestSource = `(agent, envText, stateText) => {
   const env = Object.freeze(JSON.parse(envText))
   const state = new Map(JSON.parse(stateText))
-  let changes, sends, logs, calls, settled, waiting = new Map(), nextCall = 0, message, random
+  let changes, sends, notices = [], calls, settled, waiting = new Map(), nextCall = 0, message, random
   const nativeRandom = Math.random
   Math.random = () => {
     if (random === undefined) return nativeRandom()
@@ -17,12 +17,15 @@ export const guestSource = `(agent, envText, stateText) => {
     if (out === undefined) throw new TypeError('a ' + typeof value + ' cannot be kept or sent')
     return out
   }
+  const copy = (value) => typeof value === 'string' ? value : JSON.parse(text(value))
   const call = (request) => new Promise((resolve, reject) => {
     const id = nextCall++
     waiting.set(id, { resolve, reject })
     calls.push({ id, ...request })
   })
   const write = (key, value) => { changes.set(String(key), value) }
+  const notify = (notice) => { if (notices.push(notice) > 200) notices.shift() }
+  const said = (text) => [{ role: 'user', content: { type: 'text', text } }]
   const ctx = {
     env,
     get now() { return Date.now() },
@@ -33,21 +36,23 @@ export const guestSource = `(agent, envText, stateText) => {
       keys: (prefix = '') => [...state.keys()].filter((key) => key.startsWith(prefix)),
     },
     send: (to, content, options = {}) => {
-      text(content)
-      sends.push({ ...options, to: String(to), content: content === undefined ? null : JSON.parse(text(content)) })
+      sends.push({ ...options, to: String(to), content: copy(content) })
     },
     reply: (content) => {
       answered = true
-      sends.push({ to: message.sender, content: JSON.parse(text(content)), inReplyTo: message.message_id })
+      sends.push({ to: message.sender, content: copy(content), inReplyTo: message.message_id })
     },
-    after: (afterMs, content) => { sends.push({ to: message.receiver, content: JSON.parse(text(content)), afterMs: Number(afterMs) }) },
-    ask: (to, content) => call({ op: 'ask', to: String(to), content: JSON.parse(text(content)) }),
+    after: (afterMs, content) => { sends.push({ to: message.receiver, content: copy(content), afterMs: Number(afterMs) }) },
+    ask: (to, content) => call({ op: 'ask', to: String(to), content: copy(content) }),
     fetch: async (url, { method = 'GET', headers = {}, body = null } = {}) => {
       const plain = body === null || typeof body === 'string' ? body : JSON.stringify(body)
       const answer = await call({ op: 'fetch', url: String(url), method, headers, body: plain })
       return { ...answer, ok: answer.status >= 200 && answer.status < 300, text: async () => answer.body, json: async () => JSON.parse(answer.body) }
     },
-    log: (...parts) => { logs.push(parts.map((part) => (typeof part === 'string' ? part : text(part))).join(' ')) },
+    log: (...parts) => { notify(parts.map((part) => (typeof part === 'string' ? part : text(part))).join(' ')) },
+    progress: (progress, total, message) => { notify({ progress, total, message }) },
+    sample: (given) => call({ op: 'sample', params: { maxTokens: 1000, ...(typeof given === 'string' ? { messages: said(given) } : given) } }),
+    elicit: (message, requestedSchema) => call({ op: 'elicit', params: { message, requestedSchema } }),
   }
   let answered
   globalThis.console = { log: ctx.log, info: ctx.log, warn: ctx.log, error: ctx.log, debug: ctx.log }
@@ -56,7 +61,31 @@ export const guestSource = `(agent, envText, stateText) => {
     const named = content !== null && typeof content === 'object' && typeof content.tool === 'string'
     return named ? agent.tools?.[content.tool]?.run : undefined
   }
+  const variablesOf = (template, path) => {
+    const wanted = template.split('/'), given = path.split('/'), variables = {}
+    const fits = (part, position) => {
+      if (!part.startsWith('{')) return part === given[position]
+      variables[part.slice(1, -1)] = decodeURIComponent(given[position])
+      return true
+    }
+    return wanted.length === given.length && wanted.every(fits) ? variables : null
+  }
+  const mcp = {
+    prompt: async ({ name, given }) => {
+      const made = await agent.prompts[name].get(given, ctx)
+      return typeof made === 'string' ? said(made) : made
+    },
+    read: async ({ path }) => {
+      for (const [template, resource] of Object.entries(agent.resources ?? {})) {
+        const variables = variablesOf(template, path)
+        if (variables !== null) return { mimeType: resource.mimeType, value: await resource.read(variables, ctx) }
+      }
+      return {}
+    },
+    complete: ({ list, name, argument }) => agent[list]?.[name]?.complete?.[argument.name]?.(argument.value, ctx) ?? [],
+  }
   const handle = () => {
+    if (message.caller !== undefined && message.content?.mcp !== undefined) return mcp[message.content.mcp](message.content)
     const run = tool()
     if (run !== undefined) return run(message.content.arguments ?? {}, ctx)
     return agent.default(message, ctx)
@@ -64,22 +93,19 @@ export const guestSource = `(agent, envText, stateText) => {
   const describe = (error) => error instanceof Error ? error.name + ': ' + error.message + '\\n' + (error.stack ?? '') : String(error)
   const finish = (value) => {
     if (message.ask && !answered) ctx.reply(value)
-    settled = { done: true, state: [...changes], sends, logs }
+    settled = { kind: 'done', state: [...changes], sends, notices }
   }
   const take = () => {
     if (settled !== undefined) {
       if (settled.error !== undefined) throw new Error(settled.error)
       return JSON.stringify(settled)
     }
-    const taken = calls
-    calls = []
-    return JSON.stringify({ done: false, calls: taken })
+    return JSON.stringify({ kind: 'waiting', calls: calls.splice(0), notices: notices.splice(0) })
   }
-  const begin = (input) => {
-    const given = JSON.parse(input)
-    message = given.message
-    random = given.seed
-    changes = new Map(); sends = []; logs = []; calls = []; settled = undefined; answered = false
+  const begin = (messageText, seed) => {
+    message = JSON.parse(messageText)
+    random = seed
+    changes = new Map(); sends = []; notices = []; calls = []; settled = undefined; answered = false
     // Questions are counted in each turn, so that a turn that runs again finds its answers.
     nextCall = 0; waiting = new Map()
     const value = handle()
@@ -97,6 +123,17 @@ export const guestSource = `(agent, envText, stateText) => {
     if (error === undefined) resolve(value)
     else reject(new Error(error))
   }
-  const describeTools = () => JSON.stringify(Object.entries(agent.tools ?? {}).map(([name, { description, inputSchema }]) => ({ name, description, inputSchema })))
-  return { begin, answer, take, describeTools, hasHandler: () => typeof agent.default === 'function' }
+  const listOf = (offered, needs, more) => Object.entries(offered ?? {}).map(([name, offer]) => {
+    if (needs !== null && typeof offer[needs] !== 'function') throw new Error(name + ' has no function ' + needs)
+    return { name, description: offer.description, ...more(offer) }
+  })
+  const offers = () => {
+    if (typeof agent.default !== 'function') throw new Error('it has no "export default (message, ctx) => …"')
+    return JSON.stringify({
+      tools: listOf(agent.tools, null, ({ inputSchema }) => ({ inputSchema })),
+      prompts: listOf(agent.prompts, 'get', (prompt) => ({ arguments: listOf(prompt.arguments, null, ({ required }) => ({ required: required === true })) })),
+      resources: listOf(agent.resources, 'read', ({ mimeType }) => ({ mimeType })),
+    })
+  }
+  return { begin, answer, take, offers }
 }`

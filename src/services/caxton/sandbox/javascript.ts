@@ -1,11 +1,7 @@
-import { newQuickJSWASMModuleFromVariant } from 'quickjs-emscripten-core'
-import type {
-  QuickJSContext,
-  QuickJSHandle,
-  QuickJSRuntime,
-  QuickJSWASMModule,
-} from 'quickjs-emscripten-core'
-import type { Tool } from '../state/types.js'
+import type { QuickJSContext, QuickJSHandle, QuickJSRuntime } from 'quickjs-emscripten-core'
+import { hashOf } from '../base/hash.js'
+import type { Offers } from '../state/types.js'
+import type { Engine } from './engine.js'
 import { guestSource } from './guest.js'
 import type { Progress, Sandbox, SandboxPlan, TurnInput } from './protocol.js'
 
@@ -19,13 +15,20 @@ export class JavaScriptSandbox implements Sandbox {
   readonly #guest: QuickJSHandle
   readonly #begin: QuickJSHandle
   readonly #take: QuickJSHandle
+  readonly #release: () => void
+  #at = 0
   #computedMs = 0
   #deadline = 0
 
-  constructor(engine: QuickJSWASMModule, plan: SandboxPlan) {
+  constructor({ quickJs, memory }: Engine, plan: SandboxPlan) {
+    const { memoryBytes } = plan.limits
+    memory.grantedBytes += memoryBytes
+    this.#release = () => {
+      memory.grantedBytes -= memoryBytes
+    }
     this.#turnMs = plan.limits.turnMs
-    this.#runtime = engine.newRuntime({
-      memoryLimitBytes: plan.limits.memoryBytes,
+    this.#runtime = quickJs.newRuntime({
+      memoryLimitBytes: memoryBytes,
       maxStackSizeBytes: stackBytes,
       interruptHandler: () => performance.now() > this.#deadline,
     })
@@ -35,21 +38,21 @@ export class JavaScriptSandbox implements Sandbox {
     this.#take = this.#vm.getProp(this.#guest, 'take')
   }
 
-  /** Loads the engine once for agents that trust each other; they share its memory, not their objects. */
-  static engine(): Promise<QuickJSWASMModule> {
-    return newQuickJSWASMModuleFromVariant(import('@jitl/quickjs-wasmfile-release-sync'))
-  }
-
-  begin({ message, at, seed }: TurnInput): Progress {
+  begin({ message, text, at }: TurnInput): Progress {
     this.#computedMs = 0
+    this.#at = at
     return this.#atTime(at, () => {
-      const text = this.#call(this.#begin, this.#vm.newString(JSON.stringify({ message, seed })))
-      return text === '' ? this.#runJobs() : (JSON.parse(text) as Progress)
+      const result = this.#call(
+        this.#begin,
+        this.#vm.newString(text),
+        this.#vm.newNumber(hashOf(message.message_id)),
+      )
+      return result === '' ? this.#runJobs() : (JSON.parse(result) as Progress)
     })
   }
 
   answer(call: number, answer: string): Progress {
-    return this.#atTime(Date.now(), () => {
+    return this.#atTime(this.#at, () => {
       const resume = this.#vm.getProp(this.#guest, 'answer')
       try {
         this.#call(resume, this.#vm.newNumber(call), this.#vm.newString(answer))
@@ -60,21 +63,11 @@ export class JavaScriptSandbox implements Sandbox {
     })
   }
 
-  /** The tools that the agent exports; refuses a file without a handler. */
-  describe(): Tool[] {
-    const vm = this.#vm
-    const hasHandler = vm.getProp(this.#guest, 'hasHandler')
-    const describeTools = vm.getProp(this.#guest, 'describeTools')
-    try {
-      const found = vm.unwrapResult(vm.callFunction(hasHandler, vm.undefined))
-      const handles = vm.dump(found) as boolean
-      found.dispose()
-      if (!handles) throw new Error('it has no `export default (message, ctx) => …`')
-      return JSON.parse(this.#call(describeTools)) as Tool[]
-    } finally {
-      hasHandler.dispose()
-      describeTools.dispose()
-    }
+  /** What the agent exports for MCP clients; refuses a file without a handler. */
+  offers(): Offers {
+    return JSON.parse(
+      this.#vm.getProp(this.#guest, 'offers').consume((offers) => this.#call(offers)),
+    ) as Offers
   }
 
   memoryBytes(): number {
@@ -85,6 +78,7 @@ export class JavaScriptSandbox implements Sandbox {
   }
 
   dispose(): void {
+    this.#release()
     for (const handle of [this.#begin, this.#take, this.#guest]) handle.dispose()
     this.#vm.dispose()
     this.#runtime.dispose()

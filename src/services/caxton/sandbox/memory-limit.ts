@@ -20,11 +20,13 @@ export function limitMemory(code: Buffer, memoryBytes: number): Buffer {
 
 /** A section with one memory: a flag whether it has a maximum, then its first and its most pages. */
 function limited(content: Buffer, pagesMax: number): Buffer {
+  if (content[0] !== 1 || (content[1] ?? 0) > 1)
+    throw new Error('it must have one memory, of 32 bits and not shared')
   const [initial, afterInitial] = readNumber(content, 2)
   const [declared] = content[1] === 1 ? readNumber(content, afterInitial) : [pagesMax]
   if (initial > pagesMax) {
     throw new Error(
-      `it wants ${initial * pageBytes} bytes of memory and may have ${pagesMax * pageBytes}`,
+      `it wants ${initial * pageBytes} bytes of memory and may have ${pagesMax * pageBytes}; raise --memory`,
     )
   }
   const body = [1, 1, ...writeNumber(initial), ...writeNumber(Math.min(declared, pagesMax))]

@@ -1,7 +1,8 @@
-import { ConsoleStdout, File, OpenFile, WASI } from '@bjorn3/browser_wasi_shim'
+import { File, OpenFile } from '@bjorn3/browser_wasi_shim'
 import type { StateChange } from '../state/commands.js'
 import type { Message } from '../state/types.js'
 import type { Progress, Sandbox, SandboxPlan, Sent, TurnInput } from './protocol.js'
+import { System } from './wasi.js'
 
 interface ModuleExports {
   readonly memory: WebAssembly.Memory
@@ -11,31 +12,32 @@ interface ModuleExports {
   readonly malloc?: (bytes: number) => number
   readonly dealloc?: (pointer: number, bytes: number) => void
   readonly free?: (pointer: number) => void
-  readonly _initialize?: () => void
+  readonly _start?: () => void
   readonly agent_init?: () => number
 }
 
-const decoder = new TextDecoder()
-const encoder = new TextEncoder()
 const timerKey = 'caxton.timer'
 
 /** A WebAssembly module with the calls of ABI v1: `handle_message(pointer, bytes)` gets the message as JSON and answers 0 for done.
  *  What it needs from outside are the functions below, and WASI preview 1 with nothing behind it but clock and chance. */
 export class ModuleSandbox implements Sandbox {
   readonly #exports: ModuleExports
+  readonly #system: System
   readonly #state: Map<string, string>
   #changes = new Map<string, string | null>()
   #sends: Sent[] = []
-  #logs: string[] = []
+  #memory = Buffer.alloc(0)
   #message: Message | null = null
 
   constructor(module: WebAssembly.Module, plan: SandboxPlan) {
     this.#state = new Map(plan.state)
-    const output = ConsoleStdout.lineBuffered((line) => this.#logs.push(line))
-    const env = Object.entries(plan.env).map(([name, value]) => `${name}=${value}`)
-    const wasi = new WASI([plan.name], env, [new OpenFile(new File([])), output, output])
+    this.#system = new System(plan, [], ({ logOutput }) => [
+      new OpenFile(new File([], { readonly: true })),
+      logOutput,
+      logOutput,
+    ])
     const instance = new WebAssembly.Instance(module, {
-      wasi_snapshot_preview1: wasi.wasiImport,
+      wasi_snapshot_preview1: this.#system.imports,
       caxton: this.#hostCalls(),
       env: {
         abort: () => {
@@ -44,22 +46,27 @@ export class ModuleSandbox implements Sandbox {
       },
     })
     this.#exports = instance.exports as unknown as ModuleExports
-    if (this.#exports._initialize !== undefined) wasi.initialize(instance as never)
+    if ((this.#exports.alloc ?? this.#exports.malloc) === undefined)
+      throw new Error('it exports neither alloc nor malloc')
+    // A module that was linked as a program sets up its runtime in `_start`.
+    if (this.#exports._start === undefined) this.#system.wasi.initialize(instance as never)
+    else this.#system.wasi.start(instance as never)
     this.#exports.agent_init?.()
   }
 
-  begin({ message }: TurnInput): Progress {
+  begin(input: TurnInput): Progress {
+    const { message, text } = input
     this.#changes = new Map()
     this.#sends = []
-    this.#logs = []
+    this.#system.begin(input)
     this.#message = message
     const timer = timerOf(message)
     if (timer !== null && this.#exports.handle_timer !== undefined)
       this.#exports.handle_timer(timer)
-    else this.#handle(message)
+    else this.#handle(text)
     this.#answerAsker(message)
     const state: StateChange[] = [...this.#changes]
-    return { done: true, state, sends: this.#sends, logs: this.#logs }
+    return { kind: 'done', state, sends: this.#sends, notices: this.#system.takeLog() }
   }
 
   answer(): Progress {
@@ -74,15 +81,17 @@ export class ModuleSandbox implements Sandbox {
     this.#state.clear()
   }
 
-  #handle(message: Message): void {
+  #handle(text: string): void {
     const { alloc, malloc, dealloc, free, handle_message: handle } = this.#exports
-    const bytes = encoder.encode(JSON.stringify(message))
-    const pointer = (alloc ?? malloc)?.(bytes.length) ?? 0
-    this.#view(pointer, bytes.length).set(bytes)
-    const code = handle(pointer, bytes.length)
+    const bytes = Buffer.byteLength(text)
+    const pointer = (alloc ?? malloc)?.(bytes) ?? 0
+    if (pointer === 0) throw new Error(`it has no memory for a message of ${bytes} bytes`)
+    this.#memoryFor(pointer, bytes).write(text, pointer)
+    const code = handle(pointer, bytes)
     if (dealloc === undefined) free?.(pointer)
-    else dealloc(pointer, bytes.length)
-    if (code !== 0) throw new Error(`handle_message answered ${code}`)
+    else dealloc(pointer, bytes)
+    if (code !== 0)
+      throw new Error([`handle_message answered ${code}`, ...this.#system.takeLog()].join('\n'))
   }
 
   /** Who asks gets an answer, also from a module that sent none. */
@@ -98,22 +107,23 @@ export class ModuleSandbox implements Sandbox {
       load_data: (key = 0, keyBytes = 0, out = 0, capacity = 0) => {
         const value = this.#state.get(this.#text(key, keyBytes))
         if (value === undefined) return -1
-        const found = Buffer.from(value, 'latin1')
-        if (found.length <= capacity) this.#view(out, found.length).set(found)
-        return found.length
+        if (value.length <= capacity) this.#memoryFor(out, value.length).write(value, out, 'latin1')
+        return value.length
       },
       store_data: (key = 0, keyBytes = 0, value = 0, valueBytes = 0) => {
         const name = this.#text(key, keyBytes)
-        const text = Buffer.from(this.#view(value, valueBytes)).toString('latin1')
+        const text = this.#text(value, valueBytes, 'latin1')
         this.#state.set(name, text)
         this.#changes.set(name, text)
         return 0
       },
       set_timer: (afterMs = 0, id = 0) => {
+        this.#system.spend(0)
         this.#sends.push({ to: this.#receiver(), content: { [timerKey]: id }, afterMs })
         return 0
       },
-      log: (pointer = 0, bytes = 0) => this.#logs.push(this.#text(pointer, bytes)),
+      log: (pointer = 0, bytes = 0) =>
+        this.#system.logOutput.fd_write(Buffer.from(`${this.#text(pointer, bytes)}\n`)).ret,
     }
   }
 
@@ -125,8 +135,8 @@ export class ModuleSandbox implements Sandbox {
     this.#sends.push({
       to,
       content: sent.content ?? null,
-      ...(sent.performative === undefined ? {} : { performative: sent.performative }),
-      ...(inReplyTo === undefined ? {} : { inReplyTo }),
+      performative: sent.performative,
+      inReplyTo,
     })
     return 0
   }
@@ -139,12 +149,16 @@ export class ModuleSandbox implements Sandbox {
     return this.#message?.receiver ?? ''
   }
 
-  #text(pointer: number, bytes: number): string {
-    return decoder.decode(this.#view(pointer, bytes).slice())
+  #text(pointer: number, bytes: number, encoding: BufferEncoding = 'utf8'): string {
+    this.#system.spend(bytes)
+    return this.#memoryFor(pointer, bytes).toString(encoding, pointer, pointer + bytes)
   }
 
-  #view(pointer: number, bytes: number): Uint8Array {
-    return new Uint8Array(this.#exports.memory.buffer, pointer >>> 0, bytes >>> 0)
+  #memoryFor(pointer: number, bytes: number): Buffer {
+    // A view becomes empty when its memory grows.
+    if (this.#memory.length === 0) this.#memory = Buffer.from(this.#exports.memory.buffer)
+    if (pointer >= 0 && bytes >= 0 && pointer + bytes <= this.#memory.length) return this.#memory
+    throw new Error(`it named ${bytes} bytes at ${pointer}, outside its memory`)
   }
 }
 

@@ -1,162 +1,185 @@
 import { Worker } from 'node:worker_threads'
-import type { Tool } from '../state/types.js'
-import { sharedClockMs, watchSlots } from './protocol.js'
-import type { FromWorker, Progress, SandboxPlan, ToWorker, TurnInput } from './protocol.js'
-
-/** What became of a turn in its sandbox. `lost`: a neighbour brought the worker down; the turn may run again. */
-export type Ran =
-  | { readonly kind: 'progress'; readonly progress: Progress; readonly tookMs: number }
-  | { readonly kind: 'failed'; readonly error: string; readonly tookMs: number }
-  | { readonly kind: 'lost' }
-
-interface Described {
-  readonly kind: 'described'
-  readonly tools: readonly Tool[]
-}
-
-interface Pending {
-  readonly agent: string
-  readonly turnMs: number
-  readonly resolve: (outcome: Ran | Described) => void
-}
+import type { Message, Offers } from '../state/types.js'
+import { watchSlots } from './protocol.js'
+import type { FromWorker, Outcome, Ran, SandboxPlan, Task } from './protocol.js'
 
 interface Member {
   readonly worker: Worker
   readonly watch: Int32Array
-  readonly agents: Set<string>
-  readonly pending: Map<number, Pending>
-  outbox: ToWorker[]
+  readonly pending: Map<
+    number,
+    { readonly turnMs: number; readonly resolve: (outcome: Outcome) => void }
+  >
+  /** The number of its sandboxes, by app. */
+  readonly apps: Map<string, number>
+  /** The turn that the watchdog saw last, and since when. */
+  seen: { readonly task: number; readonly position: number; readonly since: number }
+}
+
+/** Where a sandbox is. */
+interface Home {
+  readonly member: Member
+  readonly agent: string
+  readonly app: string
+  readonly turnMs: number
+  turns: number
+  memoryBytes: number
+  /** Infinity during a turn. */
+  idleSince: number
+}
+
+interface Batch {
+  readonly messages: readonly Message[]
+  readonly at: number
+  /** Present when the sandbox is to be made first. */
+  readonly plan: SandboxPlan | null
 }
 
 /** How long after its limit a turn is ended from outside. The engine of JavaScript ends its own loops before that. */
 const graceMs = 500
 const watchEveryMs = 100
+const turnsPerSandboxMax = 1_000
+const idleMsMax = 60_000
 
 /** Worker threads that run the turns of a node's agents. An agent stays on one worker, and so do those of its app. A turn that
  *  computes for too long takes its worker with it; the neighbours start again on another one. */
 export class WorkerPool {
   readonly #sizeMax: number
-  readonly #members: Member[] = []
-  readonly #homes = new Map<string, Member>()
-  readonly #memoryBytes = new Map<string, number>()
-  readonly #watchdog: NodeJS.Timeout
-  #turns = 0
-  readonly #profiles: ((profile: string) => void)[] = []
+  readonly #members = new Set<Member>()
+  readonly #homes = new Map<string, Home>()
+  /** How many turns of a sandbox had run well when the next one took their results down with the worker. */
+  readonly #harmless = new Map<string, number>()
+  readonly #timers = [
+    setInterval(() => this.#endLoops(), watchEveryMs).unref(),
+    setInterval(() => this.#dropIdle(), idleMsMax / 10).unref(),
+  ]
+  #tasks = 0
 
   constructor(sizeMax: number) {
     this.#sizeMax = sizeMax
-    this.#watchdog = setInterval(() => this.#endLoops(), watchEveryMs).unref()
   }
 
-  /** Whether the agent's sandbox is there, so that `begin` needs no plan. */
-  has(agent: string): boolean {
-    return this.#homes.has(agent)
+  /** Whether the sandbox is there, so that `run` needs no plan. */
+  has(sandbox: string): boolean {
+    return this.#homes.has(sandbox)
   }
 
-  /** Memory of an agent's sandbox, as it was last measured. */
-  memoryBytes(agent: string): number {
-    return this.has(agent) ? (this.#memoryBytes.get(agent) ?? 0) : 0
+  /** Memory of all sandboxes, as it was last measured. */
+  memoryBytes(): number {
+    return [...this.#homes.values()].reduce((sum, home) => sum + home.memoryBytes, 0)
   }
 
-  /** Begins a turn. @param plan present when the sandbox is to be made first. */
-  begin(agent: string, input: TurnInput, plan: SandboxPlan | null, turnMs: number): Promise<Ran> {
-    const home = plan === null ? this.#homes.get(agent) : this.#settle(plan)
-    if (home === undefined) return Promise.resolve({ kind: 'lost' })
-    return this.#ask(home, { agent, turnMs }, (turn) => ({ op: 'turn', turn, agent, input, plan }))
+  /** Runs turns one after the other.
+   *  @returns what came of the first few; only the last may have failed or wait. The others had no effect and may be given again. */
+  async run(sandbox: string, { messages, at, plan }: Batch): Promise<Ran[]> {
+    if (plan !== null) this.#settle(sandbox, plan)
+    const texts = messages
+      .slice(0, this.#harmless.get(sandbox))
+      .map((message) => JSON.stringify(message))
+    this.#harmless.delete(sandbox)
+    return this.#proceed({ op: 'turns', sandbox, messages: texts, at, plan })
   }
 
-  /** Goes on with a turn that waited for an answer. */
-  answer(agent: string, call: number, answer: string, turnMs: number): Promise<Ran> {
-    const home = this.#homes.get(agent)
-    if (home === undefined) return Promise.resolve({ kind: 'lost' })
-    return this.#ask(home, { agent, turnMs }, (turn) => ({
-      op: 'answer',
-      turn,
-      agent,
-      call,
-      answer,
-    }))
+  /** Goes on with a turn that waited for an answer. @returns null when its sandbox is gone. */
+  async answer(sandbox: string, call: number, answer: string): Promise<Ran | null> {
+    const [ran] = await this.#proceed({ op: 'answer', sandbox, call, answer })
+    return ran ?? null
   }
 
-  /** The tools of a script that no agent runs yet, or why it does not load. */
-  async describe(plan: SandboxPlan): Promise<Tool[] | string> {
-    const about = { agent: `new:${plan.name}`, turnMs: plan.limits.turnMs }
-    const ran = await this.#ask<Ran | Described>(this.#emptiest(), about, (turn) => ({
-      op: 'describe',
-      turn,
-      plan,
-    }))
-    if (ran.kind === 'described') return [...ran.tools]
-    return ran.kind === 'failed' ? ran.error : 'its worker was lost; try again'
+  /** What an agent offers that does not run yet, or why it does not load. */
+  async describe(plan: SandboxPlan): Promise<Offers | string> {
+    const { offers, failure } = await this.#ask(
+      this.#memberFor(plan.app),
+      { op: 'describe', plan },
+      plan.limits.turnMs,
+    )
+    return offers ?? failure?.error ?? 'its worker was lost; try again'
   }
 
-  /** Lets go of an agent's sandbox. */
-  drop(agent: string): void {
-    const home = this.#homes.get(agent)
+  drop(sandbox: string): void {
+    const home = this.#homes.get(sandbox)
     if (home === undefined) return
-    this.#homes.delete(agent)
-    home.agents.delete(agent)
-    this.#post(home, { op: 'drop', agent })
+    this.#homes.delete(sandbox)
+    const { apps, worker } = home.member
+    const left = (apps.get(home.app) ?? 1) - 1
+    if (left === 0) apps.delete(home.app)
+    else apps.set(home.app, left)
+    worker.postMessage({ op: 'drop', sandbox })
   }
 
-  /** Ends all workers at once, whatever they do. */
+  /** Ends all workers at once, whatever they do. No turn is to blame. */
   async endAll(): Promise<void> {
-    await Promise.all([...this.#members].map((member) => this.#end(member)))
+    const members = [...this.#members]
+    for (const member of members) this.#lose(member, null)
+    await Promise.all(members.map(({ worker }) => worker.terminate()))
   }
 
   /** Samples the worker of an agent. @returns a profile that browsers' tools read, as JSON. */
-  profile(agent: string, durationMs: number): Promise<string | null> {
-    const home = this.#homes.get(agent)
-    if (home === undefined) return Promise.resolve(null)
-    return new Promise((resolve) => {
-      this.#profiles.push(resolve)
-      this.#post(home, { op: 'profile', durationMs })
-    })
+  async profile(agent: string, durationMs: number): Promise<string | null> {
+    const home = [...this.#homes.values()].find((each) => each.agent === agent)
+    if (home === undefined) return null
+    return (await this.#ask(home.member, { op: 'profile', durationMs }, Infinity)).profile ?? null
   }
 
   async close(): Promise<void> {
-    clearInterval(this.#watchdog)
+    for (const timer of this.#timers) clearInterval(timer)
     await this.endAll()
   }
 
-  #ask<Outcome extends Ran | Described = Ran>(
-    home: Member,
-    { agent, turnMs }: { agent: string; turnMs: number },
-    request: (turn: number) => ToWorker,
-  ): Promise<Outcome> {
-    this.#turns = (this.#turns % 1_000_000_000) + 1
-    const turn = this.#turns
+  async #proceed(task: Extract<Task, { sandbox: string }>): Promise<Ran[]> {
+    const home = this.#homes.get(task.sandbox)
+    if (home === undefined) return []
+    home.idleSince = Infinity
+    const since = performance.now()
+    const {
+      results = '[]',
+      memoryBytes = 0,
+      failure,
+    } = await this.#ask(home.member, task, home.turnMs)
+    const ran = JSON.parse(results) as Ran[]
+    if (failure?.position === 0)
+      ran.push({ kind: 'failed', error: failure.error, tookMs: performance.now() - since })
+    else if (failure !== undefined) this.#harmless.set(task.sandbox, failure.position)
+    home.memoryBytes = memoryBytes
+    home.turns += ran.length
+    const last = ran.at(-1)?.kind
+    if (last === 'waiting') return ran
+    home.idleSince = performance.now()
+    if (last !== 'done' || home.turns >= turnsPerSandboxMax) this.drop(task.sandbox)
+    return ran
+  }
+
+  #ask({ worker, pending }: Member, task: Task, turnMs: number): Promise<Outcome> {
+    this.#tasks = (this.#tasks % 1_000_000_000) + 1
+    const id = this.#tasks
     return new Promise((resolve) => {
-      // A worker answers a request in the request's own way.
-      home.pending.set(turn, { agent, turnMs, resolve: resolve as Pending['resolve'] })
-      this.#post(home, request(turn))
+      pending.set(id, { turnMs, resolve })
+      worker.postMessage({ id, ...task })
     })
   }
 
-  /** What one turn of the event loop asks travels as one message. */
-  #post(member: Member, request: ToWorker): void {
-    member.outbox.push(request)
-    if (member.outbox.length > 1) return
-    queueMicrotask(() => {
-      member.worker.postMessage(member.outbox)
-      member.outbox = []
+  #settle(sandbox: string, { name: agent, app, limits: { turnMs } }: SandboxPlan): void {
+    this.drop(sandbox)
+    const member = this.#memberFor(app)
+    member.apps.set(app, (member.apps.get(app) ?? 0) + 1)
+    this.#homes.set(sandbox, {
+      member,
+      agent,
+      app,
+      turnMs,
+      turns: 0,
+      memoryBytes: 0,
+      idleSince: Infinity,
     })
   }
 
-  /** Beside its app's other agents, else on the worker with the fewest. */
-  #settle({ name, app }: SandboxPlan): Member {
-    const known = this.#homes.get(name) ?? this.#homes.get(`app:${app}`)
-    const home = known ?? this.#emptiest()
-    this.#homes.set(name, home)
-    this.#homes.set(`app:${app}`, home)
-    home.agents.add(name)
-    return home
-  }
-
-  #emptiest(): Member {
-    if (this.#members.length < this.#sizeMax) return this.#start()
-    const [least] = [...this.#members].sort((left, right) => left.agents.size - right.agents.size)
-    return least ?? this.#start()
+  /** Beside the app's other agents, else the worker with the fewest apps. */
+  #memberFor(app: string): Member {
+    const members = [...this.#members].sort((left, right) => left.apps.size - right.apps.size)
+    const fitting =
+      members.find(({ apps }) => apps.has(app)) ??
+      members.find(({ apps }) => apps.size === 0 || members.length >= this.#sizeMax)
+    return fitting ?? this.#start()
   }
 
   #start(): Member {
@@ -165,73 +188,52 @@ export class WorkerPool {
     const member: Member = {
       worker,
       watch: new Int32Array(watch),
-      agents: new Set(),
       pending: new Map(),
-      outbox: [],
+      apps: new Map(),
+      seen: { task: 0, position: 0, since: 0 },
     }
-    worker.on('message', (answers: readonly FromWorker[]) => {
-      for (const answer of answers) this.#hear(member, answer)
+    worker.on('message', (outcome: FromWorker) => {
+      member.pending.get(outcome.id)?.resolve(outcome)
+      member.pending.delete(outcome.id)
     })
     // A worker that ends by itself, for example out of memory, is the fault of the turn that ran.
     worker.on('error', (error) => this.#lose(member, error.message))
     worker.on('exit', () => this.#lose(member, 'its worker ended'))
-    this.#members.push(member)
+    this.#members.add(member)
     return member
   }
 
-  #hear(member: Member, answer: FromWorker): void {
-    if ('profile' in answer) {
-      this.#profiles.shift()?.(answer.profile)
-      return
-    }
-    const pending = member.pending.get(answer.turn)
-    member.pending.delete(answer.turn)
-    if (pending === undefined) return
-    if ('lost' in answer) {
-      pending.resolve({ kind: 'lost' })
-      return
-    }
-    if ('error' in answer) {
-      this.drop(pending.agent)
-      pending.resolve({ kind: 'failed', error: answer.error, tookMs: answer.tookMs })
-      return
-    }
-    if ('tools' in answer) {
-      pending.resolve({ kind: 'described', tools: answer.tools })
-      return
-    }
-    this.#memoryBytes.set(pending.agent, answer.memoryBytes)
-    pending.resolve({ kind: 'progress', progress: answer.progress, tookMs: answer.tookMs })
-  }
-
   #endLoops(): void {
-    const now = sharedClockMs()
-    for (const member of [...this.#members]) {
-      const pending = member.pending.get(Atomics.load(member.watch, watchSlots.turn))
-      if (pending === undefined) continue
-      const computesMs = now - Atomics.load(member.watch, watchSlots.sinceMs)
-      if (computesMs <= pending.turnMs + graceMs) continue
-      this.#lose(member, `it computed for more than ${pending.turnMs} ms`)
+    const now = performance.now()
+    for (const member of this.#members) {
+      const { task, position } = runningOn(member)
+      if (task !== member.seen.task || position !== member.seen.position)
+        member.seen = { task, position, since: now }
+      const turnMs = member.pending.get(task)?.turnMs ?? Infinity
+      if (now - member.seen.since <= turnMs + graceMs) continue
+      this.#lose(member, `it computed for more than ${turnMs} ms`)
       member.worker.terminate().catch(() => undefined)
     }
   }
 
-  async #end(member: Member): Promise<void> {
-    Atomics.store(member.watch, watchSlots.turn, 0)
-    this.#lose(member, 'its worker was ended')
-    await member.worker.terminate()
+  #dropIdle(): void {
+    const now = performance.now()
+    for (const [sandbox, { idleSince }] of this.#homes)
+      if (now - idleSince > idleMsMax) this.drop(sandbox)
   }
 
-  /** The turn that ran has failed, the others of this worker are lost. */
-  #lose(member: Member, error: string): void {
-    const position = this.#members.indexOf(member)
-    if (position < 0) return
-    this.#members.splice(position, 1)
-    for (const [name, home] of this.#homes) if (home === member) this.#homes.delete(name)
-    const guilty = Atomics.load(member.watch, watchSlots.turn)
-    for (const [turn, { resolve, turnMs }] of member.pending) {
-      resolve(turn === guilty ? { kind: 'failed', error, tookMs: turnMs } : { kind: 'lost' })
-    }
+  /** The turn that ran has failed with the error; nothing comes of the other tasks of this worker. */
+  #lose(member: Member, error: string | null): void {
+    if (!this.#members.delete(member)) return
+    for (const [name, home] of this.#homes) if (home.member === member) this.#homes.delete(name)
+    const { task, position } = runningOn(member)
+    for (const [id, { resolve }] of member.pending)
+      resolve(id === task && error !== null ? { failure: { error, position } } : {})
     member.pending.clear()
   }
 }
+
+const runningOn = ({ watch }: Member): { task: number; position: number } => ({
+  task: Atomics.load(watch, watchSlots.task),
+  position: Atomics.load(watch, watchSlots.position),
+})

@@ -1,5 +1,6 @@
-import { ConsoleStdout, File, OpenFile, PreopenDirectory, WASI } from '@bjorn3/browser_wasi_shim'
+import { File, OpenFile, PreopenDirectory } from '@bjorn3/browser_wasi_shim'
 import type { Progress, Sandbox, SandboxPlan, TurnInput } from './protocol.js'
+import { System } from './wasi.js'
 
 /** Any WASI program: it starts anew for each message, reads it on standard input or in `/message.json`, and what it prints is the
  *  answer. */
@@ -13,25 +14,26 @@ export class ProgramSandbox implements Sandbox {
     this.#plan = plan
   }
 
-  begin({ message }: TurnInput): Progress {
-    const logs: string[] = []
+  begin(input: TurnInput): Progress {
+    const { message, text } = input
     const printed: Uint8Array[] = []
-    const file = (): File => new File(new TextEncoder().encode(JSON.stringify(message)))
-    const env = Object.entries(this.#plan.env).map(([name, value]) => `${name}=${value}`)
-    const wasi = new WASI([this.#plan.name, '/message.json'], env, [
-      new OpenFile(file()),
-      new ConsoleStdout((bytes) => printed.push(bytes.slice())),
-      ConsoleStdout.lineBuffered((line) => logs.push(line)),
-      new PreopenDirectory('/', new Map([['message.json', file()]])),
+    const file = new File(new TextEncoder().encode(text), { readonly: true })
+    const system = new System(this.#plan, ['/message.json'], (own) => [
+      new OpenFile(file),
+      own.output((bytes) => printed.push(bytes)),
+      own.logOutput,
+      new PreopenDirectory('/', new Map([['message.json', file]])),
     ])
+    system.begin(input)
     const instance = new WebAssembly.Instance(this.#module, {
-      wasi_snapshot_preview1: wasi.wasiImport,
+      wasi_snapshot_preview1: system.imports,
     })
-    const code = wasi.start(instance as never)
+    const code = system.wasi.start(instance as never)
+    const logs = system.takeLog()
     this.#memoryBytes = (instance.exports.memory as WebAssembly.Memory).buffer.byteLength
     if (code !== 0) throw new Error(`it ended with ${code}: ${logs.join('\n')}`)
     const sends = this.#reply(message, Buffer.concat(printed).toString())
-    return { done: true, state: [], sends, logs }
+    return { kind: 'done', state: [], sends, notices: logs }
   }
 
   answer(): Progress {
@@ -46,7 +48,10 @@ export class ProgramSandbox implements Sandbox {
     this.#memoryBytes = 0
   }
 
-  #reply(message: TurnInput['message'], text: string): Extract<Progress, { done: true }>['sends'] {
+  #reply(
+    message: TurnInput['message'],
+    text: string,
+  ): Extract<Progress, { kind: 'done' }>['sends'] {
     if (message.ask !== true && text === '') return []
     return [{ to: message.sender, content: parsed(text), inReplyTo: message.message_id }]
   }

@@ -1,5 +1,5 @@
 import type { StateChange } from '../state/commands.js'
-import type { AgentKind, Limits, Message, Performative, Tool } from '../state/types.js'
+import type { AgentKind, Limits, Message, Offers, Performative } from '../state/types.js'
 
 /** What a sandbox is made from. */
 export interface SandboxPlan {
@@ -16,15 +16,26 @@ export interface SandboxPlan {
 export interface Sent {
   readonly to: string
   readonly content: unknown
-  readonly performative?: Performative
+  readonly performative?: Performative | undefined
   readonly conversation?: string
-  readonly inReplyTo?: string
+  readonly inReplyTo?: string | undefined
   /** Handled so many ms later. */
   readonly afterMs?: number
 }
 
+/** For the model of the MCP client that called, or for its user. */
+export interface CallerQuestion {
+  readonly op: 'sample' | 'elicit'
+  readonly params: Record<string, unknown>
+}
+
+/** A line of the agent's log, or how far its turn has come. */
+export type Notice =
+  string | { readonly progress: number; readonly total?: number; readonly message?: string }
+
 /** What an agent waits for in the middle of a turn. */
 export type Call =
+  | (CallerQuestion & { readonly id: number })
   | { readonly id: number; readonly op: 'ask'; readonly to: string; readonly content: unknown }
   | {
       readonly id: number
@@ -38,18 +49,29 @@ export type Call =
 /** What came of a turn, or of a part of it. */
 export type Progress =
   | {
-      readonly done: true
+      readonly kind: 'done'
       readonly state: readonly StateChange[]
       readonly sends: readonly Sent[]
-      readonly logs: readonly string[]
+      readonly notices: readonly Notice[]
     }
-  | { readonly done: false; readonly calls: readonly Call[] }
+  | {
+      readonly kind: 'waiting'
+      readonly calls: readonly Call[]
+      readonly notices: readonly Notice[]
+    }
 
-/** What an agent is given: its message, and the clock and the chance of the whole turn, so that it can run again alike. */
+/** The same as the node hears of it. */
+export type Ran = (Progress | { readonly kind: 'failed'; readonly error: string }) & {
+  readonly tookMs: number
+}
+export type Ended = Exclude<Ran, { kind: 'waiting' }>
+
+/** What an agent is given: its message, and the clock of the whole turn, so that it can run again alike. */
 export interface TurnInput {
   readonly message: Message
   readonly at: number
-  readonly seed: number
+  /** The message as JSON. */
+  readonly text: string
 }
 
 /** One agent's code, ready to handle messages, in a worker thread. After anything throws it is not used again. */
@@ -62,48 +84,42 @@ export interface Sandbox {
   dispose(): void
 }
 
-/** From a node to its workers. */
-export type ToWorker =
+/** What a node asks of a worker. Messages and results travel as JSON text, which costs a third of cloning them. */
+export type Task =
   | {
-      readonly op: 'turn'
-      readonly turn: number
-      readonly agent: string
-      readonly input: TurnInput
-      /** Present when the worker has no sandbox of the agent. */
+      readonly op: 'turns'
+      readonly sandbox: string
+      readonly messages: readonly string[]
+      readonly at: number
+      /** Present when the sandbox is to be made first. */
       readonly plan: SandboxPlan | null
     }
   | {
       readonly op: 'answer'
-      readonly turn: number
-      readonly agent: string
+      readonly sandbox: string
       readonly call: number
       readonly answer: string
     }
-  /** Loads a script once, to see whether it does and which tools it has. */
-  | { readonly op: 'describe'; readonly turn: number; readonly plan: SandboxPlan }
-  | { readonly op: 'drop'; readonly agent: string }
+  /** Loads an agent once, to see whether it does and what it offers. */
+  | { readonly op: 'describe'; readonly plan: SandboxPlan }
   | { readonly op: 'profile'; readonly durationMs: number }
-  | { readonly op: 'collect' }
 
-/** From a worker to its node. */
-export type FromWorker =
-  | {
-      readonly turn: number
-      readonly progress: Progress
-      readonly tookMs: number
-      readonly memoryBytes: number
-    }
-  | { readonly turn: number; readonly error: string; readonly tookMs: number }
-  | { readonly turn: number; readonly tools: readonly Tool[]; readonly tookMs: number }
-  /** Another turn of the agent failed or is not over: this one was not begun. */
-  | { readonly turn: number; readonly lost: true }
-  | { readonly profile: string }
+export type ToWorker =
+  (Task & { readonly id: number }) | { readonly op: 'drop'; readonly sandbox: string }
 
-/** Shared between a worker and its node: which turn computes, and since when. A worker in an endless loop answers no message, but
- *  this can be read. */
-export const watchSlots = { turn: 0, sinceMs: 1, count: 2 } as const
-
-/** A clock that all threads of the process share, ms; wraps after 24 days. */
-export function sharedClockMs(): number {
-  return Math.floor(Number(process.hrtime.bigint() / 1_000_000n) % 2 ** 31)
+/** What came of a task; empty when nothing did. */
+export interface Outcome {
+  /** A list of `Ran`. */
+  readonly results?: string
+  readonly memoryBytes?: number
+  readonly offers?: Offers
+  readonly profile?: string
+  /** The task failed as a whole, in the turn at this position. */
+  readonly failure?: { readonly error: string; readonly position: number }
 }
+
+export type FromWorker = Outcome & { readonly id: number }
+
+/** Shared between a worker and its node: which task computes, and which of its turns. A worker in an endless loop answers no message,
+ *  but this can be read. */
+export const watchSlots = { task: 0, position: 1, count: 2 } as const

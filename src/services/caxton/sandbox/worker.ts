@@ -1,173 +1,159 @@
 // A worker thread: it holds the sandboxes of some agents and runs their turns one after the other.
 import { Session } from 'node:inspector/promises'
 import { parentPort, workerData } from 'node:worker_threads'
-import type { QuickJSWASMModule } from 'quickjs-emscripten-core'
+import type { Message } from '../state/types.js'
+import { loadEngine } from './engine.js'
+import type { Engine } from './engine.js'
+import { Inspection, checkOffers } from './inspection.js'
 import { JavaScriptSandbox } from './javascript.js'
 import { ModuleSandbox } from './module.js'
 import { ProgramSandbox } from './program.js'
-import { sharedClockMs, watchSlots } from './protocol.js'
-import type { FromWorker, Progress, Sandbox, SandboxPlan, ToWorker } from './protocol.js'
+import { watchSlots } from './protocol.js'
+import type { Outcome, Progress, Sandbox, SandboxPlan, Task, ToWorker } from './protocol.js'
+
+interface Held {
+  readonly sandbox: Sandbox
+  readonly inspection: Inspection
+  readonly app: string
+  steps: number
+  memoryBytes: number
+}
+
+/** After so long a batch gives back what it has, so that neighbours get their turn. */
+const sliceMs = 20
+const errorCharactersMax = 4_000
+const engineSweepMs = 10_000
 
 const port = parentPort
 if (port === null) throw new Error('this file runs in a worker thread')
 const watch = new Int32Array((workerData as { watch: SharedArrayBuffer }).watch)
-const sandboxes = new Map<string, Sandbox>()
-const engines = new Map<string, Promise<QuickJSWASMModule>>()
-/** Agents in the middle of a turn that waits for an answer. */
-const unfinished = new Set<string>()
-const modules = new WeakMap<Uint8Array, WebAssembly.Module>()
-let answers: FromWorker[] = []
-
-port.on('message', (requests: readonly ToWorker[]) => {
-  queue = queue.then(() => handleAll(requests))
-})
+const held = new Map<string, Held>()
+const engines = new Map<string, Engine>()
 let queue = Promise.resolve()
 
-async function handleAll(requests: readonly ToWorker[]): Promise<void> {
-  for (const request of requests) await handle(request)
-  if (answers.length > 0) port?.postMessage(answers)
-  answers = []
-}
+port.on('message', (request: ToWorker) => {
+  queue = queue.then(() => handle(request))
+})
+setInterval(() => {
+  for (const [app, { memory }] of engines) if (memory.grantedBytes === 0) engines.delete(app)
+}, engineSweepMs)
 
 async function handle(request: ToWorker): Promise<void> {
-  switch (request.op) {
-    case 'turn':
-    case 'answer':
-      await proceed(request)
-      return
-    case 'describe':
-      await describeOnce(request)
-      return
-    case 'drop':
-      drop(request.agent)
-      return
-    case 'collect':
-      ;(globalThis as { gc?: () => void }).gc?.()
-      return
-    case 'profile':
-      profile(request.durationMs).catch((error: unknown) => {
-        port?.postMessage([{ profile: JSON.stringify({ error: String(error) }) }])
-      })
+  if (request.op === 'drop') {
+    drop(request.sandbox)
+    return
   }
+  const answer = (outcome: Outcome): void => port?.postMessage({ id: request.id, ...outcome })
+  const fail = (error: unknown): void =>
+    answer({ failure: { error: describe(error), position: 0 } })
+  if (request.op === 'profile') profile(request.durationMs).then(answer, fail)
+  else await perform(request).then(answer, fail)
 }
 
-async function proceed(request: Extract<ToWorker, { op: 'turn' | 'answer' }>): Promise<void> {
-  const { turn, agent } = request
-  const start = performance.now()
+/** Whatever runs code of an agent is watched, its loading too. */
+async function perform(task: Exclude<Task, { op: 'profile' }> & { id: number }): Promise<Outcome> {
+  const since = performance.now()
+  const make = task.op === 'answer' || task.plan === null ? null : await prepare(task.plan)
+  Atomics.store(watch, watchSlots.position, 0)
+  Atomics.store(watch, watchSlots.task, task.id)
   try {
-    if (request.op === 'turn' && request.plan !== null) await load(request.plan)
-    const sandbox = sandboxes.get(agent)
-    if (sandbox === undefined || (request.op === 'turn' && unfinished.has(agent))) {
-      answers.push({ turn, lost: true })
-      return
-    }
-    const progress = watched(turn, () =>
-      request.op === 'turn'
-        ? sandbox.begin(request.input)
-        : sandbox.answer(request.call, request.answer),
-    )
-    if (progress.done) unfinished.delete(agent)
-    else unfinished.add(agent)
-    const tookMs = performance.now() - start
-    answers.push({ turn, progress, tookMs, memoryBytes: memoryOf(agent, sandbox, progress) })
+    const made = make?.()
+    if (task.op === 'describe') return offersOf(made as Held)
+    if (made !== undefined) held.set(task.sandbox, made)
+    const found = held.get(task.sandbox)
+    return found === undefined ? {} : runSteps(found, stepsOf(task, found.sandbox), since)
   } catch (error) {
-    drop(agent)
-    answers.push({ turn, error: describe(error), tookMs: performance.now() - start })
-  }
-}
-
-async function describeOnce({ turn, plan }: Extract<ToWorker, { op: 'describe' }>): Promise<void> {
-  const start = performance.now()
-  try {
-    const engine = await JavaScriptSandbox.engine()
-    const tools = watched(turn, () => {
-      const sandbox = new JavaScriptSandbox(engine, plan)
-      const found = sandbox.describe()
-      sandbox.dispose()
-      return found
-    })
-    answers.push({ turn, tools, tookMs: performance.now() - start })
-  } catch (error) {
-    answers.push({ turn, error: describe(error), tookMs: performance.now() - start })
-  }
-}
-
-/** Turns of each agent, and the memory of its sandbox when that was last measured. */
-const measured = new Map<string, { turns: number; bytes: number }>()
-
-/** Measured now and then: it costs more than a small turn. */
-function memoryOf(agent: string, sandbox: Sandbox, { done }: Progress): number {
-  const known = measured.get(agent) ?? { turns: 0, bytes: 0 }
-  measured.set(agent, known)
-  if (done) {
-    if (known.turns % 256 === 0) known.bytes = sandbox.memoryBytes()
-    known.turns += 1
-  }
-  return known.bytes
-}
-
-/** Lets the node see since when a turn computes. */
-function watched<Value>(turn: number, run: () => Value): Value {
-  Atomics.store(watch, watchSlots.sinceMs, sharedClockMs())
-  Atomics.store(watch, watchSlots.turn, turn)
-  try {
-    return run()
+    // What failed while it loaded may have left anything behind in its engine.
+    if (task.op !== 'answer' && task.plan !== null) engines.delete(task.plan.app)
+    throw error
   } finally {
-    Atomics.store(watch, watchSlots.turn, 0)
+    Atomics.store(watch, watchSlots.task, 0)
   }
 }
 
-async function load(plan: SandboxPlan): Promise<void> {
-  drop(plan.name)
-  sandboxes.set(plan.name, await makeSandbox(plan))
-}
-
-async function makeSandbox(plan: SandboxPlan): Promise<Sandbox> {
-  switch (plan.kind) {
-    case 'javascript': {
-      const engine = await engineOf(plan.app)
-      return new JavaScriptSandbox(engine, plan)
-    }
-    case 'module':
-      return new ModuleSandbox(compiled(plan.code), plan)
-    case 'program':
-      return new ProgramSandbox(compiled(plan.code), plan)
+async function prepare(plan: SandboxPlan): Promise<() => Held> {
+  const hold = (sandbox: Sandbox): Held => ({
+    sandbox,
+    inspection: new Inspection(plan),
+    app: plan.app,
+    steps: 0,
+    memoryBytes: 0,
+  })
+  if (plan.kind === 'javascript') {
+    const engine = engines.get(plan.app) ?? (await loadEngine())
+    engines.set(plan.app, engine)
+    return () => hold(new JavaScriptSandbox(engine, plan))
   }
+  const module = new WebAssembly.Module(plan.code as Uint8Array<ArrayBuffer>)
+  return () =>
+    hold(
+      plan.kind === 'module' ? new ModuleSandbox(module, plan) : new ProgramSandbox(module, plan),
+    )
 }
 
-function engineOf(app: string): Promise<QuickJSWASMModule> {
-  const engine = engines.get(app) ?? JavaScriptSandbox.engine()
-  engines.set(app, engine)
-  return engine
+function offersOf({ sandbox }: Held): Outcome {
+  const offers = checkOffers(
+    sandbox instanceof JavaScriptSandbox
+      ? sandbox.offers()
+      : { tools: [], prompts: [], resources: [] },
+  )
+  sandbox.dispose()
+  return { offers }
 }
 
-function compiled(code: Uint8Array): WebAssembly.Module {
-  const module = modules.get(code) ?? new WebAssembly.Module(code as Uint8Array<ArrayBuffer>)
-  modules.set(code, module)
-  return module
+function stepsOf(task: Extract<Task, { sandbox: string }>, sandbox: Sandbox): (() => Progress)[] {
+  if (task.op === 'answer') return [() => sandbox.answer(task.call, task.answer)]
+  return task.messages.map(
+    (text) => () => sandbox.begin({ message: JSON.parse(text) as Message, text, at: task.at }),
+  )
 }
 
-function drop(agent: string): void {
-  const sandbox = sandboxes.get(agent)
-  sandboxes.delete(agent)
-  unfinished.delete(agent)
-  measured.delete(agent)
+/** Ends behind the first turn that fails or waits for something. */
+function runSteps(found: Held, steps: readonly (() => Progress)[], since: number): Outcome {
+  const results: string[] = []
+  let start = since
+  for (const step of steps) {
+    Atomics.store(watch, watchSlots.position, results.length)
+    const { kind, text } = attempt(found, step)
+    const end = performance.now()
+    results.push(`${text.slice(0, -1)},"tookMs":${Math.round((end - start) * 1_000)}e-3}`)
+    start = end
+    if (kind !== 'done' || end - since > sliceMs) break
+  }
+  return { results: `[${results.join(',')}]`, memoryBytes: found.memoryBytes }
+}
+
+function attempt(found: Held, step: () => Progress): { kind: string; text: string } {
   try {
-    sandbox?.dispose()
+    const progress = step()
+    // Measured now and then: it costs more than a small turn.
+    if (found.steps % 256 === 0) found.memoryBytes = found.sandbox.memoryBytes()
+    found.steps += 1
+    return { text: found.inspection.pass(progress), kind: progress.kind }
+  } catch (error) {
+    return { kind: 'failed', text: JSON.stringify({ kind: 'failed', error: describe(error) }) }
+  }
+}
+
+function drop(name: string): void {
+  const found = held.get(name)
+  if (found === undefined) return
+  held.delete(name)
+  try {
+    found.sandbox.dispose()
   } catch {
-    // An engine that cannot let go of a runtime is in an unknown state: the next agents get new ones.
-    engines.clear()
+    // An engine that cannot let go of a runtime is in an unknown state: the next agents get a new one.
+    engines.delete(found.app)
   }
 }
 
 function describe(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
-  const { message, name } = error
-  return name === 'Error' || name === 'QuickJSUnwrapError' ? message : `${name}: ${message}`
+  const isPlain = error instanceof Error && ['Error', 'QuickJSUnwrapError'].includes(error.name)
+  return (isPlain ? error.message : String(error)).slice(0, errorCharactersMax)
 }
 
 /** Samples this thread; the turns go on meanwhile. */
-async function profile(durationMs: number): Promise<void> {
+async function profile(durationMs: number): Promise<Outcome> {
   const session = new Session()
   session.connect()
   await session.post('Profiler.enable')
@@ -175,5 +161,5 @@ async function profile(durationMs: number): Promise<void> {
   await new Promise((resolve) => setTimeout(resolve, durationMs))
   const { profile: samples } = await session.post('Profiler.stop')
   session.disconnect()
-  port?.postMessage([{ profile: JSON.stringify(samples) }])
+  return { profile: JSON.stringify(samples) }
 }

@@ -1,3 +1,4 @@
+import { hashOf } from '../base/hash.js'
 import type { Message, Refusal } from './types.js'
 
 /** An operator's brake on all agents. `half-open`: a growing share of the conversations is let through. */
@@ -35,17 +36,9 @@ export function refusalOf(
   { conversation_id: conversation }: Message,
   now: number,
 ): Refusal | null {
-  const place = placeOf(conversation)
+  if (!settings.has('breaker') && !settings.has('shed')) return null
+  const place = hashOf(conversation) % 100
   if (place >= admittedPercentage(breakerOf(settings), now)) return 'breaker-open'
   const shedding = sheddingOf(settings)
   return shedding !== null && now < shedding.until && place < shedding.percentage ? 'shed' : null
-}
-
-/** A number from 0 to 99 that stays the same for a conversation (FNV-1a). */
-function placeOf(text: string): number {
-  let hash = 0x811c9dc5
-  for (let position = 0; position < text.length; position += 1) {
-    hash = Math.imul(hash ^ text.charCodeAt(position), 0x01000193)
-  }
-  return (hash >>> 0) % 100
 }

@@ -63,6 +63,7 @@ export function admitTurn(
 ): { readonly position: number } | 'stale' | 'early' {
   if (turn.epoch !== agent.epoch || turn.sequence <= agent.sequence) return 'stale'
   if (turn.sequence > agent.sequence + 1) return 'early'
+  if (turn.run !== undefined && (turn.follows ?? turn.run) !== (agent.run ?? '')) return 'stale'
   const position = mailbox.findIndex(({ message }) => message.message_id === turn.message)
   return position < 0 || isOutOfOrder(mailbox, position) ? 'stale' : { position }
 }

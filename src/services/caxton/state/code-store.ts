@@ -6,6 +6,12 @@ interface Incoming {
   receivedBytes: number
 }
 
+/** Uploads that no deployment has used yet: complete ones, and the first bytes of the others in base64. */
+export interface Uploads {
+  readonly fresh: readonly string[]
+  readonly incoming: readonly { sha256: string; totalBytes: number; received: string }[]
+}
+
 /** The code of all agents, by its SHA-256. It is part of the replicated state, so a node that is up to date can run every agent
  *  and needs nobody to fetch a file from. */
 export class CodeStore {
@@ -57,6 +63,22 @@ export class CodeStore {
 
   parts(): { readonly sha256: string; readonly bytes: Buffer }[] {
     return [...this.#codes].map(([sha256, bytes]) => ({ sha256, bytes }))
+  }
+
+  /** A snapshot may fall between the parts of an upload. */
+  saveUploads(): Uploads {
+    const incoming = [...this.#incoming].map(([sha256, { bytes, receivedBytes }]) => ({
+      sha256,
+      totalBytes: bytes.length,
+      received: bytes.toString('base64', 0, receivedBytes),
+    }))
+    return { fresh: [...this.#fresh], incoming }
+  }
+
+  loadUploads({ fresh, incoming }: Uploads): void {
+    for (const sha256 of fresh) this.#fresh.add(sha256)
+    for (const { received, ...part } of incoming)
+      this.add({ ...part, offset: 0, bytes: Buffer.from(received, 'base64') })
   }
 
   clear(): void {

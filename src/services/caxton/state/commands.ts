@@ -11,6 +11,11 @@ export interface Turn {
   readonly epoch: number
   /** One more than the turns before it. */
   readonly sequence: number
+  /** Names a line of turns that were computed one upon the other. A node that starts over begins another run, so that none of its turns
+   *  is committed behind a predecessor of the right number that it was not computed upon. */
+  readonly run?: string
+  /** In the first turn of a run: the run of the turn before. */
+  readonly follows?: string | undefined
   /** The message that it handled. */
   readonly message: string
   readonly node: string
@@ -19,12 +24,14 @@ export interface Turn {
   readonly state: readonly StateChange[]
   readonly sends: readonly Message[]
   /** Present: the turn failed, changed nothing, and its message is tried again or becomes a dead letter. */
-  readonly error?: string
+  readonly error?: string | undefined
 }
 
 /** Everything that changes the replicated state. `at` is the proposer's clock. */
 export type Command =
   | { readonly kind: 'send'; readonly at: number; readonly messages: readonly Message[] }
+  /** Messages from an outbox. Their senders were told that they are accepted, so no limit refuses them. */
+  | { readonly kind: 'replay'; readonly at: number; readonly messages: readonly Message[] }
   | Turn
   /** What the world answered to an agent in the middle of a turn, kept until the turn is committed. */
   | {
@@ -98,7 +105,7 @@ export interface CodePart {
 const codeMark = 1
 const codeHeadBytes = 1 + 32 + 4 + 4
 
-/** Commands are JSON text; pieces of code begin with the byte 1 and are binary. */
+/** An entry is a command or a list of them, as JSON text; pieces of code begin with the byte 1 and are binary. */
 export function encodeCommand(command: Command): Buffer {
   return Buffer.from(JSON.stringify(command))
 }
@@ -112,9 +119,9 @@ export function encodeCode({ sha256, offset, totalBytes, bytes }: CodePart): Buf
   return Buffer.concat([head, bytes])
 }
 
-export function decodeCommand(payload: Uint8Array): Command | CodePart {
+export function decodeCommand(payload: Uint8Array): Command | Command[] | CodePart {
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength)
-  if (bytes[0] !== codeMark) return JSON.parse(bytes.toString()) as Command
+  if (bytes[0] !== codeMark) return JSON.parse(bytes.toString()) as Command | Command[]
   return {
     sha256: bytes.toString('hex', 1, 33),
     offset: bytes.readUInt32LE(33),
@@ -123,6 +130,8 @@ export function decodeCommand(payload: Uint8Array): Command | CodePart {
   }
 }
 
-export const encodeAnswer = (answer: Answer): Buffer => Buffer.from(JSON.stringify(answer))
-export const decodeAnswer = (bytes: Uint8Array): Answer =>
-  JSON.parse(Buffer.from(bytes).toString()) as Answer
+/** An entry is answered with a list: one answer for each of its commands. */
+export const encodeAnswers = (answers: readonly Answer[]): Buffer =>
+  Buffer.from(JSON.stringify(answers))
+export const decodeAnswers = (bytes: Uint8Array): Answer[] =>
+  JSON.parse(Buffer.from(bytes).toString()) as Answer[]

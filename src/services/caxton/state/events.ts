@@ -12,7 +12,7 @@ export type Happened =
       /** What the world answered in the turn, by the key of the question. */
       readonly answers: readonly (readonly [string, string])[]
     }
-  | { readonly kind: 'mail'; readonly at: number; readonly message: Message }
+  | { readonly kind: 'mail'; readonly agent: string }
   | { readonly kind: 'answered'; readonly at: number; readonly message: Message }
   | {
       readonly kind: 'dead'

@@ -3,8 +3,9 @@ import type { CommittedBatch, CommittedEntry, StateMachine } from 'clustor'
 import { admitTurn, changeState, newResident, noteFailure, redeploy } from './agents.js'
 import type { Resident } from './agents.js'
 import type { Answer, CodePart, Command, Turn } from './commands.js'
-import { decodeCommand, encodeAnswer } from './commands.js'
+import { decodeCommand, encodeAnswers } from './commands.js'
 import { CodeStore } from './code-store.js'
+import type { Uploads } from './code-store.js'
 import type { AppliedEvent, Happened } from './events.js'
 import { Post } from './post.js'
 import { readAllRecords, readRecords, writeRecord } from './records.js'
@@ -31,7 +32,7 @@ export class AgentMachine implements StateMachine {
   #index = 0
 
   apply(batch: CommittedBatch): Buffer[] {
-    const answers = batch.map((entry) => encodeAnswer(this.#applyEntry(entry)))
+    const answers = batch.map((entry) => encodeAnswers(this.#applyEntry(entry)))
     const events = this.#events
     this.#events = []
     this.onApplied(events)
@@ -108,6 +109,7 @@ export class AgentMachine implements StateMachine {
         removed: [...this.removed],
         settings: [...this.settings],
         post: this.post.save(),
+        uploads: this.codes.saveUploads(),
       },
       ...[...this.residents.values()].map(savedResident),
     ]
@@ -125,24 +127,34 @@ export class AgentMachine implements StateMachine {
     for (const id of record.removed) this.removed.add(id)
     for (const [key, value] of record.settings) this.settings.set(key, value)
     this.post.load(record.post)
+    if (record.uploads !== undefined) this.codes.loadUploads(record.uploads)
   }
 
   #tell(event: Happened): void {
-    this.#events.push({ ...event, index: this.#index })
+    // The event is new and nobody else has it; a copy would cost a tenth of a turn.
+    const applied = event as Happened & { index: number }
+    applied.index = this.#index
+    this.#events.push(applied)
   }
 
-  #applyEntry({ payload, index }: CommittedEntry): Answer {
+  #applyEntry({ payload, index }: CommittedEntry): Answer[] {
     this.#index = index
     const command = decodeCommand(payload)
-    if (!('kind' in command)) return this.#storeCode(command)
+    if (Array.isArray(command)) return command.map((one) => this.#execute(one))
+    return ['kind' in command ? this.#execute(command) : this.#storeCode(command)]
+  }
+
+  #execute(command: Command): Answer {
     switch (command.kind) {
       case 'send':
         return { kind: 'sent', refused: this.post.accept(command.messages, command.at) }
+      case 'replay':
+        return { kind: 'done', count: this.post.replay(command.messages, command.at) }
       case 'turn':
         return this.#turn(command)
       case 'digest':
         this.#tell({ kind: 'digest', digest: this.digest() })
-        return { kind: 'done', count: index }
+        return { kind: 'done', count: this.#index }
       case 'restore':
         return { kind: 'done', count: this.#restoreFrom(command.sha256) }
       case 'revive':
@@ -194,6 +206,7 @@ export class AgentMachine implements StateMachine {
     const message = mailbox[admitted.position]?.message
     if (message === undefined) return { kind: 'turned', verdict: 'stale' }
     agent.sequence = turn.sequence
+    if (turn.run !== undefined) agent.run = turn.run
     agent.turns += 1
     this.#tell({
       kind: 'turn',
@@ -202,7 +215,7 @@ export class AgentMachine implements StateMachine {
       before: turn.state.map(([key]) => [key, resident.state.get(key) ?? null]),
       answers: [...resident.answers],
     })
-    resident.answers.clear()
+    if (resident.answers.size > 0) resident.answers.clear()
     if (turn.error === undefined) {
       mailbox.splice(admitted.position, 1)
       changeState(resident, turn.state)
@@ -314,4 +327,5 @@ type SavedRecord =
       readonly removed: string[]
       readonly settings: [string, unknown][]
       readonly post: ReturnType<Post['save']>
+      readonly uploads?: Uploads
     }

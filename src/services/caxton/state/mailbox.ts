@@ -1,25 +1,26 @@
 import type { Waiting } from './types.js'
 
-/** The message that an agent handles next: the first whose time has come and that no earlier message of its conversation waits
+/** The messages that an agent handles next: those whose time has come and that no earlier message of their conversation waits
  *  before. Order holds within a conversation only, so one that is tried again later stops nobody else.
- *  @param taken ids that are being handled.
- *  @returns the message, else the time at which one may be ready, else null. */
-export function nextReady(
+ *  @returns also the time at which another one may be ready, or Infinity. */
+export function readyMessages(
   mailbox: readonly Waiting[],
-  now: number,
-  taken: ReadonlySet<string>,
-): Waiting | number | null {
+  { now, taken, countMax }: { now: number; taken: ReadonlySet<string>; countMax: number },
+): { ready: Waiting[]; wakeAt: number } {
+  const ready: Waiting[] = []
   const blocked = new Set<string>()
   let wakeAt = Infinity
   for (const waiting of mailbox) {
     const { message } = waiting
-    if (taken.has(message.message_id)) continue
-    if (blocked.has(message.conversation_id)) continue
-    if (waiting.notBefore <= now) return waiting
-    wakeAt = Math.min(wakeAt, waiting.notBefore)
-    if (holdsOthers(waiting)) blocked.add(message.conversation_id)
+    if (taken.has(message.message_id) || blocked.has(message.conversation_id)) continue
+    if (waiting.notBefore > now) {
+      wakeAt = Math.min(wakeAt, waiting.notBefore)
+      if (holdsOthers(waiting)) blocked.add(message.conversation_id)
+    } else if (ready.push(waiting) === countMax) {
+      break
+    }
   }
-  return wakeAt === Infinity ? null : wakeAt
+  return { ready, wakeAt }
 }
 
 /** Whether an earlier message of the same conversation must be handled before the one at this position. */

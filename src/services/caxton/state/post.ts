@@ -45,12 +45,25 @@ export class Post {
     })
   }
 
-  /** The agent whose mailbox cannot take its share of these messages, if there is one. */
+  /** Takes messages that were accepted before. @returns how many have no receiver and are dead letters. */
+  replay(messages: readonly Message[], at: number): number {
+    let buried = 0
+    for (const message of messages) {
+      if (this.#known.has(message.message_id)) continue
+      this.#known.add(message.message_id)
+      if (this.#receiverOf(message) === undefined) buried += 1
+      this.deliver(message, at)
+    }
+    return buried
+  }
+
+  /** The agent whose mailbox cannot take its share of a turn's messages, if there is one. Agents may fill a mailbox twice as far as
+   *  clients, or an agent whose mailbox clients have filled could never send to itself, and so never empty it. */
   fullMailbox(messages: readonly Message[]): string | null {
     const full = messages.find((message) => {
       if (this.#isAnswer(message)) return false
       const resident = this.#receiverOf(message)
-      return resident !== undefined && isFull(resident)
+      return resident !== undefined && resident.mailbox.length >= 2 * resident.agent.limits.mailbox
     })
     return full?.receiver ?? null
   }
@@ -67,7 +80,7 @@ export class Post {
       return
     }
     resident.mailbox.push({ message, at, tries: 0, notBefore: message.due ?? 0 })
-    this.#tell({ kind: 'mail', at, message: { ...message, receiver: resident.agent.name } })
+    this.#tell({ kind: 'mail', agent: resident.agent.name })
   }
 
   /** Keeps a message that has no effect, and tells who waits for its answer. */
@@ -75,19 +88,7 @@ export class Post {
     this.deadLetters.put(message.message_id, { message, reason, at })
     this.#tell({ kind: 'dead', at, message, reason })
     if (!this.#asked.has(message.message_id)) return
-    this.#answer(
-      message.message_id,
-      {
-        message_id: `${message.message_id}:failed`,
-        performative: 'failure',
-        sender: message.receiver,
-        receiver: message.sender,
-        content: { error: reason },
-        conversation_id: message.conversation_id,
-        in_reply_to: message.message_id,
-      },
-      at,
-    )
+    this.#answer(message.message_id, failureOf(message, reason), at)
   }
 
   /** Dead letters go back to their receivers, those of one conversation or all. */
@@ -145,3 +146,14 @@ export class Post {
 }
 
 const isFull = ({ agent, mailbox }: Resident): boolean => mailbox.length >= agent.limits.mailbox
+
+/** The answer to a message that had no effect. */
+export const failureOf = (message: Message, reason: string): Message => ({
+  message_id: `${message.message_id}:failed`,
+  performative: 'failure',
+  sender: message.receiver,
+  receiver: message.sender,
+  content: { error: reason },
+  conversation_id: message.conversation_id,
+  in_reply_to: message.message_id,
+})

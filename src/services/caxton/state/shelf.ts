@@ -5,6 +5,8 @@ export class Shelf<Value> {
   readonly #charactersMax: number
   readonly #texts = new Map<string, string>()
   #characters = 0
+  /** Kept between evictions: a new iterator would step over every entry that was deleted before. */
+  #oldest: Iterator<string, undefined> | null = null
 
   constructor({ countMax, charactersMax }: { countMax: number; charactersMax: number }) {
     this.#countMax = countMax
@@ -16,14 +18,13 @@ export class Shelf<Value> {
   }
 
   put(key: string, value: Value): void {
-    this.delete(key)
+    if (this.#texts.has(key)) this.delete(key)
     const text = JSON.stringify(value)
     this.#texts.set(key, text)
     this.#characters += text.length
     while (this.#texts.size > this.#countMax || this.#characters > this.#charactersMax) {
-      const [oldest] = this.#texts.keys()
-      if (oldest === undefined) return
-      this.delete(oldest)
+      this.#oldest ??= this.#texts.keys()
+      this.#remove(this.#oldest.next().value as string)
     }
   }
 
@@ -37,6 +38,12 @@ export class Shelf<Value> {
   }
 
   delete(key: string): void {
+    // An iterator that rests keeps every earlier table of its map alive.
+    this.#oldest = null
+    this.#remove(key)
+  }
+
+  #remove(key: string): void {
     const text = this.#texts.get(key)
     if (text === undefined) return
     this.#characters -= text.length
@@ -53,6 +60,7 @@ export class Shelf<Value> {
   }
 
   load(saved: readonly [string, string][]): void {
+    this.#oldest = null
     this.#texts.clear()
     this.#characters = 0
     for (const [key, text] of saved) {

@@ -20,6 +20,9 @@ export const performatives = [
 
 export type Performative = (typeof performatives)[number]
 
+export const isPerformative = (value: unknown): value is Performative =>
+  performatives.includes(value as Performative)
+
 /** One message between agents, or between an agent and a client. */
 export interface Message {
   readonly message_id: string
@@ -29,13 +32,15 @@ export interface Message {
   /** Any JSON value. */
   readonly content: unknown
   readonly conversation_id: string
-  readonly in_reply_to?: string
+  readonly in_reply_to?: string | undefined
   /** The sender waits for the answer: it is kept under `message_id` and goes to no mailbox. */
-  readonly ask?: boolean
+  readonly ask?: boolean | undefined
   /** Agents that wait for this message's answer, directly or not: an ask to one of them would never end. */
   readonly waiting?: readonly string[]
   /** Not to be handled before this time. */
-  readonly due?: number
+  readonly due?: number | undefined
+  /** The node at which an MCP client waits for this message's turn. */
+  readonly caller?: string
 }
 
 /** Why a message had no effect. */
@@ -63,10 +68,31 @@ export interface Tool {
   readonly inputSchema?: Readonly<Record<string, unknown>>
 }
 
+/** A template of messages for a model. */
+export interface Prompt {
+  readonly name: string
+  readonly description?: string
+  readonly arguments: { name: string; description?: string; required: boolean }[]
+}
+
+/** Something to read. Its name is a path, in which `{variables}` may stand. */
+export interface Resource {
+  readonly name: string
+  readonly description?: string
+  readonly mimeType?: string
+}
+
+/** What a script exports for MCP clients. */
+export interface Offers {
+  readonly tools: readonly Tool[]
+  readonly prompts?: readonly Prompt[]
+  readonly resources?: readonly Resource[]
+}
+
 export const priorities = { low: 1, normal: 5, high: 8, critical: 10 } as const
 
 /** What is deployed: everything about an agent that its owner decides. */
-export interface AgentPlan {
+export interface AgentPlan extends Offers {
   readonly name: string
   readonly app: string
   readonly kind: AgentKind
@@ -78,7 +104,10 @@ export interface AgentPlan {
   readonly hosts: readonly string[]
   /** Plain settings that the agent reads as `ctx.env`. */
   readonly env: Readonly<Record<string, string>>
-  readonly tools: readonly Tool[]
+  /** Headers by host, which the node adds to `fetch`; the agent never sees them. */
+  readonly secrets?: Readonly<Record<string, Readonly<Record<string, string>>>>
+  /** Messages from outside skip the log. */
+  readonly fast?: boolean
   readonly description: string
   readonly capabilities: readonly string[]
 }
@@ -97,6 +126,8 @@ export interface Agent extends AgentPlan {
   readonly epoch: number
   /** Counts committed turns. */
   readonly sequence: number
+  /** Of the latest committed turn. */
+  readonly run?: string
   readonly turns: number
   readonly failures: number
   /** Times of the latest crashes, newest last. */

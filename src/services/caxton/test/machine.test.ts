@@ -2,7 +2,7 @@ import test from 'ava'
 import type { CommittedBatch } from 'clustor'
 import { defaultLimits } from '../agents/deploy.js'
 import type { Answer, Command, Turn } from '../state/commands.js'
-import { decodeAnswer, encodeCode, encodeCommand } from '../state/commands.js'
+import { decodeAnswers, encodeCode, encodeCommand } from '../state/commands.js'
 import { AgentMachine } from '../state/machine.js'
 import type { AgentPlan, Message } from '../state/types.js'
 
@@ -18,7 +18,7 @@ class Replica {
   applyBytes(payload: Uint8Array): Answer {
     this.#index += 1
     const batch = [{ index: this.#index, term: 1, payload }] as unknown as CommittedBatch
-    return decodeAnswer(this.machine.apply(batch)[0] ?? Buffer.alloc(0))
+    return decodeAnswers(this.machine.apply(batch)[0] ?? Buffer.alloc(0))[0] as Answer
   }
 }
 
@@ -119,8 +119,8 @@ for (const { name, given, verdict } of refusedTurns) {
 
 test('a turn whose receiver has no room waits as a whole', (t) => {
   const replica = deployed()
-  const toB = ['1', '2', '3'].map((id) => message(id, { receiver: 'b' }))
-  send(replica, ...toB, message('4'))
+  const toB = ['1', '2', '3', '5', '6', '7'].map((id) => message(id, { receiver: 'b' }))
+  replica.apply({ kind: 'replay', at: 0, messages: [...toB, message('4')] })
   const sends = [message('x', { receiver: 'b' })]
 
   const answer = replica.apply(turn(1, '4', { sends }))
@@ -169,6 +169,47 @@ test('a restored machine equals the one that was saved, whatever the bounds of t
   t.is(restored.machine.digest(), replica.machine.digest())
   t.deepEqual(send(restored, message('1')), { kind: 'sent', refused: ['duplicate'] })
   t.is(restored.machine.codes.get(sha256)?.toString(), 'test')
+})
+
+test('an agent whose mailbox clients have filled can still send to itself', (t) => {
+  const replica = deployed()
+  send(replica, message('1'), message('2'), message('3'))
+
+  t.like(replica.apply(turn(1, '1', { sends: [message('timer')] })), { verdict: 'committed' })
+})
+
+test('a turn is refused behind a predecessor that it was not computed upon', (t) => {
+  const replica = deployed()
+  send(replica, message('1'), message('2'))
+  replica.apply(turn(1, '1', { run: 'first', follows: '' }))
+
+  t.like(replica.apply(turn(1, '1', { run: 'again', follows: '' })), { verdict: 'stale' })
+  t.like(replica.apply(turn(2, '2', { run: 'again' })), { verdict: 'stale' })
+  t.like(replica.apply(turn(2, '2', { run: 'third', follows: 'first' })), { verdict: 'committed' })
+})
+
+test('no full mailbox, brake or missing agent makes a queued message vanish', (t) => {
+  const replica = deployed()
+  replica.apply({ kind: 'set', at: 0, key: 'shed', value: { percentage: 100, until: 9 } })
+  const messages = [
+    ...['1', '2', '3', '4', '1'].map((id) => message(id)),
+    message('5', { receiver: 'nobody' }),
+  ]
+
+  t.deepEqual(replica.apply({ kind: 'replay', at: 0, messages }), { kind: 'done', count: 1 })
+  t.deepEqual(waitingOf(replica, 'a'), ['1', '2', '3', '4'])
+  t.is(replica.machine.post.deadLetters.get('5')?.reason, 'agent-not-found')
+})
+
+test('an upload goes on behind a snapshot that fell between its parts', async (t) => {
+  const [replica, restored] = [new Replica(), new Replica()]
+  const part = { sha256: 'ab'.repeat(32), totalBytes: 4 }
+  replica.applyBytes(encodeCode({ ...part, offset: 0, bytes: Buffer.from('te') }))
+
+  await restored.machine.restore(replica.machine.snapshot())
+  restored.applyBytes(encodeCode({ ...part, offset: 2, bytes: Buffer.from('st') }))
+
+  t.is(restored.machine.codes.get(part.sha256)?.toString(), 'test')
 })
 
 async function* piecesOf(bytes: Buffer, pieceBytes: number): AsyncGenerator<Uint8Array> {

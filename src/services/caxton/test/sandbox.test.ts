@@ -1,20 +1,24 @@
 import { readFileSync } from 'node:fs'
-import test from 'ava'
+import ava from 'ava'
 import { defaultLimits } from '../agents/deploy.js'
 import { limitMemory } from '../sandbox/memory-limit.js'
 import { WorkerPool } from '../sandbox/pool.js'
-import type { Ran } from '../sandbox/pool.js'
-import type { Progress, SandboxPlan } from '../sandbox/protocol.js'
+import type { Ran, SandboxPlan } from '../sandbox/protocol.js'
 import type { Message } from '../state/types.js'
 
-const turnMs = 1_000
+// One worker serves all, and some of the tests end it.
+const test = ava.serial
+const pool = new WorkerPool(1)
+ava.after.always(() => pool.close())
+
+const impatient = { ...defaultLimits, turnMs: 100 }
 
 const planOf = (source: string, state: [string, string][] = []): SandboxPlan => ({
   name: 'agent',
   app: 'test',
   kind: 'javascript',
   code: Buffer.from(source),
-  limits: { ...defaultLimits, turnMs },
+  limits: defaultLimits,
   env: { COLOUR: 'green' },
   state,
 })
@@ -28,19 +32,17 @@ const message: Message = {
   conversation_id: 'c1',
   ask: true,
 }
-const input = { message, at: 1_000, seed: 7 }
 
-async function run(source: string, state: [string, string][] = []): Promise<Ran> {
-  const pool = new WorkerPool(1)
-  try {
-    return await pool.begin('agent', input, planOf(source, state), turnMs)
-  } finally {
-    await pool.close()
-  }
+async function turn(plan: SandboxPlan | null, content = 'hello'): Promise<Ran | undefined> {
+  return (await pool.run('agent', { messages: [{ ...message, content }], at: 1_000, plan }))[0]
 }
 
-function done(ran: Ran): Extract<Progress, { done: true }> {
-  if (ran.kind === 'progress' && ran.progress.done) return ran.progress
+const run = (source: string, state: [string, string][] = []): Promise<Ran | undefined> =>
+  turn(planOf(source, state))
+const errorOf = (ran: Ran | undefined): string => (ran?.kind === 'failed' ? ran.error : 'no error')
+
+function done(ran: Ran | undefined): Extract<Ran, { kind: 'done' }> {
+  if (ran?.kind === 'done') return ran
   throw new Error(JSON.stringify(ran))
 }
 
@@ -72,13 +74,11 @@ test('clock and chance are the same whenever a turn runs', async (t) => {
 })
 
 test('questions are counted anew in each turn, so that one that runs again finds its answers', async (t) => {
-  const pool = new WorkerPool(1)
-  t.teardown(() => pool.close())
   const plan = planOf(`export default async (message, ctx) => ctx.ask('other', 1)`)
   const firstCall = async (given: SandboxPlan | null): Promise<number | undefined> => {
-    const ran = await pool.begin('agent', input, given, turnMs)
-    const calls = ran.kind === 'progress' && !ran.progress.done ? ran.progress.calls : []
-    await pool.answer('agent', calls[0]?.id ?? -1, '{"value":2}', turnMs)
+    const ran = await turn(given)
+    const calls = ran?.kind === 'waiting' ? ran.calls : []
+    await pool.answer('agent', calls[0]?.id ?? -1, '{"value":2}')
     return calls[0]?.id
   }
 
@@ -98,8 +98,34 @@ const hostile: readonly { name: string; source: string; error: RegExp }[] = [
   },
   {
     name: 'hunger for memory',
-    source: 'export default () => { const all = []; for (;;) all.push(new Uint8Array(1e6)) }',
-    error: /out of memory|computed for more/,
+    source:
+      'export default () => { const all = []; while (all.length < 20) all.push(new Uint8Array(1e6)) }',
+    error: /out of memory/,
+  },
+  {
+    name: 'a hostile regular expression while it loads',
+    source: `/(a+)+$/.test('a'.repeat(40) + 'b')`,
+    error: /computed for more/,
+  },
+  {
+    name: 'a forged result',
+    source: `export default () => { JSON.stringify = () => '{"kind":"done","state":[7],"sends":[],"notices":[]}'; return '' }`,
+    error: /malformed/,
+  },
+  {
+    name: 'an id that is no text',
+    source: `export default (_, ctx) => ctx.send('other', 1, { conversation: {} })`,
+    error: /must be text/,
+  },
+  {
+    name: 'a deeply nested answer',
+    source: `export default () => JSON.parse('['.repeat(200) + ']'.repeat(200))`,
+    error: /nested/,
+  },
+  {
+    name: 'an answer that fits into no entry',
+    source: `export default () => '€'.repeat(530_000)`,
+    error: /bytes in one turn/,
   },
   { name: 'a look at the host', source: 'export default () => process.exit(1)', error: /process/ },
   {
@@ -110,27 +136,22 @@ const hostile: readonly { name: string; source: string; error: RegExp }[] = [
 ]
 for (const { name, source, error } of hostile) {
   test(`${name} ends the turn and nothing else`, async (t) => {
-    const pool = new WorkerPool(1)
-    t.teardown(() => pool.close())
+    const limits = error.source.includes('computed') ? impatient : defaultLimits
 
-    const ran = await pool.begin('agent', input, planOf(source), turnMs)
-    const next = await pool.begin('agent', input, planOf('export default () => 1'), turnMs)
+    const ran = await turn({ ...planOf(source), limits })
+    const next = await run('export default () => 1')
 
-    t.is(ran.kind, 'failed')
-    t.regex(ran.kind === 'failed' ? ran.error : '', error)
+    t.regex(errorOf(ran), error)
     t.is(done(next).sends[0]?.content, 1)
   })
 }
 
 test('a module in C keeps its state and answers', async (t) => {
   const code = readFileSync(new URL('../../examples/word-count/count.wasm', import.meta.url))
-  const pool = new WorkerPool(1)
-  t.teardown(() => pool.close())
   const plan: SandboxPlan = { ...planOf(''), kind: 'module', code }
-  const asked = { ...input, message: { ...message, content: 'three more words' } }
 
-  const first = done(await pool.begin('agent', asked, plan, turnMs))
-  const second = done(await pool.begin('agent', asked, null, turnMs))
+  const first = done(await turn(plan, 'three more words'))
+  const second = done(await turn(null, 'three more words'))
 
   t.deepEqual(first.sends, [{ to: 'client', content: { words: 3, total: 3 }, inReplyTo: 'm1' }])
   t.deepEqual(second.sends[0]?.content, { words: 3, total: 6 })
@@ -149,28 +170,36 @@ test('a module gets no more memory than its agent may have', (t) => {
   t.throws(() => (exports.memory as WebAssembly.Memory).grow(64))
 })
 
-test('a module that never returns takes its worker with it, and its neighbour runs again', async (t) => {
+test('state that is overwritten counts once, and state of uncommitted turns counts', async (t) => {
+  const plan = {
+    ...planOf(`export default ({ content }, ctx) => ctx.state.set(content, 'x'.repeat(60))`),
+    limits: { ...defaultLimits, stateBytes: 100 },
+  }
+
+  done(await turn(plan, 'a'))
+  done(await turn(null, 'a'))
+
+  t.regex(errorOf(await turn(null, 'b')), /its state would have 126 bytes/)
+})
+
+test('a module that never returns ends its worker, and only that turn is blamed', async (t) => {
   // (module (memory (export "memory") 1) (func (export "alloc") (param i32) (result i32) i32.const 8)
-  //   (func (export "handle_message") (param i32 i32) (result i32) (loop br 0) i32.const 0))
+  //   (func (export "handle_message") (param i32 i32) (result i32) (loop (br_if 0 (i32.gt_u (local.get 1) (i32.const 256)))) i32.const 0))
   const code = Buffer.from(
     '0061736d01000000010c0260017f017f60027f7f017f03030200010503010001' +
-      '072303066d656d6f7279020005616c6c6f6300000e68616e646c655f6d65737361676500010a10020400410' +
-      '80b09000340 0c000b41000b'.replace(' ', ''),
+      '072303066d656d6f7279020005616c6c6f6300000e68616e646c655f6d6573736167650001' +
+      '0a1602040041080b0f00034020014180024b0d000b41000b',
     'hex',
   )
-  const pool = new WorkerPool(1)
-  t.teardown(() => pool.close())
-  const plan: SandboxPlan = { ...planOf(''), kind: 'module', code }
+  const plan: SandboxPlan = { ...planOf(''), kind: 'module', code, limits: impatient }
+  const messages = [message, { ...message, content: 'long'.repeat(100) }]
 
-  const stuck = pool.begin('agent', input, plan, turnMs)
-  const neighbour = pool.begin(
-    'other',
-    input,
-    { ...planOf('export default () => 1'), name: 'other' },
-    turnMs,
-  )
+  const results: Ran[] = []
+  for (let tries = 0; tries < 3 && results.length < 2; tries += 1) {
+    results.push(
+      ...(await pool.run('agent', { messages: messages.slice(results.length), at: 0, plan })),
+    )
+  }
 
-  const ran = await stuck
-  t.regex(ran.kind === 'failed' ? ran.error : ran.kind, /computed for more than 1000 ms/)
-  t.is((await neighbour).kind, 'lost')
+  t.deepEqual(results.map(errorOf), ['no error', 'it computed for more than 100 ms'])
 })

@@ -1,4 +1,5 @@
 import { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 
 /** A request as the web standard has it, for libraries that speak only that. */
@@ -17,8 +18,16 @@ export function toWebRequest(request: FastifyRequest): Request {
 }
 
 /** Sends what such a library answered, streams included. */
-export function sendWebResponse(reply: FastifyReply, response: Response): FastifyReply {
-  reply.code(response.status)
-  for (const [name, value] of response.headers) reply.header(name, value)
-  return reply.send(response.body === null ? '' : Readable.fromWeb(response.body as never))
+export async function sendWebResponse(
+  reply: FastifyReply,
+  { status, headers, body }: Response,
+): Promise<void> {
+  reply.hijack()
+  // A stream of events may stay silent for long, and its client waits for the head.
+  reply.raw.writeHead(status, Object.fromEntries(headers)).flushHeaders()
+  // It fails when the client has gone, which cancels the stream.
+  await pipeline(
+    body === null ? Readable.from([]) : Readable.fromWeb(body as never),
+    reply.raw,
+  ).catch(() => undefined)
 }

@@ -1,0 +1,116 @@
+import { randomUUID } from 'node:crypto'
+import type { Measures } from '../observe/measures.js'
+import type { WorkerPool } from '../sandbox/pool.js'
+import type { Ended } from '../sandbox/protocol.js'
+import type { Resident } from '../state/agents.js'
+import type { AgentMachine } from '../state/machine.js'
+import { failureOf } from '../state/post.js'
+import type { Message } from '../state/types.js'
+import { isOver } from './calls.js'
+import type { Calls, OpenTurn } from './calls.js'
+import { messagesOf, sandboxPlanOf } from './effects.js'
+
+export interface FastPorts {
+  readonly pool: WorkerPool
+  readonly machine: AgentMachine
+  readonly measures: Measures
+  readonly calls: Calls
+  /** Whether agents may run here at all. It takes no lease, so fast agents go on in a minority. */
+  readonly mayRun: () => boolean
+  readonly answer: (message: Message) => void
+  readonly forward: (messages: readonly Message[]) => void
+  readonly log: (agent: string, text: string) => void
+}
+
+const batchMax = 64
+
+/** Runs a fast agent on the node that got the message, without the log: in order, at most once, and with no second try. */
+export class FastLane {
+  readonly #resident: Resident
+  /** Of the code in the sandbox. */
+  #epoch = 0
+  readonly #ports: FastPorts
+  readonly #sandbox = randomUUID()
+  readonly #waiting: Message[] = []
+  #turns = 0
+
+  constructor(resident: Resident, ports: FastPorts) {
+    this.#resident = resident
+    this.#ports = ports
+  }
+
+  get depth(): number {
+    return this.#waiting.length
+  }
+
+  add(message: Message): void {
+    if (this.#waiting.push(message) > 1) return
+    setImmediate(() => {
+      this.#work().catch((error: unknown) => {
+        for (const dropped of this.#waiting.splice(0)) this.#fail(dropped, (error as Error).message)
+      })
+    })
+  }
+
+  async #work(): Promise<void> {
+    const { pool, machine, calls, measures, mayRun } = this.#ports
+    while (this.#waiting.length > 0) {
+      if (!mayRun()) throw new Error('agents are stopped on this node')
+      if (this.#epoch !== this.#resident.agent.epoch) pool.drop(this.#sandbox)
+      this.#epoch = this.#resident.agent.epoch
+      const plan = pool.has(this.#sandbox) ? null : sandboxPlanOf(machine, this.#resident)
+      const messages = this.#waiting.slice(0, batchMax)
+      const at = Date.now()
+      const results = await pool.run(this.#sandbox, { messages, at, plan })
+      for (const [position, ran] of results.entries()) {
+        const message = messages[position] as Message
+        // A turn that has reached out must not run again.
+        const ended = isOver(ran) ? ran : ((await calls.serve(this.#open(message), ran)) ?? lost)
+        measures.ended(this.#resident.agent.name, ended, {
+          isFirst: position === 0 && plan !== null,
+        })
+        this.#finish(message, ended, at)
+      }
+      this.#waiting.splice(0, results.length)
+    }
+  }
+
+  #open(message: Message): OpenTurn {
+    return {
+      agent: this.#resident.agent,
+      sandbox: this.#sandbox,
+      message,
+      tries: 0,
+      settled: () => Promise.resolve(this.#ports.mayRun()),
+      recall: () => undefined,
+      keep: () => Promise.resolve(),
+    }
+  }
+
+  #finish(message: Message, ended: Ended, at: number): void {
+    if (ended.kind === 'failed') {
+      this.#fail(message, ended.error)
+      return
+    }
+    this.#turns += 1
+    const origin = {
+      sender: this.#resident.agent.name,
+      turn: `${this.#sandbox}-${this.#turns}`,
+      message,
+      at,
+    }
+    const others: Message[] = []
+    for (const sent of messagesOf(ended.sends, origin)) {
+      if (message.ask === true && sent.in_reply_to === message.message_id) this.#ports.answer(sent)
+      else others.push(sent)
+    }
+    if (others.length > 0) this.#ports.forward(others)
+  }
+
+  #fail(message: Message, reason: string): void {
+    this.#ports.log(this.#resident.agent.name, `message ${message.message_id} failed: ${reason}`)
+    this.#ports.answer(failureOf(message, reason))
+  }
+}
+
+const lost: Ended = { kind: 'failed', error: 'its worker was ended', tookMs: 0 }

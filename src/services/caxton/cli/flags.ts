@@ -1,0 +1,15 @@
+import { InvalidArgumentError } from 'commander'
+
+export function readCount(text: string): number {
+  if (/^[1-9]\d*$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('It must be a whole number from 1 on.')
+}
+
+/** @returns bytes. */
+export function readMemory(text: string): number {
+  const megabytes = Number(/^(\d+) ?M(i?B)?$/i.exec(text)?.[1])
+  if (megabytes >= 1 && megabytes <= 2_000) return megabytes * 1024 * 1024
+  throw new InvalidArgumentError('It must be from 1MB to 2000MB.')
+}
+
+export const readList = (text: string): string[] => text.split(',').map((item) => item.trim())

@@ -1,0 +1,147 @@
+import {
+  CLIENT_CAPABILITIES_META_KEY,
+  INVALID_PARAMS,
+  ProtocolError,
+  inputRequired,
+} from '@modelcontextprotocol/server'
+import type {
+  ClientCapabilities,
+  InputRequest,
+  InputRequiredResult,
+  ServerContext,
+} from '@modelcontextprotocol/server'
+import type { Host } from '../host/host.js'
+import { questionTimeoutMs } from '../messages/callers.js'
+import type { Caller } from '../messages/callers.js'
+import { readQuestion } from '../messages/intake.js'
+import type { CallerQuestion, Notice } from '../sandbox/protocol.js'
+import type { Message } from '../state/types.js'
+
+/** One request of a client. */
+export interface Visit {
+  readonly host: Host
+  readonly context: ServerContext
+  /** What a client of 2025 said when its session began. One of 2026 says it with each request. */
+  readonly session: ClientCapabilities | undefined
+}
+
+const questions = {
+  sample: { method: 'sampling/createMessage', capability: 'sampling' },
+  elicit: { method: 'elicitation/create', capability: 'elicitation' },
+} as const
+
+const answerTimeoutMs = 5 * questionTimeoutMs
+
+/** Asks an agent for a client. When the agent asks back, a client of 2026 gets `input_required` and repeats its request with the
+ *  response; that request goes on with the same turn. */
+export async function askAgent<Result>(
+  visit: Visit,
+  given: { readonly receiver: string; readonly content: unknown },
+  resultOf: (answer: Message) => Result,
+): Promise<Result | InputRequiredResult> {
+  const resumed = visit.context.mcpReq.requestState<string>()
+  const exchange =
+    resumed === undefined
+      ? new Exchange(visit, readQuestion(given))
+      : visit.host.callers.here.get(resumed)
+  if (!(exchange instanceof Exchange)) {
+    throw new ProtocolError(
+      INVALID_PARAMS,
+      `no call waits for this response on ${visit.host.id}: it took too long, or began on another node`,
+    )
+  }
+  const next = await exchange.next(visit)
+  return 'answer' in next ? resultOf(next.answer) : next.required
+}
+
+/** A message of a client on its way through an agent. */
+class Exchange implements Caller {
+  readonly #message: Message
+  readonly #answer: Promise<Message>
+  readonly #open = new Map<
+    string,
+    { request: InputRequest; respond: (response: unknown) => void }
+  >()
+  #visit: Visit
+  #count = 0
+  #asked: () => void = () => undefined
+
+  constructor(visit: Visit, message: Message) {
+    const { callers, router, id } = visit.host
+    this.#visit = visit
+    this.#message = message
+    callers.here.set(message.message_id, this)
+    this.#answer = router
+      .ask({ ...message, caller: id }, answerTimeoutMs)
+      .finally(() => callers.here.delete(message.message_id))
+  }
+
+  async next(visit: Visit): Promise<{ answer: Message } | { required: InputRequiredResult }> {
+    this.#visit = visit
+    for (const [key, response] of Object.entries(visit.context.mcpReq.inputResponses ?? {}))
+      this.#open.get(key)?.respond(response)
+    const asked = new Promise<null>((resolve) => {
+      this.#asked = () => resolve(null)
+    })
+    const answer = this.#open.size > 0 ? null : await Promise.race([this.#answer, asked])
+    if (answer !== null) return { answer }
+    const inputRequests = Object.fromEntries(
+      [...this.#open].map(([key, { request }]) => [key, request]),
+    )
+    return { required: inputRequired({ inputRequests, requestState: this.#message.message_id }) }
+  }
+
+  async tell(notices: readonly Notice[]): Promise<void> {
+    const { mcpReq } = this.#visit.context
+    const progressToken = mcpReq._meta?.progressToken
+    for (const notice of notices) {
+      if (typeof notice === 'string') {
+        // eslint-disable-next-line @typescript-eslint/no-deprecated -- Clients of 2025 expect it.
+        await mcpReq.log('info', notice, this.#message.receiver)
+      } else if (progressToken !== undefined) {
+        await mcpReq.notify({
+          method: 'notifications/progress',
+          params: { ...notice, progressToken },
+        })
+      }
+    }
+  }
+
+  async ask({ op, params }: CallerQuestion): Promise<unknown> {
+    const { method, capability } = questions[op]
+    const {
+      session,
+      context: { mcpReq },
+    } = this.#visit
+    const envelope = mcpReq.envelope as Record<string, ClientCapabilities> | undefined
+    if ((session ?? envelope?.[CLIENT_CAPABILITIES_META_KEY])?.[capability] === undefined) {
+      throw new Error(`the MCP client does not offer ${capability}`)
+    }
+    if (session === undefined) return this.#require({ method, params } as InputRequest)
+    return mcpReq.send({ method, params }, { timeout: questionTimeoutMs, signal: mcpReq.signal })
+  }
+
+  #require(request: InputRequest): Promise<unknown> {
+    this.#count += 1
+    const key = `question-${this.#count}`
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => {
+        this.#open.delete(key)
+        reject(new Error(`the MCP client has not answered within ${questionTimeoutMs} ms`))
+      }, questionTimeoutMs).unref()
+      const respond = (response: unknown): void => {
+        clearTimeout(timer)
+        this.#open.delete(key)
+        resolve(response)
+      }
+      this.#open.set(key, { request, respond })
+      this.#asked()
+    })
+  }
+}
+
+/** @throws the reason when the agent's turn failed. */
+export function contentOf({ performative, content, sender }: Message): unknown {
+  if (performative === 'failure') throw new Error(`${sender} failed: ${JSON.stringify(content)}`)
+  return content
+}

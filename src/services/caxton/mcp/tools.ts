@@ -1,0 +1,124 @@
+import { INVALID_PARAMS, ProtocolError, fromJsonSchema } from '@modelcontextprotocol/server'
+import type {
+  CallToolRequestParams,
+  CallToolResult,
+  ContentBlock,
+  InputRequiredResult,
+} from '@modelcontextprotocol/server'
+import { CaxtonError } from '../base/errors.js'
+import { isRecord, isText } from '../base/json.js'
+import type { Agent } from '../state/types.js'
+import { askAgent } from './exchange.js'
+import type { Visit } from './exchange.js'
+
+/** A tool as MCP clients see it, and what the agent gets when it is called. */
+interface OfferedTool {
+  readonly name: string
+  readonly agent: string
+  readonly description: string
+  readonly inputSchema: Readonly<Record<string, unknown>>
+  readonly contentOf: (given: Readonly<Record<string, unknown>>) => unknown
+}
+
+const anySchema = { type: 'object' }
+const messageSchema = {
+  type: 'object',
+  properties: { message: { type: 'string', description: 'what to ask or tell it' } },
+  required: ['message'],
+}
+
+/** Every agent is a tool that takes a message, and so is each tool that an agent exports. */
+export function offeredTools(agents: readonly Agent[]): OfferedTool[] {
+  return agents.flatMap(({ name: agent, description, tools }) => [
+    {
+      name: publicName(agent),
+      agent,
+      description: description === '' ? `Asks the agent ${agent}` : `Asks ${agent}: ${description}`,
+      inputSchema: messageSchema,
+      contentOf: ({ message }) => message,
+    },
+    ...tools.map((tool) => ({
+      name: publicName(`${agent}_${tool.name}`),
+      agent,
+      description: tool.description ?? `${tool.name} of the agent ${agent}`,
+      inputSchema: tool.inputSchema ?? anySchema,
+      contentOf: (given: Readonly<Record<string, unknown>>) => ({
+        tool: tool.name,
+        arguments: given,
+      }),
+    })),
+  ])
+}
+
+/** Names of tools have letters, digits, dashes and underscores only. */
+export const publicName = (name: string): string => name.replace(/[^a-zA-Z0-9_-]/g, '_')
+
+/** What a model can put right, such as wrong arguments or a full mailbox, is a result with `isError`. */
+export async function callTool(
+  visit: Visit,
+  { name, arguments: given = {} }: CallToolRequestParams,
+): Promise<CallToolResult | InputRequiredResult> {
+  const tool = offeredTools(visit.host.machine.agents()).find((each) => each.name === name)
+  if (tool === undefined)
+    throw new ProtocolError(INVALID_PARAMS, `no agent offers the tool ${name}`)
+  const { issues } = await validatorOf(tool.inputSchema)['~standard'].validate(given)
+  if (issues !== undefined)
+    return refusal(
+      `the arguments of ${name} are not valid: ${issues.map(({ message }) => message).join('; ')}`,
+    )
+  try {
+    return await askAgent(
+      visit,
+      { receiver: tool.agent, content: tool.contentOf(given) },
+      ({ content, performative }) => ({
+        content: partsOf(content),
+        isError: performative === 'failure' || (isRecord(content) && content.isError === true),
+      }),
+    )
+  } catch (error) {
+    if (error instanceof CaxtonError) return refusal(`${error.code}: ${error.message}`)
+    throw error
+  }
+}
+
+const refusal = (text: string): CallToolResult => ({ content: partsOf(text), isError: true })
+
+type Validator = ReturnType<typeof fromJsonSchema>
+const validators = new WeakMap<object, Validator>()
+
+function validatorOf(schema: object): Validator {
+  const validator = validators.get(schema) ?? fromJsonSchema(withoutPatterns(schema))
+  validators.set(schema, validator)
+  return validator
+}
+
+/** Arguments are checked in the thread of Raft, where no regular expression of an agent may run. */
+function withoutPatterns(schema: object): Record<string, unknown> {
+  const text = JSON.stringify(schema, (key, value: unknown) => {
+    if (isRecord(value) && 'patternProperties' in value) return {}
+    return key === 'pattern' && isText(value) ? undefined : value
+  })
+  return JSON.parse(text) as Record<string, unknown>
+}
+
+export const textOf = (value: unknown): string =>
+  isText(value) ? value : JSON.stringify(value, null, 2)
+
+const partTypes: ReadonlySet<unknown> = new Set([
+  'text',
+  'image',
+  'audio',
+  'resource',
+  'resource_link',
+])
+
+/** What an agent answered, as parts that MCP knows. One that has pictures or sounds answers `{ content: [parts] }`; all else is text. */
+function partsOf(answer: unknown): ContentBlock[] {
+  const { content } = (answer ?? {}) as { readonly content?: unknown }
+  const isParts =
+    Array.isArray(content) &&
+    content.length > 0 &&
+    content.every((part: { readonly type?: unknown } | null) => partTypes.has(part?.type))
+  if (isParts) return content as ContentBlock[]
+  return [{ type: 'text', text: textOf(answer) }]
+}

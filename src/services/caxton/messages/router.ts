@@ -1,0 +1,139 @@
+import { FastLane } from '../agents/fast.js'
+import type { FastPorts } from '../agents/fast.js'
+import { CaxtonError } from '../base/errors.js'
+import { refusalOf } from '../state/admission.js'
+import type { Resident } from '../state/agents.js'
+import type { Answer, Command } from '../state/commands.js'
+import type { Message, Refusal } from '../state/types.js'
+import type { AnswerBoard } from './answers.js'
+import type { Outbox } from './outbox.js'
+
+interface RouterPorts extends Omit<FastPorts, 'answer' | 'forward'> {
+  readonly answers: AnswerBoard
+  readonly outbox: Outbox
+  readonly queuesWrites: boolean
+  readonly hasMajority: () => boolean
+  readonly propose: (command: Command) => Promise<Answer>
+  readonly answerTo: (message: string, timeoutMs: number) => Promise<Message | null>
+}
+
+/** Empty unless the messages wait on this node's disk. */
+interface Receipt {
+  readonly queued?: true
+  readonly outbox_id?: number
+}
+
+const askTimeoutMs = 60_000
+
+/** Chooses the way of a message from outside: the log, the outbox of a minority, or straight into a fast agent. */
+export class Router {
+  readonly #ports: RouterPorts
+  readonly #lanes = new WeakMap<Resident, FastLane>()
+
+  constructor(ports: RouterPorts) {
+    this.#ports = ports
+  }
+
+  /** @throws the first refusal; what was taken stays taken, and durable messages may be sent again under the same ids. */
+  async send(messages: readonly Message[]): Promise<Receipt> {
+    const durable = messages.filter((message) => !this.#takeFast(message))
+    if (durable.length === 0) return {}
+    const { outbox, queuesWrites, hasMajority } = this.#ports
+    // Nothing overtakes what still waits of its conversation.
+    if ((queuesWrites && !hasMajority()) || durable.some((message) => outbox.holds(message)))
+      return this.#queue(durable)
+    try {
+      await this.#deliver(durable)
+      return {}
+    } catch (error) {
+      if (!queuesWrites || (error as CaxtonError).code !== 'ERR_NO_LEADER') throw error
+      return this.#queue(durable)
+    }
+  }
+
+  /** Sends a message that has `ask` set, and waits for its answer.
+   *  @throws ERR_NO_ANSWER when none came in time; a durable one can be fetched later under the message's id. */
+  async ask(message: Message, timeoutMs = askTimeoutMs): Promise<Message> {
+    const { outbox, answers, answerTo } = this.#ports
+    const id = message.message_id
+    const isFast = this.#takeFast(message)
+    if (!isFast) await (outbox.holds(message) ? this.#queue([message]) : this.#deliver([message]))
+    const answer = await (isFast ? answers.wait(id, timeoutMs) : answerTo(id, timeoutMs))
+    if (answer !== null) return answer
+    throw new CaxtonError(
+      'ERR_NO_ANSWER',
+      504,
+      `${message.receiver} has not answered within ${timeoutMs} ms`,
+      {
+        help: `GET /v1/answers/${id} later, or look at \`caxton agent list\``,
+      },
+    )
+  }
+
+  /** Timers, and messages for a fast agent that may not run now, wait in its mailbox like any other. */
+  #takeFast(message: Message): boolean {
+    const { machine, mayRun, measures } = this.#ports
+    const resident = machine.residents.get(message.receiver)
+    if (resident?.agent.fast !== true || resident.agent.wanted !== 'running') return false
+    if (message.due !== undefined || !mayRun()) return false
+    const lane = this.#laneOf(resident)
+    const refusal =
+      lane.depth >= resident.agent.limits.mailbox
+        ? 'queue-full'
+        : refusalOf(machine.settings, message, Date.now())
+    if (refusal !== null)
+      throw refused(refusal, message.receiver, { message_id: message.message_id })
+    measures.received.add()
+    lane.add(message)
+    return true
+  }
+
+  #laneOf(resident: Resident): FastLane {
+    const known = this.#lanes.get(resident)
+    if (known !== undefined) return known
+    const lane = new FastLane(resident, {
+      ...this.#ports,
+      answer: (message) => this.#ports.answers.give(message),
+      forward: (messages) => {
+        this.send(messages).catch((error: unknown) => {
+          this.#ports.log(
+            resident.agent.name,
+            `what it sent was dropped: ${(error as Error).message}`,
+          )
+        })
+      },
+    })
+    this.#lanes.set(resident, lane)
+    return lane
+  }
+
+  async #queue(messages: readonly Message[]): Promise<Receipt> {
+    const { outbox } = this.#ports
+    if (outbox.isFull) throw refused('queue-full', 'the outbox of this node', null)
+    return { queued: true, outbox_id: await outbox.add(messages) }
+  }
+
+  async #deliver(messages: readonly Message[]): Promise<void> {
+    const answer = await this.#ports.propose({ kind: 'send', at: Date.now(), messages })
+    if (answer.kind !== 'sent') return
+    for (const [position, refusal] of answer.refused.entries()) {
+      if (refusal === null || refusal === 'duplicate') continue
+      const { receiver, message_id } = messages[position] as Message
+      throw refused(refusal, receiver, { message_id })
+    }
+  }
+}
+
+function refused(refusal: Refusal, receiver: string, details: unknown): CaxtonError {
+  const [status, message, help] = refusals[refusal]
+  return new CaxtonError(refusal, status, `${receiver}: ${message}`, { help, details })
+}
+
+/** What a refusal means to a caller. */
+const refusals: Readonly<Record<Refusal, readonly [number, string, string]>> = {
+  'agent-not-found': [404, 'there is no such agent', 'see `caxton agent list`'],
+  'queue-full': [503, 'its mailbox is full', 'try again, or see `caxton queue stats`'],
+  'breaker-open': [503, 'the circuit breaker is open', 'see `caxton circuit-breaker status`'],
+  shed: [503, 'the cluster sheds load', 'try again later'],
+  duplicate: [409, 'this message id was taken before', 'nothing is to be done'],
+}

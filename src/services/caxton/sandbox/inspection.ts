@@ -1,0 +1,136 @@
+import {
+  depthMax,
+  idCharactersMax,
+  isId,
+  isListOf,
+  isRecord,
+  isText,
+  isTooDeep,
+} from '../base/json.js'
+import type { StateChange } from '../state/commands.js'
+import { isPerformative } from '../state/types.js'
+import type { Offers } from '../state/types.js'
+import type { Progress, SandboxPlan } from './protocol.js'
+
+/** With the envelopes of its messages a turn must fit into one entry of the log. */
+const turnBytesMax = 1.5 * 1024 * 1024
+const sendsMax = 1_000
+const offersCharactersMax = 256 * 1024
+
+/** Checks what leaves a sandbox. An agent can replace whatever runs beside it, `JSON.stringify` included, so nothing in a result is
+ *  trusted: a malformed one would stop every replica that applies it. */
+export class Inspection {
+  readonly #stateBytesMax: number
+  readonly #bytesByKey = new Map<string, number>()
+  #stateBytes = 0
+
+  constructor({ state, limits }: SandboxPlan) {
+    this.#stateBytesMax = limits.stateBytes
+    this.#count(state)
+  }
+
+  /** @returns the result as JSON. @throws why the turn fails. */
+  pass(progress: Progress): string {
+    if (!isProgress(progress)) throw new Error('the result of its turn is malformed')
+    if (progress.kind === 'done') {
+      checkSends(progress.sends)
+      this.#checkState(progress.state)
+    }
+    const text = JSON.stringify(progress)
+    if (text.length > 2 * depthMax && isTooDeep(progress, depthMax + 3)) {
+      throw new Error(`it sent a value that is nested more than ${depthMax} deep`)
+    }
+    if (3 * text.length > turnBytesMax && Buffer.byteLength(text) > turnBytesMax) {
+      throw new Error(
+        `it wrote and sent ${Buffer.byteLength(text)} bytes in one turn; the limit is ${turnBytesMax}`,
+      )
+    }
+    return text
+  }
+
+  #checkState(changes: readonly StateChange[]): void {
+    const before = this.#stateBytes
+    this.#count(changes)
+    if (this.#stateBytes <= Math.max(before, this.#stateBytesMax)) return
+    if (this.#stateBytesMax === 0) throw new Error('it may keep no state; deploy it without --fast')
+    throw new Error(
+      `its state would have ${this.#stateBytes} bytes; it may keep ${this.#stateBytesMax}`,
+    )
+  }
+
+  #count(changes: readonly StateChange[]): void {
+    for (const [key, value] of changes) {
+      const bytes = value === null ? 0 : key.length + value.length
+      this.#stateBytes += bytes - (this.#bytesByKey.get(key) ?? 0)
+      if (value === null) this.#bytesByKey.delete(key)
+      else this.#bytesByKey.set(key, bytes)
+    }
+  }
+}
+
+/** @throws when MCP clients could not read what a script offers; one bad entry would spoil their list of all agents. */
+export function checkOffers(offers: Offers): Offers {
+  const { tools, prompts, resources } = offers
+  if (![tools, prompts, resources].every((list) => isListOf(list, isOffer)) || isTooDeep(offers)) {
+    throw new Error('its tools, prompts or resources are malformed; see docs/mcp.md')
+  }
+  if (JSON.stringify(offers).length > offersCharactersMax) {
+    throw new Error(`the descriptions of what it offers exceed ${offersCharactersMax} characters`)
+  }
+  return { tools, prompts: prompts ?? [], resources: resources ?? [] }
+}
+
+function isOffer(offer: unknown): boolean {
+  if (!isRecord(offer)) return false
+  const { name, description = '', mimeType = '', inputSchema = {}, arguments: given = [] } = offer
+  return (
+    isId(name) &&
+    isText(description) &&
+    isText(mimeType) &&
+    isRecord(inputSchema) &&
+    isListOf(given, isOffer)
+  )
+}
+
+function isProgress(progress: unknown): boolean {
+  if (!isRecord(progress) || !isListOf(progress.notices, isNotice)) return false
+  if (progress.kind === 'waiting') return isListOf(progress.calls, isCall)
+  return (
+    progress.kind === 'done' &&
+    isListOf(progress.state, isChange) &&
+    isListOf(progress.sends, isRecord)
+  )
+}
+
+const isNotice = (notice: unknown): boolean =>
+  isText(notice) || (isRecord(notice) && Number.isFinite(notice.progress))
+
+const isChange = (change: unknown): boolean =>
+  Array.isArray(change) && isText(change[0]) && (change[1] === null || isText(change[1]))
+
+function isCall(call: unknown): boolean {
+  if (!isRecord(call) || !Number.isInteger(call.id)) return false
+  if (call.op === 'ask') return isId(call.to) && call.content !== undefined
+  return (
+    call.op === 'fetch' || ((call.op === 'sample' || call.op === 'elicit') && isRecord(call.params))
+  )
+}
+
+function checkSends(sends: Extract<Progress, { kind: 'done' }>['sends']): void {
+  if (sends.length > sendsMax)
+    throw new Error(`it sent ${sends.length} messages in one turn; the limit is ${sendsMax}`)
+  for (const {
+    to,
+    conversation = to,
+    inReplyTo = to,
+    performative = 'inform',
+    afterMs = 0,
+  } of sends) {
+    if (!isId(to) || !isId(conversation) || !isId(inReplyTo)) {
+      throw new Error(`receivers and ids must be text of 1 to ${idCharactersMax} characters`)
+    }
+    if (!isPerformative(performative))
+      throw new Error(`there is no performative ${JSON.stringify(performative)}`)
+    if (!Number.isFinite(afterMs)) throw new Error('a delay must be a number of milliseconds')
+  }
+}
