@@ -24,7 +24,8 @@ export function clusterRoutes(host: Host, app: FastifyInstance): void {
 
 function members(host: Host): Record<string, unknown>[] {
   const now = Date.now()
-  return host.gossip.members().map(({ id, status, heardAt, meta, address }) => ({
+  const sorted = host.gossip.members().toSorted((left, right) => left.id.localeCompare(right.id))
+  return sorted.map(({ id, status, heardAt, meta, address }) => ({
     id,
     status: fenceOf(host, id) ?? status,
     last_seen_ms: id === host.id ? 0 : now - heardAt,

@@ -44,7 +44,11 @@ export function observeRoutes(host: Host, app: FastifyInstance): void {
   app.post('/v1/diagnostics', () =>
     host.reports.gather<Record<string, unknown>>('bundle', {}, { timeoutMs: 30_000 }),
   )
-  app.get('/v1/config', () => ({ node: host.id, settings: maskedConfig(host) }))
+  app.get('/v1/config', () => ({
+    node: host.id,
+    directory: host.directory,
+    settings: maskedConfig(host),
+  }))
 }
 
 async function replay(

@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { rebalance } from '../control/balance.js'
 import type { Job } from '../control/job.js'
 import { addNode, isolateNode, rebuildNode, rejoinNode, removeNode } from '../control/nodes.js'
-import { planOf, rollBack, startRolling } from '../control/rolling-driver.js'
+import { planOf, resume, rollBack, startRolling } from '../control/rolling-orders.js'
 import { statusOfPlan } from '../control/rolling.js'
 import type { RollingPlan } from '../control/rolling.js'
 import { durationMs } from '../config/config.js'
@@ -47,11 +47,14 @@ function rollingRoutes(host: Host, app: FastifyInstance): void {
     '/v1/upgrade/start',
     async ({ body }) => {
       const wanted = needed('version', body.version).replace(/^v/, '')
+      if (!/^\d+\.\d+\.\d+[\w.+-]*$/.test(wanted))
+        throw new CaxtonError('ERR_VERSION', 400, `"${wanted}" is no exact version such as v1.2.0`)
       const canaryDurationMs = readDuration(body.canary_duration ?? '24h')
       const given = { kind: 'upgrade', reason: `to ${wanted}`, version: wanted } as const
       return shown(await startRolling(host, { ...given, canaryDurationMs }))
     },
   )
+  app.post('/v1/upgrade/resume', async () => shown(await resume(host)))
   app.post('/v1/upgrade/rollback', async () => shown(await rollBack(host)))
   app.post<{ Body: { reason?: string } }>('/v1/cluster/rolling-restart', async ({ body }) => {
     const given = { kind: 'restart', reason: body.reason ?? '', version } as const

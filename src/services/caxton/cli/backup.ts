@@ -1,7 +1,7 @@
+import path from 'node:path'
 import type { Command } from 'commander'
 import type { BackupManifest } from '../control/backup.js'
-import { prepareRestore } from '../control/restore.js'
-import { ApiClient } from './api-client.js'
+import { ApiClient, ApiError } from './api-client.js'
 import { print, printTable, size } from './output.js'
 
 export function backupCommands(program: Command): void {
@@ -24,8 +24,8 @@ export function backupCommands(program: Command): void {
     .description('read a backup and compare it with its manifest')
     .requiredOption('--id <id>')
     .action(async ({ id }: { id: string }, command: Command) => {
-      const path = `/v1/backups/${encodeURIComponent(id)}/verify`
-      const answer = await ApiClient.of(command).post<BackupManifest>(path)
+      const route = `/v1/backups/${encodeURIComponent(id)}/verify`
+      const answer = await ApiClient.of(command).post<BackupManifest>(route)
       print(command, answer, (manifest) => printBackups([manifest], 'sound'))
     })
   backup
@@ -35,12 +35,27 @@ export function backupCommands(program: Command): void {
     .requiredOption('--target <folder>', 'data folder of a node on this machine')
     .option('--source <place>', 'where the backup is, when the folder does not know')
     .action(async (flags: { id: string; target: string; source?: string }, command: Command) => {
+      await assertStopped(ApiClient.of(command), flags.target)
+      // It loads the engine, which no other command needs.
+      const { prepareRestore } = await import('../control/restore.js')
       const manifest = await prepareRestore(flags)
       print(command, manifest, () => {
         printBackups([manifest], 'ready')
         console.log('next: caxton cluster start --verify')
       })
     })
+}
+
+/** A backup laid ready under a running node would undo everything at its next restart, perhaps weeks later. */
+async function assertStopped(api: ApiClient, target: string): Promise<void> {
+  const running = await api.get<{ node: string; directory: string }>('/v1/config').catch(() => null)
+  if (running?.directory !== path.resolve(target)) return
+  throw new ApiError(
+    'ERR_RUNNING',
+    409,
+    `${running.node} is running on ${target}`,
+    'caxton cluster stop --all',
+  )
 }
 
 function printBackups(manifests: readonly BackupManifest[], status: string): void {

@@ -1,5 +1,4 @@
 import type { BuildOptions } from 'esbuild'
-import { build } from 'esbuild'
 import { ConfigError } from '../config/config.js'
 
 /** Makes one script of another one and what it imports, as agents run it, in base64.
@@ -8,6 +7,7 @@ export async function bundle(
   name: string,
   source: Pick<BuildOptions, 'entryPoints' | 'stdin'>,
 ): Promise<string> {
+  const { build } = await import('esbuild')
   const { outputFiles } = await build({
     ...source,
     bundle: true,

@@ -78,7 +78,13 @@ async function startAll({ verify }: { verify?: boolean }, command: Command): Pro
       console.log(`verified: ${found.rows.length} nodes are equal`)
       return
     }
-    if (Date.now() > end) throw new Error('the nodes did not become equal within a minute')
+    if (Date.now() > end)
+      throw new ApiError(
+        'ERR_NOT_SOUND',
+        409,
+        'the nodes did not become equal within a minute',
+        'caxton cluster compare-state',
+      )
     await new Promise((resolve) => setTimeout(resolve, 500))
   }
 }
@@ -160,10 +166,19 @@ function restarts(cluster: Command): void {
     .option('--canary-duration <duration>', 'how long the first node is observed', '24h')
     .action(startUpgrade)
   upgrade.command('status').action(showUpgrade)
-  upgrade.command('rollback').action(async (_flags: unknown, command: Command) => {
-    const answer = await ApiClient.of(command).post<RollingStatus>('/v1/upgrade/rollback')
-    print(command, answer, printUpgrade)
-  })
+  const orders = { rollback: 'back to the version before', resume: 'go on after a pause' }
+  for (const [name, description] of Object.entries(orders)) {
+    upgrade
+      .command(name)
+      .description(description)
+      .action(async (_flags: unknown, command: Command) => {
+        print(
+          command,
+          await ApiClient.of(command).post<RollingStatus>(`/v1/upgrade/${name}`),
+          printUpgrade,
+        )
+      })
+  }
 }
 
 /** Prints the steps of a rolling change until it has ended; nodes restart under way, so refusals are waited out. */
@@ -177,7 +192,13 @@ async function follow(api: ApiClient): Promise<void> {
       shown += 1
     }
     if (status?.state === 'completed') return
-    if (status?.state === 'paused') throw new Error('it was paused, see the last line')
+    if (status?.state === 'paused')
+      throw new ApiError(
+        'ERR_ROLLING',
+        409,
+        'it was paused, see the last line',
+        'caxton cluster upgrade resume',
+      )
     await new Promise((resolve) => setTimeout(resolve, 500))
   }
 }

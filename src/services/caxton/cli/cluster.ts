@@ -225,8 +225,8 @@ function consistency(cluster: Command): void {
 function printVerified({ rows, silent }: VerifyAnswer): void {
   const bad = rows.filter(({ status }) => status !== 'OK')
   for (const { node, status, disk } of bad) {
-    const what = status === 'CORRUPT' ? 'state corruption detected' : `log ${disk}`
-    console.log(`ERROR: ${node} ${what}`)
+    console.log(`ERROR: ${node} state corruption detected`)
+    console.log(status === 'CORRUPT' ? '  its state differs from that of the others' : `  ${disk}`)
   }
   printTable(
     ['NODE', 'APPLIED', 'DIGEST', 'DISK', 'STATUS'],
@@ -234,7 +234,7 @@ function printVerified({ rows, silent }: VerifyAnswer): void {
       node,
       applied,
       digest.slice(0, 12),
-      disk,
+      disk.split(':')[0],
       status,
     ]),
   )

@@ -35,7 +35,7 @@ export class LocalCluster {
     const positions = [0, 1, 2]
     const ports = await Promise.all(
       [apiPort, 7946, 9090].map((first) =>
-        Promise.all(positions.map((position) => freePort(first === 0 ? 0 : first + position))),
+        Promise.all(positions.map((position) => freePort(apiPort === 0 ? 0 : first + position))),
       ),
     )
     const addresses = positions.map((position) => ({
@@ -67,7 +67,7 @@ export class LocalCluster {
 
   running(): { readonly name: string; readonly api: string; readonly pid: number }[] {
     return this.#members.flatMap(({ name, api, child }) =>
-      child?.pid === undefined || child.exitCode !== null ? [] : [{ name, api, pid: child.pid }],
+      child?.pid === undefined || hasEnded(child) ? [] : [{ name, api, pid: child.pid }],
     )
   }
 
@@ -90,10 +90,11 @@ export class LocalCluster {
       if (code === 0 && !member.stopping) this.start(name).catch(console.error)
     })
     createInterface({ input: child.stderr }).on('line', (line) => {
-      console.error(`${name}: ${line}`)
+      if (!member.stopping) console.error(`${name}: ${line}`)
     })
     while (!(await isReady(member.api))) {
-      if (child.exitCode !== null) throw new Error(`${name} ended with ${child.exitCode}`)
+      if (hasEnded(child))
+        throw new Error(`${name} ended with ${child.exitCode ?? child.signalCode}`)
       await new Promise((resolve) => setTimeout(resolve, 50))
     }
   }
@@ -114,6 +115,9 @@ export class LocalCluster {
   }
 }
 
+const hasEnded = (child: ChildProcess): boolean =>
+  child.exitCode !== null || child.signalCode !== null
+
 async function isReady(api: string): Promise<boolean> {
   return fetch(`${api}/readyz`).then(
     ({ ok }) => ok,
@@ -124,7 +128,7 @@ async function isReady(api: string): Promise<boolean> {
 async function end(member: Member, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
   const { child } = member
   member.stopping = true
-  if (child === null || child.exitCode !== null || child.signalCode !== null) return
+  if (child === null || hasEnded(child)) return
   const exited = once(child, 'exit')
   child.kill(signal)
   const forced = setTimeout(() => child.kill('SIGKILL'), stopTimeoutMs)

@@ -37,7 +37,7 @@ async function start(flags: StartFlags): Promise<void> {
   const end = (): void => {
     if (ending) process.exit(1)
     ending = true
-    server.close().then(
+    server.end().then(
       () => process.exit(0),
       (error: unknown) => {
         console.error(error)

@@ -1,6 +1,8 @@
 import { exec } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { CaxtonError } from '../base/errors.js'
+import { settings as table } from '../config/settings.js'
 import type { Settings } from '../config/settings.js'
 
 export interface HookRequest {
@@ -9,39 +11,65 @@ export interface HookRequest {
   readonly dryRun?: boolean
 }
 
-const timeoutMs = 10 * 60_000
+/** A command, and another one that changes nothing and fails when the first would. */
+interface Hook {
+  readonly command: string
+  readonly trial: string
+}
+
+export const hookTimeoutMs = 10 * 60_000
+const packageFolder = fileURLToPath(new URL('../..', import.meta.url))
 
 /** Runs an operator's command on this machine. A restart ends this process, so it is begun and not waited for.
- *  @throws when there is no such hook, its program is missing, or it fails. */
-export async function runHook(settings: Settings, request: HookRequest): Promise<{ hook: string }> {
-  const { hook, version = '' } = request
-  const command = settings[`hooks.${hook}`]
-  if (command === null || command === '') {
-    throw new CaxtonError('ERR_NO_HOOK', 409, `${settings['node.id']} has no hook ${hook}`, {
-      help: `set hooks.${hook} in its configuration to the command that does it`,
+ *  @throws ERR_HOOK when there is no such hook, or it fails. */
+export async function runHook(
+  settings: Settings,
+  { hook, version = '', dryRun }: HookRequest,
+): Promise<{ hook: string }> {
+  const refuse = (reason: string): never => {
+    throw new CaxtonError('ERR_HOOK', 409, `${settings['node.id']} cannot ${hook}: ${reason}`, {
+      help: `put that right, or set hooks.${hook} in its configuration to a command that works there`,
     })
   }
-  const [program = ''] = command.trim().split(/\s+/)
-  await shell(`command -v ${quote(program)}`).catch(() => {
-    throw new CaxtonError('ERR_NO_HOOK', 409, `${settings['node.id']} has no program ${program}`, {
-      help: `hooks.${hook} is \`${command}\``,
-    })
-  })
-  if (request.dryRun === true) return { hook: command }
-  const line = command
-    .replaceAll('{version}', quote(version.replace(/^v/, '')))
+  const { command, trial } =
+    hookOf(settings[`hooks.${hook}`]) ?? refuse('it was installed neither by npm nor by dpkg')
+  const line = (dryRun === true ? trial : command)
+    .replaceAll('{version}', quote(version))
     .replaceAll('{pid}', String(process.pid))
-  if (hook === 'restart') {
+  const run = (): Promise<unknown> =>
+    promisify(exec)(line, { timeout: hookTimeoutMs }).catch((error: unknown) =>
+      refuse((error as Error).message.trim()),
+    )
+  if (hook === 'upgrade' || dryRun === true) await run()
+  else
     setTimeout(() => {
-      shell(line).catch((error: unknown) => {
-        console.error(`hooks.restart failed: ${(error as Error).message}`)
-      })
+      run().catch(console.error)
     }, 200)
-  } else {
-    await shell(line)
-  }
   return { hook: line }
 }
 
-const shell = (line: string): Promise<unknown> => promisify(exec)(line, { timeout: timeoutMs })
+function hookOf(command: string | null): Hook | null {
+  if (command === null) return installerOf(packageFolder)
+  if (command === table['hooks.restart'].fallback) {
+    // Only root may restart a unit; the unit of the package also starts a node again that has ended by itself.
+    return {
+      command: process.getuid?.() === 0 ? command : 'kill -TERM {pid}',
+      trial: 'systemctl is-active caxton',
+    }
+  }
+  return { command, trial: `command -v ${quote(command.trim().split(/\s+/)[0] ?? '')}` }
+}
+
+/** Installs another version the way that the package in this folder was installed. */
+export function installerOf(folder: string): Hook | null {
+  if (folder.startsWith('/usr/lib/caxton/')) {
+    const command = 'apt-get install --yes --allow-downgrades caxton={version}'
+    return { command, trial: `test -w /var/lib/dpkg && ${command} --simulate` }
+  }
+  const [, prefix, lib] = /^(.+?)(\/lib)?\/node_modules\/@clustor\/caxton\/$/.exec(folder) ?? []
+  if (prefix === undefined) return null
+  const command = `npm install ${lib === undefined ? '--save-exact' : '--global'} --prefix ${quote(prefix)} @clustor/caxton@{version}`
+  return { command, trial: `test -w ${quote(folder)} && ${command} --dry-run` }
+}
+
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`

@@ -9,7 +9,7 @@ import { verifyCluster } from './verify.js'
 
 const moveTimeoutMs = 60_000
 const joinTimeoutMs = 120_000
-const usualApiPort = 8080
+const usualPort = 7946
 
 const agentsOn = (host: Host, node: string): number =>
   host.machine.agents().filter((agent) => agent.node === node).length
@@ -40,8 +40,7 @@ export async function drain(host: Host, node: string, to: NodeRecord['fence']): 
 
 /** Invites a waiting node, and sees it through until it has a vote. */
 export async function* addNode(host: Host, address: string): Job {
-  const [name = address] = address.split(':')
-  const { node } = await invite(host, name)
+  const { node } = await invite(host, /:\d+$/.test(address) ? address : `${address}:${usualPort}`)
   yield { node, step: 'invite', result: 'accepted' }
   const isThere = await waitUntil(
     () =>
@@ -65,7 +64,7 @@ export function membersOf({ machine }: Host): Members {
 
 async function invite(host: Host, name: string): Promise<{ node: string }> {
   const scheme = host.credentials === null ? 'http' : 'https'
-  const address = `${scheme}://${name}:${usualApiPort}`
+  const address = `${scheme}://${name}`
   return host.peers
     .callAddress<{ node: string }>(name, address, 'invite', { members: membersOf(host) })
     .catch((error: unknown) => {

@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { readFile, rename, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { openArchive } from 'clustor/snapshot'
@@ -45,6 +46,9 @@ async function lookUp(id: string, target: string): Promise<string> {
     help: 'name where it is: --source FOLDER or s3://…',
   })
 }
+
+export const awaitsRestore = (host: Host): boolean =>
+  existsSync(path.join(host.directory, folderName, 'state.bin'))
 
 /** Brings a state that was laid ready into the log, from where every node gets it.
  *  @returns whether there was one. */

@@ -1,17 +1,16 @@
 import type { Host } from '../host/host.js'
-import { CaxtonError } from '../base/errors.js'
+import { brokenMs } from '../state/agents.js'
+import { rebalance } from './balance.js'
+import { hookTimeoutMs } from './hooks.js'
+import { planOf, storePlan } from './rolling-orders.js'
 import { waitUntil } from './job.js'
 import { drain } from './nodes.js'
-import { nextStep, rollbackOf } from './rolling.js'
+import { nextStep } from './rolling.js'
 import type { RollingPlan } from './rolling.js'
 
-const everyMs = 1_000
+const everyMs = 250
 const restartTimeoutMs = 180_000
 const stepsKept = 100
-export const rollingKey = 'rolling'
-
-export const planOf = (host: Host): RollingPlan | undefined =>
-  host.machine.settings.get(rollingKey) as RollingPlan | undefined
 
 /** Carries out the plan of a rolling change while this node leads. A node that becomes the leader goes on where the plan stands. */
 export class RollingDriver {
@@ -30,8 +29,7 @@ export class RollingDriver {
 
   #tick(): void {
     const plan = planOf(this.#host)
-    const leads = this.#host.partition.status().role === 'leader'
-    if (this.#busy || !leads || plan?.state !== 'running') return
+    if (this.#busy || !this.#leads() || plan?.state !== 'running') return
     this.#busy = true
     this.#advance(plan)
       .catch((error: unknown) => this.#pause(plan, (error as Error).message))
@@ -48,120 +46,123 @@ export class RollingDriver {
         state: plan.isRollback ? 'rolled-back' : 'completed',
       })
     } else if (next.kind === 'node') {
-      await this.#change(plan, next.node)
+      await (plan.current === undefined
+        ? this.#begin(plan, next.node)
+        : this.#change(plan, plan.current))
     } else if (next.kind === 'observe') {
       this.#assertHealthy(plan)
     }
   }
 
-  async #change(plan: RollingPlan, node: string): Promise<void> {
+  /** The plan names a node before it is touched, so that a rollback includes it and a new leader does not restart it twice. */
+  async #begin(plan: RollingPlan, node: string): Promise<void> {
     const host = this.#host
-    if (node === host.id && (await this.#handOver())) return
-    const startedAt = host.machine.nodes.get(node)?.startedAt ?? 0
-    const drained = await drain(host, node, 'draining')
-    if (plan.kind === 'upgrade') {
-      await host.peers.call(
-        node,
-        'hook',
-        { hook: 'upgrade', version: plan.version },
-        { timeoutMs: restartTimeoutMs },
-      )
+    // Taking one more node away could cost the majority.
+    for (const { id } of plan.isRollback ? [] : host.nodes()) await host.peers.call(id, 'ping', {})
+    await storePlan(host, { ...plan, current: { node, startedAt: this.#recordOf(node).startedAt } })
+  }
+
+  async #change(
+    plan: RollingPlan,
+    { node, startedAt }: NonNullable<RollingPlan['current']>,
+  ): Promise<void> {
+    const host = this.#host
+    const hasVersion = (): boolean =>
+      plan.kind === 'restart' || this.#recordOf(node).version === plan.version
+    const steps = [...plan.steps]
+    if (this.#recordOf(node).startedAt === startedAt || !hasVersion()) {
+      if (node === host.id && (await this.#handOver())) return
+      if (host.nodes().length > 1) steps.push(await drain(host, node, 'draining'))
+      await this.#restart(plan, node)
     }
-    await host.peers.call(node, 'hook', { hook: 'restart', version: plan.version })
-    const isBack = await waitUntil(() => {
-      const record = host.machine.nodes.get(node)
-      return record !== undefined && record.startedAt > startedAt && record.version === plan.version
-    }, restartTimeoutMs)
-    if (!isBack) {
-      const found = host.machine.nodes.get(node)?.version ?? 'nothing'
-      throw new Error(`${node} has not come back with ${plan.version}; last seen was ${found}`)
+    const record = this.#recordOf(node)
+    if (!hasVersion())
+      throw new Error(`${node} came back with ${record.version} instead of ${plan.version}`)
+    await this.#readmit(node)
+    steps.push({ node, step: plan.kind, result: `runs ${record.version}` })
+    const canary =
+      plan.done.length === 0 ? { canarySince: Date.now(), canaryStartedAt: record.startedAt } : {}
+    await storePlan(host, {
+      ...plan,
+      ...canary,
+      steps: steps.slice(-stepsKept),
+      done: [...plan.done, node],
+      current: undefined,
+    })
+  }
+
+  async #restart({ kind, version, revision }: RollingPlan, node: string): Promise<void> {
+    const { startedAt } = this.#recordOf(node)
+    for (const hook of new Set([kind, 'restart'])) {
+      if (planOf(this.#host)?.revision !== revision) throw new Error('the plan has changed')
+      await this.#host.peers.call(node, 'hook', { hook, version }, { timeoutMs: hookTimeoutMs })
     }
-    await host.proposals.settle({ kind: 'fence', at: Date.now(), node, fence: 'none' })
-    const steps = [
-      ...plan.steps,
-      drained,
-      { node, step: plan.kind, result: `runs ${plan.version}` },
-    ].slice(-stepsKept)
-    const done = [...plan.done, node]
-    await storePlan(host, { ...plan, steps, done, canarySince: plan.canarySince ?? Date.now() })
+    const isBack = await waitUntil(
+      () => this.#recordOf(node).startedAt !== startedAt,
+      restartTimeoutMs,
+    )
+    if (!isBack) throw new Error(`${node} has not come back; see its log, and start it by hand`)
+  }
+
+  /** A node gets agents again: a canary without work would prove nothing. */
+  async #readmit(node: string): Promise<void> {
+    const { proposals, gossip, placement } = this.#host
+    await proposals.settle({ kind: 'fence', at: Date.now(), node, fence: 'none' })
+    const isAlive = (): boolean =>
+      gossip.members().some(({ id, status }) => id === node && status === 'alive')
+    const isWell = await waitUntil(
+      () => !this.#leads() || (isAlive() && placement.usable().includes(node)),
+      restartTimeoutMs,
+    )
+    if (!isWell) throw new Error(`${node} has started and takes no work; see its log`)
+    await rebalance(this.#host, { dryRun: false })
+  }
+
+  #recordOf(node: string): { readonly startedAt: number; readonly version: string } {
+    const record = this.#host.machine.nodes.get(node)
+    if (record === undefined) throw new Error(`${node} is no member any more; start anew`)
+    return record
+  }
+
+  #leads(): boolean {
+    return this.#host.isOpen && this.#host.partition.status().role === 'leader'
   }
 
   /** The leader is last, and lets another one lead before it goes. */
   async #handOver(): Promise<boolean> {
     const { partition, gossip, id } = this.#host
-    const { peers } = partition.status()
+    const { peers, configuration } = partition.status()
     const alive = gossip.members().filter((member) => member.status === 'alive' && member.id !== id)
-    const next = peers.find(({ node }) => alive.some((member) => member.id === node))
+    const next = peers.find(
+      ({ node, replica }) =>
+        configuration.incoming.includes(replica) && alive.some((member) => member.id === node),
+    )
     if (next === undefined) return false
-    await partition.transferLeadership(next.replica)
+    // A hand-over that fails is tried again with the next tick.
+    await partition.transferLeadership(next.replica).catch(() => undefined)
     return true
   }
 
   /** A breach stops the rest, and leaves the decision to a person. */
-  #assertHealthy({ done }: RollingPlan): void {
-    const [canary] = done
-    const status = this.#host.gossip.members().find(({ id }) => id === canary)?.status
-    if (status !== 'alive') throw new Error(`the canary ${canary} is ${status ?? 'gone'}`)
+  #assertHealthy({ done: [canary = ''], canarySince, canaryStartedAt }: RollingPlan): void {
+    const { gossip, machine } = this.#host
+    if (gossip.members().find(({ id }) => id === canary)?.status === 'failed')
+      throw new Error(`the canary ${canary} has failed`)
+    if (this.#recordOf(canary).startedAt !== canaryStartedAt)
+      throw new Error(`the canary ${canary} has restarted`)
+    const broken = machine
+      .agents()
+      .find(
+        ({ node, brokenUntil }) => node === canary && brokenUntil - brokenMs > (canarySince ?? 0),
+      )
+    if (broken !== undefined)
+      throw new Error(`${broken.name} keeps failing on the canary ${canary}: ${broken.lastError}`)
   }
 
+  /** A plan that has changed meanwhile stays as it is, and what failed with a leadership is left to the next leader. */
   async #pause(plan: RollingPlan, reason: string): Promise<void> {
-    const current = planOf(this.#host) ?? plan
-    const steps = [...current.steps, { node: this.#host.id, step: 'pause', result: reason }]
-    await storePlan(this.#host, { ...current, state: 'paused', steps }).catch(() => undefined)
+    if (!this.#leads()) return
+    const steps = [...plan.steps, { node: this.#host.id, step: 'pause', result: reason }]
+    await storePlan(this.#host, { ...plan, state: 'paused', steps }).catch(() => undefined)
   }
-}
-
-async function storePlan(host: Host, plan: RollingPlan): Promise<void> {
-  await host.proposals.settle({ kind: 'set', at: Date.now(), key: rollingKey, value: plan })
-}
-
-/** Starts a plan, followers first. @throws while another one runs. */
-export async function startRolling(
-  host: Host,
-  given: Pick<RollingPlan, 'kind' | 'reason' | 'version' | 'canaryDurationMs'>,
-): Promise<RollingPlan> {
-  const current = planOf(host)
-  if (current?.state === 'running') {
-    throw new CaxtonError('ERR_ROLLING', 409, `a ${current.kind} is under way`, {
-      help: 'caxton cluster upgrade status',
-    })
-  }
-  const { leader } = host.partition.status()
-  const names = host.gossip
-    .members()
-    .filter(({ status }) => status === 'alive')
-    .map(({ id }) => id)
-    .sort()
-  await dryRun(host, given.kind, names)
-  const plan: RollingPlan = {
-    ...given,
-    previous: host.machine.nodes.get(host.id)?.version ?? given.version,
-    nodes: [...names.filter((name) => name !== leader), ...names.filter((name) => name === leader)],
-    done: [],
-    startedAt: Date.now(),
-    canarySince: null,
-    state: 'running',
-    isRollback: false,
-    steps: [],
-  }
-  await storePlan(host, plan)
-  return plan
-}
-
-/** Every node says whether it could, before the first one is touched. */
-async function dryRun(host: Host, kind: string, names: readonly string[]): Promise<void> {
-  for (const node of names) {
-    const hooks = kind === 'upgrade' ? ['upgrade', 'restart'] : ['restart']
-    for (const hook of hooks) await host.peers.call(node, 'hook', { hook, dryRun: true })
-  }
-}
-
-export async function rollBack(host: Host): Promise<RollingPlan> {
-  const plan = planOf(host)
-  if (plan?.kind !== 'upgrade' || plan.done.length === 0) {
-    throw new CaxtonError('ERR_NO_UPGRADE', 409, 'no node was upgraded, so none can go back')
-  }
-  const back = rollbackOf(plan, Date.now())
-  await storePlan(host, back)
-  return back
 }

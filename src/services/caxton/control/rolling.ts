@@ -8,6 +8,11 @@ export interface RollingPlan {
   /** In this order; the first of an upgrade is the canary, the leader is last. */
   readonly nodes: readonly string[]
   readonly done: readonly string[]
+  /** The node that is being changed, and the start that it had before. */
+  readonly current?: { readonly node: string; readonly startedAt: number } | undefined
+  /** Counts the changes of the plan. */
+  readonly revision?: number
+  readonly canaryStartedAt?: number
   readonly startedAt: number
   /** When the canary was done; null before. */
   readonly canarySince: number | null
@@ -46,7 +51,8 @@ export function rollbackOf(plan: RollingPlan, now: number): RollingPlan {
     ...plan,
     version: plan.previous,
     previous: plan.version,
-    nodes: [...plan.done].reverse(),
+    nodes: [...plan.done, ...(plan.current === undefined ? [] : [plan.current.node])].reverse(),
+    current: undefined,
     done: [],
     startedAt: now,
     canarySince: null,
@@ -77,11 +83,17 @@ export function statusOfPlan(plan: RollingPlan | undefined, now: number): Rollin
   return {
     phase: phaseOf(plan, next),
     progress: `${plan.done.length}/${plan.nodes.length} nodes ${verb}`,
-    canary: plan.canarySince === null ? '-' : `Healthy for ${now - plan.canarySince}`,
+    canary: canaryOf(plan, now),
     eta_ms: plan.state === 'running' ? left * nodeMs + observesMs : null,
     steps: plan.steps,
     state: plan.state,
   }
+}
+
+function canaryOf({ kind, isRollback, state, canarySince }: RollingPlan, now: number): string {
+  if (kind === 'restart' || isRollback || canarySince === null) return '-'
+  if (state === 'running') return `Healthy for ${now - canarySince}`
+  return state === 'paused' ? 'Not observed' : 'Passed'
 }
 
 function phaseOf({ kind, state, isRollback }: RollingPlan, next: NextStep): string {

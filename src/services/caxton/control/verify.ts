@@ -2,6 +2,7 @@ import path from 'node:path'
 import { verifyDirectory } from 'clustor/log'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
+import { awaitsRestore } from './restore.js'
 
 interface DigestRow {
   readonly applied: number
@@ -16,6 +17,8 @@ export async function ownDigest(
   host: Host,
   { index = '0', deep }: Readonly<Record<string, string | undefined>>,
 ): Promise<DigestRow> {
+  if (awaitsRestore(host))
+    throw new CaxtonError('ERR_BEHIND', 503, `${host.id} has a backup to restore first`)
   const digest = await host.digests.at(Number(index), timeoutMs)
   if (digest === null) {
     const { appliedIndex } = host.partition.status()

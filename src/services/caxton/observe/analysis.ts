@@ -1,3 +1,4 @@
+import { Script, createContext } from 'node:vm'
 import { CaxtonError } from '../base/errors.js'
 import { stepOf } from './timeline.js'
 import type { Step } from './timeline.js'
@@ -44,7 +45,7 @@ export interface PatternRow {
   readonly sample: string
 }
 
-const patternCharactersMax = 200
+const matchMsMax = 100
 const textCharactersMax = 10_000
 
 /** Counts what matches in contents, errors and logs, by agent and reason. */
@@ -56,7 +57,7 @@ export async function analyzeMessages(
   const found = new Map<string, PatternRow>()
   for await (const event of trace.read({ since })) {
     const text = textOf(event).slice(0, textCharactersMax)
-    const [reason] = matches.exec(text) ?? []
+    const reason = matches(text)
     if (reason === undefined) continue
     const agent = event.kind === 'turn' ? event.turn.agent : event.message.receiver
     const key = `${agent} ${reason.toLowerCase()}`
@@ -79,11 +80,27 @@ function around(text: string, match: string): string {
   return text.slice(start, start + 90).replaceAll('\n', ' ')
 }
 
-function readPattern(pattern: string): RegExp {
-  // Nested repetition can take for ever on a hostile text; words joined by | are what this is for.
-  if (pattern.length > patternCharactersMax || /[+*}]\)?[+*{]/.test(pattern)) {
-    throw new CaxtonError('ERR_PATTERN', 400, 'the pattern repeats a repetition or is too long')
+/** Words joined by | take linear time. Any other pattern runs under a time limit, because this is the thread of Raft. */
+function readPattern(pattern: string): (text: string) => string | undefined {
+  const expression = compile(pattern)
+  if (/^[\w |:-]{1,200}$/.test(pattern)) return (text) => expression.exec(text)?.[0]
+  const context = createContext({ expression })
+  const script = new Script('expression.exec(text)?.[0]')
+  return (text) => {
+    context.text = text
+    try {
+      return script.runInContext(context, { timeout: matchMsMax }) as string | undefined
+    } catch {
+      throw new CaxtonError(
+        'ERR_PATTERN',
+        400,
+        `the pattern took more than ${matchMsMax} ms for one message; use a simpler one`,
+      )
+    }
   }
+}
+
+function compile(pattern: string): RegExp {
   try {
     return new RegExp(pattern, 'i')
   } catch (error) {

@@ -16,6 +16,7 @@ export async function ownBundle(host: Host): Promise<Record<string, unknown>> {
   const agents = [...host.machine.residents.values()].map(({ agent, mailbox, state }) => ({
     ...agent,
     env: Object.keys(agent.env),
+    secrets: Object.keys(agent.secrets ?? {}),
     waiting: mailbox.length,
     stateKeys: [...state.keys()].slice(0, 100),
   }))

@@ -1,3 +1,4 @@
+import { Histogram } from 'prom-client'
 import type { Ended } from '../sandbox/protocol.js'
 import { Latency, Rate } from './latency.js'
 
@@ -11,6 +12,12 @@ export class Measures {
   readonly startup = new Latency()
   readonly received = new Rate()
   readonly handled = new Rate()
+  readonly turnSeconds = new Histogram({
+    name: 'caxton_turn_seconds',
+    help: 'Time that turns take on this node.',
+    buckets: [0.0001, 0.001, 0.01, 0.1, 1, 5, 30],
+    registers: [],
+  })
   crashes = 0
   readonly #agents = new Map<string, Latency>()
   readonly #arrived = new Map<string, number>()
@@ -32,6 +39,7 @@ export class Measures {
 
   ended(agent: string, turn: Ended, { isFirst }: { isFirst: boolean }): void {
     this.handled.add()
+    this.turnSeconds.observe(turn.tookMs / 1_000)
     if (turn.kind === 'failed') this.crashes += 1
     if (isFirst) this.startup.record(turn.tookMs)
     else this.processing.record(turn.tookMs)

@@ -69,6 +69,7 @@ const countOf = (host: Host, status: string): number =>
 /** A registry whose values are taken when Prometheus asks. */
 export function createMetrics(host: Host): Registry {
   const registry = new Registry()
+  registry.registerMetric(host.measures.turnSeconds)
   for (const [name, [type, help, read]] of Object.entries(metricTable)) {
     if (type === 'gauge') {
       new Gauge({

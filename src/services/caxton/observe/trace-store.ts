@@ -11,9 +11,12 @@ const flushEveryMs = 200
 const hourMs = 60 * 60 * 1_000
 const hoursMax = 24
 const totalBytesMax = 1024 ** 3
+const fileBytesMax = totalBytesMax / 16
+const hourCharacters = '2026-01-01T00'.length
+const lineEnd = /"index":(\d+)\}$/
 const fileEnding = '.ndjson'
 
-/** What happened in the last day, in a file for each hour. Every node writes down what it applies, so each can tell the whole story,
+/** What happened in the last day, in files of at most an hour. Every node writes down what it applies, so each can tell the whole story,
  *  also of nodes that are gone. It is written without a sync: after a crash the log tells the end again. */
 export class TraceStore {
   readonly #directory: string
@@ -21,7 +24,9 @@ export class TraceStore {
   #lines: string[] = []
   readonly #lastIndex: number
   #writing: Promise<void> = Promise.resolve()
-  #hour = ''
+  /** Named after the moment at which it was begun. */
+  #file = ''
+  #fileBytes = 0
 
   private constructor(directory: string, lastIndex: number) {
     this.#directory = directory
@@ -60,7 +65,7 @@ export class TraceStore {
         lines += 1
         // Reading began in the middle of this line.
         if (start > 0 && lines === 1) continue
-        if (!line.includes(text) || !line.endsWith('}')) continue
+        if (!line.includes(text) || !lineEnd.test(line.slice(-32))) continue
         const event = JSON.parse(line) as Traced
         if (timeOf(event) >= since) yield event
       }
@@ -77,17 +82,20 @@ export class TraceStore {
     if (this.#lines.length === 0) return
     const text = `${this.#lines.join('\n')}\n`
     this.#lines = []
-    const hour = new Date().toISOString().slice(0, 13)
-    const file = path.join(this.#directory, `${hour}${fileEnding}`)
+    const now = new Date().toISOString().replaceAll(':', '')
+    const isNew =
+      !this.#file.startsWith(now.slice(0, hourCharacters)) || this.#fileBytes > fileBytesMax
+    if (isNew) this.#file = `${now}${fileEnding}`
+    this.#fileBytes = (isNew ? 0 : this.#fileBytes) + text.length
+    const file = path.join(this.#directory, this.#file)
     this.#writing = this.#writing
       .then(() => appendFile(file, text))
-      .then(() => (hour === this.#hour ? undefined : this.#prune(hour)))
+      .then(() => (isNew ? this.#prune() : undefined))
       // A full disk costs the trace, not the work.
       .catch(() => undefined)
   }
 
-  async #prune(hour: string): Promise<void> {
-    this.#hour = hour
+  async #prune(): Promise<void> {
     let totalBytes = 0
     for (const file of (await filesOf(this.#directory)).reverse()) {
       totalBytes += (await stat(file)).size
@@ -107,7 +115,8 @@ async function filesOf(directory: string): Promise<string[]> {
     .map((name) => path.join(directory, name))
 }
 
-const hourOf = (file: string): number => Date.parse(`${path.basename(file, fileEnding)}:00:00.000Z`)
+const hourOf = (file: string): number =>
+  Date.parse(`${path.basename(file).slice(0, hourCharacters)}:00:00.000Z`)
 
 const tailBytes = 4 * 1024 * 1024
 
@@ -122,7 +131,7 @@ async function lastIndexOf(file: string): Promise<number> {
       position: start,
     })
     const lines = buffer.subarray(0, bytesRead).toString().split('\n')
-    const indexes = lines.flatMap((line) => /"index":(\d+)\}$/.exec(line)?.[1] ?? [])
+    const indexes = lines.flatMap((line) => lineEnd.exec(line)?.[1] ?? [])
     return Number(indexes.at(-1) ?? 0)
   } finally {
     await handle.close()

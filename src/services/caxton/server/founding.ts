@@ -22,7 +22,7 @@ export async function findMembers(settings: Settings, bootstrap: boolean): Promi
   if (saved !== null) return JSON.parse(saved) as Members
   const members = await search(settings, bootstrap)
   await mkdir(directory, { recursive: true })
-  await writeFile(file, JSON.stringify(members, null, 2))
+  await writeFile(file, JSON.stringify(members, null, 2), { flush: true })
   return members
 }
 
@@ -174,7 +174,11 @@ async function waitForInvitation(
         return { node: id }
       },
     }
-    const listening = IdleListener.open(settings['api.listen'], { credentials, state, routes })
+    const listening = IdleListener.open(settings['coordination.cluster.bind_addr'], {
+      credentials,
+      state,
+      routes,
+    })
     listening.catch(reject)
   })
 }

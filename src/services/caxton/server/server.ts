@@ -33,6 +33,12 @@ export class Server {
     return `http://${this.#host?.listening ?? this.#config.values['api.listen']}`
   }
 
+  /** Hands the leadership over first. */
+  async end(): Promise<void> {
+    await this.#host?.node.drain()
+    await this.close()
+  }
+
   async close(): Promise<void> {
     this.#endDuties?.()
     await this.#idle?.close()

@@ -19,7 +19,7 @@ export interface Resident {
 export const retryDelaysMs = [1_000, 2_000, 4_000] as const
 const crashWindowMs = 60_000
 const crashesMax = 5
-const brokenMs = 60_000
+export const brokenMs = 60_000
 
 export function newResident(plan: AgentPlan & { readonly id: string }, at: number): Resident {
   return {

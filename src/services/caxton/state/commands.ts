@@ -63,7 +63,14 @@ export type Command =
       readonly fence: NodeRecord['fence'] | 'gone'
     }
   /** An operator's decision under a name: brakes, the upgrade plan, the catalog of backups. `null` removes it. */
-  | { readonly kind: 'set'; readonly at: number; readonly key: string; readonly value: unknown }
+  | {
+      readonly kind: 'set'
+      readonly at: number
+      readonly key: string
+      readonly value: unknown
+      /** Only when the present value has this `revision`. */
+      readonly revision?: number
+    }
   /** Takes dead letters back into their mailboxes. */
   | {
       readonly kind: 'revive'

@@ -84,15 +84,19 @@ export class AgentMachine implements StateMachine {
     if (saved === undefined) return -1
     const nodes = [...this.nodes]
     const removed = [...this.removed]
-    const backups = [...this.settings].filter(([key]) => key.startsWith('backup:'))
+    const kept = [...this.settings].filter(
+      ([key]) => key.startsWith('backup:') || key === 'rolling',
+    )
     const epochs = new Map(this.agents().map(({ name, epoch }) => [name, epoch]))
     this.#clear()
     for (const record of readAllRecords(saved)) this.#read(record)
+    // A plan that ran when the backup was taken must not run again.
+    this.settings.delete('rolling')
     this.nodes.clear()
     this.removed.clear()
     for (const id of removed) this.removed.add(id)
     for (const [id, node] of nodes) this.nodes.set(id, node)
-    for (const [key, value] of backups) this.settings.set(key, value)
+    for (const [key, value] of kept) this.settings.set(key, value)
     for (const agent of this.residents.values()) {
       const { name, epoch } = agent.agent
       agent.agent.epoch = Math.max(epoch, epochs.get(name) ?? 0) + 1
@@ -188,10 +192,16 @@ export class AgentMachine implements StateMachine {
       case 'fence':
         return this.#fence(command)
       case 'set':
-        if (command.value === null) this.settings.delete(command.key)
-        else this.settings.set(command.key, command.value)
-        return 1
+        return this.#set(command)
     }
+  }
+
+  #set({ key, value, revision }: CommandOf<'set'>): number {
+    const present = this.settings.get(key) as { revision?: number } | undefined
+    if (revision !== undefined && revision !== (present?.revision ?? 0)) return 0
+    if (value === null) this.settings.delete(key)
+    else this.settings.set(key, value)
+    return 1
   }
 
   #turn(turn: Turn): Answer {
