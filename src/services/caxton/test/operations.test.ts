@@ -1,4 +1,5 @@
 import test from 'ava'
+import { installerOf } from '../control/hooks.js'
 import { nextStep, rollbackOf, statusOfPlan } from '../control/rolling.js'
 import type { RollingPlan } from '../control/rolling.js'
 import { planMoves, planRebalance } from '../host/placement.js'
@@ -36,6 +37,22 @@ test('an upgrade observes its canary before it goes on, and a rollback does not'
     node: 'n1',
   })
   t.is(statusOfPlan(canaryDone, 5_500).progress, '1/3 nodes upgraded')
+})
+
+test('a rollback includes the node whose upgrade has not ended', (t) => {
+  t.deepEqual(rollbackOf({ ...plan, current: { node: 'n1', startedAt: 1 } }, 0).nodes, ['n1'])
+})
+
+test('a node is upgraded the way that it was installed', (t) => {
+  const commandOf = (folder: string): string => installerOf(folder)?.command ?? 'none'
+
+  t.regex(commandOf('/usr/lib/caxton/'), /^apt-get /)
+  t.regex(
+    commandOf('/usr/local/lib/node_modules/@clustor/caxton/'),
+    /--global --prefix '.usr.local' /,
+  )
+  t.regex(commandOf('/srv/app/node_modules/@clustor/caxton/'), /--save-exact --prefix '.srv.app' /)
+  t.is(commandOf('/home/ann/clustor/src/services/caxton/'), 'none')
 })
 
 const agent = (name: string, node: string | null): Agent =>

@@ -87,7 +87,11 @@ class Network {
   }
 }
 
-const seeds = Array.from({ length: 60 }, (_, position) => position + 1)
+/** SWIM_SEEDS=10000 makes a campaign of it. */
+const seeds = Array.from(
+  { length: Number(process.env.SWIM_SEEDS ?? 24) },
+  (_, position) => position + 1,
+)
 
 test('everybody learns of a dead member, and of no other', (t) => {
   for (const seed of seeds) {

@@ -16,6 +16,21 @@ export default async (message, ctx) => {
   }
 }
 
+export const resources = {
+  incidents: {
+    description: 'The open incidents, the worst first',
+    read: (_variables, ctx) => incidents(ctx),
+  },
+}
+
+export const prompts = {
+  handover: {
+    description: 'A note about the open incidents for the next shift',
+    get: (_arguments, ctx) =>
+      `Write a short handover note for the next shift.\n\n${answer('', ctx)}`,
+  },
+}
+
 export const tools = {
   incidents: {
     description: 'Lists what is broken: open incidents, the worst first',

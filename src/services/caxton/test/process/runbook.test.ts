@@ -1,0 +1,256 @@
+import { open, readFile, readdir, rm } from 'node:fs/promises'
+import { connect, createServer } from 'node:net'
+import { pipeline } from 'node:stream'
+import { inPackage, until } from '../support/commands.js'
+import { founders, siteTest } from '../support/site.js'
+import type { Site } from '../support/site.js'
+
+// The helper belongs to the tests of the engine, which its package does not export.
+const { s3ServerMissing, startS3Server } = (await import(
+  inPackage('../../../dist/test/support/s3-server.js')
+)) as {
+  s3ServerMissing: string | null
+  startS3Server: () => Promise<{ endpoint: string; environment: object; stop(): Promise<void> }>
+}
+
+/** What a line is to answer. `before` brings about the situation that the page describes there. */
+type Step = readonly [
+  words: string,
+  output: RegExp,
+  more?: {
+    readonly on?: string
+    readonly code?: number
+    readonly before?: (site: Site) => Promise<unknown>
+  },
+]
+
+const counter = `export default async ({ content }, ctx) => {
+  if (content === 'fail') throw new Error('timeout at the warehouse')
+  ctx.state.set('count', (ctx.state.get('count') ?? 0) + 1)
+  return ctx.state.get('count')
+}`
+const survivors = ['node-1', 'node-3', 'new-node']
+const says =
+  (route: string, wanted: RegExp, on = 'node-1') =>
+  (site: Site) =>
+    until(() => site.call(on, route), wanted)
+const count = (site: Site): Promise<{ content: unknown }> =>
+  site.call('node-1', '/v1/ask', { receiver: 'processor-1', conversation_id: 'abc-123' })
+
+async function loseNode(site: Site): Promise<void> {
+  await site.joinOthers()
+  await site.deploy('processor-1', counter)
+  await site.deploy('cleaner', counter, { priority: 'low' })
+  const slow = await site.serve(
+    createServer((socket) => setTimeout(() => socket.resume().end('HTTP/1.0 200 OK\r\n\r\n'), 200)),
+  )
+  await site.deploy('processor-5', `export default (_, ctx) => ctx.fetch('http://${slow}')`, {
+    hosts: [slow],
+  })
+  await site.kill('node-2')
+  await says('/v1/cluster/members', /"failed"/)(site)
+}
+
+async function startEmptyNode(site: Site): Promise<void> {
+  site.start('new-node')
+  await until(
+    async () => (await site.shell('node-1', 'curl -s new-node:7946/healthz')).output,
+    /ok/,
+  )
+}
+
+async function cutOff(site: Site): Promise<void> {
+  await site.whole(survivors)
+  await site.cut('node-3')
+  await says('/v1/cluster', /DEGRADED/, 'node-3')(site)
+  await site.call('node-3', '/v1/messages', {
+    messages: Array(142).fill({ receiver: 'processor-1' }),
+  })
+  await says('/v1/cluster', /HEALTHY.*"active":2/)(site)
+}
+
+async function assertRestored(site: Site): Promise<void> {
+  const { content } = await count(site)
+  if (content !== 143)
+    throw new Error(`the backup had counted 142 messages, and the next one is ${String(content)}`)
+}
+
+/** The machine of node-2 was replaced, and a byte on the new disk rots. */
+async function damageNode(site: Site): Promise<void> {
+  await site.shell('node-1', 'caxton emergency resume')
+  await rm(site.path('node-2/var/caxton'), { recursive: true })
+  site.start('node-2', 'caxton server start --join node-1:7946')
+  await site.whole([...founders, 'new-node'])
+  const mark = 'this will rot'
+  await site.call('node-2', '/v1/ask', { receiver: 'cleaner', content: mark })
+  const files = await readdir(site.path('node-2/var/caxton/raft/caxton'), {
+    recursive: true,
+    withFileTypes: true,
+  })
+  for (const { parentPath, name } of files.filter((file) => file.isFile())) {
+    const file = await open(`${parentPath}/${name}`, 'r+')
+    const offset = (await file.readFile()).indexOf(mark)
+    if (offset >= 0) await file.write('X', offset)
+    await file.close()
+  }
+}
+
+async function beginFailing(site: Site): Promise<void> {
+  await site.shell(
+    'node-1',
+    'caxton cluster shed-load --percentage 0; caxton send processor-1 fail',
+  )
+  await says('/v1/agents/processor-1', /warehouse/)(site)
+}
+
+const steps: readonly Step[] = [
+  ['init-ca', /written: .*ca\.crt/],
+  ['cat >', /^$/],
+  ['members', /NODE-ID +STATUS +LAST-SEEN +AGENTS\n.*node-2 +failed/s, { before: loseNode }],
+  ['remove', /node-2 +forget +removed/],
+  ['performance', /METRIC +TARGET +ACTUAL +STATUS\n.*Message routing P99 +1ms/s],
+  ['queue stats', /QUEUE +NODE +DEPTH/],
+  [
+    'slow',
+    /AGENT-ID +AVG-LATENCY +P99-LATENCY\nprocessor-5/,
+    { before: (site) => site.call('node-1', '/v1/ask', { receiver: 'processor-5' }) },
+  ],
+  ['resources', /NODE +CPU +MEMORY +AGENTS\nnode-1/],
+  ['suspend', /processor-5 suspended/],
+  ['add-node', /new-node +join +a member/, { before: startEmptyNode }],
+  ['rebalance', /AGENT +FROM +TO +RESULT\n.*new-node +moved/],
+  ['drain', /left: 0/],
+  [
+    'detect-partition',
+    /WARNING: Network partition detected\nPartition A: \[new-node, node-1\] \(majority\)\nPartition B: \[node-3\] \(minority\)/,
+    { before: cutOff, code: 2 },
+  ],
+  ['status', /Status: HEALTHY \(majority partition\)/],
+  [
+    'status',
+    /Status: DEGRADED \(minority partition\)\nOperations: READ-ONLY\nQueued writes: 142/,
+    { on: 'node-3' },
+  ],
+  ['queue stats', /partition-outbox +node-3 +142/, { on: 'node-3' }],
+  [
+    'ping',
+    /node-3 +[\d.]+m?s +ok/,
+    { before: (site) => site.heal('node-3').then(() => site.whole(survivors)) },
+  ],
+  [
+    'watch',
+    /\[INFO\] Partition healed, merging state.*Replaying 142 queued messages.*Cluster synchronized/s,
+    { on: 'node-3' },
+  ],
+  ['verify', /node-3 +\d+ +\w+ +not read +OK/],
+  ['upgrade start', /PHASE: Rolling upgrade\nPROGRESS: 0\/3/],
+  [
+    'upgrade status',
+    /PROGRESS: 1\/3 nodes upgraded\nCANARY: Healthy for.*\nETA: /,
+    { before: says('/v1/upgrade', /1\/3/) },
+  ],
+  ['rollback', /PHASE: Rolling back/],
+  ['backup create', /backup-\d{8}-\d{4} /, { before: says('/v1/upgrade', /Rolled back/) }],
+  ['backup verify', /sound/],
+  ['stop --all', /node-1 +stop +stands by/, { before: count }],
+  ['restore', /ready/],
+  ['start --verify', /verified: 3 nodes are equal/],
+  [
+    'cert-status',
+    /NODE-ID +EXPIRES-IN +STATUS\n.*node-1 +364 days +OK/s,
+    { before: assertRestored },
+  ],
+  ['rotate-certs', /node-1 +364 days +INSTALLED/],
+  ['rolling-restart', /(restart +runs 1\.1\.0.*){3}/s],
+  ['--all-agents', /NODE +STOPPED/],
+  ['--cluster', /stands by/],
+  [
+    '--preserve-state',
+    /state: backup-/,
+    { before: (site) => site.shell('node-1', 'caxton cluster start --verify') },
+  ],
+  ['verify --deep', /ERROR: node-2 state corruption detected/i, { before: damageNode, code: 1 }],
+  ['isolate', /node-2 +take its vote/],
+  ['rebuild', /equal to the others/],
+  ['verify --node', /node-2 +\d+ +\w+ +not read +OK/],
+  ['rejoin', /take agents +yes/],
+  ['memory stats', /NODE +USED +LIMIT +AGENTS/],
+  ['--priority low', /suspended\n +cleaner\n$/],
+  ['gc', /FREED/],
+  ['shed-load', /20% of the conversations/],
+  ['caxton_cluster_', /_nodes_alive 4\n.*_nodes_failed 0\n.*_gossip_latency_ms [\d.]*[1-9]/s],
+  ['caxton_agent_', /_message_latency_p99 \d.*_crashes_total 0.*_memory_used_bytes \d/s],
+  ['caxton_system_', /_cpu_usage_percent \d.*_memory_available_bytes [1-9]/s],
+  ['--resolve-strategy', /Healing: manual/],
+  ['compare-state', /VERDICT\n.*equal/s],
+  ['resolve-partition', /REPLAYED/],
+  ['activate', /all +open +0%/, { before: beginFailing }],
+  ['--error-cascade', /processor-1.*warehouse/s],
+  ['reset', /half-open/],
+  ['abc-123', /client +processor-1 +request .* ok/],
+  ['profile', /FUNCTION +SELF +TOTAL/],
+  ['dump', /written: .* of 4 nodes/],
+  ['analyze', /COUNT +AGENT +REASON +SAMPLE\n\d+ +processor-1 +timeout/],
+  ['diff', /runs with what/],
+]
+
+/** The commands of a page in their order, also those that `watch` repeats. */
+function commandsOf(page: string): string[] {
+  const script = [...page.matchAll(/```bash\n(.*?)```/gs)]
+    .map(([, block]) => block)
+    .join('')
+    .replaceAll('\\\n', '')
+  return (
+    script.replace(/^watch .*'(.*)'$/gm, '$1').match(/^cat >[^]*?^EOF$|^(caxton|curl) .*/gm) ?? []
+  )
+}
+
+/** Fills in the id of the backup, shortens waits, and keeps files inside the site. */
+function adapt(line: string, backup: string): string {
+  const adapted = line
+    .replace(/backup-\d{8}-\d{4}/, backup)
+    .replace('--duration 60s', '--duration 1s')
+    .replace('cluster watch', 'cluster watch --for 3s')
+    .replace(' /backup/', ' /var/lib/backup/')
+    .replaceAll('/etc/caxton/ca.', '/etc/caxton/certs/ca.')
+  return s3ServerMissing === null ? adapted : adapted.replace('s3://', '/var/lib/')
+}
+
+siteTest(
+  `the procedures work as written, in their order (${s3ServerMissing ?? 'with an S3 server'})`,
+  async (t, site) => {
+    if (s3ServerMissing === null) {
+      const s3 = await startS3Server()
+      t.teardown(() => s3.stop())
+      const { port, hostname } = new URL(s3.endpoint)
+      const relay = createServer((socket) =>
+        pipeline(socket, connect(Number(port), hostname), socket, () => undefined),
+      )
+      Object.assign(site.environment, s3.environment, {
+        AWS_ENDPOINT_URL: `http://${await site.serve(relay)}`,
+      })
+    }
+    // CAXTON_RUNBOOK names an operator's own page with the same steps.
+    const lines = commandsOf(
+      await readFile(process.env.CAXTON_RUNBOOK ?? inPackage('docs/procedures.md'), 'utf8'),
+    )
+    const left = [...steps]
+    let backup = ''
+
+    for (const line of lines) {
+      if (line.startsWith('caxton server start')) {
+        site.start('node-1', line)
+        continue
+      }
+      const [words, wanted, { on = 'node-1', code = 0, before } = {}] = left.shift() as Step
+      t.true(line.includes(words), `${line} is not ${words}`)
+      await before?.(site)
+      const ran = await site.shell(on, adapt(line, backup))
+      site.log.push(`${on}$ ${line}\n${ran.output}`)
+      t.regex(ran.output, wanted, line)
+      t.is(ran.code, code, line)
+      backup = /backup-\d{8}-\d{4}(-\d+)?/.exec(ran.output)?.[0] ?? backup
+    }
+    t.deepEqual(left, [])
+  },
+)

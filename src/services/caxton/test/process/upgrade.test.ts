@@ -1,0 +1,47 @@
+import { until } from '../support/commands.js'
+import { founders, siteTest } from '../support/site.js'
+import { Traffic } from '../support/traffic.js'
+
+siteTest(
+  'npm upgrades a cluster under load behind a canary, and takes it back',
+  async (t, site) => {
+    await site.found()
+    await site.deploy('third', 'export default () => {}')
+    const traffic = await Traffic.begin(t, site, 2)
+    const upgrade = async (words: string): Promise<string> =>
+      (await site.shell('node-1', `caxton cluster upgrade ${words}`)).output
+    const status = (): Promise<{ steps: { node: string }[] }> => site.call('node-1', '/v1/upgrade')
+    const allRun = async (version: string): Promise<void> => {
+      await until(
+        () => site.call('node-1', '/v1/cluster/members'),
+        new RegExp(`("alive"[^}]*"version":"${version}".*){3}`),
+      )
+      for (const name of founders)
+        t.is((await site.shell(name, 'caxton --version')).stdout.trim(), version)
+    }
+
+    t.regex(await upgrade('start --version v9.9.9'), /node-\d cannot upgrade.*No matching version/s)
+    t.regex(await upgrade('start --version v1.2.0'), /PROGRESS: 0\/3/)
+    await until(status, /Observing the canary/)
+    const canary = (await status()).steps[0]?.node ?? ''
+    await until(() => site.call('node-1', '/v1/agents'), new RegExp(`"node":"${canary}"`))
+
+    await site.kill(canary)
+    site.start(canary)
+    await until(status, /Paused.*1\/3.*the canary node-\d has (failed|restarted)/)
+    await site.whole()
+    t.regex(await upgrade('resume'), /Observing the canary/)
+    await upgrade('rollback')
+    await until(status, /Rolled back","progress":"1\/1/)
+    await allRun('1.1.0')
+
+    await upgrade('start --version v1.2.0 --canary-duration 1s')
+    await until(status, /Completed/)
+    await allRun('1.2.0')
+    await upgrade('rollback')
+    await until(status, /Rolled back","progress":"3\/3/)
+    t.regex(await upgrade('rollback'), /Rolled back/)
+    await allRun('1.1.0')
+    await traffic.check(t)
+  },
+)

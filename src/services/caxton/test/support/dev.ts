@@ -1,0 +1,48 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { inPackage, run, until } from './commands.js'
+
+const command = inPackage('bin/caxton.js')
+
+/** What `caxton dev` has started. */
+export interface Dev {
+  readonly folder: string
+  readonly nodes: readonly { readonly name: string; readonly pid: number; readonly api: string }[]
+  readonly caxton: (...words: string[]) => Promise<string>
+  /** @returns the path of the file. */
+  readonly write: (name: string, text: string) => Promise<string>
+  readonly stop: () => Promise<void>
+}
+
+export async function startDev(...flags: string[]): Promise<Dev> {
+  const folder = await mkdtemp(path.join(tmpdir(), 'caxton-test-'))
+  const child = spawn(process.execPath, [command, 'dev', '--api-port', '0', ...flags])
+  process.once('exit', () => child.kill())
+  const ended = once(child, 'exit')
+  let printed = ''
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (text) => (printed += String(text)))
+  await until(() => child.exitCode !== null || printed, /Ctrl-C|^true$/)
+  if (child.exitCode !== null) throw new Error(printed)
+  const nodes = [...printed.matchAll(/^(\S+) +pid (\d+) +(\S+)/gm)].map(
+    ([, name = '', pid, api = '']) => ({ name, pid: Number(pid), api }),
+  )
+  return {
+    folder,
+    nodes,
+    caxton: (...words) =>
+      run([process.execPath, command, ...words], {
+        CAXTON_SERVER: nodes.map(({ api }) => api).join(','),
+      }),
+    write: (name, text) =>
+      writeFile(path.join(folder, name), text).then(() => path.join(folder, name)),
+    stop: async () => {
+      child.kill('SIGINT')
+      await ended
+      await rm(folder, { recursive: true, force: true })
+    },
+  }
+}
