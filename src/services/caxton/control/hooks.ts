@@ -37,15 +37,22 @@ export async function runHook(
     .replaceAll('{version}', quote(version))
     .replaceAll('{pid}', String(process.pid))
   const run = (): Promise<unknown> =>
-    promisify(exec)(line, { timeout: hookTimeoutMs }).catch((error: unknown) =>
-      refuse((error as Error).message.trim()),
-    )
+    inTurn(line).catch((error: unknown) => refuse((error as Error).message.trim()))
   if (hook === 'upgrade' || dryRun === true) await run()
   else
     setTimeout(() => {
       run().catch(console.error)
     }, 200)
   return { hook: line }
+}
+
+let running: Promise<unknown> = Promise.resolve()
+
+/** A new leader repeats a hook that may still run, and two installations at once would ruin each other. */
+function inTurn(line: string): Promise<unknown> {
+  const ran = running.then(() => promisify(exec)(line, { timeout: hookTimeoutMs }))
+  running = ran.catch(() => undefined)
+  return ran
 }
 
 function hookOf(command: string | null): Hook | null {

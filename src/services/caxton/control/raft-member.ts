@@ -1,6 +1,9 @@
 import type { ReplicaId } from 'clustor'
-import { CaxtonError } from '../base/errors.js'
+import { noLeader } from '../base/errors.js'
 import type { Host } from '../host/host.js'
+import { waitUntil } from './job.js'
+
+const electionMs = 15_000
 
 export const memberActions = ['remove', 'demote', 'promote'] as const
 export type MemberAction = (typeof memberActions)[number]
@@ -11,8 +14,9 @@ export async function changeMember(
   node: string,
   action: MemberAction,
 ): Promise<string> {
+  await waitUntil(() => host.partition.status().leader !== null, electionMs)
   const { leader } = host.partition.status()
-  if (leader === null) throw new CaxtonError('ERR_NO_LEADER', 503, 'nobody leads the cluster now')
+  if (leader === null) throw noLeader(electionMs)
   if (leader !== host.id) {
     const { result } = await host.peers.call<{ result: string }>(
       leader,

@@ -10,6 +10,7 @@ import type { RollingPlan } from './rolling.js'
 
 const everyMs = 250
 const restartTimeoutMs = 180_000
+const silenceMsMax = 30_000
 const stepsKept = 100
 
 /** Carries out the plan of a rolling change while this node leads. A node that becomes the leader goes on where the plan stands. */
@@ -58,7 +59,7 @@ export class RollingDriver {
   async #begin(plan: RollingPlan, node: string): Promise<void> {
     const host = this.#host
     // Taking one more node away could cost the majority.
-    for (const { id } of plan.isRollback ? [] : host.nodes()) await host.peers.call(id, 'ping', {})
+    for (const { id } of plan.isRollback ? [] : host.nodes()) await this.#reach(id)
     await storePlan(host, { ...plan, current: { node, startedAt: this.#recordOf(node).startedAt } })
   }
 
@@ -69,6 +70,8 @@ export class RollingDriver {
     const host = this.#host
     const hasVersion = (): boolean =>
       plan.kind === 'restart' || this.#recordOf(node).version === plan.version
+    // The leader before this one may have restarted it just now.
+    await this.#reach(node)
     const steps = [...plan.steps]
     if (this.#recordOf(node).startedAt === startedAt || !hasVersion()) {
       if (node === host.id && (await this.#handOver())) return
@@ -94,7 +97,8 @@ export class RollingDriver {
   async #restart({ kind, version, revision }: RollingPlan, node: string): Promise<void> {
     const { startedAt } = this.#recordOf(node)
     for (const hook of new Set([kind, 'restart'])) {
-      if (planOf(this.#host)?.revision !== revision) throw new Error('the plan has changed')
+      if (!this.#leads() || planOf(this.#host)?.revision !== revision)
+        throw new Error('the plan has changed')
       await this.#host.peers.call(node, 'hook', { hook, version }, { timeoutMs: hookTimeoutMs })
     }
     const isBack = await waitUntil(
@@ -116,6 +120,15 @@ export class RollingDriver {
     )
     if (!isWell) throw new Error(`${node} has started and takes no work; see its log`)
     await rebalance(this.#host, { dryRun: false })
+  }
+
+  async #reach(node: string): Promise<void> {
+    const answers = (): Promise<boolean> =>
+      this.#host.peers.call(node, 'ping', {}).then(
+        () => true,
+        () => false,
+      )
+    if (!(await waitUntil(answers, silenceMsMax))) throw new Error(`${node} does not answer`)
   }
 
   #recordOf(node: string): { readonly startedAt: number; readonly version: string } {

@@ -41,6 +41,8 @@ import { Reports } from '../network/reports.js'
 const partitionName = 'caxton'
 /** The most that the engine allows: the largest turn must fit. */
 const proposalBytesMax = 3 * 1024 * 1024
+/** More patient than the engine's default: this thread also serves the API, and agents move only after 12 s anyway. */
+const elections = { heartbeatMs: 100, electionTimeoutMsMin: 500, electionTimeoutMsMax: 1_000 }
 const proposeTimeoutMs = 15_000
 const releaseTimeoutMs = 35_000
 
@@ -139,6 +141,7 @@ export class Host {
       },
       registry,
       proposalBytesMax,
+      ...elections,
       onProblem: reportProblem,
     })
     await this.#openDoors()

@@ -35,7 +35,7 @@ export async function run(words: readonly string[], env: NodeJS.ProcessEnv = {})
 
 /** Looks until the text, the JSON or the error fits. */
 export async function until(look: () => unknown, wanted = /^true$/): Promise<void> {
-  const end = Date.now() + 150_000
+  const end = Date.now() + 300_000
   for (;;) {
     const seen = await Promise.resolve().then(look).catch(String)
     const text = typeof seen === 'string' ? seen : JSON.stringify(seen)

@@ -25,6 +25,7 @@ export class Traffic {
   readonly #accepted: Record<string, number> = {}
   readonly #clients: Promise<void>[]
   #isOver = false
+  #isAbandoned = false
 
   static async begin(t: ExecutionContext, site: Site, perRequest: number): Promise<Traffic> {
     await site.deploy('ledger', ledger)
@@ -32,6 +33,7 @@ export class Traffic {
     const traffic = new Traffic(site, perRequest)
     t.teardown(() => {
       traffic.#isOver = true
+      traffic.#isAbandoned = true
     })
     return traffic
   }
@@ -67,7 +69,10 @@ export class Traffic {
         receiver: 'relay',
         content: next + position,
       }))
-      await until(() => this.#site.call(name, '/v1/messages', { messages }), /^\{"messages"/)
+      await until(
+        () => this.#isAbandoned || this.#site.call(name, '/v1/messages', { messages }),
+        /^\{"messages"|^true/,
+      )
       this.#accepted[name] = next + count
       await pause(200)
     }
