@@ -8,8 +8,8 @@ export class Link {
 
   private constructor(target: string, onBytes: () => void) {
     const [host, port] = target.split(':')
-    this.#server = net.createServer((near) => {
-      const far = net.connect({ host, port: Number(port) })
+    this.#server = net.createServer({ noDelay: true }, (near) => {
+      const far = net.connect({ host, port: Number(port), noDelay: true })
       far.on('data', (chunk: Buffer) => {
         this.receivedBytes += chunk.length
         onBytes()

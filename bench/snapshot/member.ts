@@ -32,8 +32,9 @@ class VastState implements StateMachine {
   }
 
   async *snapshot(): AsyncGenerator<Uint8Array, void, undefined> {
+    const piece = Buffer.alloc(pieceBytes)
     for (let at = 0; at < this.#bytes; at += pieceBytes) {
-      yield Buffer.alloc(Math.min(pieceBytes, this.#bytes - at), at / pieceBytes)
+      yield piece.fill(at / pieceBytes).subarray(0, this.#bytes - at)
       await Promise.resolve()
     }
   }

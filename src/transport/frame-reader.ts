@@ -3,6 +3,8 @@ import { lengthPrefixBytes } from './frame-types.js'
 
 /** A body that is not there yet gets at most this much memory ahead of its bytes. */
 const eagerBytesMax = 64 * 1024
+/** By how much that memory grows when it is full. A chunk of a snapshot takes one step; doubling leaves twice its size as garbage. */
+const growth = 17
 
 /** Cuts a byte stream into frames. A body that lies within one chunk is handed out as a view of it; one that spans chunks is
  *  copied into memory that grows with what has arrived, so that a length alone costs its sender nothing and us nothing.
@@ -111,11 +113,10 @@ export class FrameReader {
     return end
   }
 
-  // Doubling, so that a body of n bytes costs at most 2n bytes of copying whatever its chunks are.
   #grown(neededBytes: number): Buffer {
     let partial = this.#partial ?? Buffer.allocUnsafeSlow(0)
     if (neededBytes > partial.length) {
-      const bytes = Math.min(this.#partialBodyBytes, Math.max(neededBytes, partial.length * 2))
+      const bytes = Math.min(this.#partialBodyBytes, Math.max(neededBytes, partial.length * growth))
       const larger = Buffer.allocUnsafeSlow(bytes)
       partial.copy(larger, 0, 0, this.#partialBytes)
       partial = larger
