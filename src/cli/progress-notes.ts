@@ -21,5 +21,6 @@ export function progressNotes(
 export function formatProgress({ step, unit, done, total }: Progress): string {
   const amount = unit === 'bytes' ? formatSize : (count: number): string => `${count} entries`
   if (total === null || total === 0) return `${step}: ${amount(done)}`
-  return `${step}: ${amount(done)} of ${amount(total)} (${Math.floor((100 * done) / total)} %)`
+  const part = unit === 'bytes' ? formatSize(done) : done
+  return `${step}: ${part} of ${amount(total)} (${Math.floor((100 * done) / total)} %)`
 }

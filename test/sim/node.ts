@@ -2,6 +2,7 @@ import { ClustorError } from '../../src/base/errors.js'
 import type { LogIndex, ReplicaId } from '../../src/base/ids.js'
 import { SeededRandom } from '../../src/base/random.js'
 import { restoreNewest } from '../../src/node/partitions/partition-storage.js'
+import type { PartitionStorage } from '../../src/node/partitions/partition-storage.js'
 import { Replica } from '../../src/replica/replica.js'
 import type { PartitionStatus } from '../../src/replica/partition-status.js'
 import type { ReplicaSettings } from '../../src/replica/settings.js'
@@ -223,8 +224,9 @@ export class SimulatedNode {
 
   /** Null when the disk is too full for it, or its snapshot has rotted. */
   async #openDisk(machine: WatchedMachine) {
+    let storage: PartitionStorage | undefined
     try {
-      const storage = await this.disk.openStorage(this.#parts.nowMs)
+      storage = await this.disk.openStorage(this.#parts.nowMs)
       return { ...storage, restored: await restoreNewest(machine, storage) }
     } catch (error) {
       if (!(error instanceof ClustorError)) throw error
@@ -232,6 +234,8 @@ export class SimulatedNode {
       else if (error.code !== 'ERR_DISK_FULL') throw error
       // What it began is on the disk, or not.
       this.disk.crash()
+      // An open log would keep its whole run in memory.
+      storage?.log.close().catch(() => undefined)
       return null
     }
   }

@@ -61,7 +61,8 @@ async function repair(
     ? await withProgress(untilDone(first, flags, context), flags, context)
     : first
   print(answers, flags, context)
-  const isFound = answers.some((each) => 'answer' in each && each.answer.node === node)
+  // One that has refused may be the node.
+  const isFound = answers.some((each) => 'error' in each || each.answer.node === node)
   if (node === undefined || isFound) return
   context.exitCode = exitCodes.failed
   context.output.note(`none of the endpoints is node ${node}`)
