@@ -25,7 +25,7 @@ export const scenarios: readonly Scenario[] = [
   {
     name: 'take, flip and cut',
     after: 'snapshot 25, log to 30, term 2, vote 3',
-    async work({ snapshots, log }) {
+    async work({ snapshots, log }: PartitionStorage): Promise<void> {
       await snapshots.take(stateAt(25))
       await log.truncatePrefix(asIndex(25))
       assert.ok(log.status().firstIndex > 10)
@@ -34,7 +34,7 @@ export const scenarios: readonly Scenario[] = [
   {
     name: 'receive, install and flip',
     after: 'snapshot 100, log to 100, term 4, vote 3',
-    async work({ snapshots, log }) {
+    async work({ snapshots, log }: PartitionStorage): Promise<void> {
       const place = { directory: 'p', owner: identity, files: new MemoryFiles(), keptMax: 1 }
       const sender = await SnapshotStore.open({ ...place, keys: () => undefined, nowMs: () => 0 })
       const sent = await sender.take(stateAt(100))
@@ -47,7 +47,7 @@ export const scenarios: readonly Scenario[] = [
   {
     name: 'repair',
     after: 'snapshot 0, log to 0, term 0, vote 0, abstains before 40',
-    async work({ log }, { files }) {
+    async work({ log }: PartitionStorage, { files }: Machine): Promise<void> {
       await log.close()
       await replaceLog('/data', 'p', asIndex(40), files)
     },
