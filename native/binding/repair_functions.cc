@@ -99,6 +99,7 @@ Napi::Value SalvageDirectoryJs(const Napi::CallbackInfo& info) {
   if (!keys.ok()) return Throw(env, keys.status());
   SalvageOptions options;
   options.from = info[0].As<Napi::String>().Utf8Value();
+  if (info[3].IsString()) options.from_wal = info[3].As<Napi::String>().Utf8Value();
   options.to = info[1].As<Napi::String>().Utf8Value();
   options.keys = std::move(keys.value());
   return AsyncTask<SalvageReport>::Run(

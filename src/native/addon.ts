@@ -308,7 +308,12 @@ export interface NativeAddon {
   ): Promise<(countMax: number) => Promise<NativeDumpItem[]>>
   rewriteDirectory(options: NativeLogOptions): Promise<NativeRewriteReport>
   /** @param to must hold no log. */
-  salvageDirectory(from: string, to: string, keys: NativeKeys | null): Promise<NativeSalvageReport>
+  salvageDirectory(
+    from: string,
+    to: string,
+    keys: NativeKeys | null,
+    fromWalDirectory: string,
+  ): Promise<NativeSalvageReport>
   /** Latency of each operation in nanoseconds, in order. */
   runRawBench(options: RawBenchOptions): Promise<Float64Array>
 }

@@ -1,6 +1,7 @@
 import { ClustorError } from '../base/errors.js'
 import { loadAddon, type NativeRewriteReport, type NativeSalvageReport } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
+import { currentLogDirectory } from './current-log.js'
 import { withKeys, type KeyRing } from './key-ring.js'
 import { readLogSettings, toNativeOptions, type OpenLogOptions } from './log-settings.js'
 
@@ -55,7 +56,9 @@ export async function salvageDirectory(
     )
   }
   try {
-    return await withKeys(options.keys, (keys) => loadAddon().salvageDirectory(from, to, keys))
+    return await withKeys(options.keys, (keys) =>
+      loadAddon().salvageDirectory(from, to, keys, currentLogDirectory(from)),
+    )
   } catch (error) {
     throw toClustorError(error)
   }

@@ -91,5 +91,7 @@ test.serial(
     await nodes.kill('n3')
     const directory = join(nodes.dataDir('n3'), 'default')
     t.is((await clustor(['log', 'verify', directory])).code, 0)
+    const salvaged = await clustor(['log', 'salvage', directory, '--out', join(root, 'saved')])
+    t.is(salvaged.code, 0, salvaged.stderr)
   },
 )
