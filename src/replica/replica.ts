@@ -130,7 +130,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     )
     this.#loop.clock.start(() => {
       this.#loop.tick()
-      this.#snapshots?.tick(ticks.nowMs())
+      this.#snapshots?.tick(ticks.nowMs(), this.#loop.clock)
     })
   }
 

@@ -34,15 +34,22 @@ export class PlacementSource implements StewardSource {
   /** What `_control` does not know yet. */
   readonly #notes = new Map<string, HoldersNote>()
   #isTelling = false
-  #toldCount = 0
+  /** Counts what concerns all partitions: other nodes, and news that may have got lost. */
+  #revision = 0
+  #nodes: ControlState['nodes'] | undefined
 
   constructor(ports: PlacementSourcePorts) {
     this.#ports = ports
   }
 
-  /** It rises with each telling, too: what got lost is seen again at the next look. */
-  get revision(): number {
-    return (this.#ports.state()?.version ?? 0) + this.#toldCount
+  revisionOf(name: string): number {
+    const state = this.#ports.state()
+    if (state?.nodes !== this.#nodes) this.#revision += 1
+    this.#nodes = state?.nodes
+    const known = state && partitionIn(state, name)
+    // Each of these only rises. Who votes in a partition that is not placed depends on more than the nodes.
+    const own = known?.replicas ? known.routingEpoch + known.holders.index : state?.version
+    return this.#revision + (own ?? 0)
   }
 
   wanted(status: PartitionStatus): WantedMembers | null {
@@ -78,7 +85,7 @@ export class PlacementSource implements StewardSource {
     this.#isTelling = true
     const end = (): void => {
       this.#isTelling = false
-      this.#toldCount += 1
+      this.#revision += 1
     }
     this.#tell(partitions).then(end, end)
   }

@@ -30,6 +30,8 @@ type Load = Pick<NodeView, 'bytes' | 'whyNot'>
 
 const silent = 'does not answer'
 const freshMs = 2_000
+/** Measuring takes longer with each partition. */
+const freshMsEach = 10
 /** A disk with less than that free gets no more copies. */
 const freeShareMin = 0.05
 /** An answer has at most 60 KiB. */
@@ -106,7 +108,8 @@ export class PlacementViews {
   #ownLoad(): Promise<Load> {
     const nowMs = performance.now()
     if (nowMs > this.#load.untilMs) {
-      this.#load = { untilMs: nowMs + freshMs, found: this.#measureLoad() }
+      const untilMs = nowMs + Math.max(freshMs, this.#ports.host.all().length * freshMsEach)
+      this.#load = { untilMs, found: this.#measureLoad() }
     }
     return this.#load.found
   }

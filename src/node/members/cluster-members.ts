@@ -1,3 +1,5 @@
+import { setTimeout as pause } from 'node:timers/promises'
+
 import type { ReplicaId } from '../../base/ids.js'
 import { asReplica, noReplica } from '../../base/ids.js'
 import type { ClusterRules, ControlState } from '../../control-plane/control-state.js'
@@ -8,6 +10,8 @@ import type { PeerConfig } from '../../transport/handshake.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import type { Belonging, HeldPartitions, NodeRecord } from './node-file.js'
 import { holdsPartitions, newRecord, readNodeFile, writeNodeFile } from './node-file.js'
+
+const partitionsPerMs = 20
 
 /** The members of the cluster as this node knows them, on its disk and in memory. */
 export class ClusterMembers {
@@ -218,7 +222,10 @@ export class ClusterMembers {
   /** A write that has not begun yet takes with it what is new until then. */
   #write(): Promise<void> {
     if (this.#isWriteWaiting) return this.#writing
-    const write = (): Promise<void> => {
+    const write = async (): Promise<void> => {
+      // The file is as long as there are partitions: the more it costs, the more changes share a write.
+      const waitMs = Math.floor((this.#record.belonging?.partitions.length ?? 0) / partitionsPerMs)
+      if (waitMs > 0) await pause(waitMs)
       this.#isWriteWaiting = false
       return writeNodeFile(this.#config.dataDir, this.#record)
     }

@@ -10,8 +10,8 @@ import type { Partition } from '../../replica/replica.js'
 export interface StewardSource {
   /** Who is to belong to a partition that this node leads; null: whoever does. */
   wanted(status: PartitionStatus): WantedMembers | null
-  /** Changes whenever `wanted` has to be asked again for partitions in which nothing happened; absent: always. */
-  readonly revision?: number
+  /** Changes whenever `wanted` has to be asked again for a partition in which nothing happened; absent: always. */
+  revisionOf?(partition: string): number
   /** What travels with the entry that adds a replica. */
   contextOf?(replica: ReplicaId): Uint8Array | undefined
   /** Replicas that are to lead nothing. */

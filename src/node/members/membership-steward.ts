@@ -85,7 +85,7 @@ export class MembershipSteward {
     const { leads, rests } = partition.activity
     if (!leads) return this.#delays.has(partition.name)
     if (!rests) this.#settled.delete(partition)
-    return (this.#settled.get(partition) ?? -1) !== this.#ports.source.revision
+    return (this.#settled.get(partition) ?? -1) !== this.#ports.source.revisionOf?.(partition.name)
   }
 
   #advance(partition: Partition, status: PartitionStatus, wanted: WantedMembers): void {
@@ -96,7 +96,8 @@ export class MembershipSteward {
     switch (step.kind) {
       case 'settled':
         // A drained leader goes on looking for an heir.
-        if (!idle.includes(view.self)) this.#settled.set(partition, source.revision ?? 0)
+        if (!idle.includes(view.self))
+          this.#settled.set(partition, source.revisionOf?.(partition.name) ?? 0)
         this.#delays.delete(partition.name)
         return
       case 'wait':

@@ -22,6 +22,7 @@ import type { PartitionService } from '../../transport/client-service.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import type { AnchorRow } from '../members/anchors.js'
+import { anchorOf } from './anchor-of.js'
 import { ReplicaService } from './client-service.js'
 import type { PartitionHostPorts } from './host-ports.js'
 import { internalService } from './internal-service.js'
@@ -141,7 +142,7 @@ export class PartitionHost {
       partition,
       incarnation: log.recovered.incarnation,
       epoch: register.epoch,
-      ...replica.status().anchor,
+      ...anchorOf(replica),
     }))
   }
 

@@ -82,6 +82,8 @@ export interface Compaction {
 }
 
 const lookMs = 200
+/** So much later in a silent partition, whose log does not grow. */
+const restMs = 10_000
 /** After a failure: a disk that is full or rotten is not asked again at once. */
 const retryMs = 10_000
 /** Between two cuts without a new snapshot, while something holds the log back or the disk is short. */
@@ -140,11 +142,11 @@ export class Snapshots {
   }
 
   /** Looks several times a second whether it is time for a snapshot. */
-  tick(nowMs: number): void {
+  tick(nowMs: number, { isResting }: { readonly isResting: boolean }): void {
     this.transfers.tick(nowMs)
     this.#shipper?.tick(nowMs)
     this.#scrub.tick(nowMs)
-    if (nowMs < this.#nextLookMs) return
+    if (nowMs < this.#nextLookMs + (isResting ? restMs : 0)) return
     this.#nextLookMs = nowMs + lookMs
     if (this.#applier.appliedIndex > this.#cutter.measuredIndex) this.#cutter.measure()
     this.#lookAfterDisk(nowMs)
