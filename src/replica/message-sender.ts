@@ -54,6 +54,8 @@ export class MessageSender {
       this.#deferred.set(message.to, message)
       return
     }
+    // An append names its entries by index. Once its leadership is over, a successor may have replaced them in this log.
+    if (message.term !== this.#ports.leadingTerm()) return
     this.#deferred.delete(message.to)
     const waiting = this.#waiting.get(message.to)
     if (waiting !== undefined) this.#wait(waiting, message)

@@ -189,3 +189,14 @@ test('R09: a commit index alone waits for the next append, at most for a tick', 
 
   t.deepEqual(bench.sent.slice(1), ['2 append-entries'])
 })
+
+test('an append whose leadership is over is not sent from memory either: its entries may have been replaced', (t) => {
+  const bench = new Bench()
+
+  for (const leadingTerm of [null, asTerm(term + 2)]) {
+    bench.leadingTerm = leadingTerm
+    bench.append(2, 4, 5)
+  }
+
+  t.deepEqual(bench.sent, [])
+})
