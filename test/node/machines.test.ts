@@ -82,6 +82,16 @@ test('a partition is made at run time with a machine of the program, under a nam
   await t.throwsAsync(node.cluster.freezePartition({ partition: 'vists' }), {
     message: /there are default, visits/,
   })
+  const partition = 'visits'
+  await t.throwsAsync(node.cluster.movePartition({ partition, from: 'n9', to: 'n1' }), {
+    message: /no node n9/,
+  })
+  await node.cluster.deletePartition({ partition })
+  await create(partition)
+  await t.throwsAsync(node.cluster.undeletePartition({ partition }), {
+    message: /another partition/,
+  })
+  t.like(await node.partition(partition)?.propose(Buffer.from('1')), { result: 1 })
 })
 
 test('writes that need more memory than there may be are refused by name; reads and deletes go on', async (t) => {

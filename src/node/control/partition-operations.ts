@@ -102,6 +102,14 @@ export class PartitionOperations {
     ...options
   }: Request<'movePartition'>): Promise<void> {
     const control = this.control()
+    // `_control` takes a move from a node without a copy for a repetition, which a mistyped name is not.
+    if (
+      this.#ports.members.named(from).length === 0 &&
+      control.partition(name)?.members.includes(from) !== true
+    ) {
+      const message = `partition ${name} stays where it is: the cluster has no node ${from}`
+      throw new ClustorError('ERR_PLACEMENT_REFUSED', message)
+    }
     await control.decide({ kind: 'move-partition', name, from, to }, { ...options, timeoutMs })
     await until(
       async () => (await control.hearsAll()) && control.isSettled(name),
@@ -128,7 +136,14 @@ export class PartitionOperations {
   }
 
   async undeletePartition({ partition: name, ...options }: Named): Promise<void> {
-    await this.control().decide({ kind: 'undelete-partition', name }, options)
+    const control = this.control()
+    if (control.partition(name) !== undefined) await control.hearsAll()
+    const present = control.partition(name)
+    if (present !== undefined && control.state.deleted.some((each) => each.name === name)) {
+      const message = `another partition is called ${name} by now, so the deleted one cannot come back; its files are in trash/ on its nodes for a day`
+      throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
+    }
+    await control.decide({ kind: 'undelete-partition', name }, options)
     await this.#untilLed(name, options)
   }
 
@@ -178,7 +193,10 @@ export class PartitionOperations {
       const missing = (): string =>
         host.get(name) === undefined ? `is not open on ${members.own.node}` : 'has no leader'
       await until(
-        () => (host.get(name)?.status().leader ?? null) !== null,
+        // One that was deleted a moment ago may still be open under the name.
+        () =>
+          members.held[name] === control.partition(name)?.created &&
+          (host.get(name)?.status().leader ?? null) !== null,
         timeoutMs ?? ledTimeoutMs,
         () => `partition ${name} exists, but ${missing()}`,
       )

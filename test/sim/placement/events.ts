@@ -1,5 +1,5 @@
 /** What a run with a control plane does beside the faults of its two partitions, and how often. */
-export const noEvents = () => ({
+const none = {
   partitionMoved: 0,
   nodeDrained: 0,
   copyDropped: 0,
@@ -11,6 +11,8 @@ export const noEvents = () => ({
   frozen: 0,
   thawed: 0,
   settledAsWanted: 0,
-})
+}
 
-export type EventCounts = ReturnType<typeof noEvents>
+export type EventCounts = typeof none
+
+export const noEvents = (): EventCounts => ({ ...none })
