@@ -105,7 +105,9 @@ export class AdmissionControl {
     const drainMs = Math.max(entries / this.#pace.entries, bytes / this.#pace.bytes) / 2
     const silentMs = nowMs - this.#doneMs
     const waitMs = Number.isFinite(drainMs) ? Math.max(drainMs, silentMs) : this.#admissionMs
-    return Math.max(1, Math.min(retryMsMax, Math.ceil(waitMs)))
+    // A pace that was learned from a few single writes is far too low, so a young queue sends nobody away for long.
+    const knownMs = nowMs - this.#calmMs + this.#admissionMs + this.#way.ms
+    return Math.max(1, Math.ceil(Math.min(retryMsMax, knownMs, waitMs)))
   }
 
   /** Another leadership: its queue is empty. What was learned stays. */

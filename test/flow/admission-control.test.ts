@@ -117,6 +117,17 @@ const isKept = (t: ExecutionContext, seen: Seen, p99MsMax = 300): void => {
 
 const near = { seconds: 10, wayMs: 3 }
 
+test('the first burst after a few single writes is sent away only for a moment', (t) => {
+  const control = new AdmissionControl(100)
+  const none = { entries: 0, bytes: 0 }
+  for (const atMs of [0, 5_000]) control.done({ entries: 1, bytes: 20, tookMs: 5 }, none, atMs)
+  control.admits(none, 5_010)
+
+  const retryAfterMs = control.retryAfterMs({ entries: 600, bytes: 120_000 }, 5_130)
+
+  t.true(retryAfterMs < 500, `${retryAfterMs} ms`)
+})
+
 test('three times what can be done: full throughput, and what is admitted is soon done', (t) => {
   const seen = new Model().run({ ...near, arrivals: 60, capacity: 20 })
 
