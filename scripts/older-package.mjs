@@ -16,6 +16,7 @@ import { packageRoot } from './steps.mjs'
 
 const cache = path.join(packageRoot, 'build', 'versions')
 const addon = 'build/Release/clustor.node'
+const addonSources = ['binding.gyp', 'native', ':!native/test', ':!native/fuzz']
 
 /**
  * The package of a commit, built once: its folder below build/versions finds the dependencies of the checkout.
@@ -43,7 +44,7 @@ function build(scratch, id, folder) {
   const archive = execFileSync('git', ['archive', id], { cwd: packageRoot, maxBuffer: 2 ** 30 })
   execFileSync('tar', ['-x'], { cwd: source, input: archive })
   provideDependencies(source, id)
-  if (git('rev-parse', `${id}:native`) === git('rev-parse', 'HEAD:native')) {
+  if (git('diff', '--name-only', id, '--', ...addonSources) === '') {
     cpSync(path.join(packageRoot, addon), path.join(source, addon))
   } else run(source, process.execPath, 'scripts/build-native.cjs')
   run(source, process.execPath, 'scripts/compile.mjs', '.')

@@ -120,9 +120,17 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
 
 /** Shows the examples of a command, and of those below it, at the end of their help. */
 export function addExamples(command: Command, path: readonly string[] = []): void {
-  const lines = examples[path.join(' ')] ?? []
+  const lines = examples[path.join(' ')] ?? examplesOfGroup(path)
   if (lines.length > 0) command.addHelpText('after', `\nExamples:\n${indent(lines)}`)
   for (const each of command.commands) addExamples(each, [...path, each.name()])
+}
+
+const firstSteps = ['dev', 'put', 'get', 'status', 'why']
+
+/** A group shows the first example of each of its commands; the program itself those that a newcomer needs. */
+function examplesOfGroup(path: readonly string[]): string[] {
+  const below = Object.keys(examples).filter((name) => name.startsWith(`${path.join(' ')} `))
+  return (path.length === 0 ? firstSteps : below).flatMap((name) => examples[name]?.[0] ?? [])
 }
 
 const indent = (lines: readonly string[]): string => lines.map((line) => `  ${line}`).join('\n')

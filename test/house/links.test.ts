@@ -45,3 +45,13 @@ test('every relative link of README, CHANGELOG and docs leads to a file and a he
     [],
   )
 })
+
+test('docs/README.md leads to every page', (t) => {
+  const index = 'docs/README.md'
+  const listed = [index, ...linksOf(index).map(({ target }) => path.join('docs', target))]
+
+  t.deepEqual(
+    projectFiles(['docs'], ['.md']).filter((page) => !listed.includes(page)),
+    [],
+  )
+})
