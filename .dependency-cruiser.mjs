@@ -15,8 +15,8 @@ export default {
     {
       name: 'no-cycles-of-types',
       severity: 'error',
-      comment: 'In the engine not even types need each other.',
-      from: { path: '^(src|bench)/', pathNot: '^src/services/' },
+      comment: 'Not even types need each other.',
+      from: { path: '^(src|bench)/', pathNot: '^src/services/(?!ceptra/)' },
       to: { circular: true },
     },
     {

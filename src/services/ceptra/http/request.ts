@@ -1,4 +1,4 @@
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply, FastifyRequest, RouteShorthandOptions } from 'fastify'
 import { ClustorError } from 'clustor'
 import { isHttpUrl } from '../address.js'
 import { parseLine } from '../engine/event.js'
@@ -56,8 +56,10 @@ function classify(error: unknown): { status: number; code: string; retryable: bo
 /** Routes that read. */
 export const observer = { config: { role: 'observer' } }
 /** Routes that change something, under the name that the audit log has for the call. */
-export const operator = (call: string) => ({ config: { role: 'operator', call } })
-export const admin = (call: string) => ({ config: { role: 'admin', call } })
+export const operator = (call: string): RouteShorthandOptions => ({
+  config: { role: 'operator', call },
+})
+export const admin = (call: string): RouteShorthandOptions => ({ config: { role: 'admin', call } })
 
 export interface WithQuery {
   Querystring: Readonly<Record<string, string | undefined>>

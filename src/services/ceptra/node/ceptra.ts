@@ -152,7 +152,10 @@ export class Ceptra {
     background.repeat('control', 100, async () => {
       if (!node.control.hasBegun) return
       // Around restored logs a cluster begins with closed gates. No version of ceptra with a control plane could come back behind this one.
-      if (!node.usesGate('feeds')) await node.cluster.finalizeUpgrade()
+      const hasFeeds = node.control
+        .features()
+        .some(({ gate, isEnabled }) => gate === 'feeds' && isEnabled)
+      if (!hasFeeds) await node.cluster.finalizeUpgrade()
       if (peers.urlOf(node.nodeId) !== url) await node.control.announce(url)
       await activations.tend()
     })
