@@ -13,21 +13,25 @@ const dayMs = 86_400_000
 const stepSeconds = 15
 
 /** A day of payments. */
-const payments = Array.from({ length: events }, (_, number) => ({
-  id: `e${number}`,
-  source: 'web',
-  time: startMs + Math.floor((number * dayMs) / events),
-  type: 'pay',
-  user: `u${(number * 7919) % users}`,
-  ok: (number * 31) % 10 !== 0,
-  amount: ((number * 104_729) % 10_000) / 100 + 1,
-  country: 'DE',
-}))
+const makePayments = () =>
+  Array.from({ length: events }, (_, number) => ({
+    id: `e${number}`,
+    source: 'web',
+    time: startMs + Math.floor((number * dayMs) / events),
+    type: 'pay',
+    user: `u${(number * 7919) % users}`,
+    ok: (number * 31) % 10 !== 0,
+    amount: ((number * 104_729) % 10_000) / 100 + 1,
+    country: 'DE',
+  }))
 
 /** What ten rules over a day of events cost, by `backtest` and by Prometheus' `query_range` with their queries.
  *  @returns processor seconds. */
 export async function compareBacktest(): Promise<{ ceptra: number; prometheus: number }> {
-  const lines = payments.map((payment) => JSON.stringify(payment))
+  const file = makePayments()
+    .map((payment) => JSON.stringify(payment))
+    .join('\n')
+  const lines = file.split('\n')
   const compiled = compileBundle(bundle)
   const before = process.cpuUsage()
   const backtest = new Backtest(compiled)
@@ -61,7 +65,7 @@ async function queryRange({ server }: Prometheus, query: string): Promise<void> 
 /** Samples of one series stand together, in the order of their times. */
 function openMetrics(): string {
   const series = new Map<string, string[]>()
-  for (const { user, ok, amount, time } of payments) {
+  for (const { user, ok, amount, time } of makePayments()) {
     const name = `amount{user="${user}",ok="${ok}"}`
     const lines = series.get(name) ?? []
     lines.push(`${name} ${amount} ${(time / 1000).toFixed(3)}`)

@@ -1,60 +1,89 @@
-// What an event costs, in processor time: `node dist/bench/main.js [events]`.
-import { existsSync } from 'node:fs'
+// What an event costs, in processor time of all threads: `npm run bench:ceptra -- [engine] [log] [http] [backtest]`.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { CeptraClient } from '../client.js'
+import type { EventsAnswer } from '../engine/partition.js'
 import { Partition } from '../engine/partition.js'
+import { resultOf, send } from '../http-request.js'
 import { Ceptra } from '../node/ceptra.js'
+import type { Services } from '../node/services.js'
 import { SystemLog } from '../telemetry/system-log.js'
 import { compareBacktest } from './backtest.js'
 import { bundle, makeLine } from './workload.js'
 
-Error.stackTraceLimit = 0
+/** Sends the lines of one request. */
+type Append = (lines: string, position: number) => EventsAnswer | Promise<EventsAnswer>
 
-const events = Number(process.argv[2] ?? 300_000)
+const events = 300_000
 const perRequest = 500
+const senderCount = 8
 
-const requests = Array.from({ length: events / perRequest }, (_, request) =>
-  Array.from({ length: perRequest }, (__, line) => makeLine(request * perRequest + line)),
-)
-
-report('the engine alone', engineAlone())
-report('with the log: one node, strict durability, HTTP and its client', await withLog())
-if (existsSync('/usr/bin/prometheus')) {
-  const { ceptra, prometheus } = await compareBacktest()
-  console.log(
-    `backtest of a day, 200,000 events and ten rules: ${ceptra.toFixed(1)} s of processor time; query_range of Prometheus for the same queries: ${prometheus.toFixed(1)} s`,
-  )
-} else console.log('backtest: not compared, install prometheus')
-
-function report(name: string, processorMs: number): void {
-  const perSecond = Math.round((events / processorMs) * 1000)
-  const microseconds = ((processorMs * 1000) / events).toFixed(2)
-  console.log(
-    `${name}: ${perSecond.toLocaleString('en')} events/s a core (${microseconds} µs an event)`,
-  )
+const parts: Readonly<Record<string, () => Promise<string>>> = {
+  engine: () => measure(engineAlone()),
+  log: () =>
+    withNode(
+      ({ partitions }) =>
+        async (lines) =>
+          (await partitions.get('p0').propose<EventsAnswer>('events', `\n${lines}`)).answer,
+    ),
+  http: () =>
+    withNode(({ url }) => async (body) => {
+      const headers = { 'content-type': 'application/x-ndjson' }
+      return resultOf(
+        await send(`${url}/append`, { method: 'POST', headers, body }),
+      ) as EventsAnswer
+    }),
+  backtest: async () => {
+    const { ceptra, prometheus } = await compareBacktest()
+    return `${ceptra.toFixed(2)} s beside ${prometheus.toFixed(2)} s of Prometheus' query_range: ${(ceptra / prometheus).toFixed(2)} of it`
+  },
 }
 
-function engineAlone(): number {
-  const bodies = requests.map((lines) => `\n${lines.join('\n')}`)
-  const partition = new Partition('p0')
-  const define = {
-    kind: 'define',
-    leaderMs: 1,
-    body: JSON.stringify({ text: bundle, from: 2 }),
-  } as const
-  partition.apply(define, 1)
-  partition.apply({ kind: 'activate', leaderMs: 1, body: 'bench' }, 2)
-  return processorMs(() => {
-    for (const [position, body] of bodies.entries()) {
-      const leaderMs = 1_700_000_000_000 + Math.floor((position * perRequest) / 100)
-      partition.apply({ kind: 'events', leaderMs, body }, position + 3)
+const named = process.argv.slice(2)
+for (const name of named.length > 0 ? named : Object.keys(parts)) {
+  const part = parts[name]
+  if (part === undefined) throw new Error(`${name} is none of ${Object.keys(parts).join(', ')}`)
+  console.log(`${name}: ${await part()}`)
+}
+
+async function measure(append: Append): Promise<string> {
+  const requests = Array.from({ length: events / perRequest }, (_, request) =>
+    Array.from({ length: perRequest }, (__, line) => makeLine(request * perRequest + line)).join(
+      '\n',
+    ),
+  ).entries()
+  const sender = async (): Promise<void> => {
+    for (const [position, lines] of requests) {
+      const { accepted, late } = await append(lines, position)
+      if (accepted - late.length !== perRequest) throw new Error('events were not counted')
     }
-  })
+  }
+  const before = process.cpuUsage()
+  await Promise.all(Array.from({ length: senderCount }, sender))
+  const { user, system } = process.cpuUsage(before)
+  const microseconds = (user + system) / events
+  return `${Math.round(1e6 / microseconds).toLocaleString('en')} events/s a core (${microseconds.toFixed(2)} µs an event)`
 }
 
-async function withLog(): Promise<number> {
+function engineAlone(): Append {
+  const partition = new Partition('p0')
+  partition.apply(
+    { kind: 'define', leaderMs: 1, body: JSON.stringify({ text: bundle, from: 2 }) },
+    1,
+  )
+  partition.apply({ kind: 'activate', leaderMs: 1, body: 'bench' }, 2)
+  return (lines, position) => {
+    const leaderMs = 1_700_000_000_000 + Math.floor((position * perRequest) / 100)
+    return partition.apply(
+      { kind: 'events', leaderMs, body: `\n${lines}` },
+      position + 3,
+    ) as EventsAnswer
+  }
+}
+
+/** One node with strict durability. */
+async function withNode(appendTo: (services: Services) => Append): Promise<string> {
   const dataDir = await mkdtemp(path.join(tmpdir(), 'ceptra-bench-'))
   const addresses = { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' }
   const ceptra = await Ceptra.open({
@@ -64,28 +93,10 @@ async function withLog(): Promise<number> {
   })
   try {
     await ceptra.started()
-    const client = new CeptraClient([ceptra.services.url])
-    await client.define(bundle)
-    const before = process.cpuUsage()
-    let next = 0
-    const worker = async (): Promise<void> => {
-      for (let lines = requests[next++]; lines !== undefined; lines = requests[next++]) {
-        const { accepted, late } = await client.append(lines)
-        if (accepted - late.length !== lines.length) throw new Error('events were not counted')
-      }
-    }
-    await Promise.all(Array.from({ length: 8 }, worker))
-    const { user, system } = process.cpuUsage(before)
-    return (user + system) / 1000
+    await new CeptraClient([ceptra.services.url]).define(bundle)
+    return await measure(appendTo(ceptra.services))
   } finally {
     await ceptra.close()
     await rm(dataDir, { recursive: true, force: true })
   }
-}
-
-function processorMs(run: () => void): number {
-  const before = process.cpuUsage()
-  run()
-  const { user, system } = process.cpuUsage(before)
-  return (user + system) / 1000
 }

@@ -83,8 +83,8 @@ export class Intake {
       }
     }
     const taken = { events: [] as Event[], duplicates: [] as Duplicate[], refused: [] as Refusal[] }
-    for (const [offset, line] of lines.entries())
-      this.#takeLine(line, { index, offset, leaderMs }, taken)
+    let offset = 0
+    for (const line of lines) this.#takeLine(line, { index, offset: offset++, leaderMs }, taken)
     if (taken.events.length > 0) this.lastIndex = index
     this.taken += taken.events.length
     this.repeated += taken.duplicates.length

@@ -25,6 +25,8 @@ export function laneKey(values: LabelValues, positions: readonly number[]): stri
 interface Lane {
   readonly values: LabelValues
   readonly series: Map<string, Series>
+  /** Its series when it needs a single one, as most do: that saves a lookup for each sample and read. */
+  only: Series | undefined
 }
 
 /** How many series a query may have, however large its labels' domains are. */
@@ -77,6 +79,7 @@ export class Lanes {
 
   /** Whether the query counts samples of that time: its window must not have been over when the event came. */
   accepts(timeMs: number, watermark: number): boolean {
+    if (timeMs > watermark) return true
     const { paneMs } = this.window
     return paneEnd(paneOf(timeMs, paneMs), paneMs) > watermark - this.windowMs
   }
@@ -84,7 +87,7 @@ export class Lanes {
   /** Counts a sample. @returns whether it belongs to this query and has a place. */
   add(values: LabelValues, timeMs: number, value: number, watermark: number): boolean {
     for (const matches of this.#matches) if (!matches(values)) return false
-    const series = this.#seriesOf(values, watermark)
+    const series = this.#find(values)?.only ?? this.#seriesOf(values, watermark)
     if (series === null) return false
     const { paneMs } = this.window
     series.expire(paneOf(watermark - 2 * this.windowMs, paneMs) - 1)
@@ -98,7 +101,9 @@ export class Lanes {
     const lane = this.#find(values)
     if (lane === undefined) return undefined
     const endPane = paneOf(timeMs, this.window.paneMs)
-    const value = this.#aggregate(query, lane, { endPane, values })
+    const value =
+      lane.only?.value(endPane, query.range.fn) ?? this.#aggregate(query, lane, { endPane, values })
+    if (query.aggregation === 'count' && lane.only !== undefined && !Number.isNaN(value)) return 1
     return Number.isNaN(value) ? undefined : value
   }
 
@@ -118,7 +123,8 @@ export class Lanes {
     this.#lanes = new Map(
       state.lanes.map(([key, values, members]) => {
         const series = members.map(([name, saved]) => [name, this.#load(saved)] as const)
-        return [key, { values, series: new Map(series) }]
+        const only = this.#seriesPositions.length === 0 ? series[0]?.[1] : undefined
+        return [key, { values, series: new Map(series), only }]
       }),
     )
     this.#seriesCount = state.lanes.reduce((total, [, , members]) => total + members.length, 0)
@@ -140,7 +146,9 @@ export class Lanes {
       return null
     }
     const series = this.#make()
-    this.#laneOf(values).series.set(name, series)
+    const lane = this.#laneOf(values)
+    lane.series.set(name, series)
+    if (this.#seriesPositions.length === 0) lane.only = series
     this.#seriesCount++
     return series
   }
@@ -157,7 +165,7 @@ export class Lanes {
   #laneOf(values: LabelValues): Lane {
     const known = this.#find(values)
     if (known !== undefined) return known
-    const lane = { values, series: new Map<string, Series>() }
+    const lane = { values, series: new Map<string, Series>(), only: undefined }
     this.#lanes.set(this.keyOf(values), lane)
     this.#found = lane
     return lane
@@ -183,10 +191,6 @@ export class Lanes {
     { series }: Lane,
     { endPane, values }: { endPane: number; values: LabelValues },
   ): number {
-    if (this.#seriesPositions.length === 0) {
-      const value = series.get('')?.value(endPane, range.fn) ?? Number.NaN
-      return aggregation === 'count' && !Number.isNaN(value) ? 1 : value
-    }
     if (aggregation === 'topk') {
       return ownAmongTop(series, (member) => member.value(endPane, range.fn), {
         own: laneKey(values, this.#seriesPositions),

@@ -99,10 +99,11 @@ export class NumberSeries implements Series {
     const rows = this.#rows
     if (this.#first === rows.length || read(rows, this.#first) > pane) return
     while (this.#first < rows.length && read(rows, this.#first) <= pane) this.#first += width
-    this.#foldedEnd = Number.NaN
+    if (pane > this.#foldedEnd - this.#paneCount) this.#foldedEnd = Number.NaN
     // Rows move when half of them are forgotten, so each moves once on average.
     if (2 * this.#first < rows.length) return
     rows.splice(0, this.#first)
+    this.#endRow -= this.#first
     this.#first = 0
   }
 
