@@ -1,11 +1,11 @@
-// Events are copied into `events` in bulk, which fires no rule. Copies of the rules stand on the view `feed.events`, and are shown one
-// event after the other. The view ends at that event, so a rule that reads `events` gets the same rows however the log was cut into batches.
+// Events are copied into `events` in bulk, which fires no rule. A copy of each rule stands on a view of the schema `feed`, and is shown
+// one event after the other. There `events` ends at that event, so a rule that reads it gets the same rows however the log was cut into batches.
 import type { PGlite } from '@electric-sql/pglite'
 import type { Rule } from './catalog.js'
 import { readFailed, readRules, readTables } from './catalog.js'
 import type { Runner } from './database.js'
 import { asOwner, errorOf, execAsOwner, rehearse, selectValue } from './database.js'
-import { becomeReader, eventsSoFar, quote, quoteAll } from './setup.js'
+import { becomeReader, eventsSoFar, projectorSql, quote, quoteAll } from './setup.js'
 
 /** Events of one transaction. Each update of a row passes all versions that its transaction made before, so this stays small. */
 const projectedAtOnce = 250
@@ -49,7 +49,7 @@ export async function armRules(runner: Runner): Promise<void> {
 }
 
 export const disarmRules = (runner: Runner): Promise<unknown> =>
-  runner.exec('DROP VIEW IF EXISTS feed.events')
+  runner.exec('DROP SCHEMA IF EXISTS feed CASCADE')
 
 /** Does what autovacuum would: PostgreSQL has no background processes here. Rows of `events` never change. */
 export async function vacuum(database: PGlite): Promise<void> {
@@ -73,16 +73,34 @@ async function readDueRules(runner: Runner): Promise<Rule[]> {
 
 async function arm(runner: Runner, rules: readonly Rule[]): Promise<void> {
   await disarmRules(runner)
-  if (rules.length === 0) return
-  const copies = rules.map(({ definition }) =>
-    definition.replace(/(\bON INSERT TO\s+)\S+/, '$1feed.events'),
+  const viewOf = (order: number): string => `feed."rule ${order}"`
+  const copies = rules.map(
+    ({ definition }, order) => `
+    CREATE VIEW ${viewOf(order)} AS TABLE public.events;
+    CREATE RULE "stored already" AS ON INSERT TO ${viewOf(order)} DO INSTEAD NOTHING;
+    ${definition.replace(/(\bON INSERT TO\s+)\S+/, `$1${viewOf(order)}`)}`,
+  )
+  const steps = rules.map(
+    (rule, order) =>
+      `IF ${guardOf(rule)} THEN INSERT INTO ${viewOf(order)} VALUES (event.*); END IF;`,
   )
   await runner.exec(`
-    CREATE VIEW feed.events AS ${eventsSoFar};
-    CREATE RULE "stored already" AS ON INSERT TO feed.events DO INSTEAD NOTHING;
-    SET LOCAL search_path = feed, public;
-    ${copies.join('\n')}
+    CREATE SCHEMA feed; SET LOCAL search_path = feed, public;
+    CREATE VIEW events AS ${eventsSoFar};
+    ${copies.join('')}
+    ${projectorSql(steps)};
     SET LOCAL search_path = public`)
+}
+
+/** How PostgreSQL prints a rule whose condition is `NEW.type = '…'`, alone or as the first of several that must all hold. */
+const typeCondition =
+  /^.*\n +ON INSERT TO \S+\n +WHERE (?:\(new\.type = ('[^']*')::text\) DO|\(\(new\.type = ('[^']*')::text\) AND) /
+
+/** A statement costs nearly as much when its condition is false, and most rules are for one type of many. */
+function guardOf({ definition }: Rule): string {
+  const [, alone, first] = typeCondition.exec(definition) ?? []
+  const type = alone ?? first
+  return type === undefined ? 'true' : `event.type = ${type}`
 }
 
 /** Finds the rule that cannot take the next event. Each is tried with those before it, whose rows it may need. */

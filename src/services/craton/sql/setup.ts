@@ -14,7 +14,6 @@ CREATE INDEX events_by_stream ON events (stream, version);
 ALTER TABLE events ALTER data SET STATISTICS 0;
 
 CREATE SCHEMA craton;
-CREATE SCHEMA feed;
 CREATE SCHEMA history;
 
 -- The log is in "events" up to "stored", and the rules have seen it up to "projected". While tables are backfilled, only their rules run.
@@ -38,26 +37,7 @@ CREATE FUNCTION craton.refuse(message text) RETURNS boolean LANGUAGE plpgsql STA
 CREATE FUNCTION craton.guard() RETURNS trigger LANGUAGE plpgsql
   AS $$ BEGIN PERFORM craton.refuse('a migration may not write to events; append them'); END $$;
 
--- Shows the rules so many more events, and tells whether those were the last. A plan is kept while its table grows, hence no scans.
--- A plan for the values of one event would evaluate a rule's casts before its condition, and fail for events that are not its own.
-CREATE FUNCTION craton.project(wanted int) RETURNS boolean LANGUAGE plpgsql
-  SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS $$
-DECLARE
-  event public.events;
-  done bigint := (SELECT projected FROM craton.progress);
-  setting text := set_config('search_path', 'feed, public', true);
-  seen int := 0;
-BEGIN
-  IF to_regclass('feed.events') IS NOT NULL THEN
-    FOR event IN SELECT * FROM public.events WHERE position > done ORDER BY position LIMIT wanted LOOP
-      setting := set_config('craton.position', event.position::text, true);
-      INSERT INTO feed.events VALUES (event.*);
-      seen := seen + 1;
-    END LOOP;
-  END IF;
-  UPDATE craton.progress SET projected = CASE WHEN seen < wanted THEN stored ELSE event.position END;
-  RETURN (SELECT projected = stored FROM craton.progress);
-END $$;
+${projectorSql([])};
 
 CREATE ROLE reader;
 GRANT pg_read_all_data TO reader;
@@ -74,4 +54,29 @@ export const quote = (name: string): string => `"${name.replaceAll('"', '""')}"`
 
 export const quoteAll = (names: readonly string[]): string => names.map(quote).join(', ')
 
-export const literal = (text: string): string => `'${text.replaceAll("'", "''")}'`
+export function literal(text: string): string {
+  return `'${text.replaceAll("'", "''")}'`
+}
+
+/** Makes `craton.project(n)`, which takes the steps for each of the next n events, and tells whether those were the last. A plan is kept while
+ *  its table grows, hence no scans. A plan for the values of one event would evaluate a rule's casts before its condition, and fail for
+ *  events that are not its own. */
+export function projectorSql(steps: readonly string[]): string {
+  const loop = `FOR event IN SELECT * FROM public.events WHERE position > done ORDER BY position LIMIT wanted LOOP
+      setting := set_config('craton.position', event.position::text, true);
+      ${steps.join('\n')}
+      seen := seen + 1;
+    END LOOP;`
+  const body = `DECLARE
+    event public.events;
+    done bigint := (SELECT projected FROM craton.progress);
+    setting text := set_config('search_path', 'feed, public', true);
+    seen int := 0;
+  BEGIN
+    ${steps.length === 0 ? '' : loop}
+    UPDATE craton.progress SET projected = CASE WHEN seen < wanted THEN stored ELSE event.position END;
+    RETURN (SELECT projected = stored FROM craton.progress);
+  END`
+  return `CREATE OR REPLACE FUNCTION craton.project(wanted int) RETURNS boolean LANGUAGE plpgsql
+    SET enable_seqscan = off SET plan_cache_mode = force_generic_plan AS ${literal(body)}`
+}
