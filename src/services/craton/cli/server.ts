@@ -7,6 +7,7 @@ import { loadConfig } from '../server/config/config.js'
 import { checkAccess } from '../server/api/gate.js'
 import { Members } from '../server/cluster/members.js'
 import { readTls } from '../server/config/tls.js'
+import { Logger } from '../server/telemetry/log.js'
 
 /** As sysexits.h has them. */
 const exitCodes = { configuration: 64, damaged: 65, directory: 73 }
@@ -81,6 +82,11 @@ function refuse(error: unknown): number {
 }
 
 async function serve(config: Config, isForced: boolean): Promise<void> {
+  // Every line of the log is JSON, also what a library warns of.
+  const logger = new Logger('craton_server', config.telemetry.log_level)
+  process.removeAllListeners('warning').on('warning', ({ name, message }) => {
+    logger.warn({ name }, message)
+  })
   const { startServer } = await import('../server/server.js')
   const server = await startServer(config, {
     isForced,

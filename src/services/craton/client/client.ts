@@ -76,18 +76,12 @@ export class CratonClient {
 
   /** Appends events, all or none. They get their ids here, so that an answer that is lost on the way is asked for again: each is written
    *  once. A server with too much to do says when to come back, and that is waited for. */
-  async append({ events = [], ...rest }: Append): Promise<Appended> {
+  append({ events = [], ...rest }: Append): Promise<Appended> {
     const body = { ...rest, events: events.map((event) => ({ id: randomUUID(), ...event })) }
-    const deadline = Date.now() + retryMs
-    for (;;) {
-      try {
-        return await this.#json('POST', this.#tenant('/events'), body)
-      } catch (error) {
-        const isSafe = isNotApplied(error) || (isUnavailable(error) && events.length > 0)
-        if (!isSafe || Date.now() > deadline) throw error
-        await setTimeout(pauseOf(error))
-      }
-    }
+    return retry(
+      () => this.#json('POST', this.#tenant('/events'), body),
+      events.length > 0 ? isPassing : isNotApplied,
+    )
   }
 
   async read(options: ReadOptions = {}): Promise<readonly StoredEvent[]> {
@@ -153,7 +147,10 @@ export class CratonClient {
     readonly applied: boolean
     readonly failed?: readonly Projection[]
   }> {
-    return this.#json('POST', this.#tenant('/migrations'), { name, sql }, longMs)
+    return retry(
+      () => this.#json('POST', this.#tenant('/migrations'), { name, sql }, longMs),
+      isPassing,
+    )
   }
 
   schema(): Promise<Schema> {
@@ -249,7 +246,7 @@ export class CratonClient {
       try {
         return await this.#openFeed(read, signal)
       } catch (error) {
-        if (!(isUnavailable(error) || isBusy(error)) || Date.now() > deadline) throw error
+        if (!isPassing(error) || Date.now() > deadline) throw error
         this.#endpoint += 1
       }
     }
@@ -268,6 +265,24 @@ export class CratonClient {
     return `/v1/tenants/${encodeURIComponent(this.#options.tenant ?? 1)}${path}`
   }
 }
+
+/** Calls again for a while after the first failure. */
+async function retry<Value>(
+  call: () => Promise<Value>,
+  isSafe: (error: unknown) => boolean,
+): Promise<Value> {
+  for (let deadline: number | undefined; ;) {
+    try {
+      return await call()
+    } catch (error) {
+      deadline ??= Date.now() + retryMs
+      if (!isSafe(error) || Date.now() > deadline) throw error
+      await setTimeout(pauseOf(error))
+    }
+  }
+}
+
+const isPassing = (error: unknown): boolean => isUnavailable(error) || isBusy(error)
 
 const isUnavailable = (error: unknown): error is CratonError =>
   error instanceof CratonError && error.code === 'unavailable'

@@ -21,6 +21,7 @@ import { readTls } from './config/tls.js'
 import { Writer } from './events/writer.js'
 import { RateLimit } from './api/rate-limit.js'
 import { observe } from './telemetry/observe.js'
+import { awaitPeer } from './cluster/ping.js'
 
 /** Opens the replica, and makes everything that stands on it.
  *  @param hasRecovered whether this node has just left its cluster to go on alone. */
@@ -40,6 +41,10 @@ export async function createServices(
   const tls = readTls(config)
   const peers = new Peers(config)
   const tracer = new Tracer(config, logger)
+  for (const member of members.others)
+    awaitPeer(member, logger).catch((error: unknown) => {
+      logger.error({ peer: member.id }, String(error))
+    })
   if (!hasRecovered) await rejoinRecovered(config, { members, peers, logger })
   const replica = await Replica.open({ config, members, peers, metrics, logger })
   try {

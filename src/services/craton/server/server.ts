@@ -67,7 +67,12 @@ async function serve(
     api.routing(request, response)
   })
   const close = async (): Promise<void> => {
-    await services.replica.handOver()
+    await services.replica.handOver().catch((error: unknown) => {
+      services.logger.warn(
+        {},
+        `No node took the leadership, so an election follows: ${(error as Error).message}`,
+      )
+    })
     probes.close()
     socket?.close()
     socket?.closeAllConnections()
@@ -83,6 +88,7 @@ async function serve(
     api.server.keepAliveTimeout = config.server.idle_timeout
     for (const server of [api.server, probes.front]) countConnections(server, services)
     identity = new IdentityKeeper(services, address)
+    await identity.write()
     identity.run().catch(onFault)
     services.eraser.run().catch(onFault)
     watchConsensus(services).catch(onFault)

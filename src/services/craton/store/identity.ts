@@ -1,4 +1,5 @@
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
+import { rename, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 /** `meta/state.json`: what a data directory belongs to, and the last signed word on its log. */
@@ -29,8 +30,8 @@ export function readIdentity(directory: string): Identity | null {
   }
 }
 
-export function writeIdentity(directory: string, identity: Identity): void {
+export async function writeIdentity(directory: string, identity: Identity): Promise<void> {
   const file = fileOf(directory)
-  writeFileSync(`${file}.new`, `${JSON.stringify(identity, null, 2)}\n`)
-  renameSync(`${file}.new`, file)
+  await writeFile(`${file}.new`, `${JSON.stringify(identity, null, 2)}\n`, { flush: true })
+  await rename(`${file}.new`, file)
 }

@@ -1,4 +1,3 @@
-import { connect as connectSocket } from 'node:net'
 import { performance } from 'node:perf_hooks'
 import { setTimeout } from 'node:timers/promises'
 import type { Command } from 'commander'
@@ -7,9 +6,9 @@ import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
 import type { NodeStatus } from '../../server/cluster/status.js'
 import type { CommonOptions } from '../run.js'
 import { common, connect, print, table } from '../run.js'
+import { reach } from '../../server/cluster/ping.js'
 
 const exitOf = { healthy: 0, degraded: 1, 'no-quorum': 2 } as const
-const pingMs = 3000
 
 /** Commands about nodes and the cluster. */
 export function addClusterCommands(program: Command): void {
@@ -117,42 +116,4 @@ async function ping({ peers }: { readonly peers: string }, command: Command): Pr
     table([['PEER', 'RESULT', 'MS'], ...results.map(({ peer, result, ms }) => [peer, result, ms])]),
   )
   if (results.some(({ result }) => result !== 'ok')) process.exitCode = 1
-}
-
-interface Ping {
-  readonly peer: string
-  readonly result: string
-  readonly ms: number | null
-}
-
-const pingResults: Readonly<Record<string, string>> = {
-  ENOTFOUND: 'no such host: check the name',
-  EAI_AGAIN: 'no such host: check the name',
-  ECONNREFUSED: 'connection refused: no node listens there',
-  ETIMEDOUT: 'timeout: a firewall, or the host is down',
-  EHOSTUNREACH: 'no route to the host',
-}
-
-function reach(peer: string): Promise<Ping> {
-  const colon = peer.lastIndexOf(':')
-  const start = performance.now()
-  return new Promise((resolve) => {
-    const socket = connectSocket({
-      host: peer.slice(0, colon),
-      port: Number(peer.slice(colon + 1)),
-    })
-    const end = (result: string, ms: number | null = null): void => {
-      socket.destroy()
-      resolve({ peer, result, ms })
-    }
-    socket.setTimeout(pingMs, () => {
-      end('timeout: a firewall, or the host is down')
-    })
-    socket.once('connect', () => {
-      end('ok', Math.round((performance.now() - start) * 10) / 10)
-    })
-    socket.once('error', ({ code = '', message }: NodeJS.ErrnoException) => {
-      end(pingResults[code] ?? message)
-    })
-  })
 }

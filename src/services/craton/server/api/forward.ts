@@ -64,7 +64,8 @@ async function forward(
       ...(typeof body === 'string' ? { body } : {}),
     })
   } catch (error) {
-    const message = `the leader at ${leader.apiAddress} does not answer; the request may have taken effect`
+    const what = signal.aborted ? 'was replaced' : `does not answer (${(error as Error).message})`
+    const message = `the leader at ${leader.apiAddress} ${what}; the request may have taken effect`
     throw new CratonError('unavailable', message, { outcome: 'unknown' }, { cause: error })
   }
   await reply

@@ -31,7 +31,7 @@ const nobody: Caller = { name: 'nobody', access: 'public', tenants: [] }
 /** Decides who a caller is: by API key, by certificate, or by being on this machine. */
 export class Gate {
   readonly #isOpen: boolean
-  /** Also on loopback, where a proxy may speak for anybody. */
+  /** A key or a certificate, also on loopback, where a proxy may speak for anybody. */
   readonly #needsKey: boolean
   readonly #keys: ReadonlyMap<string, ApiKey>
   readonly #metrics: Metrics
@@ -43,7 +43,7 @@ export class Gate {
     this.#isOpen = auth.mode === 'none'
     this.#keys = checkAccess(config)
     this.#metrics = metrics
-    this.#needsKey = auth.mode === 'api-key'
+    this.#needsKey = auth.mode === 'api-key' || config.security.require_client_cert
   }
 
   /** Nodes know each other by what only they can derive from the cluster's signing key. */

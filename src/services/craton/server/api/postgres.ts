@@ -53,7 +53,11 @@ export class PostgresClients {
     const { gate, rateLimit, replica } = services
     const caller =
       gate.callerOfSql(socket, null) ?? gate.callerOfSql(socket, await askPassword(socket))
-    if (caller === null) throw new CratonError('unauthenticated', 'the password must be an API key')
+    if (caller === null)
+      throw new CratonError(
+        'unauthenticated',
+        'the password must be an API key, unless the connection has a client certificate',
+      )
     const tenant = admitToTenant(services, caller, 'read', database)
     return new Session(async (query, signal) => {
       rateLimit.take(`${caller.name} ${socket.remoteAddress ?? ''}`, Date.now())

@@ -59,6 +59,7 @@ const isCaughtUp = (replica: Replica, size: number): Promise<boolean> =>
 /** When the leadership is lost meanwhile, the next leader does it. */
 async function proposeSometime(replica: Replica, command: Command): Promise<void> {
   try {
+    if (command.forget === true) await replica.coverEntries()
     await replica.propose(command)
   } catch (error) {
     if (!(error instanceof ClustorError) || !error.retryable) throw error
@@ -106,7 +107,9 @@ async function recover(
     stored: keys.seal(null, salted),
     content: textHash(salted),
   }
-  return { time, tenant: 1, events: [event], recovery: { origin, size: log.size } }
+  const command = { time, tenant: 1, events: [event], recovery: { origin, size: log.size } }
+  // No entry holds what came from a backup. Once the first entries are forgotten, an empty node gets a snapshot in their place.
+  return reason === 'restored' ? { ...command, forget: true } : command
 }
 
 /** `craton/shop/4f3ac2` is followed by `craton/shop/4f3ac2/2`. */

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import type { MemberAddresses } from 'clustor'
 import type { Config } from '../config/config.js'
@@ -70,6 +70,7 @@ export class Members {
     if (address === other.apiAddress) return
     other.apiAddress = address
     const told = this.others.map(({ clusterAddress, apiAddress }) => [clusterAddress, apiAddress])
+    mkdirSync(path.dirname(this.#file), { recursive: true })
     writeDurably(this.#file, JSON.stringify(Object.fromEntries(told)))
   }
 

@@ -1,6 +1,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { ClustorError } from 'clustor'
 import { CratonError } from '../../core/errors.js'
+import { Turns } from '../../store/turns.js'
 
 type Propose<Result> = (payload: Buffer) => Promise<Result>
 
@@ -10,19 +11,17 @@ const patienceMs = 10_000
 /** Proposes commands that travel in several entries, one after the other: beside each other they would take each other's room, and none would
  *  get done. */
 export class LargeProposals {
-  #turn: Promise<unknown> = Promise.resolve()
+  readonly #turns = new Turns()
 
   /** The last entry makes a command take effect, so it waits for the others: whatever is refused before, nothing is half done. An overloaded
    *  leader refuses the first one or none: those behind it come again until there is room.
    *  @throws rate_limited when others take too long. */
   propose<Result>(payloads: readonly Buffer[], propose: Propose<Result>): Promise<Result> {
     const queuedMs = performance.now()
-    const result = this.#turn.then(() => {
+    return this.#turns.take(() => {
       if (performance.now() - queuedMs > patienceMs) throw tooMany()
       return proposeParts(payloads, propose)
     })
-    this.#turn = result.catch(() => undefined)
-    return result
   }
 }
 

@@ -21,7 +21,9 @@ import { announceApi } from './announce.js'
 
 const partitionName = 'craton'
 /** Small, so that an erasure need not write much to fill one. */
-export const walSegmentBytes = 8 * 1024 * 1024
+const walSegmentBytes = 8 * 1024 * 1024
+/** Less than what makes a command travel in parts. */
+const paddingBytes = 1000 * 1000
 const leadershipMsMax = 20
 
 /** What a replica is made of. */
@@ -74,6 +76,7 @@ export class Replica {
       // For the console, and on this machine only.
       admin: {},
     })
+    const endAnnouncing = announceApi(node, members)
     try {
       const log = {
         directory: storage.data_dir,
@@ -84,8 +87,9 @@ export class Replica {
         stateMachine: () => EventLog.open(log),
       })
       const { value: machine } = partition.readLocal((opened) => opened)
-      return new Replica(node, partition, machine, { metrics, members })
+      return new Replica(node, partition, machine, { metrics, endAnnouncing })
     } catch (error) {
+      endAnnouncing()
       await node.close()
       throw error
     }
@@ -95,9 +99,9 @@ export class Replica {
     node: Node,
     partition: Partition<EventLog>,
     log: EventLog,
-    { metrics, members }: Pick<ReplicaParts, 'metrics' | 'members'>,
+    { metrics, endAnnouncing }: { readonly metrics: Metrics; readonly endAnnouncing: () => void },
   ) {
-    this.#endAnnouncing = announceApi(node, members)
+    this.#endAnnouncing = endAnnouncing
     this.#metrics = metrics
     this.#node = node
     this.#partition = partition
@@ -138,6 +142,17 @@ export class Replica {
     await Promise.race([this.#partition.nextChange().catch(() => late), late])
   }
 
+  /** The replicated log removes whole segments only, so the newest one must be full before its entries can go. */
+  async coverEntries(): Promise<void> {
+    const command = {
+      time: new Date().toISOString(),
+      tenant: 1,
+      events: [],
+      padding: ' '.repeat(paddingBytes),
+    }
+    for (let bytes = 0; bytes < walSegmentBytes; bytes += paddingBytes) await this.propose(command)
+  }
+
   /** Removes the applied entries of the replicated log: a snapshot takes their place. */
   async forgetEntries(): Promise<void> {
     await this.#partition.snapshots.create()
@@ -148,12 +163,12 @@ export class Replica {
   async handOver(): Promise<void> {
     const { role, peers } = this.status()
     if (role !== 'leader') return
+    const connected = this.#node.status().peers.filter(({ state }) => state === 'connected')
     const [next] = peers
-      .filter(({ learner, recentActive }) => !learner && recentActive)
+      .filter(({ learner, node }) => !learner && connected.some((peer) => peer.node === node))
       .sort((one, other) => other.matchIndex - one.matchIndex)
     if (next === undefined) return
-    // Whatever refuses it, an election follows.
-    await this.#partition.transferLeadership(next.replica).catch(() => undefined)
+    await this.#partition.transferLeadership(next.replica)
   }
 
   /** Replicates a command. @throws ERR_NOT_LEADER and what else the engine says. */

@@ -18,12 +18,8 @@ import { saltOf, withSalt } from '../../keys/tenant-keys.js'
 import type { Config } from '../config/config.js'
 import type { Notary } from './notary.js'
 import type { ProposeOptions, Replica } from '../cluster/replica.js'
-import { walSegmentBytes } from '../cluster/replica.js'
 import type { Tenants } from './tenants.js'
 import type { OpenSpan } from '../telemetry/tracer.js'
-
-/** Less than what makes a command travel in parts. */
-const paddingBytes = 1000 * 1000
 
 /** What a client asks to be written. */
 export interface AppendRequest {
@@ -150,18 +146,9 @@ export class Writer {
           { stream },
           { erase: { stream } },
         )
-    await this.#coverKeys()
+    await this.#replica.coverEntries()
+    await this.#propose({ time: new Date().toISOString(), tenant: 1, events: [], forget: true })
     return answer
-  }
-
-  /** The replicated log removes whole segments only, so the one that holds an erased key must be full before it can go. */
-  async #coverKeys(): Promise<void> {
-    const nothing = { time: new Date().toISOString(), tenant: 1, events: [] }
-    const padding = ' '.repeat(paddingBytes)
-    for (let bytes = 0; bytes < walSegmentBytes; bytes += paddingBytes) {
-      await this.#propose({ ...nothing, padding })
-    }
-    await this.#propose({ ...nothing, forget: true })
   }
 
   /** Ends the current segment, so that a backup can have it. */

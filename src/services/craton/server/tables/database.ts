@@ -9,7 +9,7 @@ import type { EventLog } from '../../store/event-log.js'
 import type { RawRecord } from '../../store/segments.js'
 import { Signal } from '../../store/signal.js'
 import type { Logger } from '../telemetry/log.js'
-import { Turns } from './turns.js'
+import { Turns } from '../../store/turns.js'
 
 const program = fileURLToPath(new URL('../../sql/process.js', import.meta.url))
 const batchRecords = 1000

@@ -27,7 +27,7 @@ export async function runQuery<Asked extends Query>(
   const span = tracer.start('craton.query', traceparent)
   try {
     const { sql, asOf } = splitAsOf(query.sql, replica.log)
-    const request: Request = { ...(query as Query), sql, asOf }
+    const request: Request = { ...query, sql, asOf }
     const answer = await databases.ask(tenant, request, {
       position: Math.max(position, Math.min(asOf ?? -1, replica.log.size - 1)),
       runMsMax: config.projections.query_timeout,

@@ -3,7 +3,7 @@ import path from 'node:path'
 import { erasureKey } from '../../core/state.js'
 import type { DatabaseParts } from './database.js'
 import { Database } from './database.js'
-import { Turns } from './turns.js'
+import { Turns } from '../../store/turns.js'
 
 /** The file in which a directory notes the last erasure that it was made after. */
 const erasureMark = 'last-erasure'
