@@ -13,14 +13,15 @@ const rows = read('docs/guide.md')
     return /^\d+$/.test(cells[1] ?? '') ? [cells.slice(1, 5)] : []
   })
 
-test('all 124 items of the guide are in the table, each with a place and a state', (t) => {
+test('all 124 items of the guide are in the table, each with a place and a test that claims it', (t) => {
   t.deepEqual(
     rows.map(([number]) => Number(number)),
     Array.from({ length: 124 }, (_, index) => index + 1),
   )
-  for (const [number, item = '', where = '', state = ''] of rows) {
+  for (const [number, item = '', where = '', file = ''] of rows) {
     t.regex(where, /^(`craton-(server|admin|backup|restore)[^`]*`|\[.+\]\(.+\))$/, number)
-    t.regex(state, /^(works|partly: |a tool of the machine)/, item)
+    if (file === '`npm run test:deb -- craton`') t.regex(item, /systemctl|dpkg/)
+    else t.true(itemsOf(file).includes(Number(number)), item)
   }
 })
 
@@ -43,3 +44,14 @@ test('docs/configuration.md has the tables that the code makes', (t) => {
   for (const table of configurationTables())
     t.true(read('docs/configuration.md').includes(table), table)
 })
+
+/** The numbers at the ends of a file's titles, such as [5 8-10]. */
+function itemsOf(file: string): number[] {
+  const lists = read(`test/process/${file}.test.ts`).match(/(?<= \[)[\d -]+(?=\]')/g) ?? []
+  return lists
+    .flatMap((list) => list.split(' '))
+    .flatMap((range) => {
+      const [first = 0, last = first] = range.split('-').map(Number)
+      return Array.from({ length: last - first + 1 }, (_, order) => first + order)
+    })
+}

@@ -6,25 +6,25 @@ import type { ExecutionContext } from 'ava'
 import test from 'ava'
 import { CratonClient } from '../../index.js'
 import { portPairs } from './cluster.js'
-import { Bench } from './harness.js'
+import { Bench, until } from './harness.js'
 
 const entriesMax = 3
 const appends = 300
 
 // The engine's docs/reference/protocol.md, §1 and §3, and docs/reference/wal-format.md, "Frame".
 const appendEntries = 0x14
+const heartbeat = 0x16
 const appendHeadBytes = 36
 const frameHeadBytes = 12
 
-test('max_entries_per_rpc bounds the entries of a message to a follower', async (t) => {
+test('max_entries_per_rpc bounds the entries of a message to a follower, and heartbeat_interval spaces heartbeats [26 29]', async (t) => {
   const bench = await Bench.create(t)
   const [first = 0, second = 0, relayed = 0] = await portPairs(3)
-  const counts: number[] = []
+  const messages: Buffer[] = []
   // Messages of both directions travel over the connection that the lower id dials.
   await relay(t, relayed + 1, second + 1, (received) => {
-    counts.push(...countEntries(received))
+    messages.push(...takeMessages(received))
   })
-  await relay(t, relayed, second)
   const start = (id: number, own: number, peer: number): Promise<unknown> =>
     bench.start(
       [
@@ -37,6 +37,9 @@ test('max_entries_per_rpc bounds the entries of a message to a follower', async 
         CRATON_SERVER_HTTP_ADDRESS: '127.0.0.1:0',
         CRATON_TELEMETRY_METRICS_ADDRESS: '127.0.0.1:0',
         CRATON_CONSENSUS_MAX_ENTRIES_PER_RPC: String(entriesMax),
+        CRATON_CONSENSUS_HEARTBEAT_INTERVAL: '500ms',
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '2s',
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '3s',
       },
     )
   await Promise.all([start(1, first, relayed), start(2, second, first)])
@@ -47,8 +50,15 @@ test('max_entries_per_rpc bounds the entries of a message to a follower', async 
   })
   const event = { subject: 'a', type: 'Added' }
   await Promise.all(Array.from({ length: appends }, () => client.append({ events: [event] })))
+  const ofType = (type: number): Buffer[] => messages.filter((body) => body[0] === type)
+  const counts = ofType(appendEntries).map((body) => countFrames(body.subarray(appendHeadBytes)))
   t.true(counts.reduce((sum, count) => sum + count, 0) >= appends)
   t.is(Math.max(...counts), entriesMax)
+
+  const [before, startMs] = [ofType(heartbeat).length, performance.now()]
+  await until('eight heartbeats', () => ofType(heartbeat).length >= before + 8)
+  const ms = performance.now() - startMs
+  t.true(ms > 1400 && ms < 10_000, `${ms} ms`)
 })
 
 /** Passes on what comes to a port of this machine. @param watch gets what one side has sent, and removes what it has understood. */
@@ -87,16 +97,16 @@ interface Received {
   bytes: Buffer
 }
 
-/** Takes the whole messages out of what has come. @returns how many entries each append among them carries. */
-function countEntries(received: Received): number[] {
-  const counts: number[] = []
+/** Takes the whole messages out of what has come. */
+function takeMessages(received: Received): Buffer[] {
+  const bodies: Buffer[] = []
   for (;;) {
     const { bytes } = received
     const end = bytes.length < 4 ? Infinity : 4 + bytes.readUInt32LE(0)
-    if (bytes.length < end) return counts
+    if (bytes.length < end) return bodies
     const body = bytes.subarray(4, end)
     received.bytes = bytes.subarray(end)
-    if (body[0] === appendEntries) counts.push(countFrames(body.subarray(appendHeadBytes)))
+    bodies.push(body)
   }
 }
 

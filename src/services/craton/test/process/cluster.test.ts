@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto'
 import { readFile, readdir } from 'node:fs/promises'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
@@ -21,7 +22,7 @@ async function persist<Value>(work: () => Promise<Value>): Promise<Value> {
   }
 }
 
-test('nodes are killed under load: every receipt holds, all logs are equal, every effect happens once', async (t) => {
+test('nodes are killed under load: every receipt holds, all logs are equal, every effect happens once [94]', async (t) => {
   const bench = await Bench.create(t)
   const cluster = await Cluster.start(bench)
   const client = new CratonClient({ endpoints: cluster.endpoints, timeoutMs: 5000 })
@@ -33,7 +34,7 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
   let isLoading = true
   const receipts: string[] = []
   const writers = Array.from({ length: 4 }, async (_, writer) => {
-    for (let count = 0; isLoading; count += 1) {
+    for (let count = 0; isLoading && count < 1200; count += 1) {
       const event = {
         subject: `orders-${writer}`,
         type: 'Ordered',
@@ -42,14 +43,17 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
       }
       const { receipt = '' } = await persist(() => client.append({ events: [event] }))
       receipts.push(receipt)
+      await setTimeout(randomInt(20))
     }
   })
   const consumer = consume(client, () => isLoading)
 
   const endMs = Date.now() + loadMs
-  for (let turn = 0; Date.now() < endMs; turn += 1) {
-    const id = nodeIds[turn % nodeIds.length] ?? 1
-    await setTimeout(1000)
+  for (let kills = 0; kills < 4 || Date.now() < endMs; kills += 1) {
+    const id = (kills % 2 === 0 ? (await cluster.status()).leader : 0) || randomInt(1, 4)
+    const pauseMs = randomInt(200, 1500)
+    t.log(`node ${id} is killed after ${pauseMs} ms`)
+    await setTimeout(pauseMs)
     await cluster.stop(id, 'SIGKILL')
     await setTimeout(500)
     await cluster.startNode(id)
@@ -58,8 +62,7 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
   await Promise.all([...writers, consumer])
 
   t.true(receipts.length > 20, `${receipts.length} appends`)
-  for (const receipt of receipts) t.not(typeof verifyReceipt(receipt, key), 'string')
-  const events = await client.read({ limit: 10_000 })
+  const events = await persist(() => client.read({ limit: 10_000 }))
   const ordered = events.filter(({ type }) => type === 'Ordered').map(({ id }) => id)
   const shipped = events
     .filter(({ type }) => type === 'Shipped')
@@ -67,11 +70,16 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
   t.is(new Set(ordered).size, ordered.length)
   t.deepEqual(shipped.toSorted(), ordered.toSorted())
 
+  for (const id of nodeIds) await persist(() => cluster.client(t, id).read())
   await Promise.all(nodeIds.map((id) => cluster.stop(id, 'SIGTERM')))
   const [first, ...others] = await Promise.all(
     nodeIds.map((id) => readLog(cluster.directoryOf(id))),
   )
   for (const other of others) t.deepEqual(other, first)
+  // A receipt verifies by itself, also when its record was lost, so the log is asked for each.
+  const lines = new Set(Object.values(first ?? {}).flatMap((segment) => segment.split('\n')))
+  for (const proven of receipts.map((receipt) => verifyReceipt(receipt, key)))
+    t.true(typeof proven !== 'string' && lines.has(proven.leaf))
   t.true(verifyLog(cluster.directoryOf(1)).ok)
 })
 

@@ -1,26 +1,36 @@
 import type { ChildProcess } from 'node:child_process'
 import { randomInt } from 'node:crypto'
-import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import path from 'node:path'
-import type { Bench } from './harness.js'
+import { CratonClient } from '../../index.js'
+import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
+import type { Bench, Owner } from './harness.js'
+import { stop, until } from './harness.js'
 
 export const nodeIds = [1, 2, 3] as const
 
-/** Three nodes as the guide starts them. The API of a node is one port below the one for nodes. */
+/** Nodes as the guide starts them. The API of a node is one port below the one for nodes. */
 export class Cluster {
   readonly #bench: Bench
   readonly #ports: readonly number[]
+  readonly #ids: readonly number[]
+  readonly #settings: Record<string, string>
   readonly #nodes = new Map<number, ChildProcess>()
 
-  static async start(bench: Bench): Promise<Cluster> {
-    const cluster = new Cluster(bench, await portPairs(nodeIds.length))
-    await Promise.all(nodeIds.map((id) => cluster.startNode(id)))
+  static async start(
+    bench: Bench,
+    size = 3,
+    settings: Record<string, string> = {},
+  ): Promise<Cluster> {
+    const cluster = new Cluster(bench, await portPairs(size), settings)
+    await Promise.all(cluster.#ids.map((id) => cluster.startNode(id)))
     return cluster
   }
 
-  private constructor(bench: Bench, ports: readonly number[]) {
+  private constructor(bench: Bench, ports: readonly number[], settings: Record<string, string>) {
+    this.#ids = ports.map((_, order) => order + 1)
+    this.#settings = settings
     this.#bench = bench
     this.#ports = ports
   }
@@ -37,7 +47,7 @@ export class Cluster {
   async argumentsOf(id: number): Promise<string[]> {
     const address = (of: number): string => `127.0.0.1:${(this.#ports[of - 1] ?? 0) + 1}`
     const config = path.join(this.#bench.directory, `${id}.toml`)
-    const peers = nodeIds.filter((peer) => peer !== id).map(address)
+    const peers = this.#ids.filter((peer) => peer !== id).map(address)
     await writeFile(
       config,
       `[server]\ncluster_address = "${address(id)}"\nhttp_address = "127.0.0.1:0"\n[storage]\nsegment_size = "100KB"\n[telemetry]\nmetrics_address = "127.0.0.1:0"\nlog_level = "error"\n[consensus]\nelection_timeout_min = "600ms"\nelection_timeout_max = "1200ms"\n`,
@@ -51,16 +61,43 @@ export class Cluster {
   /** @param folder of the package that the node is from; the installed one when absent. */
   async startNode(id: number, more: readonly string[] = [], folder?: string): Promise<void> {
     const args = [...(await this.argumentsOf(id)), ...more]
-    this.#nodes.set(id, await this.#bench.start(args, {}, folder))
+    this.#nodes.set(id, await this.#bench.start(args, this.#settings, folder))
   }
 
   async stop(id: number, signal: NodeJS.Signals): Promise<void> {
     const node = this.#nodes.get(id)
     if (node === undefined) return
     this.#nodes.delete(id)
-    const ended = once(node, 'exit')
-    node.kill(signal)
-    await ended
+    await stop(node, signal)
+  }
+
+  freeze(id: number): void {
+    this.#nodes.get(id)?.kill('SIGSTOP')
+  }
+
+  /** A client that asks one node only. */
+  client(owner: Owner, id: number): CratonClient {
+    const client = new CratonClient({ endpoints: this.endpoints.slice(id - 1, id) })
+    owner.teardown(() => {
+      client.close()
+    })
+    return client
+  }
+
+  status(): Promise<ClusterStatus> {
+    const client = new CratonClient({ endpoints: this.endpoints })
+    return client.call<ClusterStatus>('GET', '/v1/cluster').finally(() => {
+      client.close()
+    })
+  }
+
+  async untilHealthy(): Promise<ClusterStatus> {
+    await until('a healthy cluster', async () => {
+      const { health, why } = await this.status()
+      if (health !== 'healthy') throw new Error(why)
+      return true
+    })
+    return this.status()
   }
 }
 

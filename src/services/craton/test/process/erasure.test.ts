@@ -1,101 +1,91 @@
+import { existsSync } from 'node:fs'
 import { readFile, readdir } from 'node:fs/promises'
 import path from 'node:path'
-import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
-import { keys } from '../../core/state.js'
-import { CratonClient, verifyReceipt } from '../../index.js'
-import { StateStore } from '../../store/state-store.js'
-import { Bench, freePorts } from './harness.js'
+import { parseHead } from '../../core/record.js'
+import { verifyReceipt } from '../../index.js'
+import { verifyLog } from '../../store/verify.js'
+import { Cluster, nodeIds } from './cluster.js'
+import { Bench, until } from './harness.js'
 
 const secret = 'Adelheid Zwiebelmeister'
+const migration = `CREATE TABLE beds (bed int PRIMARY KEY, name text);
+CREATE RULE beds AS ON INSERT TO events WHERE NEW.type = 'Admitted' DO ALSO
+  INSERT INTO beds VALUES (1, NEW.data->>'name') ON CONFLICT (bed) DO UPDATE SET name = excluded.name`
 
-/** Every byte below a directory, by file. */
-async function readAll(directory: string): Promise<[string, Buffer][]> {
-  const names = await readdir(directory, { recursive: true, withFileTypes: true })
-  const files = names.filter((entry) => entry.isFile())
-  return Promise.all(
-    files.map(async ({ parentPath, name }): Promise<[string, Buffer]> => {
-      const file = path.join(parentPath, name)
-      return [file, await readFile(file)]
-    }),
-  )
-}
-
-test('an erased person is on the disk nowhere, not even behind a key; the receipt still holds', async (t) => {
+test('an erased person is on no node, in no history and in no backup, not even behind a key; the receipt still holds', async (t) => {
   const bench = await Bench.create(t)
-  const directory = path.join(bench.directory, 'c')
-  const [api = 0, cluster = 0, front = 0, metrics = 0] = await freePorts(4)
-  const server = await bench.start(
-    ['--data-dir', directory, '--bind', `127.0.0.1:${api}`, '--log-level', 'error'],
-    {
-      CRATON_SERVER_CLUSTER_ADDRESS: `127.0.0.1:${cluster}`,
-      CRATON_SERVER_HTTP_ADDRESS: `127.0.0.1:${front}`,
-      CRATON_TELEMETRY_METRICS_ADDRESS: `127.0.0.1:${metrics}`,
-    },
-  )
-  const client = new CratonClient({ endpoints: [`http://127.0.0.1:${api}`], timeoutMs: 120_000 })
-  t.teardown(() => {
-    client.close()
-  })
-  const key = (await (await client.request('GET', '/v1/log/key')).text()).trim()
-  const { receipt = '' } = await client.append({
-    events: [{ subject: 'patient-1', type: 'Admitted', data: { name: secret } }],
-  })
-  await client.append({ events: [{ subject: 'patient-2', type: 'Admitted', data: {} }] })
-  const count = `SELECT count(*)::int FROM events WHERE data->>'name' = '${secret}'`
-  t.deepEqual((await client.sql(count)).rows, [[1]])
-  const wrapped = await wrappedKeyOf(client)
-  const backup = path.join(bench.directory, 'backup')
+  const cluster = await Cluster.start(bench)
+  const [client, directory] = [cluster.client(t, 1), cluster.directoryOf(1)]
+  const admit = (subject: string, name: string): ReturnType<typeof client.append> =>
+    client.append({ events: [{ subject, type: 'Admitted', data: { name } }] })
+  const { receipt = '' } = await admit('patient-1', secret)
+  await admit('patient-2', 'Other')
+  await client.migrate('001', migration)
+  const history = 'SELECT name FROM beds AS OF POSITION 0'
+  t.deepEqual((await client.sql(history)).rows, [[secret]])
+  const [backup, daily] = [
+    path.join(bench.directory, 'backup'),
+    path.join(bench.directory, 'daily'),
+  ]
   const stream = ['stream', '--source', path.join(directory, 'log'), '--destination', backup]
   await bench.run('craton-backup', [...stream, '--once'])
-  const isKeyInBackup = async (): Promise<boolean> =>
-    (await readAll(backup)).some(([, bytes]) => bytes.includes(wrapped))
-  t.true(await isKeyInBackup())
+  await bench.run('craton-backup', [
+    'snapshot',
+    '--data-dir',
+    directory,
+    '--output',
+    `${daily}.tar.gz`,
+  ])
+  const wrapped = await firstKeyOf(backup)
+  const holders = new Set(
+    (await filesWith(bench.directory, wrapped)).map((file) => file.split('/')[0]),
+  )
+  t.deepEqual([...holders].sort(), ['backup', 'daily.keys', 'node1', 'node2', 'node3'])
+  const tablesKey = await readFile(path.join(directory, 'projections/tenant_001/key'))
   bench.background('craton-backup', stream)
+  await cluster.stop(3, 'SIGTERM')
 
-  const erased = await bench.run('craton-admin', [
+  const erasing = bench.run('craton-admin', [
     '-s',
-    `127.0.0.1:${api}`,
+    cluster.endpoints.join(),
     'erase',
     'patient-1',
     '--yes',
   ])
-  t.is(erased.code, 0, erased.stderr)
+  await until('the backup', async () => (await filesWith(backup, wrapped)).length === 0)
+  await cluster.startNode(3)
+  t.regex((await erasing).stderr, /waiting: .*node 3 does not answer/)
+  await bench.run('craton-backup', ['forget', '--data-dir', directory, `${daily}.keys`])
 
-  t.deepEqual((await client.sql(count)).rows, [[0]])
+  for (const bytes of [secret, 'patient-1', wrapped, tablesKey])
+    t.deepEqual(await filesWith(bench.directory, bytes), [])
+  t.deepEqual((await client.sql(history)).rows, [])
   t.deepEqual(
     (await client.read()).map(({ subject }) => subject),
-    ['patient-2', '$erasures'],
+    ['patient-2', '$schema', '$erasures'],
   )
-  await t.throwsAsync(client.append({ events: [{ subject: 'patient-1', type: 'Again' }] }), {
-    code: 'erased',
-  })
+  await t.throwsAsync(admit('patient-1', secret), { code: 'erased' })
+  const key = (await (await client.request('GET', '/v1/log/key')).text()).trim()
   t.like(verifyReceipt(receipt, key), { checkpoint: { size: 1 } })
-  while (await isKeyInBackup()) await setTimeout(100)
-  server.kill('SIGKILL')
-  for (const [file, bytes] of await readAll(directory)) {
-    t.false(bytes.includes(secret), file)
-    t.false(bytes.includes(wrapped), `${file} has the wrapped key`)
-  }
-  const state = await StateStore.open(path.join(directory, 'meta', 'state'))
-  t.is(state.get(keys.founding)?.includes('signingKey'), true)
-  await state.close()
+  for (const id of nodeIds) t.like(verifyLog(cluster.directoryOf(id)), { ok: true, positions: 4 })
 })
 
-/** The key of the first stream as the state has it. */
-async function wrappedKeyOf(client: CratonClient): Promise<string> {
-  const lines = (await (await client.request('GET', '/v1/backup/state')).text()).trim().split('\n')
-  const entries = lines.map((line) => JSON.parse(line) as [string, string])
-  const { events } = await client.call<{ events: { subject: string }[] }>(
-    'GET',
-    '/v1/tenants/1/events',
+async function filesWith(directory: string, wanted: string | Buffer): Promise<string[]> {
+  const found: string[] = []
+  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
+    const file = path.join(entry.parentPath, entry.name)
+    if (!entry.isFile() || !existsSync(file)) continue
+    if ((await readFile(file)).includes(wanted)) found.push(path.relative(directory, file))
+  }
+  return found
+}
+
+/** The wrapped key of the stream that the first record belongs to. */
+async function firstKeyOf(backup: string): Promise<string> {
+  const [head = ''] = (await readFile(path.join(backup, 'log/00000000.segment'), 'utf8')).split(
+    '\n',
   )
-  const streamKeys = entries.filter(([key]) => key.startsWith('key/'))
-  // Which of the streams it is, only the tenant's key tells; the first record names its stream.
-  const leaf = await (await client.request('GET', '/v1/tenants/1/receipts/0')).text()
-  const extra = Buffer.from(/^extra (.*)$/m.exec(leaf)?.[1] ?? '', 'base64').toString('latin1', 16)
-  const { stream } = JSON.parse(extra) as { stream: string }
-  const found = streamKeys.find(([key]) => key.endsWith(`/${stream}`))
-  if (events.length === 0 || found === undefined) throw new Error('the stream has no key')
-  return found[1]
+  const keys = await readFile(path.join(backup, 'keys.ndjson'), 'utf8')
+  return new RegExp(`${parseHead(head).stream}","([^"]+)`).exec(keys)?.[1] ?? ''
 }

@@ -14,11 +14,10 @@ const program = fileURLToPath(new URL('../../../test/process/verify.go', import.
 /** Where Debian's golang-golang-x-mod-dev puts its sources. */
 const packages = '/usr/share/gocode'
 
-test("Go's sumdb packages accept our receipts, and refuse a changed one", async (t) => {
-  if (!existsSync(`${packages}/src/golang.org/x/mod/sumdb`)) {
-    t.pass('golang-go and golang-golang-x-mod-dev are not installed here')
-    return
-  }
+/** Skipped without golang-go and golang-golang-x-mod-dev. */
+const withGo = existsSync(`${packages}/src/golang.org/x/mod/sumdb`) ? test : test.skip
+
+withGo("Go's sumdb packages accept our receipts, and refuse a changed one", async (t) => {
   const directory = await mkdtemp(path.join(tmpdir(), 'craton-go-'))
   t.teardown(() => rm(directory, { recursive: true, force: true }))
   const env = {

@@ -1,135 +1,232 @@
-import { execFile } from 'node:child_process'
-import { existsSync, readFileSync } from 'node:fs'
-import { mkdir, writeFile } from 'node:fs/promises'
+// Reads docs/walkthrough.md, or the guide that CRATON_GUIDE names, and does what it shows. The numbers in the titles of this folder are
+// the items of docs/guide.md.
+import { spawn, spawnSync } from 'node:child_process'
+import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
-import test from 'ava'
-import { ConfigError } from '../../server/config/config-keys.js'
-import { loadConfig } from '../../server/config/config.js'
-import type { Ended } from './harness.js'
-import { Bench, data, freePorts } from './harness.js'
+import ava from 'ava'
+import { nodeIds } from './cluster.js'
+import { Bench, installed, stop, until, wholeFile } from './harness.js'
+import { Site } from './site.js'
 
-/** The document that the product keeps its word to; it lies beside the checkout. */
-const guide = fileURLToPath(
-  new URL('../../../../../../../shared/seeds/craton-operations-guide.md', import.meta.url),
+const missing = ['weed', 'prometheus', 'psql', 'iostat'].filter(
+  (program) => spawnSync('which', [program]).status !== 0,
 )
-const text = existsSync(guide) ? readFileSync(guide, 'utf8') : null
+const test = missing.length === 0 ? ava : ava.skip
+if (missing.length > 0) console.error(`The guide is skipped; not installed: ${missing.join(', ')}`)
 
-/** The commands of the guide in their order, each in one line. */
-function commandsOf(document: string): string[] {
-  const blocks = [...document.matchAll(/```bash\n([^]*?)```/g)].map(([, block = '']) => block)
-  return blocks
-    .flatMap((block) => block.replace(/\\\n\s*/g, '').split('\n'))
-    .map((line) => line.trim())
-    .filter((line) => line !== '' && !line.startsWith('#'))
-}
-
-/** What belongs to the machine, or is shown as output. */
-const others =
-  /^(sudo |journalctl |iostat |ls |CRATON_\w+=|Usage:|Options:|-h, |-V, |--(config|node-id|bind|data-dir|cluster-peers|log-level) <)/
-
-test('the configuration file of the guide is understood, every key of it', (t) => {
-  if (text === null) {
-    t.pass('the guide is not beside this checkout')
-    return
-  }
-  const toml = /```toml\n([^]*?)```/.exec(text)?.[1] ?? ''
-  const directory = path.dirname(fileURLToPath(import.meta.url))
-  const file = path.join(directory, 'guide.toml')
-  return writeFile(file, toml).then(() => {
-    try {
-      t.like(loadConfig(file, {}, {}), {
-        limits: { max_streams_per_tenant: 100, max_batch_size: 10 * 1024 * 1024 },
-        consensus: { election_timeout_min: 150 },
-        encryption: { kms_provider: 'aws-kms' },
-      })
-    } catch (error) {
-      t.fail(error instanceof ConfigError ? error.message : String(error))
-    }
-  })
-})
-
-test('the commands of the guide work in their order', async (t) => {
-  if (text === null) {
-    t.pass('the guide is not beside this checkout')
-    return
-  }
-  const bench = await Bench.create(t)
-  const node = await startNode(bench)
-  const results: string[] = []
-  for (const command of commandsOf(text)) {
-    // Its servers are started by the tests of one node and of three.
-    if (others.test(command) || /^craton-server (?!.*(--help|--validate))/.test(command)) continue
-    const ended = await run(bench, node, command)
-    results.push(`${ended.code} ${command}`)
-    t.notRegex(ended.stderr, /unknown (command|option)|missing required/, command)
-    t.is(ended.code, 0, `${command}\n${ended.stdout}${ended.stderr}`)
-  }
-  t.is(results.length, 25, results.join('\n'))
-})
-
-interface Node {
-  readonly directory: string
-  readonly ports: Readonly<Record<string, number>>
-}
-
-async function startNode(bench: Bench): Promise<Node> {
-  const [api = 0, cluster = 0, front = 0, metrics = 0] = await freePorts(4)
-  const directory = path.join(bench.directory, 'craton')
-  const config = path.join(bench.directory, 'config.toml')
-  await writeFile(
-    config,
-    `[server]\nbind_address = "127.0.0.1:${api}"\ncluster_address = "127.0.0.1:${cluster}"\nhttp_address = "127.0.0.1:${front}"\n[storage]\ndata_dir = "${directory}"\n[telemetry]\nmetrics_address = "127.0.0.1:${metrics}"\nlog_level = "error"\n`,
+const guide = await readFile(
+  process.env['CRATON_GUIDE'] ?? path.join(installed, 'docs/walkthrough.md'),
+  'utf8',
+)
+const blocks = (language: string): string[] =>
+  [...guide.matchAll(new RegExp(`\`\`\`${language}\n([^]*?)\`\`\``, 'g'))].map(
+    ([, block = '']) => block,
   )
-  await bench.start(['--data-dir', directory, '--config', config])
-  const node = { directory, ports: { 7000: api, 7001: cluster, 5432: front, 9090: metrics } }
-  await mkdir(path.join(bench.directory, 'backups'))
-  // The guide speaks of a tenant 123 with a table `records`, and of position 12345.
-  const admin = (...args: string[]): Promise<Ended> => bench.run('craton-admin', args, env(bench))
-  await admin('tenant', 'create', '--id', '123', '--name', 'shop')
-  await admin('load', `${data}earthquakes.ndjson`, '--type', 'Quake', '--stream', 'net')
-  await writeFile(
-    path.join(bench.directory, '001_add_column.sql'),
-    `CREATE TABLE records (id text PRIMARY KEY);
-     CREATE RULE records AS ON INSERT TO events DO ALSO INSERT INTO records VALUES (NEW.id);
-     ALTER TABLE records ADD COLUMN note text;`,
-  )
-  return node
-}
+const file = wholeFile()
+const site = new Site(file, await Bench.create(file))
+ava.after.always(file.end)
+const waitHealthy = (id: number): Promise<string> =>
+  site.shell(id, 'craton-admin cluster wait-healthy --timeout 90')
 
-/** No `--server`: commands find their node by its configuration, as on a machine of its own. */
-const env = (bench: Bench): Record<string, string> => ({
-  CRATON_CONFIG: path.join(bench.directory, 'config.toml'),
+/** What each command must print, by how it begins. */
+const printed = Object.entries({
+  'craton-server --help': /Usage: craton-server \[OPTIONS\][^]*--cluster-peers <PEERS>/,
+  'craton-backup stream': /^shipped positions 0 to 1300\d /,
+  'craton-backup snapshot': /positions 0 to 12345,/,
+  'craton-restore': /damaged-\d+: the log that was there/,
+  'craton-admin verify': /^OK: (12346|1300\d) records/,
+  'craton-admin log verify': /^OK: 1300\d records/,
+  'craton-admin cluster status': /Cluster production .* Quorum 2 of 3 +Health HEALTHY/,
+  'craton-admin cluster ping': /(:7001 +ok[^]*){3}/,
+  'craton-admin migrate': /applied at position/,
+  'craton-admin schema show': /records\n +id +text +primary key\n +note +text/,
+  'craton-admin projection rebuild': /^records made again: 3 rows/,
+  'craton-admin projection status': /records +live +(\d+) +\1 +0 +3 /,
+  'craton-admin node status': /^node_id: 1\nstate: (leader|follower)/,
+  'craton-admin diagnostics': /status\.json.*metrics\.txt/,
 })
 
-async function run(bench: Bench, node: Node, command: string): Promise<Ended> {
-  const replaced = command
-    .replaceAll('/tmp/', `${bench.directory}/`)
-    .replace('s3://craton-backups/production/', `${bench.directory}/shipped --once`)
-    .replace('--data-dir /var/lib/craton', (option) =>
-      command.startsWith('craton-restore') ? `--data-dir ${bench.directory}/restored` : option,
+test('the commands work in their order, with the whole configuration [1-4 6 7 9 11 19-21 23 50 90-93 97 98 101 102 104-116 118 119 123 124]', async (t) => {
+  await site.build(blocks('toml')[0] ?? '')
+  const commands = blocks('bash').flatMap(commandsOf)
+  for (const { id, command } of commands) {
+    const output = await perform(id, command)
+    const [, pattern = /^/] = printed.find(([start]) => command.startsWith(start)) ?? []
+    t.regex(output, pattern, command)
+  }
+  for (const [start] of printed)
+    t.true(
+      commands.some(({ command }) => command.startsWith(start)),
+      start,
     )
-    .replaceAll('/var/lib/craton', node.directory)
-    .replaceAll('/etc/craton/', `${bench.directory}/`)
-    .replaceAll('/migrations/', `${bench.directory}/`)
-    .replaceAll('/backups/', `${bench.directory}/backups/`)
-    .replace('--position 12345', '--position 1234')
-    .replace(/node\d:7001/g, `127.0.0.1:${node.ports['7001'] ?? 0}`)
-    .replace(/localhost:(\d+)/g, (_, port: string) => `127.0.0.1:${node.ports[port] ?? 0}`)
-  const [program = '', ...words] = replaced.split(' | ')[0]?.split(/\s+/) ?? []
-  const args = words.map((word) => word.replaceAll('"', ''))
-  const ended = program.startsWith('craton-')
-    ? await bench.run(program, args, env(bench))
-    : await curl(args)
-  const wanted = /grep (?:-[iE]+ )?(?:"([^"]+)"|(\w+))$/.exec(replaced)
-  if (wanted === null) return ended
-  const pattern = new RegExp(wanted[1] ?? wanted[2] ?? '', 'i')
-  return pattern.test(ended.stdout) ? ended : { ...ended, code: 1, stderr: `no ${String(pattern)}` }
+  const logs = await Promise.all(
+    nodeIds.map((id) => site.shell(id, 'cd /var/lib/craton/log && sha256sum *.segment')),
+  )
+  t.is(new Set(logs).size, 1, logs.join('\n'))
+  t.log(`${commands.length} commands`)
+})
+
+test('the data directory has the files that are shown, and no master key [13-16 37 38]', async (t) => {
+  await site.shell(
+    1,
+    'cd /var/lib/craton && ls log/{00000000,current}.segment projections/tenant_123 meta/state.json wal && ! ls meta/master.key',
+  )
+  t.deepEqual([...site.keyIds], [/kms_key_id = "(.*)"/.exec(guide)?.[1]])
+})
+
+test('every field of every JSON that is shown is there, with its type [72 82-85 88 89]', async (t) => {
+  const probes = [...guide.matchAll(/path: (\/\w+),?\s+port: (\d+)/g)].map(
+    ([, route = '', port = '']) => `curl http://node2:${port}${route}`,
+  )
+  const commands = [
+    ...probes,
+    'craton-admin status --json',
+    'grep -m1 "Became leader" /var/journal',
+  ]
+  const answers = await Promise.all(
+    commands.map(async (command) => fieldsOf(JSON.parse(await site.shell(1, command)))),
+  )
+  t.is(blocks('json').length, answers.length)
+  for (const shown of blocks('json')) {
+    t.true(
+      answers.some((answer) =>
+        fieldsOf(JSON.parse(shown)).every((field) => answer.includes(field)),
+      ),
+      shown,
+    )
+  }
+})
+
+test('Prometheus scrapes all nodes with the job that is shown, and they name one leader [43 71]', async (t) => {
+  const job = blocks('yaml').find((block) => block.includes('scrape_configs')) ?? ''
+  await writeFile(site.on(1, '/tmp/job.yml'), `global: { scrape_interval: 2s }\n${site.on(1, job)}`)
+  const flags =
+    '--config.file=/tmp/job.yml --storage.tsdb.path=/tmp/series --web.listen-address=localhost:9099'
+  const prometheus = spawn('prometheus', site.on(1, flags).split(' '), { stdio: 'ignore' })
+  t.teardown(() => stop(prometheus, 'SIGKILL'))
+  const query = `curl localhost:9099/api/v1/query --data-urlencode 'query=count_values("id", craton_consensus_leader{job="craton"} > 0)'`
+  await t.notThrowsAsync(
+    until('three nodes in Prometheus', async () => (await site.shell(1, query)).includes(',"3"]')),
+  )
+})
+
+test('a certificate says what its owner may do, and who has none gets probes only [32-35]', async (t) => {
+  await site.issue(1, 'observer/eve', '/tmp/eve')
+  const nobody = 'craton-admin -t shop -s https://localhost:7000 --tls-ca /tmp/eve/ca.pem'
+  const eve = `${nobody} --tls-cert /tmp/eve/cert.pem --tls-key /tmp/eve/key.pem`
+  const psql =
+    'psql -Atc "SELECT count(*) FROM records" "host=localhost dbname=shop sslmode=verify-full sslrootcert=/tmp/eve/ca.pem'
+
+  t.regex(await site.shell(1, `${eve} read`), /craton\.migration/)
+  t.is(await site.shell(1, `${psql} sslcert=/tmp/eve/cert.pem sslkey=/tmp/eve/key.pem"`), '3\n')
+  t.regex(
+    await site.shell(
+      1,
+      'cd /tmp/eve && curl -fsS --cacert ca.pem --cert cert.pem --key key.pem https://localhost:9090/metrics',
+    ),
+    /method="certificate",result="success"\} [1-9]/,
+  )
+  await t.throwsAsync(site.shell(1, `${eve} append a Added`), { message: /forbidden/ })
+  await t.throwsAsync(site.shell(1, `${nobody} read`), {
+    message: /certificate required|hang up|ECONNRESET/,
+  })
+  await t.throwsAsync(site.shell(1, `${psql}"`), { message: /psql: error/ })
+  await t.throwsAsync(
+    site.shell(1, 'psql -w -c "SELECT 1" "host=localhost dbname=shop sslmode=disable"'),
+    { message: /password/ },
+  )
+  await t.throwsAsync(site.shell(1, 'curl localhost:5432/status'), { message: /404/ })
+})
+
+test('a write is a span with two children in the trace of its caller, through any node [44 45 78-81]', async (t) => {
+  const post = `curl --unix-socket /var/lib/craton/admin.sock http://127.0.0.1/v1/tenants/shop`
+  const event = '-H ce-specversion:1.0 -H ce-type:Added -H ce-subject:a -d 1'
+  const spansOf = (id: number): Record<string, string>[] =>
+    (site.traces.join().match(new RegExp(`\\{"traceId":"${id}{32}".*?\\}`, 'g')) ?? []).map(
+      (span) => JSON.parse(span) as Record<string, string>,
+    )
+  const parent = (id: number): string =>
+    `-H traceparent:00-${String(id).repeat(32)}-${'a'.repeat(16)}-01`
+  for (const id of nodeIds) await site.shell(id, `${post}/events ${event} ${parent(id)}`)
+  await site.shell(1, `${post}/sql -d '{"sql":"SELECT 1"}' ${parent(4)}`)
+  await until('ten spans', () => [...nodeIds, 4].flatMap(spansOf).length === 10)
+
+  t.like(spansOf(4), [{ name: 'craton.query' }])
+  for (const spans of nodeIds.map(spansOf)) {
+    const parentSpanId = spans[2]?.['spanId']
+    t.like(spans, [
+      { name: 'craton.consensus.prepare', parentSpanId },
+      { name: 'craton.consensus.commit', parentSpanId },
+      { name: 'craton.write', parentSpanId: 'a'.repeat(16) },
+    ])
+  }
+})
+
+/** The commands of a block, each with the machine that it or a comment before it names. */
+function commandsOf(block: string): { id: number; command: string }[] {
+  let id = 1
+  return block
+    .replace(/\\\n\s*|Usage:[^]*/g, '')
+    .split('\n')
+    .flatMap((command) => {
+      id = Number(/(?:# On node|--node-id) (\d)/.exec(command)?.[1] ?? id)
+      // Packages are installed by `npm run test:deb`, which needs the whole machine.
+      return /^($|#|sudo dpkg)/.test(command) ? [] : [{ id, command }]
+    })
 }
 
-const curl = (args: readonly string[]): Promise<Ended> =>
-  new Promise((resolve) => {
-    execFile('curl', ['-sf', ...args], (error, stdout, stderr) => {
-      resolve({ code: error === null ? 0 : 1, stdout, stderr })
-    })
-  })
+let isRestoring = false
+
+/** Runs a command, and does what the text around it asks of the operator. */
+async function perform(id: number, command: string): Promise<string> {
+  if (/^(sudo systemctl|craton-server (?!.*--(help|validate)))/.test(command)) {
+    await manage(id, command)
+    return ''
+  }
+  if (command.startsWith('craton-restore')) {
+    await site.stop(id)
+    await site.shell(
+      id,
+      'printf ! | dd of=/var/lib/craton/log/00000000.segment bs=1 seek=999 conv=notrunc',
+    )
+    isRestoring = true
+  }
+  const output = await site.shell(id, command)
+  if (isRestoring && command.startsWith('craton-admin verify')) {
+    isRestoring = false
+    await manage(id, 'sudo systemctl start craton')
+  }
+  return output
+}
+
+async function manage(id: number, command: string): Promise<void> {
+  if (command.includes(' stop ')) return site.stop(id)
+  const isUnit = command.startsWith('sudo')
+  await site.start(id, isUnit ? undefined : command)
+  if (isUnit || id === 3) await waitHealthy(id)
+  else if (!command.includes('--cluster-peers')) await fill()
+}
+
+/** What the examples speak of: a position 12345, and a tenant 123 with a table `records`. */
+async function fill(): Promise<void> {
+  const table =
+    'CREATE TABLE records (id text PRIMARY KEY); CREATE RULE records AS ON INSERT TO events DO ALSO INSERT INTO records VALUES (NEW.id)'
+  await writeFile(site.on(1, '/migrations/000.sql'), `\ufeff${table}\r\n`)
+  await writeFile(
+    site.on(1, '/migrations/001_add_column.sql'),
+    'ALTER TABLE records ADD COLUMN note text',
+  )
+  await site.shell(
+    1,
+    `seq -f '{"id":%g}' 13000 | craton-admin load - --type Counted --stream numbers`,
+  )
+  await site.shell(1, 'craton-admin tenant create --id 123 --name shop')
+  await site.shell(1, 'craton-admin migrate --tenant 123 --migration-file /migrations/000.sql')
+}
+
+const fieldsOf = (value: unknown): string[] =>
+  typeof value === 'object' && value !== null
+    ? Object.entries(value).flatMap(([name, inner]) =>
+        fieldsOf(inner).map((field) => `${name}.${field}`),
+      )
+    : [typeof value]

@@ -1,12 +1,14 @@
 import type { ChildProcess } from 'node:child_process'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { createWriteStream, readFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Writable } from 'node:stream'
+import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { CratonClient } from '../../index.js'
 
@@ -16,8 +18,39 @@ const programs = path.join(installed, 'bin/')
 export const data = fileURLToPath(new URL('../../../../../../data/', import.meta.url))
 
 /** A test, or a file of them. */
-interface Owner {
+export interface Owner {
   teardown(end: () => Promise<void> | void): void
+}
+
+/** For what the tests of a file share. */
+export function wholeFile(): Owner & { readonly end: () => Promise<void> } {
+  const ends: (() => Promise<void> | void)[] = []
+  return {
+    teardown: (end) => {
+      ends.unshift(end)
+    },
+    end: async () => {
+      for (const end of ends) await end()
+    },
+  }
+}
+
+/** Asks until the answer is yes; a question that fails counts as no. */
+export async function until(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
+  let cause: unknown
+  for (const endMs = Date.now() + 90_000; Date.now() < endMs;) {
+    try {
+      if (await holds()) return
+    } catch (error) {
+      cause = error
+    }
+    await setTimeout(100)
+  }
+  throw new Error(`waited in vain for ${what}`, { cause })
+}
+
+export async function stop(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
+  if (child.kill(signal)) await once(child, 'exit')
 }
 
 /** What a command printed, and how it ended. */
@@ -84,11 +117,26 @@ export class Bench {
   }
 
   /** Starts a command that goes on until the test ends. */
-  background(program: string, args: readonly string[]): void {
+  background(
+    program: string,
+    args: readonly string[],
+    environment: Record<string, string> = {},
+    stderr: 'inherit' | Writable = 'inherit',
+  ): ChildProcess {
     const child = spawn(process.execPath, [`${programs}${program}.mjs`, ...args], {
-      stdio: ['ignore', 'ignore', 'inherit'],
+      env: { ...process.env, ...environment },
+      stdio: ['ignore', 'ignore', stderr],
     })
     this.#servers.push(child)
+    return child
+  }
+
+  /** A file for the log of the next process. */
+  async journal(): Promise<{ readonly stream: Writable; readonly read: () => string }> {
+    const file = path.join(this.directory, `journal-${this.#servers.length}`)
+    const stream = createWriteStream(file)
+    await once(stream, 'open')
+    return { stream, read: () => readFileSync(file, 'utf8') }
   }
 
   async #remove(): Promise<void> {
@@ -107,6 +155,7 @@ interface Started {
   readonly endpoint: string
   /** What `psql` connects with. */
   readonly postgres: string
+  readonly metrics: string
   readonly server: ChildProcess
 }
 
@@ -117,12 +166,13 @@ export async function startServer(
   environment: Record<string, string> = {},
   stderr: 'inherit' | Writable = 'inherit',
 ): Promise<Started> {
-  const [api = 0, cluster = 0, front = 0] = await freePorts(3)
+  const [api = 0, cluster = 0, front = 0, metrics = 0] = await freePorts(4)
   const args = ['--data-dir', directory, '--bind', `127.0.0.1:${api}`]
   const settings = {
     CRATON_LOG_LEVEL: 'error',
     CRATON_SERVER_CLUSTER_ADDRESS: `127.0.0.1:${cluster}`,
     CRATON_SERVER_HTTP_ADDRESS: `127.0.0.1:${front}`,
+    CRATON_TELEMETRY_METRICS_ADDRESS: `127.0.0.1:${metrics}`,
     ...environment,
   }
   const server = await bench.start(args, settings, installed, stderr)
@@ -131,7 +181,13 @@ export async function startServer(
   t.teardown(() => {
     client.close()
   })
-  return { client, endpoint, server, postgres: `postgresql://127.0.0.1:${front}/default` }
+  return {
+    client,
+    endpoint,
+    server,
+    metrics: `http://127.0.0.1:${metrics}/metrics`,
+    postgres: `postgresql://127.0.0.1:${front}/default`,
+  }
 }
 
 /** Ports that were free a moment ago. */

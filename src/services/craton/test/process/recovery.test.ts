@@ -1,24 +1,10 @@
 import { readdir, rm } from 'node:fs/promises'
-import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
 import { CratonClient } from '../../index.js'
-import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
 import { Cluster } from './cluster.js'
 import { Bench } from './harness.js'
 
-const healthyMs = 60_000
-
-async function untilHealthy(client: CratonClient): Promise<ClusterStatus> {
-  const deadline = Date.now() + healthyMs
-  for (;;) {
-    const status = await client.call<ClusterStatus>('GET', '/v1/cluster').catch(() => null)
-    if (status?.health === 'healthy') return status
-    if (Date.now() > deadline) throw new Error(`not healthy: ${status?.why ?? 'no answer'}`)
-    await setTimeout(200)
-  }
-}
-
-test('the majority is lost: one node goes on by force under a new origin, and the others join it', async (t) => {
+test('the majority is lost: one node goes on by force under a new origin, and the others join it [12 122]', async (t) => {
   const bench = await Bench.create(t)
   const cluster = await Cluster.start(bench)
   const client = new CratonClient({ endpoints: cluster.endpoints })
@@ -29,7 +15,7 @@ test('the majority is lost: one node goes on by force under a new origin, and th
   })
   const originOf = async (): Promise<string> =>
     (await (await second.request('GET', '/v1/log/key')).text()).split('+')[0] ?? ''
-  await untilHealthy(second)
+  await cluster.untilHealthy()
   await client.append({ events: [{ subject: 'a', type: 'Before' }] })
   const origin = await originOf()
 
@@ -47,9 +33,10 @@ test('the majority is lost: one node goes on by force under a new origin, and th
   t.is(await originOf(), `${origin}/2`)
 
   await Promise.all([cluster.startNode(1), cluster.startNode(3)])
-  t.is((await untilHealthy(second)).leader, 2)
+  t.is((await cluster.untilHealthy()).leader, 2)
   const first = new CratonClient({ endpoints: [cluster.endpoints[0] ?? ''] })
   const types = (await first.read()).map(({ type }) => type)
+  t.true((await first.receipt(3)).includes(`— ${origin}/2 `))
   first.close()
   t.deepEqual(types, ['Before', 'WithoutTheFirst', 'craton.recovery', 'Alone'])
   const aside = (await readdir(cluster.directoryOf(3))).filter((name) =>
@@ -58,14 +45,14 @@ test('the majority is lost: one node goes on by force under a new origin, and th
   t.is(aside.length, 1)
 })
 
-test('a node whose disk is lost is replaced by an empty one with its number', async (t) => {
+test('a node whose disk is lost is replaced by an empty one with its number [121]', async (t) => {
   const bench = await Bench.create(t)
   const cluster = await Cluster.start(bench)
   const client = new CratonClient({ endpoints: cluster.endpoints })
   t.teardown(() => {
     client.close()
   })
-  await untilHealthy(client)
+  await cluster.untilHealthy()
   // The first one made the master key.
   for (const id of [3, 1]) {
     await client.append({ events: [{ subject: 'a', type: `Before${id}` }] })
@@ -73,7 +60,7 @@ test('a node whose disk is lost is replaced by an empty one with its number', as
     await rm(cluster.directoryOf(id), { recursive: true })
     await client.append({ events: [{ subject: 'a', type: `Without${id}` }] })
     await cluster.startNode(id)
-    await untilHealthy(client)
+    await cluster.untilHealthy()
     const own = new CratonClient({ endpoints: [cluster.endpoints[id - 1] ?? ''] })
     const events = await own.read({ consistency: 'local' })
     own.close()

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { rm } from 'node:fs/promises'
+import { appendFile, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
@@ -13,7 +13,7 @@ const event = (subject: string, bytes = 0): { subject: string; type: string; dat
   data: 'x'.repeat(bytes),
 })
 
-test('what passes a limit is refused by the name of the limit, and nothing of it is written', async (t) => {
+test('what passes a limit is refused by the name of the limit, and nothing of it is written [39-42]', async (t) => {
   const bench = await Bench.create(t)
   const { client, endpoint } = await startServer(t, bench, path.join(bench.directory, 'c'), {
     CRATON_LIMITS_MAX_RECORD_SIZE: '2KB',
@@ -34,6 +34,17 @@ test('what passes a limit is refused by the name of the limit, and nothing of it
   await refused(streams, 'limit_exceeded', /max_streams_per_tenant is 3/)
   const tenant = client.call('POST', '/v1/tenants', { id: 2, name: 'shop' })
   await refused(tenant, 'limit_exceeded', /max_tenants is 1/)
+  const twice = { ...event('a'), id: 'same' }
+  await refused(
+    client.append({ events: [twice, twice] }),
+    'id_conflict',
+    /event 2 has the source and id/,
+  )
+  await refused(
+    client.call('POST', '/v1/tenants/1/events', event('a')),
+    'invalid_request',
+    /but no subject/,
+  )
   const stranger = new CratonClient({ endpoints: [endpoint], apiKey: 'wrong' })
   await refused(stranger.read(), 'unauthenticated', /this API key is not known/)
   stranger.close()
@@ -42,9 +53,79 @@ test('what passes a limit is refused by the name of the limit, and nothing of it
     (await client.read()).map(({ subject }) => subject),
     ['a', 'b'],
   )
+  // At its limit a tenant can still erase, and go on with the streams that it has.
+  await client.append({ events: [event('c')] })
+  await client.erase('a')
+  await client.append({ events: [event('b')] })
 })
 
-test('a client that asks too often is told when to come back', async (t) => {
+test('an append of 10 MB is written whole', async (t) => {
+  const bench = await Bench.create(t)
+  const { client } = await startServer(t, bench, path.join(bench.directory, 'c'))
+  await client.append({ events: Array.from({ length: 10 }, () => event('a', 1_048_000)) })
+  t.is((await client.read()).map(({ data }) => data).join('').length, 10_480_000)
+})
+
+test('the key of one tenant reaches neither another one nor the keys of the cluster', async (t) => {
+  const bench = await Bench.create(t)
+  const file = path.join(bench.directory, 'keys')
+  const made = await bench.run('craton-admin', [
+    'keys',
+    'api',
+    '--file',
+    file,
+    '--name',
+    'shop',
+    '--access',
+    'admin',
+    '--tenants',
+    '1',
+  ])
+  const settings = {
+    CRATON_AUTH_MODE: 'api-key',
+    CRATON_AUTH_API_KEYS_FILE: file,
+    CRATON_TELEMETRY_METRICS_PLAIN: 'false',
+  }
+  const { client, endpoint } = await startServer(
+    t,
+    bench,
+    path.join(bench.directory, 'c'),
+    settings,
+  )
+  const shop = new CratonClient({ endpoints: [endpoint], apiKey: made.stdout.trim() })
+
+  t.deepEqual(await shop.read(), [])
+  await t.throwsAsync(client.read(), { code: 'unauthenticated' })
+  for (const route of ['/v1/master-key', '/v1/backup/state', '/v1/tenants/2/events', '/metrics']) {
+    await t.throwsAsync(shop.call('GET', route), { code: 'forbidden' }, route)
+  }
+  shop.close()
+})
+
+test('load takes a byte order mark, CRLF and a file that has grown, and names a bad line', async (t) => {
+  const bench = await Bench.create(t)
+  const { endpoint } = await startServer(t, bench, path.join(bench.directory, 'c'))
+  const file = path.join(bench.directory, 'lines')
+  const load = async (more: string): Promise<string> => {
+    await appendFile(file, more)
+    const { stdout, stderr } = await bench.run('craton-admin', [
+      '-s',
+      endpoint,
+      'load',
+      file,
+      '--type',
+      'T',
+      '--stream',
+      's',
+    ])
+    return stdout + stderr
+  }
+  t.is(await load('\ufeff{"id":1}\r\n{"id":2}\r\n'), '2 events\n')
+  t.is(await load('{"id":3}\n'), '1 events, 2 were there already\n')
+  t.regex(await load('null\n'), /line 4 of .*must be a JSON object/)
+})
+
+test('a client that asks too often is told when to come back [66]', async (t) => {
   const bench = await Bench.create(t)
   const { client } = await startServer(t, bench, path.join(bench.directory, 'c'), {
     CRATON_SERVER_RATE_LIMIT_RPS: '5',
@@ -54,6 +135,8 @@ test('a client that asks too often is told when to come back', async (t) => {
     answer.status === 'rejected' ? [answer.reason as CratonError] : [],
   )
   t.true(refusals.length >= 10, `${refusals.length} refused`)
+  const metrics = await (await client.request('GET', '/metrics')).text()
+  t.true(metrics.includes(`vdb_rate_limited_total ${refusals.length}\n`))
   for (const { code, fields } of refusals) {
     t.is(code, 'rate_limited')
     t.is(fields['retry_after_ms'], 200)

@@ -5,16 +5,11 @@ import { promisify } from 'node:util'
 import type { ExecutionContext } from 'ava'
 import test from 'ava'
 import { CratonClient } from '../../index.js'
-import { Bench, startServer } from './harness.js'
+import { Bench, startServer, wholeFile } from './harness.js'
 
 const execute = promisify(execFile)
 // Opening tables takes seconds, so the tests share a server; each has tables of its own.
-const teardowns: (() => unknown)[] = []
-const file = {
-  teardown: (end: () => unknown) => {
-    teardowns.unshift(end)
-  },
-}
+const file = wholeFile()
 const bench = await Bench.create(file)
 const directory = path.join(bench.directory, 'c')
 const { client, endpoint, postgres } = await startServer(file, bench, directory, {
@@ -22,9 +17,8 @@ const { client, endpoint, postgres } = await startServer(file, bench, directory,
   CRATON_PROJECTIONS_CACHE_SIZE: '256MB',
   TZ: 'Asia/Tokyo',
 })
-test.after.always(async () => {
-  for (const end of teardowns) await end()
-})
+
+test.after.always(file.end)
 
 let migrations = 0
 const migrate = async (sql: string): Promise<string> =>
@@ -88,6 +82,32 @@ test('a rule that reads events sees none after its own, in a backfill and in a b
   await append('tick', 3, 4)
 
   await expectRows(t, 'TABLE ticks', [1], [2], [3], [4])
+})
+
+test('a rule runs for exactly the events that its condition takes', async (t) => {
+  const conditions = [
+    `NEW.type = 'a' AND NEW.data = '1'`,
+    `NEW.type = 'a' OR NEW.type = 'b'`,
+    `NEW.type = 'a' AND NEW.data = '1' OR NEW.type = 'b'`,
+    `NEW.type = 'b''s'`,
+  ]
+  const rules = conditions.map(
+    (condition, n) =>
+      `CREATE RULE c${n} AS ON INSERT TO events WHERE ${condition} DO ALSO INSERT INTO taken VALUES (${n}, NEW.data::int)`,
+  )
+  await migrate(`CREATE TABLE taken (rule int, n int); ${rules.join(';')}`)
+  await append('a', 1, 2)
+  await append('b', 3)
+  await append("b's", 4)
+
+  await expectRows(
+    t,
+    `SELECT string_agg(n::text, '' ORDER BY n) FROM taken GROUP BY rule ORDER BY rule`,
+    ['1'],
+    ['123'],
+    ['13'],
+    ['4'],
+  )
 })
 
 test('a stopped table gets no event from any rule; a better rule starts it from its seed', async (t) => {
@@ -196,7 +216,7 @@ test('Ctrl-C in psql cancels its query', async (t) => {
   await t.throwsAsync(asking, { message: /cancelled: its client asked/ })
 })
 
-test('tenants take turns when cache_size has room for one, and damaged tables are made again', async (t) => {
+test('tenants take turns when cache_size has room for one, and damaged tables are made again [30]', async (t) => {
   await client.call('POST', '/v1/tenants', { id: 2, name: 'shop' })
   const shop = new CratonClient({ endpoints: [endpoint], tenant: 'shop' })
   const { rows } = await client.sql('SELECT count(*) FROM events')

@@ -82,7 +82,7 @@ async function write(client: CratonClient, isEnded: () => boolean): Promise<Writ
   return { ids, longestMs }
 }
 
-test('three nodes get another version one by one, the leader last, and one goes back, while a client writes', async (t) => {
+test('three nodes get another version one by one, the leader last, and one goes back, while a client writes [99]', async (t) => {
   const bench = await Bench.create(t)
   const next = await installNext(bench)
   const cluster = await Cluster.start(bench)

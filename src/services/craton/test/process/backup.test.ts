@@ -1,0 +1,146 @@
+import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import path from 'node:path'
+import test from 'ava'
+import { verifyLog } from '../../store/verify.js'
+import { Cluster, nodeIds } from './cluster.js'
+import { Bench, data, startServer, stop, until } from './harness.js'
+import { s3ServerMissing, startS3Server } from './s3-server.js'
+
+const events = [{ subject: 'a', type: 'Added' }]
+const withS3 = s3ServerMissing === null ? test : test.skip
+
+withS3(
+  'segments are shipped to SeaweedFS, and a node serves the log that is restored from there [24]',
+  async (t) => {
+    const s3 = await startS3Server()
+    t.teardown(() => s3.stop())
+    const bench = await Bench.create(t)
+    const [directory, target] = [
+      path.join(bench.directory, 'c'),
+      path.join(bench.directory, 'new/c'),
+    ]
+    const { client, endpoint } = await startServer(t, bench, directory, {
+      CRATON_STORAGE_SEGMENT_SIZE: '200KB',
+    })
+    await bench.run('craton-admin', [
+      '-s',
+      endpoint,
+      'load',
+      `${data}earthquakes.ndjson`,
+      '--type',
+      'Quake',
+      '--stream',
+      'net',
+    ])
+    const url = `s3://${s3.bucket}/production/?endpoint=${s3.endpoint}`
+    const ship = ['stream', '--source', path.join(directory, 'log'), '--destination', url, '--once']
+
+    const refused = await bench.run('craton-backup', ship, {
+      ...s3.environment,
+      AWS_SECRET_ACCESS_KEY: 'wrong',
+    })
+    const shipped = await bench.run('craton-backup', ship, s3.environment)
+    const restored = await bench.run(
+      'craton-restore',
+      ['--source', url, '--data-dir', target],
+      s3.environment,
+    )
+
+    t.regex(refused.stderr, /bucket backups: .*\(forbidden\)/)
+    t.regex(shipped.stdout, /^shipped positions 0 to 1706 in [2-9] segments\n$/, shipped.stderr)
+    t.is(restored.code, 0, restored.stderr)
+    await copyFile(path.join(directory, 'meta/master.key'), path.join(target, 'meta/master.key'))
+    const { client: other } = await startServer(t, bench, target)
+    t.deepEqual(await other.read({ limit: 1707 }), await client.read({ limit: 1707 }))
+  },
+)
+
+test('a stream lacks no more than --max-lag, outlives a failed upload, and spares the backup of another log [95]', async (t) => {
+  const bench = await Bench.create(t)
+  const inBench = (name: string): string => path.join(bench.directory, name)
+  const ship = (node: string): string[] => [
+    'stream',
+    '--source',
+    inBench(`${node}/log`),
+    '--destination',
+    inBench('backup'),
+  ]
+  const restore = (node: string): string[] => [
+    '--source',
+    inBench('backup'),
+    '--data-dir',
+    inBench(node),
+  ]
+  for (const node of ['a', 'b'])
+    await (await startServer(t, bench, inBench(node))).client.append({ events })
+  await mkdir(inBench('backup'))
+  await writeFile(inBench('backup/log'), 'in the way')
+  const { stream, read } = await bench.journal()
+
+  const shipper = bench.background('craton-backup', [...ship('a'), '--max-lag', '1s'], {}, stream)
+  await until('a failed upload', () => read().includes('trying again'))
+  await rm(inBench('backup/log'))
+  await until(
+    'the manifest',
+    async () => (await readFile(inBench('backup/BACKUP.json'))).length > 0,
+  )
+  await stop(shipper, 'SIGINT')
+
+  t.regex(
+    (await bench.run('craton-backup', [...ship('b'), '--once'])).stderr,
+    /this is another log/,
+  )
+  t.regex(
+    (await bench.run('craton-restore', restore('a'))).stderr,
+    /a node runs on .*; stop it first/,
+  )
+  t.is((await bench.run('craton-restore', restore('c'))).stderr, '')
+  t.deepEqual(verifyLog(inBench('c')), verifyLog(inBench('a')))
+})
+
+test('a whole cluster goes back to a snapshot, and signs under a new origin [96]', async (t) => {
+  const bench = await Bench.create(t)
+  const cluster = await Cluster.start(bench)
+  const archive = path.join(bench.directory, 'daily.tar.gz')
+  await cluster.client(t, 1).append({ events })
+  await bench.run('craton-backup', [
+    'snapshot',
+    '--data-dir',
+    cluster.directoryOf(1),
+    '--output',
+    archive,
+  ])
+  await cluster.client(t, 1).append({ events: [{ subject: 'a', type: 'Mistake' }] })
+
+  await Promise.all(
+    nodeIds.map(async (id) => {
+      await cluster.stop(id, 'SIGKILL')
+      t.is(
+        (
+          await bench.run('craton-restore', [
+            '--source',
+            archive,
+            '--data-dir',
+            cluster.directoryOf(id),
+          ])
+        ).stderr,
+        '',
+      )
+    }),
+  )
+  await Promise.all(nodeIds.map((id) => cluster.startNode(id)))
+  await cluster.untilHealthy()
+  // What came from the backup is in no entry of the new log, and must reach an empty node all the same.
+  await cluster.stop(3, 'SIGKILL')
+  await rm(cluster.directoryOf(3), { recursive: true })
+  await cluster.startNode(3)
+  await cluster.untilHealthy()
+
+  for (const client of nodeIds.map((id) => cluster.client(t, id))) {
+    t.deepEqual(
+      (await client.read()).map(({ type }) => type),
+      ['Added', 'craton.recovery'],
+    )
+    t.regex(await client.receipt(0), /— craton\/default\/\w+\/2 /)
+  }
+})
