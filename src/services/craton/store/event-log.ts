@@ -138,6 +138,8 @@ export class EventLog implements StateMachine, Log {
       await this.state.clear()
       this.#closeFiles()
       this.#open(nothing)
+      this.#synced = nothing
+      this.#lastTime = nothing.lastTime
     }
     return this.#apply(batch)
   }

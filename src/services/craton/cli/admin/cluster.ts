@@ -67,7 +67,7 @@ async function clusterStatus(_options: unknown, command: Command): Promise<void>
   process.exitCode = exitOf[answer.health]
 }
 
-function describe({ cluster, leader, view, quorum, health, nodes }: ClusterStatus): string {
+function describe({ cluster, leader, view, quorum, health, why, nodes }: ClusterStatus): string {
   const head = `Cluster ${cluster}   Leader ${leader === 0 ? 'none' : leader}   View ${view}   Quorum ${quorum} of ${nodes.length}   Health ${health.toUpperCase()}`
   const rows = nodes.map((node) => [
     node.id,
@@ -80,7 +80,7 @@ function describe({ cluster, leader, view, quorum, health, nodes }: ClusterStatu
     node.problem,
   ])
   const names = ['NODE', 'STATE', 'ADDRESS', 'VERSION', 'COMMIT', 'APPLIED', 'LAG', '']
-  return `${head}\n\n${table([names, ...rows])}`
+  return `${head}\n\n${table([names, ...rows])}\n\n${why}`.trimEnd()
 }
 
 async function waitHealthy(

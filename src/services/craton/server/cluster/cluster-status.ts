@@ -55,6 +55,7 @@ export async function clusterStatus(services: Services): Promise<ClusterStatus> 
   const missing = nodes
     .filter(({ problem, lag }) => problem !== null || (lag ?? 0) > lagMax)
     .map(({ id, problem, lag }) => `node ${id} ${problem ?? `is ${lag ?? 0} entries behind`}`)
+  missing.push(...answers.flatMap((answer) => divergence(services, answer)))
   const leaders = nodes.filter(({ state }) => state === 'leader').map(({ id }) => id)
   if (leaders.length > 1) missing.push(`nodes ${leaders.join(' and ')} lead two clusters`)
   const why = own.leader === 0 ? 'no node leads' : missing.join('; ')
@@ -70,6 +71,21 @@ export async function clusterStatus(services: Services): Promise<ClusterStatus> 
 }
 
 type Answer = (NodeStatus & { readonly version: string }) | { readonly problem: string }
+
+/** Nodes must have the same records. One that is ahead of this node is compared when it is asked itself. */
+function divergence({ members, replica: { log } }: Services, answer: Answer): string[] {
+  if (
+    'problem' in answer ||
+    answer.root === undefined ||
+    answer.position >= log.size ||
+    log.durable.index === 0
+  )
+    return []
+  if (log.root(answer.position + 1).toString('base64') === answer.root) return []
+  return [
+    `nodes ${members.self.id} and ${answer.node_id} have different records; replace the one that differs from the majority`,
+  ]
+}
 
 async function ask(peers: Peers, member: Member): Promise<Answer> {
   try {

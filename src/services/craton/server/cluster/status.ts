@@ -11,6 +11,8 @@ export interface NodeStatus {
   readonly applied_index: number
   readonly leader: number
   readonly position: number
+  /** Of the tree up to that position, base64; absent while the log is being replaced. */
+  readonly root?: string
   /** Erasures up to this position have left nothing here. */
   readonly erased: number
   /** Folders with an earlier log of this node; absent when there is none. */
@@ -45,6 +47,7 @@ export function nodeStatus({ config, eraser, members, replica }: Services): Node
     applied_index: appliedIndex,
     leader: members.byName(leader)?.id ?? 0,
     position: replica.log.size - 1,
+    ...(replica.log.durable.index > 0 ? { root: replica.log.root().toString('base64') } : {}),
     erased: eraser.position,
     ...(aside.length > 0 ? { set_aside: aside } : {}),
     sync_mode: config.storage.sync_mode,

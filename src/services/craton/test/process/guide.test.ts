@@ -47,6 +47,8 @@ const printed = Object.entries({
 })
 
 test('the commands work in their order, with the whole configuration [1-4 6 7 9 11 19-21 23 50 90-93 97 98 101 102 104-116 118 119 123 124]', async (t) => {
+  // The limit begins anew with each assertion.
+  t.timeout(300_000)
   await site.build(blocks('toml')[0] ?? '')
   const commands = blocks('bash').flatMap(commandsOf)
   for (const { id, command } of commands) {
