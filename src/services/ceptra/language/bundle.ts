@@ -4,6 +4,7 @@ import type { NamedExpression } from './compile.js'
 import { Field } from './fields.js'
 import type { Expression } from './cel.js'
 import { Expressions } from './cel.js'
+import { compilePattern } from './pattern.js'
 import type { Query } from './promql.js'
 import { parseQuery } from './promql.js'
 import { readRules } from './rules.js'
@@ -177,6 +178,10 @@ function checkQuery(field: Field, { range, by }: Query, { labels, metrics }: Dec
   const unknown = used.find((label) => !labels.includes(label))
   if (unknown !== undefined) {
     field.fail(`no source declares the label ${unknown}; there are ${labels.join(', ')}`)
+  }
+  // A pattern that fails at the first event would stop every replica.
+  for (const { operator, text } of range.matchers) {
+    if (operator.endsWith('~')) located(field, () => compilePattern(text))
   }
 }
 

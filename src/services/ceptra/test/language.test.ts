@@ -19,6 +19,7 @@ const mistakes: readonly (readonly [string, string, RegExp])[] = [
   ['strong[1h]', 'strong[1x]', /"1x" is no duration/],
   ['strong[1h]', 'string[1h]', /no source has samples named string; there are strong/],
   ['by (region) (count', 'by (regoin) (count', /no source declares the label regoin/],
+  ['strong[1h]', 'strong{region=~"*wan"}[1h]', /missing argument to repetition operator/],
   ['sum by', 'sum without', /`without` is not supported/],
   ['count_over_time', 'stddev_over_time', /expected one of count_over_time/],
   ['hold: 24h', 'hodl: 24h', /no option "hodl"; there are name, when/],
