@@ -9,6 +9,7 @@ const all = [
 
 /** Many seeds, or rules about the code itself, which `npm run verify` looks at, too. */
 const long = [
+  'src/services/ceptra/dist/test/quick.test.js',
   'dist/test/house/*.test.js',
   'dist/test/deploy/*.test.js',
   'dist/test/raft/{forwarded-reads,high-round-trip,lease,quiescence}.test.js',

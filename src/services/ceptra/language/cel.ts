@@ -1,4 +1,5 @@
 import type { ASTNode, Environment, TypeCheckResult } from '@marcbachmann/cel-js'
+import { Duration, UnsignedInt } from '@marcbachmann/cel-js/evaluator'
 import { library, linearMatches } from './cel-library.js'
 import type { Quick } from './quick.js'
 import { compileQuick, unsure } from './quick.js'
@@ -152,7 +153,9 @@ function withLinearPatterns(source: string, ast: ASTNode): string {
 
 /** Turns a value of CEL into one that JSON can hold: whole numbers are bigints there. */
 export function toPlain(value: unknown): unknown {
-  if (typeof value === 'bigint') return Number(value)
+  if (typeof value === 'bigint' || value instanceof UnsignedInt) return Number(value)
+  if (value instanceof Duration) return value.toString()
+  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64')
   if (value instanceof Date) return value.toJSON()
   if (Array.isArray(value)) return value.map(toPlain)
   if (value instanceof Map) return toPlain(Object.fromEntries(value))

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import test from 'ava'
 import { encodeState, decodeState, digestOf } from '../engine/codec.js'
 import type { Entry } from '../engine/entries.js'
@@ -98,7 +99,10 @@ for (const seed of [1, 2, 3, 4, 5]) {
         windowend,
         data,
       }))
-      t.deepEqual(said, oracle.take(arrival), `arrival ${position} of seed ${seed}`)
+      const expected = oracle.take(arrival)
+      // ava's comparison takes longer than both judges, so it only shows a difference.
+      if (!isDeepStrictEqual(said, expected))
+        t.deepEqual(said, expected, `arrival ${position} of seed ${seed}`)
     }
     t.true(oracle.saidCount > 20, `${oracle.saidCount} derived events were compared`)
   })
@@ -118,7 +122,8 @@ for (const seed of [7, 8, 9, 10]) {
         decodeState(restored, lines)
       }
       const entry = entryOf(arrival)
-      t.deepEqual(restored.apply(entry, position + 3), whole.apply(entry, position + 3))
+      const [said, expected] = [restored, whole].map((each) => each.apply(entry, position + 3))
+      if (!isDeepStrictEqual(said, expected)) t.deepEqual(said, expected)
     }
     t.is(digestOf(restored), digestOf(whole))
   })

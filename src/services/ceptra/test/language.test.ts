@@ -60,6 +60,7 @@ test('a query keeps its parts', (t) => {
 const values: readonly (readonly [string, unknown])[] = [
   ['payload.n + 1', 4],
   ['2 * payload.n + 5', 11],
+  ['[1u, duration("1m"), b"a"]', [1, '60s', 'YQ==']],
   ['payload.n / 2', 1.5],
   ['max(payload.n, 10)', 10],
   ['clamp(payload.n, 0, 2)', 2],
