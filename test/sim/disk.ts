@@ -35,6 +35,8 @@ export abstract class Disk<Log extends LogView = LogView> implements LogView {
   isRotten = false
   /** Whether a snapshot was damaged here, which nobody may have seen yet. */
   hadSnapshotRot = false
+  /** Whether a sync was made to fail; it may be one of a log that is just beginning anew. */
+  hadFailingSync = false
   /** By the directory in which it stands. */
   protected readonly logs = new Map<string, Log>()
   /** The one that a process has open. */

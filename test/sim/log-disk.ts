@@ -103,6 +103,7 @@ export class LogDisk extends Disk<WatchedLog> {
   }
 
   failSync(): void {
+    this.hadFailingSync = true
     this.#machine.failSync()
   }
 

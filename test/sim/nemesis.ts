@@ -288,7 +288,7 @@ function longestLogOf(nodes: readonly SimulatedNode[]): SimulatedNode | undefine
 /** A process that ended is started again, and so is one that stopped because of its disk. One that was still to crash is spared. */
 async function restart(node: SimulatedNode): Promise<void> {
   node.sendsUntilCrash = 0
-  if (node.isUp && node.disk.isBroken) node.kill()
+  if (node.isUp && (node.disk.isBroken || node.stopCode === 'ERR_IO')) node.kill()
   // What rotted is of no use to a new process.
   if (!node.isUp && !node.isGone && !node.disk.isRotten) await node.start()
 }

@@ -11,7 +11,8 @@ export class NoUnexpectedStop implements Checker {
     for (const node of nodes) {
       const { stopCode } = node
       const isRot = stopCode === 'ERR_SNAPSHOT_CORRUPT' && node.disk.hadSnapshotRot
-      const expected = stopCode === null || isRot || expectedCodes.has(stopCode)
+      const isSync = stopCode === 'ERR_IO' && node.disk.hadFailingSync
+      const expected = stopCode === null || isRot || isSync || expectedCodes.has(stopCode)
       expect(expected, 'no unexpected stop', { node: node.id, stopCode, why: node.status()?.why })
     }
   }
