@@ -120,6 +120,12 @@ export class AdmissionControl {
     return nowMs - this.#refusedMs < overloadMs
   }
 
+  /** A room that is too small for the way lowers the pace, which lowers the room, down to its least. */
+  #isStarved(nowMs: number): boolean {
+    const { entries, bytes } = this.room
+    return this.#isOverloaded(nowMs) && entries === roomMin.entries && bytes === roomMin.bytes
+  }
+
   /** Nothing waited. */
   #begin(nowMs: number): void {
     this.#calmMs = nowMs
@@ -158,7 +164,7 @@ export class AdmissionControl {
       this.#probeMs = null
     } else if (tookMs <= ms * wayTolerance) {
       this.#way = { ms: Math.min(ms, tookMs), seenMs: nowMs }
-    } else if (nowMs - seenMs > wayMsMax) {
+    } else if (nowMs - seenMs > (this.#isStarved(nowMs) ? overloadMs : wayMsMax)) {
       this.#probeMs ??= nowMs
     }
   }

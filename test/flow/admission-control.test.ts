@@ -156,6 +156,17 @@ test('over a long way as much is under way as the way holds', (t) => {
   isKept(t, much, 600)
 })
 
+test('a way that becomes much longer costs throughput for seconds only', (t) => {
+  const model = new Model()
+  const load = { arrivals: 10, capacity: 20 }
+  model.run({ ...load, seconds: 1, wayMs: 3 })
+  model.run({ ...load, seconds: 4, wayMs: 250 })
+
+  const { throughput } = model.run({ ...load, seconds: 2, wayMs: 250 })
+
+  t.true(throughput >= 0.9, `throughput ${throughput}`)
+})
+
 test('minutes of overload do not lengthen the wait', (t) => {
   const model = new Model()
   model.run({ ...near, seconds: 100, arrivals: 60, capacity: 20 })
