@@ -18,9 +18,9 @@ export function formatPartitionsReport(report: PartitionsReport): {
     ],
     ['disk of a partition on each node', kibibytes(report.diskBytesEach)],
     ['memory of a partition on each node', kibibytes(report.memoryBytesEach)],
-    [`writes/s of ${report.clients} clients to one partition`, report.onePerSecond.toFixed(0)],
+    ['writes/s to one partition, at best', report.onePerSecond.toFixed(0)],
     [
-      `… to ${report.busy} partitions`,
+      `… of ${report.clients} clients to ${report.busy} partitions`,
       `${report.busyPerSecond.toFixed(0)} (${share.toFixed(0)} %)`,
     ],
     ['from kill -9 of a node until all were read', `${(report.failoverMs / 1_000).toFixed(1)} s`],

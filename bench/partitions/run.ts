@@ -41,7 +41,7 @@ export interface PartitionsReport {
   readonly degradedCpuPercent: number
   readonly busy: number
   readonly clients: number
-  /** Writes of all clients to one partition, and spread over the busy ones. */
+  /** The most writes that one partition took, and those of all clients spread over the busy ones. */
   readonly onePerSecond: number
   readonly busyPerSecond: number
 }
@@ -90,7 +90,15 @@ async function measure(cluster: LocalCluster, bench: PartitionsBench): Promise<P
     idleCpuPercent: await idleCpuPercent(cluster, bench),
     memoryBytesEach: (residentBytesOf(pids) - memory) / 3 / count,
     diskBytesEach: ((await bytesBelow(directory)) - disk) / 3 / count,
-    onePerSecond: await writesPerSecond(cluster, { ...bench, busy: 1 }),
+    onePerSecond: Math.max(
+      // All clients together may overload one partition, which would flatter the many.
+      await writesPerSecond(cluster, {
+        ...bench,
+        busy: 1,
+        clients: Math.min(clients, clientsOfSession),
+      }),
+      await writesPerSecond(cluster, { ...bench, busy: 1 }),
+    ),
     busyPerSecond: await writesPerSecond(cluster, bench),
     failoverMs: await failOver(cluster, client, bench),
     degradedCpuPercent: await idleCpuPercent(cluster, bench),
