@@ -1,3 +1,8 @@
+export const KiB = 1024
+export const MiB = 1024 * KiB
+export const GiB = 1024 * MiB
+export const hourMs = 3_600_000
+
 /** An option whose value is a number: a size, a duration or a count. */
 export interface NumberRow<Group extends string = string> {
   readonly kind: 'bytes' | 'milliseconds' | 'count'

@@ -16,9 +16,8 @@ test('every option is documented', (t) => {
 })
 
 test('every option is read somewhere', (t) => {
-  const tables = /^src\/config\/[\w-]*(options|rows)\.ts$/
   const code = projectFiles(['src'], ['.ts'])
-    .filter((file) => !tables.test(file) && !file.startsWith('src/services/'))
+    .filter((file) => !file.startsWith('src/config/options/') && !file.startsWith('src/services/'))
     .map((file) => readProjectFile(file).replace(/\/\*[^]*?\*\/|\/\/.*/g, ''))
     .join('\n')
 

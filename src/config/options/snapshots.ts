@@ -1,28 +1,7 @@
-import { bytes, count, milliseconds } from './option-rows.js'
+import { bytes, count, GiB, KiB, MiB, milliseconds } from '../option-rows.js'
 
-const KiB = 1024
-const MiB = 1024 * KiB
-const GiB = 1024 * MiB
-
-/** Rows of the options table: what a partition remembers besides its log. */
-export const partitionOptions = {
-  // Exactly-once sessions
-  sessionsMax: count(
-    'sessions',
-    4_096,
-    1,
-    1_000_000,
-    'Sessions a partition remembers; the least recently used one expires first.',
-  ),
-  sessionResultsMax: count(
-    'sessions',
-    16_384,
-    1,
-    1_000_000,
-    'Answers remembered for one session until its client acknowledges them.',
-  ),
-
-  // Snapshots, and how much of the log stays behind them
+/** The options of snapshots, compaction and backup. */
+export const snapshotRows = {
   snapshotLogBytes: bytes(
     'snapshots',
     512 * MiB,

@@ -1,10 +1,6 @@
-import { bytes, choice, count, milliseconds, switched } from './option-rows.js'
+import { bytes, choice, count, GiB, KiB, MiB, milliseconds, switched } from '../option-rows.js'
 
-const KiB = 1024
-const MiB = 1024 * KiB
-const GiB = 1024 * MiB
-
-/** The options of a node, part of the one table in options.ts. */
+/** The options of a node. */
 export const nodeRows = {
   allowPlainSegments: switched(
     'node',

@@ -1,0 +1,19 @@
+import { count } from '../option-rows.js'
+
+/** The options of exactly-once sessions. */
+export const sessionRows = {
+  sessionsMax: count(
+    'sessions',
+    4_096,
+    1,
+    1_000_000,
+    'Sessions a partition remembers; the least recently used one expires first.',
+  ),
+  sessionResultsMax: count(
+    'sessions',
+    16_384,
+    1,
+    1_000_000,
+    'Answers remembered for one session until its client acknowledges them.',
+  ),
+} as const
