@@ -55,6 +55,8 @@ export async function release(
   } else {
     // It may have left long ago, or joined since somebody else leads.
     await partition.read(() => undefined, { readGate: 'quorum' })
+    const hasJoined = memberIds(partition.status().configuration).includes(replica)
+    if (hasJoined) return await release(partition, replica)
   }
   return { index: partition.status().appliedIndex }
 }

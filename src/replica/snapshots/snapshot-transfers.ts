@@ -132,7 +132,9 @@ export class SnapshotTransfers {
   }
 
   async #find(contentHash: string | null): Promise<StoredSnapshot> {
-    if (contentHash === null && this.#store.newest !== null) return this.#store.newest
+    const { newest } = this.#store
+    // Listing checks every manifest again, which holds up the event loop for a large state.
+    if (newest !== null && [null, newest.manifest.content_hash].includes(contentHash)) return newest
     const all = await this.#store.list()
     const found = all.find(({ manifest }) => manifest.content_hash === contentHash)
     if (found !== undefined) return found
