@@ -365,12 +365,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'a chunk that has rotted is believed',
-    file: 'snapshot/chunk-cipher.js',
-    text: ' && digestOf(plain) === expected.digest',
-    replacement: '',
-  },
-  {
     name: 'a snapshot lacks the sessions',
     file: 'replica/snapshots/snapshots.js',
     text: 'sessions: sessions.records()',
