@@ -3,8 +3,8 @@ import type { Message } from '../state/types.js'
 
 interface Waiter {
   readonly resolve: (answer: Message | null) => void
-  /** Counted down by one timer for all: a timer for each would cost more than a turn of a small agent. */
-  leftMs: number
+  /** Watched by one timer for all: a timer for each would cost more than a turn of a small agent. */
+  readonly until: number
 }
 
 const sweepEveryMs = 100
@@ -12,12 +12,12 @@ const sweepEveryMs = 100
 /** Who waits on this node for the answer to a message. */
 export class AnswerBoard {
   readonly #waiting = new Map<string, Waiter[]>()
-  readonly #timer = setInterval(() => this.#sweep(sweepEveryMs), sweepEveryMs).unref()
+  readonly #timer = setInterval(() => this.#sweep(performance.now()), sweepEveryMs).unref()
 
   /** @returns null when the time is up. */
   wait(message: string, timeoutMs: number): Promise<Message | null> {
     return new Promise((resolve) => {
-      const waiter = { resolve, leftMs: timeoutMs }
+      const waiter = { resolve, until: performance.now() + timeoutMs }
       const others = this.#waiting.get(message)
       if (others === undefined) this.#waiting.set(message, [waiter])
       else others.push(waiter)
@@ -39,13 +39,10 @@ export class AnswerBoard {
     this.#sweep(Infinity)
   }
 
-  #sweep(passedMs: number): void {
+  #sweep(now: number): void {
     for (const [message, waiters] of this.#waiting) {
-      for (const waiter of waiters) {
-        waiter.leftMs -= passedMs
-        if (waiter.leftMs < 0) waiter.resolve(null)
-      }
-      if (waiters.every(({ leftMs }) => leftMs < 0)) this.#waiting.delete(message)
+      for (const { until, resolve } of waiters) if (until <= now) resolve(null)
+      if (waiters.every(({ until }) => until <= now)) this.#waiting.delete(message)
     }
   }
 }

@@ -54,11 +54,25 @@ export class HttpCaller {
       },
       signal: AbortSignal.timeout(timeoutMs),
     }
-    const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-      const request = (isSecure ? https : http).request(url, options, resolve)
-      request.on('error', reject)
-      request.end(text)
-    })
+    const response = await exchange(() => (isSecure ? https : http).request(url, options), text)
     return { status: response.statusCode ?? 0, body: await json(response) }
   }
+}
+
+/** A server may close an idle connection just as it is used again; the request then takes another one. */
+function exchange(open: () => http.ClientRequest, text: string): Promise<http.IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    const request = open()
+    let isAnswered = false
+    request.once('response', (response) => {
+      isAnswered = true
+      resolve(response)
+    })
+    request.on('error', (error: NodeJS.ErrnoException) => {
+      const isStale = !isAnswered && request.reusedSocket && error.code === 'ECONNRESET'
+      if (isStale) resolve(exchange(open, text))
+      else reject(error)
+    })
+    request.end(text)
+  })
 }

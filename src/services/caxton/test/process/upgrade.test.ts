@@ -36,9 +36,11 @@ siteTest(
     await allRun('1.1.0')
 
     await upgrade('start --version v1.2.0 --canary-duration 1s')
+    await until(status, /[23]\/3 nodes upgraded/)
     await until(status, /Completed/)
     await allRun('1.2.0')
     await upgrade('rollback')
+    await until(status, /[23]\/3 nodes rolled back/)
     await until(status, /Rolled back","progress":"3\/3/)
     t.regex(await upgrade('rollback'), /Rolled back/)
     await allRun('1.1.0')
