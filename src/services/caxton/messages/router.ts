@@ -39,6 +39,7 @@ export class Router {
     const durable = messages.filter((message) => !this.#takeFast(message))
     if (durable.length === 0) return {}
     const { outbox, queuesWrites, hasMajority } = this.#ports
+    if (durable.some((message) => outbox.holds(message))) await this.#catchUp()
     // Nothing overtakes what still waits of its conversation.
     if ((queuesWrites && !hasMajority()) || durable.some((message) => outbox.holds(message)))
       return this.#queue(durable)
@@ -105,6 +106,14 @@ export class Router {
     })
     this.#lanes.set(resident, lane)
     return lane
+  }
+
+  /** A sender waits for the replay. If it went on queueing, a busy conversation would never leave the outbox. */
+  async #catchUp(): Promise<void> {
+    const { outbox, machine, hasMajority } = this.#ports
+    if (!hasMajority() || machine.settings.has('manual-healing')) return
+    // After a replay that fails, the messages are queued behind the others.
+    await outbox.replay().catch(() => undefined)
   }
 
   async #queue(messages: readonly Message[]): Promise<Receipt> {

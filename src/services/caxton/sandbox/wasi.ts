@@ -15,7 +15,7 @@ export class System {
   readonly wasi: WASI
   /** An output whose lines become the agent's log. */
   readonly logOutput = this.output((bytes) => this.#logged.push(bytes))
-  #logged: Uint8Array[] = []
+  readonly #logged: Uint8Array[] = []
   #handedBytes = 0
   #at = 0
   #passedNs = 0n
