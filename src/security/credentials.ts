@@ -20,6 +20,8 @@ export const filesIn = (directory: string): TlsSettings => ({
 const lookMs = 10_000
 
 interface Material {
+  /** Shared by all that a node dials: an open console makes it call every peer once a second. */
+  readonly secureContext: tls.SecureContext
   readonly cert: Buffer
   readonly key: Buffer
   readonly ca: Buffer
@@ -151,10 +153,11 @@ export class Credentials {
   /** Options of a connection to another node: names decide there, not host names.
    *  @param node the name that the other side must have; absent: any node of the cluster. */
   dialOptions(node?: string): tls.ConnectionOptions {
-    const { cert, key, ca } = this.#material
+    const { cert, key, ca, secureContext } = this.#material
     const isRevoked = (serial: string): boolean => this.#isRevoked(serial)
     return {
       ...secureDial({ cluster: this.cluster, node, nodes: this.#nodes, isRevoked }),
+      secureContext,
       cert,
       key,
       ca,
@@ -272,9 +275,10 @@ function readMaterial(files: TlsSettings): Material {
   try {
     const material = { cert, key, ca } as { cert: Buffer; key: Buffer; ca: Buffer }
     // Refuses a key that is not the certificate's, here instead of at the first handshake.
-    tls.createSecureContext(material)
+    const secureContext = tls.createSecureContext({ ...material, minVersion: 'TLSv1.3' })
     return {
       ...material,
+      secureContext,
       certificate: new X509Certificate(material.cert),
       revoked: new Set(revoked.split(/\s+/).filter(Boolean).map(plainSerial)),
     }
