@@ -2,7 +2,7 @@
 # The source list comes from scripts/build-native.cjs: native/sources.txt and every file of native/binding.
 #
 # Two targets, because gyp has no flags for single files: the files that every append or every byte of a recovery goes
-# through are compiled for speed, the rest for size (docs/packaging.md, "Size").
+# through are compiled for speed, the rest for size (docs/guide/packaging.md, "Size").
 {
   'variables': {
     'fast_list': [

@@ -1,6 +1,6 @@
 // Bugs that can be switched on, one at a time, to show that the campaign of crash images finds them
-// (docs/testing.md). Only the checked build has them: without CLUSTOR_PLANTED_BUGS every IsPlanted
-// is a constant false and leaves nothing behind.
+// (docs/explanation/testing.md). Only the checked build has them: without CLUSTOR_PLANTED_BUGS
+// every IsPlanted is a constant false and leaves nothing behind.
 #pragma once
 
 #include <cstdint>

@@ -2,9 +2,10 @@
 // ThreadSafeFunction per log; at most one call of it is queued at any time, however many groups
 // complete meanwhile, and neighbouring successes travel as one.
 //
-// Teardown (docs/native.md): Node destroys ThreadSafeFunctions while an environment goes down, and
-// a call into a destroyed one hangs. So the owner adds its cleanup hook after Open, hooks run last
-// in first out, and the hook calls Stop before Node gets there. After Stop nothing is called.
+// Teardown (docs/explanation/native.md): Node destroys ThreadSafeFunctions while an environment
+// goes down, and a call into a destroyed one hangs. So the owner adds its cleanup hook after Open,
+// hooks run last in first out, and the hook calls Stop before Node gets there. After Stop nothing
+// is called.
 #pragma once
 
 #include <napi.h>

@@ -1,5 +1,5 @@
 // What the AEAD of a block is made from: its IV, its key, and what a segment header says of a key
-// (docs/wal-format.md, "Encryption").
+// (docs/reference/wal-format.md, "Encryption").
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Windows. Compiled with MinGW-w64, never run (docs/native.md).
+// Windows. Compiled with MinGW-w64, never run (docs/explanation/native.md).
 #define WIN32_LEAN_AND_MEAN
 #define NOMINMAX
 #include <windows.h>

@@ -1,5 +1,5 @@
 // A share of the campaign of crash images, and the proof that it can fail: bugs planted in the log
-// are found (docs/testing.md).
+// are found (docs/explanation/testing.md).
 #include "crash_images.h"
 
 #include <cstdio>

@@ -1,4 +1,4 @@
-// Logs whose blocks are encrypted (docs/wal-format.md, section 10).
+// Logs whose blocks are encrypted (docs/reference/wal-format.md, section 10).
 #include <algorithm>
 #include <functional>
 #include <map>

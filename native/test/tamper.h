@@ -1,5 +1,5 @@
 // The tamper matrix: what can be done to the files of a log, by accident or on purpose, and whether
-// opening it notices (docs/tamper.md).
+// opening it notices (docs/reference/tamper.md).
 #pragma once
 
 #include <cstdint>
@@ -36,7 +36,7 @@ struct TamperResult {
 };
 
 TamperResult RunTamper();
-// docs/tamper.md, whole.
+// docs/reference/tamper.md, whole.
 std::string TamperMarkdown(const TamperResult& result);
 
 }  // namespace clustor::test

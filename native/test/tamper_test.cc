@@ -21,7 +21,8 @@ TEST(Tamper, IsDetectedOrHarmlessInEveryCase) {
   document << file.rdbuf();
   if (document.str() != TamperMarkdown(result)) {
     Fail(__FILE__, __LINE__,
-         "docs/tamper.md is stale: npm run --silent tamper -- --markdown > docs/tamper.md");
+         "docs/reference/tamper.md is stale: npm run --silent tamper -- --markdown > "
+         "docs/reference/tamper.md");
   }
 }
 

@@ -1,5 +1,5 @@
 // The anchor: what somebody outside of the directory knows that the log has reached
-// (docs/wal-format.md, section 8.2).
+// (docs/reference/wal-format.md, section 8.2).
 #pragma once
 
 #include "base/status.h"

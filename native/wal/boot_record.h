@@ -1,5 +1,5 @@
-// boot_record.json (docs/wal-format.md, "boot_record.json"): what the newest open of a log found,
-// for people and their tools. Nothing reads it back.
+// boot_record.json (docs/reference/wal-format.md, "boot_record.json"): what the newest open of a
+// log found, for people and their tools. Nothing reads it back.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
-// DurableWriter: makes a block durable, in the order of the ledger setting (docs/wal-format.md,
-// section 7), and confirms later what the fast settings leave open.
+// DurableWriter: makes a block durable, in the order of the ledger setting
+// (docs/reference/wal-format.md, section 7), and confirms later what the fast settings leave open.
 #pragma once
 
 #include <cstdint>

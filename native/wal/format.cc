@@ -12,7 +12,7 @@ namespace clustor {
 
 namespace {
 
-// Offsets of docs/wal-format.md, section 3.
+// Offsets of docs/reference/wal-format.md, section 3.
 constexpr size_t kPartitionOffset = 114;
 constexpr size_t kSegmentSaltOffset = 372;
 constexpr uint8_t kFileRecycled = 1;

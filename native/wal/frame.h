@@ -1,5 +1,5 @@
-// Frames: encoded log entries, the unit that is logged, sent and read back (docs/wal-format.md,
-// "Frame"). Every function here is pure and may run on any thread.
+// Frames: encoded log entries, the unit that is logged, sent and read back
+// (docs/reference/wal-format.md, "Frame"). Every function here is pure and may run on any thread.
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,6 @@
-// The bodies of frames as canonical JSON (docs/wal-format.md, "Stored frames"): one line of text
-// per record, with one way to write it. The decoder knows these forms and nothing else of JSON.
+// The bodies of frames as canonical JSON (docs/reference/wal-format.md, "Stored frames"): one line
+// of text per record, with one way to write it. The decoder knows these forms and nothing else of
+// JSON.
 #pragma once
 
 #include <cstddef>

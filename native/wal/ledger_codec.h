@@ -1,5 +1,5 @@
 // How a record of the durability ledger is stored: slots of a fixed size, one record each
-// (docs/wal-format.md, section 6).
+// (docs/reference/wal-format.md, section 6).
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
 // Inclusion proofs: that an entry is part of a segment, checked with nothing but SHA-256
-// (docs/wal-format.md, "Merkle tree").
+// (docs/reference/wal-format.md, "Merkle tree").
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,5 @@
-// SalvageDirectory: what can be had of a damaged log (docs/wal-format.md, "Salvage"). Offline.
+// SalvageDirectory: what can be had of a damaged log (docs/reference/wal-format.md, "Salvage").
+// Offline.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
-// The trailer of a sealed segment (docs/wal-format.md, "Trailer of a sealed segment"): its bytes,
-// its lanes and its code.
+// The trailer of a sealed segment (docs/reference/wal-format.md, "Trailer of a sealed segment"):
+// its bytes, its lanes and its code.
 #pragma once
 
 #include <array>

@@ -1,5 +1,5 @@
 // Making files of zeros: when they were written and synced, overwriting them later changes no
-// metadata, which makes a sync a third cheaper than extending (docs/performance.md).
+// metadata, which makes a sync a third cheaper than extending (docs/explanation/performance.md).
 #pragma once
 
 #include <atomic>
