@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { packageRoot } from '../house/project.js'
@@ -81,6 +82,21 @@ browserTest(
     t.is((await fetch(`${query.href}&position=-1`)).status, 400)
   },
 )
+
+test('craton: where the API asks this machine for a key, the console gives no data away', async (t) => {
+  const config = path.join(temporaryDirectory(t), 'config.toml')
+  const keys = path.join(path.dirname(config), 'keys')
+  writeFileSync(keys, '')
+  writeFileSync(config, `[auth]\nmode = "api-key"\napi_keys_file = "${keys}"\n`)
+  const address = await serve(t, 'craton-server', '--bind', '127.0.0.1:19700', '--config', config)
+  const { href } = new URL('clustor/v1/pages/craton', address)
+
+  t.like(await (await fetch(href)).json(), {
+    state: 'Events are not shown here.',
+    broad: undefined,
+  })
+  t.is((await fetch(`${href}/query?about=1&text=SELECT+1`)).status, 404)
+})
 
 browserTest('ceptra: an alert with its evidence', async (t, page) => {
   const address = await serve(t, 'ceptra', 'dev', '--nodes', '1', '--port', '19720')

@@ -10,8 +10,16 @@ const newestMax = 6
 const lookBacks = [newestMax, 100, 2_000]
 
 export function addConsolePage(pages: ConsolePages, services: Services): void {
+  const link = { name: 'craton', key: 'c' }
+  const { auth, security } = services.config
+  // The console lets in whoever is on this machine, so it must not show more than the API shows them.
+  if (auth.mode === 'api-key' || security.require_client_cert) {
+    const note = 'This node asks every caller for credentials: use craton-admin or psql.'
+    pages.add(link, () => ({ state: 'Events are not shown here.', note }))
+    return
+  }
   pages.add(
-    { name: 'craton', key: 'c', query: (question) => answerQuery(services, question) },
+    { ...link, query: (question) => answerQuery(services, question) },
     (about) => consolePage(services, about),
     () => ({ count: stoppedCount(services), of: 'projections stand still' }),
   )
