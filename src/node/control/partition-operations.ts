@@ -202,7 +202,13 @@ export class PartitionOperations {
       )
     }
     // Leaders of older versions do not know the question.
-    if (isPlaced(control)) await leaderCalls.run(name, { call: 'confirm' }, timeoutMs)
+    if (!isPlaced(control)) return
+    const confirm = (): Promise<unknown> => leaderCalls.run(name, { call: 'confirm' }, timeoutMs)
+    await confirm().catch((error: unknown) => {
+      // Right after a delete, the leader of before may be closing only now.
+      if (error instanceof ClustorError && error.code === 'ERR_CLOSED') return confirm()
+      throw error
+    })
   }
 
   /** A partition that the program opens itself. */
