@@ -1,4 +1,4 @@
-// npm run feature-matrix: installs the packed tarball as users do, with and without its optional packages, and tries in each combination
+// npm run feature-matrix [-- TARBALL]: installs the packed tarball as users do, with and without its optional packages, and tries in each combination
 // what it promises. The names are those of the features of an earlier clustor; docs/seed.md says what became of each.
 
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -45,7 +45,8 @@ const combinations = [
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'clustor-features-'))
 try {
-  const tarball = packInto(path.join(folder, 'packed'))
+  const [given] = process.argv.slice(2)
+  const tarball = given ? path.resolve(given) : packInto(path.join(folder, 'packed'))
   const installed = new Map()
   let failed = 0
   for (const combination of combinations) {
