@@ -14,7 +14,7 @@ import { Loopback } from './network/loopback.js'
 export const partitionName = 'default'
 
 /** With this option the nodes have a control plane. */
-export const machines = { 'key-value': () => new KeyValueMachine() }
+export const machines = { 'key-value': (): KeyValueMachine => new KeyValueMachine() }
 
 /** Small segments, so that a test does not wait for zeroes. */
 const segmentBytes = 1024 * 1024

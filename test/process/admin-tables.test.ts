@@ -91,6 +91,9 @@ const answers: Readonly<Record<string, RegExp>> = {
   '/v1/cluster/live': /data: .*"seenThrough":"n1"/,
   '/v1/cluster/past': /"atMs"/,
   '/v1/pages/:page': /All is there/,
+  '/v1/pages/:page/query': /"summary":"boxes"/,
+  '/v1/partitions/:partition/snapshots': /"snapshots":\[\{"id"/,
+  '/v1/repairs': /"repairs":\[\]/,
   '/v1/openapi.json': /\{partition\}:move".*?"required":\["from","to"\]/,
   '/console': /<script/,
   '/console/:file': /<script/,
@@ -110,7 +113,14 @@ const answers: Readonly<Record<string, RegExp>> = {
 
 test('every route that reads tells the least role that may call it what the node holds', async (t) => {
   const { node, call } = await stage(t)
-  node.pages.add({ name: 'stock', key: 's' }, () => ({ state: 'All is there.', broad: [] }))
+  node.pages.add(
+    {
+      name: 'stock',
+      key: 's',
+      query: ({ text }) => Promise.resolve({ table: { head: [], rows: [] }, summary: text }),
+    },
+    () => ({ state: 'All is there.', broad: [] }),
+  )
   await node.cluster.setRole({ name: 'web', role: 'client' })
   t.is(await call('admin', 'post', '/v1/keys/activate'), '200 {"epoch":1}')
   const [, id] =
@@ -129,7 +139,7 @@ test('every route that reads tells the least role that may call it what the node
   t.deepEqual(reading.map((route) => route.path).sort(), Object.keys(answers).sort())
   for (const { path: route, role } of reading) {
     const to = route.replace(/:(\w+)/, (_, name: string) => String(values[name]))
-    const answer = await call(role, 'get', `${to}?partition_id=default`)
+    const answer = await call(role, 'get', `${to}?partition_id=default&text=boxes`)
     t.regex(answer, /^20[04] /, route)
     t.regex(answer, answers[route] ?? /$^/, route)
   }

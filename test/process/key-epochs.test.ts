@@ -14,11 +14,13 @@ const epochsOf = async ({ cluster }: Client): Promise<string> =>
   (await cluster.keys()).map(({ active }) => active).join()
 
 test('a cluster changes its keys while it runs, and only when every node holds the same ones', async (t) => {
-  const nodes = await StartedNodes.create(t)
+  const nodes = await StartedNodes.create(t, ['--log-keep-bytes=0'])
   const file = (name: Name): string => `${nodes.dataDir(name)}.keys`
   const start = (name: Name): Promise<void> =>
     nodes.start(name, name === 'n4' ? nodes.listenOf('n1') : three, [`--keys-file=${file(name)}`])
   createKeyFile(file('n4'))
+  const oldKeys = `${file('n4')}.old`
+  copyFileSync(file('n4'), oldKeys)
   for (const name of three) copyFileSync(file('n4'), file(name))
   await Promise.all(three.map(start))
   await using client = await nodes.client(three)
@@ -38,18 +40,13 @@ test('a cluster changes its keys while it runs, and only when every node holds t
   await t.throwsAsync(client.cluster.activateKeys({ epoch: 1 }), { message: /only rise/ })
 
   // The old keys no longer open the log, and a newer file changes nothing until it is activated.
-  await nodes.kill('n3')
-  const verified = await clustor([
-    'log',
-    'verify',
-    `${nodes.dataDir('n3')}/default`,
-    `--keys=${file('n4')}`,
-  ])
-  t.regex(verified.stdout + verified.stderr, /ERR_KEY_UNKNOWN_EPOCH/)
+  t.regex(await verifyStopped(nodes, 'n3', oldKeys), /ERR_KEY_UNKNOWN_EPOCH/)
   rotateKeyFile(file('n3'))
   await start('n3')
   t.regex((await nodes.command(['keys', 'status'], three)).stdout, /n3 +2 +1,2,3 /)
 
+  // A node that joins with the old file needs a snapshot that it cannot read yet.
+  t.is((await nodes.command(['snapshot', 'create'], three)).code, 0)
   await start('n4')
   await poll(async () =>
     (await nodes.command(['why', 'key-epoch-missing'], ['n1'])).stdout.startsWith(
@@ -58,5 +55,19 @@ test('a cluster changes its keys while it runs, and only when every node holds t
   )
   copyFileSync(file('n1'), file('n4'))
   await poll(async () => (await epochsOf(client)) === '2,2,2,2')
+  await nodes.untilVoters('n4', 4)
+  t.not(Reflect.get(await nodes.status('n4'), 'firstIndex'), 1)
+  t.regex(await verifyStopped(nodes, 'n4', oldKeys), /ERR_KEY_UNKNOWN_EPOCH/)
   t.is(await countRows(client), 3 * rowCount)
 })
+
+async function verifyStopped(nodes: StartedNodes, name: Name, keys: string): Promise<string> {
+  await nodes.kill(name)
+  const { stdout, stderr } = await clustor([
+    'log',
+    'verify',
+    `${nodes.dataDir(name)}/default`,
+    `--keys=${keys}`,
+  ])
+  return stdout + stderr
+}

@@ -7,9 +7,11 @@ import type { Reason } from '../../src/telemetry/explanations.js'
 export async function poll<Value>(
   look: () => Promise<Value | false | undefined> | Value | false | undefined,
 ): Promise<Value> {
-  for (const endMs = performance.now() + 30_000; performance.now() < endMs; await pause(25)) {
+  const endMs = performance.now() + 30_000
+  while (performance.now() < endMs) {
     const value = await look()
     if (value !== false && value !== undefined) return value
+    await pause(25)
   }
   throw new Error(`never came true: ${String(look)}`)
 }
