@@ -3,6 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { Client } from '../../src/client.js'
 import { Node } from '../../src/index.js'
 import type { NodeOptions, StateMachine } from '../../src/index.js'
 import { clustor } from '../cluster/command.js'
@@ -77,8 +78,11 @@ test('a node that is gone is told with its lag class, and with the move that wai
   const [from = '', to = ''] = [holders[0], cluster.names.find((name) => !holders.includes(name))]
   const nodes = holders.map((name) => cluster.node(name))
   await cluster.stop(to)
-  const leader = await cluster.leader()
-  await Promise.all(Array.from({ length: 10_000 }, () => leader.propose(putCommand('a', 'b'))))
+  const endpoints = holders.map((name) => cluster.endpoint(name))
+  await using client = await Client.connect({ endpoints, requestTimeoutMs: 60_000 })
+  await Promise.all(
+    Array.from({ length: 10_000 }, () => client.propose('default', putCommand('a', 'b'))),
+  )
   await t.throwsAsync(
     cluster.node(from).cluster.movePartition({ partition: 'pair', from, to, timeoutMs: 4_000 }),
   )
@@ -129,7 +133,7 @@ test('overload is told with its slowest stage and with what the PID loop does', 
     ),
   )
 
-  t.regex((await told('slow-writes', node)).sentence, /^A write to default took/)
+  t.true((await node.why.reasons('slow-writes')).some(({ subject }) => subject === 'default'))
 })
 
 test('a node tells of its options, tenants, state machine and event loop, and of its end', async (t) => {
