@@ -33,8 +33,9 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
 
   let isLoading = true
   const receipts: string[] = []
+  const progress = { answered: 0 }
   const writers = Array.from({ length: 4 }, async (_, writer) => {
-    for (let count = 0; isLoading && count < 1200; count += 1) {
+    for (let count = 0; isLoading; count += 1) {
       const event = {
         subject: `orders-${writer}`,
         type: 'Ordered',
@@ -43,10 +44,11 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
       }
       const { receipt = '' } = await persist(() => client.append({ events: [event] }))
       receipts.push(receipt)
-      await setTimeout(randomInt(20))
+      // The consumer answers one order at a time, and must catch up in the end.
+      if (receipts.length > progress.answered + 100) await setTimeout(1000)
     }
   })
-  const consumer = consume(client, () => isLoading)
+  const consumer = consume(client, progress, () => isLoading)
 
   const endMs = Date.now() + loadMs
   for (let kills = 0; kills < 4 || Date.now() < endMs; kills += 1) {
@@ -84,7 +86,11 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
 })
 
 /** Answers each order with an event, and moves its cursor with it. Whether a lost answer took effect, the cursor tells. */
-async function consume(client: CratonClient, isLoading: () => boolean): Promise<void> {
+async function consume(
+  client: CratonClient,
+  progress: { answered: number },
+  isLoading: () => boolean,
+): Promise<void> {
   let from = -1
   let seen = -1
   for (;;) {
@@ -94,6 +100,7 @@ async function consume(client: CratonClient, isLoading: () => boolean): Promise<
       const to = Number(event.position)
       seen = to
       if (event.type !== 'Ordered') continue
+      progress.answered += 1
       const effect = { subject: 'shipments', type: 'Shipped', data: { order: event.id } }
       while (from < to) {
         try {
