@@ -8,7 +8,8 @@ import { assertPlainMessagePack } from './plain-message-pack.js'
 /** A decoded control map: what it holds is checked by whoever reads it. */
 export type ControlMap = Readonly<Record<string, unknown>>
 
-const packr = new Packr({ useRecords: false, variableMapSize: true })
+// By default undefined becomes an extension, for which the reader refuses the whole answer.
+const packr = new Packr({ useRecords: false, variableMapSize: true, encodeUndefinedAsNil: true })
 
 /** MessagePack of plain data. */
 export const encodePlain = (value: unknown): Buffer => packr.pack(value)

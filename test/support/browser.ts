@@ -5,7 +5,8 @@ import { chromium } from 'playwright-core'
 import type { Browser, Page } from 'playwright-core'
 import { findProgram } from './find-program.js'
 
-const executablePath = findProgram('chromium')
+const executablePath = findProgram('chromium') ?? ''
+const withChromium = executablePath === '' ? test.skip : test
 const args = ['--disable-gpu', '--disable-background-networking', '--disable-component-update']
 const viewport = { width: 1_440, height: 900 }
 let browser: Promise<Browser> | undefined
@@ -17,26 +18,25 @@ export function browserTest(
   title: string,
   run: (t: ExecutionContext, page: Page) => Promise<void>,
 ): void {
-  if (executablePath === null) {
-    test.skip(`${title} (needs chromium on the PATH)`, () => undefined)
-    return
-  }
-  test(title, async (t) => {
-    browser ??= chromium.launch({ executablePath, args })
-    const page = await (await browser).newPage({ viewport, reducedMotion: 'reduce' })
-    t.teardown(() => page.close())
-    page.setDefaultTimeout(90_000)
-    const errors: string[] = []
-    const origins = new Set<string>()
-    page.on('pageerror', ({ message }) => errors.push(message))
-    page.on('request', (request) => origins.add(new URL(request.url()).origin))
+  withChromium(
+    executablePath === '' ? `${title} (needs chromium on the PATH)` : title,
+    async (t) => {
+      browser ??= chromium.launch({ executablePath, args })
+      const page = await (await browser).newPage({ viewport, reducedMotion: 'reduce' })
+      t.teardown(() => page.close())
+      page.setDefaultTimeout(90_000)
+      const errors: string[] = []
+      const origins = new Set<string>()
+      page.on('pageerror', ({ message }) => errors.push(message))
+      page.on('request', (request) => origins.add(new URL(request.url()).origin))
 
-    await run(t, page)
+      await run(t, page)
 
-    t.deepEqual(errors, [])
-    origins.delete(new URL(page.url()).origin)
-    t.deepEqual([...origins], [])
-  })
+      t.deepEqual(errors, [])
+      origins.delete(new URL(page.url()).origin)
+      t.deepEqual([...origins], [])
+    },
+  )
 }
 
 export const headline = (page: Page, name: string | RegExp): Promise<void> =>
