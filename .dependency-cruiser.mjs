@@ -16,7 +16,7 @@ export default {
       name: 'no-cycles-of-types',
       severity: 'error',
       comment: 'Not even types need each other.',
-      from: { path: '^(src|bench)/', pathNot: '^src/services/(?!ceptra/|craton/)' },
+      from: { path: '^(src|bench)/' },
       to: { circular: true },
     },
     {

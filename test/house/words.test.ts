@@ -9,7 +9,8 @@ const sources = projectFiles(
 
 /** Split, so that this file does not find itself. */
 const leftovers = new RegExp(['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X'].join('|'))
-const silenced = /\btest(\.\w+)*\.(skip|only|failing|todo)\(/
+/** A test may be skipped where a program is missing, if its title says which: `(needs chromium)`. */
+const silenced = /\btest(\.\w+)*\.(skip(?!.*\(needs )|only|failing|todo)\(/
 
 function placesOf(pattern: RegExp, files: readonly string[]): string[] {
   return files.flatMap((file) =>
@@ -21,7 +22,7 @@ function placesOf(pattern: RegExp, files: readonly string[]): string[] {
   )
 }
 
-test('no marker of unfinished work, no skipped and no focused test is left', (t) => {
+test('no marker of unfinished work, no test skipped without a reason and no focused test is left', (t) => {
   t.deepEqual(placesOf(leftovers, sources), [])
   t.deepEqual(placesOf(silenced, sources), [])
 })
