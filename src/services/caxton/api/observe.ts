@@ -85,7 +85,7 @@ async function profile(host: Host, name: string, duration: string): Promise<unkn
   )
   const [found] = rows
   if (found !== undefined && found.profile !== null) return found
-  throw new CaxtonError('ERR_NOT_RUNNING', 409, `${name} has no sandbox to look into`, {
-    help: 'send it a message, then try again',
+  throw new CaxtonError('ERR_NOT_RUNNING', 409, `the worker of ${name} gave no profile`, {
+    help: 'see `caxton agent list`, then try again',
   })
 }

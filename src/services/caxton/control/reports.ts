@@ -31,7 +31,8 @@ export function addReports(host: Host): void {
   reports.add('logs', ({ agent = '' }) => host.logs.of(agent))
   reports.add('bundle', () => ownBundle(host))
   reports.add('profile', async ({ agent = '', duration_ms: duration = '0' }) => {
-    const samples = await host.pool.profile(agent, Number(duration))
+    const app = host.machine.residents.get(agent)?.agent.app ?? agent
+    const samples = await host.pool.profile(app, Number(duration))
     const profile = samples === null ? null : (JSON.parse(samples) as unknown)
     return { profile, latency: host.measures.of(agent) }
   })

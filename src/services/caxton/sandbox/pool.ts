@@ -19,7 +19,6 @@ interface Member {
 /** Where a sandbox is. */
 interface Home {
   readonly member: Member
-  readonly agent: string
   readonly app: string
   readonly turnMs: number
   turns: number
@@ -114,11 +113,10 @@ export class WorkerPool {
     await Promise.all(members.map(({ worker }) => worker.terminate()))
   }
 
-  /** Samples the worker of an agent. @returns a profile that browsers' tools read, as JSON. */
-  async profile(agent: string, durationMs: number): Promise<string | null> {
-    const home = [...this.#homes.values()].find((each) => each.agent === agent)
-    if (home === undefined) return null
-    return (await this.#ask(home.member, { op: 'profile', durationMs }, Infinity)).profile ?? null
+  /** Samples the worker that has an app, or would get it. @returns a profile that browsers' tools read, as JSON. */
+  async profile(app: string, durationMs: number): Promise<string | null> {
+    const member = this.#memberFor(app)
+    return (await this.#ask(member, { op: 'profile', durationMs }, Infinity)).profile ?? null
   }
 
   async close(): Promise<void> {
@@ -158,13 +156,12 @@ export class WorkerPool {
     })
   }
 
-  #settle(sandbox: string, { name: agent, app, limits: { turnMs } }: SandboxPlan): void {
+  #settle(sandbox: string, { app, limits: { turnMs } }: SandboxPlan): void {
     this.drop(sandbox)
     const member = this.#memberFor(app)
     member.apps.set(app, (member.apps.get(app) ?? 0) + 1)
     this.#homes.set(sandbox, {
       member,
-      agent,
       app,
       turnMs,
       turns: 0,
