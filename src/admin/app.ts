@@ -5,7 +5,7 @@ import type { Credentials } from '../security/credentials.js'
 import { loadOptional } from '../telemetry/optional-package.js'
 import { Entrance } from './entrance.js'
 import type { RouteConfig, Serve } from './entrance.js'
-import type { Authenticate } from './gate.js'
+import type { Trust } from './gate.js'
 import { httpErrorOf } from './http-error.js'
 import type { HttpError } from './http-error.js'
 import type { AdminApp, AdminRoutes } from './http.js'
@@ -22,7 +22,7 @@ export interface App {
 
 export interface AppOptions {
   readonly routes: readonly AdminRoutes[]
-  readonly authenticate: Authenticate
+  readonly trust: Trust
   readonly credentials: Credentials | undefined
 }
 

@@ -6,7 +6,7 @@ import type { Credentials } from '../security/credentials.js'
 import type { Caller } from '../security/identity.js'
 import { isLoopback } from '../transport/sockets.js'
 import { anybody, assertRole, callerOf } from './gate.js'
-import type { Authenticate, Door } from './gate.js'
+import type { Door, Trust } from './gate.js'
 import type { AdminRequest, AdminRole } from './http.js'
 import { bodyOf, idempotencyKeyOf } from './request-body.js'
 
@@ -26,7 +26,7 @@ export interface RouteConfig {
 }
 
 export interface EntranceOptions {
-  readonly authenticate: Authenticate
+  readonly trust: Trust
   readonly credentials: Credentials | undefined
   readonly guard: CallGuard
 }
@@ -51,8 +51,8 @@ export class Entrance {
     const { role = 'admin', call } = config
     if (!isServed(this.#narrow.get(request.raw) ?? 'all', request, config)) throw unserved(request)
     if (role === 'none') return
-    const { authenticate, credentials, guard } = this.#options
-    const caller = await callerOf(request, doorOf(request.raw.socket, credentials), authenticate)
+    const { trust, credentials, guard } = this.#options
+    const caller = await callerOf(request, doorOf(request.raw.socket, credentials), trust)
     if (call !== undefined && caller !== anybody) {
       this.#callers.set(request.raw, caller)
       return

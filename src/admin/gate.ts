@@ -8,6 +8,12 @@ import type { AdminRequest, AdminRole } from './http.js'
 /** Says who calls, for example by an API key; null leaves it to the connection. */
 export type Authenticate = (request: AdminRequest) => Caller | null | Promise<Caller | null>
 
+/** How callers without a certificate get a role. */
+export interface Trust {
+  readonly authenticate: Authenticate
+  readonly localRole: AdminRole
+}
+
 /** What is known of the connection that a request came by. */
 export interface Door {
   /** Only processes of this machine reach it. */
@@ -23,10 +29,10 @@ export const anybody: Caller = { name: 'anybody', role: 'none' }
 export async function callerOf(
   request: AdminRequest,
   door: Door,
-  authenticate: Authenticate,
+  { authenticate, localRole }: Trust,
 ): Promise<Caller> {
   const known = (await authenticate(request)) ?? door.certified()
-  return known ?? (door.local ? localCaller(request) : anybody)
+  return known ?? (door.local ? localCaller(request, localRole) : anybody)
 }
 
 /** Lets a request pass that its caller may make.
@@ -40,13 +46,13 @@ export function assertRole(caller: Caller, needed: AdminRole, request: AdminRequ
   throw new ClustorError('ERR_FORBIDDEN', message, { fields: { role: caller.role, needed } })
 }
 
-/** Whoever has an account on the machine administers the node, but not through the browser of somebody who visits a foreign
+/** Whoever has an account on the machine has this role, but not through the browser of somebody who visits a foreign
  *  page: that one sends the page's name as Origin, or its own name for this address as Host. */
-function localCaller({ headers }: AdminRequest): Caller {
+function localCaller({ headers }: AdminRequest, role: AdminRole): Caller {
   const { host = '', origin } = headers
   if (!isLocalName(hostNameOf(host))) throw foreign('Host', host)
   if (origin !== undefined && origin !== `http://${host}`) throw foreign('Origin', origin)
-  return { name: 'local', role: 'admin' }
+  return { name: 'local', role }
 }
 
 const hostNameOf = (host: string): string => host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')

@@ -11,7 +11,7 @@ import type { App } from './app.js'
 import { serveKinds } from './entrance.js'
 import type { Serve } from './entrance.js'
 import type { Authenticate } from './gate.js'
-import type { AdminRoutes } from './http.js'
+import type { AdminRole, AdminRoutes } from './http.js'
 import type { AdminSubject } from './subject.js'
 import { divertPlain } from '../transport/plain-connections.js'
 
@@ -24,6 +24,8 @@ export interface AdminOptions {
   readonly routes?: readonly AdminRoutes[]
   /** Turns what a request carries, such as an API key, into a caller with a role. */
   readonly authenticate?: Authenticate
+  /** The role of whoever calls a plain loopback address; `admin` by default. */
+  readonly localRole?: AdminRole
 }
 
 /** The error that an admin listener would be refused with for want of a package; null when all are here. */
@@ -54,8 +56,11 @@ export class AdminListener {
     subject: AdminSubject,
     credentials?: Credentials,
   ): Promise<AdminListener> {
-    const { listen, routes = [], authenticate = () => null } = options
-    const app = await createApp({ routes, authenticate, credentials }, subject)
+    const { listen, routes = [], authenticate = () => null, localRole = 'admin' } = options
+    const app = await createApp(
+      { routes, trust: { authenticate, localRole }, credentials },
+      subject,
+    )
     const servers: Server[] = []
     const listener = new AdminListener(app, servers)
     try {

@@ -83,7 +83,7 @@ browserTest(
   },
 )
 
-test('craton: where the API asks this machine for a key, the console gives no data away', async (t) => {
+test('craton: where the API asks this machine for a key, the console gives no data away and changes nothing', async (t) => {
   const config = path.join(temporaryDirectory(t), 'config.toml')
   const keys = path.join(path.dirname(config), 'keys')
   writeFileSync(keys, '')
@@ -96,6 +96,8 @@ test('craton: where the API asks this machine for a key, the console gives no da
     broad: undefined,
   })
   t.is((await fetch(`${href}/query?about=1&text=SELECT+1`)).status, 404)
+  const drain = new URL('clustor/v1/nodes/n1:drain', address)
+  t.is((await fetch(drain, { method: 'POST' })).status, 403)
 })
 
 browserTest('ceptra: an alert with its evidence', async (t, page) => {

@@ -9,6 +9,7 @@ import { encodeCommand } from '../../core/command.js'
 import type { ErrorCode } from '../../core/errors.js'
 import { CratonError } from '../../core/errors.js'
 import { EventLog } from '../../store/event-log.js'
+import { trustsLoopback } from '../config/config.js'
 import type { Config } from '../config/config.js'
 import { segmentFetcher } from './fetch-segment.js'
 import type { Logger } from '../telemetry/log.js'
@@ -74,7 +75,7 @@ export class Replica {
       logger,
       registry: metrics.registry,
       // For the console, and on this machine only.
-      admin: {},
+      admin: { localRole: trustsLoopback(config) ? 'admin' : 'observer' },
     })
     const endAnnouncing = announceApi(node, members)
     try {

@@ -195,3 +195,7 @@ function contradictions(config: Config, file: Layer): string[] {
   }
   return problems
 }
+
+/** Whether an account on this machine is served without credentials. */
+export const trustsLoopback = ({ auth, security }: Config): boolean =>
+  auth.mode !== 'api-key' && !security.require_client_cert

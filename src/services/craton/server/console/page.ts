@@ -1,6 +1,7 @@
 import type { ConsolePages, PageFacts, RowFacts, SectionFacts } from 'clustor/admin'
 import { canonicalText } from '../../core/event.js'
 import type { ReadEvent } from '../events/reader.js'
+import { trustsLoopback } from '../config/config.js'
 import type { Services } from '../services.js'
 import { answerQuery, count, tableSections } from './tables.js'
 
@@ -11,9 +12,8 @@ const lookBacks = [newestMax, 100, 2_000]
 
 export function addConsolePage(pages: ConsolePages, services: Services): void {
   const link = { name: 'craton', key: 'c' }
-  const { auth, security } = services.config
   // The console lets in whoever is on this machine, so it must not show more than the API shows them.
-  if (auth.mode === 'api-key' || security.require_client_cert) {
+  if (!trustsLoopback(services.config)) {
     const note = 'This node asks every caller for credentials: use craton-admin or psql.'
     pages.add(link, () => ({ state: 'Events are not shown here.', note }))
     return
