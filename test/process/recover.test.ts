@@ -1,5 +1,4 @@
 import { cpSync, rmSync } from 'node:fs'
-import { once } from 'node:events'
 import { join } from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
