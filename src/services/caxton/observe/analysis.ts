@@ -57,8 +57,10 @@ export async function analyzeMessages(
   const found = new Map<string, PatternRow>()
   for await (const event of trace.read({ since })) {
     const text = textOf(event).slice(0, textCharactersMax)
-    const reason = matches(text)
-    if (reason === undefined) continue
+    const first = matches(text)
+    if (first === undefined) continue
+    // Everything that is thrown begins with the same word, so a match in its message says more.
+    const reason = matches(text.replace(/^\w*Error: /, '')) ?? first
     const agent = event.kind === 'turn' ? event.turn.agent : event.message.receiver
     const key = `${agent} ${reason.toLowerCase()}`
     const row = found.get(key)
@@ -77,7 +79,7 @@ function textOf(event: Traced): string {
 
 function around(text: string, match: string): string {
   const start = Math.max(0, text.indexOf(match) - 30)
-  return text.slice(start, start + 90).replaceAll('\n', ' ')
+  return text.slice(start, start + 90).replaceAll(/\s+/g, ' ')
 }
 
 /** Words joined by | take linear time. Any other pattern runs under a time limit, because this is the thread of Raft. */
