@@ -89,7 +89,7 @@ class Network {
 
 /** SWIM_SEEDS=10000 makes a campaign of it. */
 const seeds = Array.from(
-  { length: Number(process.env.SWIM_SEEDS ?? 24) },
+  { length: Number(process.env.SWIM_SEEDS ?? 60) },
   (_, position) => position + 1,
 )
 
