@@ -1,4 +1,4 @@
-// Writes the tables of docs/management.md that the code knows: routes, metrics and reasons.
+// Writes the tables of routes, metrics and reasons in docs/reference.
 //   node scripts/management-tables.mjs    (after a build; npm run fix does it too, and a house test compares)
 
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -9,29 +9,29 @@ import { metricTable } from '../dist/src/telemetry/metrics.js'
 import { reasonTable } from '../dist/src/telemetry/reasons.js'
 import { packageRoot } from './steps.mjs'
 
-const page = path.join(packageRoot, 'docs', 'management.md')
-const isMain = import.meta.url === pathToFileURL(process.argv[1] ?? '').href
-
-if (isMain) writeFileSync(page, withTables(readFileSync(page, 'utf8')))
-
-/**
- * The page with its tables written again.
- * @param {string} text
- */
-export function withTables(text) {
-  return [routeTable(), metricsTable(), reasonsTable()].reduce(replaceTable, text)
+/** Each page, and the function that makes its table. */
+export const tables = {
+  'docs/reference/routes.md': routeTable,
+  'docs/reference/metrics.md': metricsTable,
+  'docs/reference/reasons.md': reasonsTable,
 }
 
-/** A table is found by its first line, and ends with the first empty one. */
-function replaceTable(text, [head, ...rows]) {
-  const start = text.indexOf(`${head}\n`)
-  if (start < 0) throw new Error(`docs/management.md has no table that begins ${head}`)
+if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
+  for (const page of Object.keys(tables))
+    writeFileSync(path.join(packageRoot, page), withTable(page))
+}
+
+/**
+ * The text of a page, with its table generated from the code.
+ * @param {string} page
+ */
+export function withTable(page) {
+  const text = readFileSync(path.join(packageRoot, page), 'utf8')
+  const table = /^(\|.*\n)+/m
+  if (!table.test(text)) throw new Error(`${page} has no table`)
+  const [head, ...rows] = tables[page]()
   const rule = `|${'---|'.repeat(head.split('|').length - 2)}`
-  return (
-    text.slice(0, start) +
-    [head, rule, ...rows].join('\n') +
-    text.slice(text.indexOf('\n\n', start))
-  )
+  return text.replace(table, () => [head, rule, ...rows, ''].join('\n'))
 }
 
 function routeTable() {
@@ -40,7 +40,7 @@ function routeTable() {
     ({ method, path: route, role, summary }) =>
       `| \`${method.toUpperCase()} ${route}\` | ${role} | ${summary} |`,
   )
-  return ['| Route | Role | What it is for |', ...rows]
+  return ['| Route | Role | Description |', ...rows]
 }
 
 function metricsTable() {
@@ -48,7 +48,7 @@ function metricsTable() {
     const named = labels.map((label) => `\`${label}\``).join(', ')
     return `| \`${name}\` | ${type} | ${named} | ${help} |`
   })
-  return ['| Metric | Type | Labels | What it says |', ...rows]
+  return ['| Metric | Type | Labels | Description |', ...rows]
 }
 
 function reasonsTable() {
@@ -56,5 +56,5 @@ function reasonsTable() {
     ([code, { check, meaning, help }]) =>
       `| \`${code}\` | ${meaning} | ${help} | ${check === null ? '' : `\`${check}\``} |`,
   )
-  return ['| Reason | When | What helps | Check |', ...rows]
+  return ['| Reason | Condition | Remedy | Check |', ...rows]
 }

@@ -1,4 +1,4 @@
-// Writes the tables of docs/explanation/testing.md: every case of the catalogue with the tests that name it, and how many sentences of each
+// Writes the tables of docs/reference/test-cases.md: every case of the catalogue with the tests that name it, and how many sentences of each
 // section of the Raft paper and of Ongaro's dissertation have a test.
 //   node scripts/test-table.mjs    (npm run fix does it too; a house test compares)
 // A test names its cases at the start of its title: `E01: ...`, `W02, W03: ...`; in C++ at the start of a comment, above the TEST
@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url'
 import { packageRoot } from './steps.mjs'
 import { chapters } from './test-cases.mjs'
 
-const page = path.join(packageRoot, 'docs', 'explanation', 'testing.md')
+const page = path.join(packageRoot, 'docs', 'reference', 'test-cases.md')
 const beginMark = '<!-- cases: written by scripts/test-table.mjs -->'
 const endMark = '<!-- end of cases -->'
 const sectionsBeginMark = '<!-- sections: written by scripts/test-table.mjs -->'
@@ -40,7 +40,7 @@ function replaceBetween(text, begin, end, content) {
 
 function split(text, mark) {
   const at = text.indexOf(mark)
-  if (at === -1) throw new Error(`docs/explanation/testing.md lacks the line ${mark}`)
+  if (at === -1) throw new Error(`docs/reference/test-cases.md lacks the line ${mark}`)
   return [text.slice(0, at), text.slice(at + mark.length)]
 }
 

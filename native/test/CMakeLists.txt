@@ -61,4 +61,5 @@ target_precompile_headers(clustor_tamper REUSE_FROM clustor_test_support)
 add_executable(tamper tamper_main.cc)
 target_link_libraries(tamper PRIVATE clustor_tamper)
 target_link_libraries(tamper_test PRIVATE clustor_tamper)
-target_compile_definitions(tamper_test PRIVATE CLUSTOR_DOCS="${PROJECT_SOURCE_DIR}/../docs")
+target_compile_definitions(tamper_test PRIVATE
+  CLUSTOR_TAMPER_MATRIX="${CMAKE_CURRENT_SOURCE_DIR}/tamper_matrix.md")

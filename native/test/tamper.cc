@@ -400,25 +400,9 @@ TamperResult RunTamper() {
 
 std::string TamperMarkdown(const TamperResult& result) {
   std::string text =
-      "# Tampering\n\n"
-      "What opening a log notices of changes to its files. `npm run tamper` makes every case of "
-      "this table and counts\n"
-      "how each ended; `npm run --silent tamper -- --markdown` writes it, and a test compares the "
-      "two.\n\n"
-      "Two adversaries. An **accident** flips, swaps, drops, replays, truncates and grafts parts "
-      "of a log that has checksums\n"
-      "only. A **forger** does the same to a log with encrypted blocks and segment trailers, and "
-      "then makes every CRC and every\n"
-      "link of the chain right again, without having a key.\n\n"
-      "A case ends as *refused*: an error names what is wrong and nothing is changed; as "
-      "*harmless*: the log holds exactly what\n"
-      "it truly held, hard state and every byte of every entry; or as *anchored*: the directory is "
-      "whole, consistent and older,\n"
-      "shorter or begins later than it should, which nothing in it can tell. The option `anchor`, "
-      "kept outside of the directory,\n"
-      "refuses those with ERR_LOG_ROLLED_BACK. A line with more than one word stands for cases "
-      "that end differently: a flipped\n"
-      "bit in the padding of a block is harmless, one in its frames is refused.\n\n"
+      "# Tamper matrix\n\n"
+      "The results that tamper_test expects; docs/reference/tamper.md summarizes them.\n"
+      "*Anchored* means refused only if the log is opened with an anchor.\n\n"
       "| Adversary | File | Part | What was done | Ends as |\n"
       "|---|---|---|---|---|\n";
   for (const auto& [key, row] : result.rows) {

@@ -36,7 +36,7 @@ struct TamperResult {
 };
 
 TamperResult RunTamper();
-// docs/reference/tamper.md, whole.
+// The text of tamper_matrix.md.
 std::string TamperMarkdown(const TamperResult& result);
 
 }  // namespace clustor::test

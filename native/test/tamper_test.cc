@@ -16,13 +16,13 @@ TEST(Tamper, IsDetectedOrHarmlessInEveryCase) {
   for (const std::string& failure : result.failures) Fail(__FILE__, __LINE__, failure);
   CHECK_EQ(result.undetected, 0u);
   CHECK(result.cases > 10'000);
-  std::ifstream file(CLUSTOR_DOCS "/reference/tamper.md");
+  std::ifstream file(CLUSTOR_TAMPER_MATRIX);
   std::stringstream document;
   document << file.rdbuf();
   if (document.str() != TamperMarkdown(result)) {
     Fail(__FILE__, __LINE__,
-         "docs/reference/tamper.md is stale: npm run --silent tamper -- --markdown > "
-         "docs/reference/tamper.md");
+         "native/test/tamper_matrix.md is stale: npm run --silent tamper -- --markdown > "
+         "native/test/tamper_matrix.md");
   }
 }
 

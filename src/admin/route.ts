@@ -1,6 +1,6 @@
 import type { AdminHandler, AdminRequest, AdminRole, Refusal } from './http.js'
 
-/** A route of clustor itself. What it is for is said here once: the OpenAPI document and docs/management.md repeat it. */
+/** A route of clustor itself. What it is for is said here once: the OpenAPI document and docs/reference/routes.md repeat it. */
 export interface Route {
   readonly method: 'get' | 'post' | 'delete'
   /** With parameters as `/partitions/:partition`. */

@@ -1,4 +1,4 @@
-/** The payload of the entries that clients cause, little-endian. docs/reference/protocol.md, "Command envelope".
+/** The payload of the entries that clients cause, little-endian. docs/reference/entry-format.md.
  *
  *  Entry kind `normal`, a proposal:
  *    0  version u8 = 1

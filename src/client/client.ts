@@ -177,7 +177,7 @@ export class Client {
     return decodePlain(payload, bodyBytesMax)
   }
 
-  /** Asks one of the endpoints to do something with its own part of a partition, or with itself: docs/reference/protocol.md §4, operations.
+  /** Asks one of the endpoints to do something with its own part of a partition, or with itself: docs/reference/client-protocol.md, "Operations".
    *  @param partition null for an operation of the node itself.
    *  @returns plain data. @throws (by rejection) as query, and what the node says. */
   async operate(

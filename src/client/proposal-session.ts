@@ -27,7 +27,7 @@ const noSession = asIndex(0)
  *
  *  A proposal gets its number, its position in the queue, when it is sent first, and keeps it: after a lost connection or
  *  a change of leader everything unanswered is sent again, in order, and the session table drops what was applied before.
- *  docs/reference/protocol.md §4, "Sessions". */
+ *  docs/reference/client-protocol.md, "Sessions". */
 export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder {
   readonly #partition: string
   readonly #route: Route

@@ -1,5 +1,5 @@
 /** The bytes of the built-in key-value machine: commands, results, queries and answers, each one msgpack array whose first
- *  element says which. docs/reference/protocol.md, "Key-value machine". Decoders check everything: these bytes come from clients. */
+ *  element says which. docs/reference/entry-format.md, "Key-value machine". Decoders check everything: these bytes come from clients. */
 import { Packr } from 'msgpackr'
 
 import { ClustorError } from '../base/errors.js'

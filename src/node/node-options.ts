@@ -41,7 +41,7 @@ export interface NodeOptions extends Partial<Options> {
   readonly gates?: readonly string[]
   /** With `machines`: the partitions with which the cluster begins, of the first kind; `default` unless given. */
   readonly partitions?: readonly string[]
-  /** What tenants may write when they share a partition: by name (docs/explanation/replica.md). */
+  /** What tenants may write when they share a partition: by name (docs/explanation/overload.md). */
   readonly tenants?: Readonly<Record<string, TenantInput>>
   /** What this node may lose together with others of the same name, such as a data centre: partitions are spread over zones. */
   readonly zone?: string
@@ -73,7 +73,7 @@ export interface NodeOptions extends Partial<Options> {
   readonly registry?: MetricsRegistry
 }
 
-/** How to open a node in a thread of its own (docs/explanation/replica.md, "The program blocks its event loop"). What holds functions cannot cross and is
+/** How to open a node in a thread of its own (docs/guide/threads.md). What holds functions cannot cross and is
  *  no option here: the machines are in a module, and keys in `keysFile`. */
 export interface ThreadNodeOptions extends Omit<
   NodeOptions,

@@ -279,7 +279,7 @@ export class Node {
     return this.#leftBehind.seen
   }
 
-  /** What of this node's data was damaged and comes back from the others, or was put aside for it (docs/explanation/replica.md). */
+  /** What of this node's data was damaged and comes back from the others, or was put aside for it (docs/explanation/replica-loss.md). */
   get repairs(): NodeRepairs {
     const { repairs } = this.#partitions
     return {

@@ -1,4 +1,4 @@
-/** The repairs of a node as remote clients ask for them: docs/reference/protocol.md §4, operations. */
+/** The repairs of a node as remote clients ask for them: docs/reference/client-protocol.md, "Operations". */
 import type { CallGuard } from '../security/call-guard.js'
 import type { Caller } from '../security/identity.js'
 import type { Operation } from '../transport/client-service.js'

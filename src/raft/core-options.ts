@@ -73,7 +73,7 @@ export interface CoreOptions {
   /** Most frame bytes of committed entries handed out and not yet acknowledged as applied; default 16 MiB. */
   readonly applyingBytesMax?: number
   /** This replica neither votes nor campaigns until the entry at this index is committed and durable here; default 0. For one
-   *  whose log was lost: docs/explanation/replica.md, "A log that rots". */
+   *  whose log was lost: docs/explanation/replica-loss.md, "A corrupt log". */
   readonly abstainBefore?: LogIndex
   /** Whether entries may be applied before they are durable here, once a quorum has them; default true. */
   readonly applyBeforeDurable?: boolean

@@ -1,7 +1,7 @@
 import type { ReplicaId } from '../base/ids.js'
 import type { MembershipChange } from './membership.js'
 
-/** The change with which a partition goes on after it has lost a majority for good (docs/explanation/raft.md, "A majority is lost"):
+/** The change with which a partition goes on after it has lost a majority for good (docs/explanation/replica-loss.md, "A lost majority"):
  *  `voter` alone decides from here on. No quorum has agreed to it, so no leader may propose it: it is written into the log of the
  *  survivor while nobody runs it, in a term and an epoch that no other replica has. */
 export function forcedChange(voter: ReplicaId, epoch: number): MembershipChange {

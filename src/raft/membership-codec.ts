@@ -1,5 +1,5 @@
 /** Bytes of membership: the payload of a membership entry, and the configuration in a snapshot's description.
- *  Layouts: docs/explanation/raft.md, Membership. */
+ *  Layouts: docs/reference/entry-format.md. */
 import { ClustorError } from '../base/errors.js'
 import { asReplica, type ReplicaId } from '../base/ids.js'
 import {

@@ -167,7 +167,7 @@ function timed(batch: Batch, appliedMs: number): TimedBatch {
 }
 
 /** An accepted answer to an append needs no hint of where two logs part: its field carries how long the disk took, in microseconds
- *  (docs/reference/protocol.md). */
+ *  (docs/reference/peer-protocol.md). */
 export function withDiskTime(message: Message, diskMs: number): Message {
   if (message.kind !== 'append-entries-response' || message.rejected) return message
   return { ...message, rejectHintIndex: asIndex(Math.round(diskMs * 1000)) }

@@ -37,7 +37,7 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   /** Open and recovered; the replica closes it. */
   readonly log: ReplicaLog
   readonly machine: Machine
-  /** The log was lost and begins anew: this replica votes for nobody before this entry is back (docs/explanation/replica.md). */
+  /** The log was lost and begins anew: this replica votes for nobody before this entry is back (docs/explanation/replica-loss.md). */
   readonly abstainBefore?: LogIndex | undefined
   /** Where snapshots are kept; absent: none are taken, and the log stays whole. */
   readonly snapshots?: SnapshotStore | undefined

@@ -42,7 +42,7 @@ import type { Change, ChangeFeed, ChangeStart } from './subscription.js'
 export interface ProposeOptions extends CallOptions {
   /** Makes the proposal exactly-once: `session.next()`, and the same stamp again for a retry. */
   readonly session?: SessionStamp | null | undefined
-  /** Whose it is: a leader with too much to do shares its room between tenants (docs/explanation/replica.md). */
+  /** Whose it is: a leader with too much to do shares its room between tenants (docs/explanation/overload.md). */
   readonly tenant?: string | null | undefined
 }
 
@@ -192,7 +192,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return (await this.#add(entryKinds.session, bytes, options)).result as Fence
   }
 
-  /** Changes which of the cluster's members belong to this partition, and as what, as one entry of the log (docs/explanation/raft.md,
+  /** Changes which of the cluster's members belong to this partition, and as what, as one entry of the log (docs/explanation/membership.md,
    *  Membership); resolves with the configuration that is in force once the change is applied here. One at a time, leader only.
    *  @param change with the numeric ids of members (`status().configuration`); an empty one leaves a joint configuration.
    *  @throws ERR_MEMBERSHIP_REFUSED when the configuration does not admit it; ERR_MEMBERSHIP_BUSY while another is under way, or

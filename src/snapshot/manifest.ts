@@ -1,4 +1,4 @@
-/** What a snapshot says of itself, and how it proves that: docs/reference/wal-format.md §2.4. */
+/** What a snapshot says of itself, and how it proves that: docs/reference/snapshot-format.md. */
 import { createHash, sign, verify } from 'node:crypto'
 import type { KeyObject } from 'node:crypto'
 

@@ -2,7 +2,7 @@ import { ClustorError } from '../base/errors.js'
 
 /** One thing that is not as it should be. */
 export interface Reason {
-  /** Stable; docs/management.md lists those of the engine. */
+  /** Stable; docs/reference/reasons.md lists those of the engine. */
   readonly code: string
   /** What it is about: a partition, a node, a thing of the product. */
   readonly subject: string

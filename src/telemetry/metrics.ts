@@ -12,7 +12,7 @@ const rowOf =
   (help: string, ...labels: readonly string[]): MetricRow => ({ type, labels, help })
 const [gauge, counter, histogram] = [rowOf('gauge'), rowOf('counter'), rowOf('histogram')]
 
-/** Every metric of clustor, once. docs/management.md repeats the table; a test compares the two. */
+/** Every metric of clustor, once. docs/reference/metrics.md repeats the table; a test compares the two. */
 export const metricTable = {
   clustor_build_info: gauge('Always 1; the labels say what runs.', 'version', 'cluster', 'node'),
   clustor_ready: gauge('1 while the node should get traffic, as /readyz says.'),

@@ -18,7 +18,7 @@ const unappliedMax = 10_000
 const transientLagBytesMax = 64 * mib
 
 /** Every reason for which something is not as it should be: how it is found, said and mended. Status, readiness, `clustor why`, the help of
- *  refusals and docs/management.md all read this table. */
+ *  refusals and docs/reference/reasons.md all read this table. */
 export const reasonTable = {
   starting: row({
     meaning: 'The node has not found its cluster, or not opened its partitions yet.',

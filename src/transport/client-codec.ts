@@ -1,4 +1,4 @@
-/** Requests of clients and their answers: docs/reference/protocol.md §4. */
+/** Requests of clients and their answers: docs/reference/client-protocol.md. */
 import type { LogIndex, Term } from '../base/ids.js'
 import { writeUint64 } from '../base/integers.js'
 import type { Consistency, Operation, RequestStamp, SubscriptionEntry } from './client-service.js'

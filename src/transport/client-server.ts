@@ -33,7 +33,7 @@ export interface ClientServerOptions {
 const refusedConnectionsMax = 64
 const keepAliveMs = 30_000
 
-/** Serves the client protocol on a port of its own: docs/reference/protocol.md §4. */
+/** Serves the client protocol on a port of its own: docs/reference/client-protocol.md. */
 export class ClientServer {
   readonly #service: ClientService
   readonly #options: OptionsOf<'transport'>

@@ -57,7 +57,7 @@ const badKey = (key: string, wanted: string): ClustorError =>
     fields: { key },
   })
 
-/** An error as a control map: docs/reference/protocol.md §5. Anything but a ClustorError becomes ERR_INTERNAL. */
+/** An error as a control map: docs/reference/protocol.md, "Errors". Anything but a ClustorError becomes ERR_INTERNAL. */
 export function encodeError(error: unknown): Buffer {
   const known = asClustorError(error)
   const { code, retryable, outcome } = known

@@ -1,4 +1,4 @@
-/** Messages of a program between its nodes, beside those of Raft: docs/reference/protocol.md §3, Datagrams. */
+/** Messages of a program between its nodes, beside those of Raft: docs/reference/peer-protocol.md, "Datagrams". */
 import { ClustorError } from '../base/errors.js'
 import { asClustorError } from './control-codec.js'
 import { frameTypes } from './frame-types.js'

@@ -8,7 +8,7 @@ const growth = 17
 
 /** Cuts a byte stream into frames. A body that lies within one chunk is handed out as a view of it; one that spans chunks is
  *  copied into memory that grows with what has arrived, so that a length alone costs its sender nothing and us nothing.
- *  docs/reference/protocol.md §1. */
+ *  docs/reference/protocol.md, "Frames". */
 export class FrameReader {
   readonly #onBody: (body: Buffer) => void
   #bodyBytesMax: number

@@ -1,4 +1,4 @@
-/** The first byte of every body: docs/reference/protocol.md §1. */
+/** The first byte of every body: docs/reference/protocol.md, "Frames". */
 export const frameTypes = {
   hello: 0x01,
   welcome: 0x02,

@@ -1,4 +1,4 @@
-/** Hello and welcome, and what refuses them: docs/reference/protocol.md §2. No effects in here. */
+/** Hello and welcome, and what refuses them: docs/reference/protocol.md, "Handshake". No effects in here. */
 import { ClustorError } from '../base/errors.js'
 import { noReplica } from '../base/ids.js'
 import type { ReplicaId } from '../base/ids.js'

@@ -1,4 +1,4 @@
-/** Raft messages by hand, fixed layout: docs/reference/protocol.md §3. */
+/** Raft messages by hand, fixed layout: docs/reference/peer-protocol.md. */
 import { ClustorError } from '../base/errors.js'
 import type { LogIndex, ReplicaId, Term } from '../base/ids.js'
 import { writeUint64 } from '../base/integers.js'

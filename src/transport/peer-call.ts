@@ -1,4 +1,4 @@
-/** One question from a node to another, and its answer, on a connection of their own: docs/reference/protocol.md §2, Calls. */
+/** One question from a node to another, and its answer, on a connection of their own: docs/reference/peer-protocol.md, "Calls". */
 import type tls from 'node:tls'
 
 import { ClustorError } from '../base/errors.js'

@@ -61,7 +61,7 @@ export interface PeerTransportOptions extends PeerIdentity {
 /** Beside two per peer: calls, snapshots, and connections that wait for their handshake or are about to be replaced. */
 const spareConnections = 256
 
-/** Connections to the other nodes over TCP: docs/reference/protocol.md §1 to §3. */
+/** Connections to the other nodes over TCP: docs/reference/peer-protocol.md. */
 export class TcpPeerTransport implements PeerTransport {
   readonly datagrams = new Datagrams({
     send: (to, body) =>

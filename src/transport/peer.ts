@@ -29,7 +29,7 @@ export interface PeerContext {
 }
 
 /** Another node: dials it for as long as it is configured, and sends over whichever connection there is.
- *  docs/reference/protocol.md §3. */
+ *  docs/reference/peer-protocol.md. */
 export class Peer {
   #config: PeerConfig
   readonly #context: PeerContext

@@ -1,5 +1,5 @@
 /** Something large, pulled in pieces from another node over a connection of its own, so that heartbeats and appends never wait behind it:
- *  docs/reference/protocol.md §2, Pulls. */
+ *  docs/reference/peer-protocol.md, "Snapshot transfer". */
 import type tls from 'node:tls'
 
 import { ClustorError } from '../base/errors.js'

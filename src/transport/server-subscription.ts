@@ -4,7 +4,7 @@ import { entryCreditBytes, writeEntry, writeError } from './client-codec.js'
 import type { PartitionService } from './client-service.js'
 import type { FrameWriter } from './frame-writer.js'
 
-/** Sends committed entries to a client, no faster than it consumes them: docs/reference/protocol.md §4, "Subscriptions". */
+/** Sends committed entries to a client, no faster than it consumes them: docs/reference/client-protocol.md, "Subscriptions". */
 export class ServerSubscription {
   readonly #writer: FrameWriter
   readonly #request: number

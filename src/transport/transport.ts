@@ -1,4 +1,4 @@
-/** What the other rooms see of the network between nodes: docs/reference/protocol.md, "Between nodes". */
+/** What the other rooms see of the network between nodes: docs/reference/peer-protocol.md. */
 import type { ControlMap } from './control-codec.js'
 import type { PieceSource } from './pull.js'
 import type { ClustorError } from '../base/errors.js'
@@ -20,7 +20,7 @@ export interface PartitionKey {
   readonly id: string
 }
 
-/** What a replica says when it opens a channel to a peer (docs/reference/protocol.md §3). */
+/** What a replica says when it opens a channel to a peer (docs/reference/peer-protocol.md). */
 export interface ChannelGreeting {
   /** Of the partition: 1 until it is recovered by force, 0 for a replica that has not joined yet. */
   readonly epoch: number

@@ -1,4 +1,4 @@
-/** `current.json` of a partition: which log and which snapshot count. docs/reference/wal-format.md §2.3 */
+/** `current.json` of a partition: which log and which snapshot count. docs/reference/data-directory.md */
 import { readFileSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
 

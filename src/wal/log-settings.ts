@@ -46,7 +46,7 @@ export interface OpenLogOptions extends LogOptions {
 }
 
 /** A point that a log is known to have reached, to be kept outside of its directory; `stats().anchor` gives one.
- *  Checksums chain, so one block stands for everything before it (docs/reference/wal-format.md §8.2). */
+ *  Checksums chain, so one block stands for everything before it (docs/reference/wal-recovery.md, "Anchor"). */
 export interface LogAnchor {
   /** Number of the block, at least 1. */
   readonly block: number

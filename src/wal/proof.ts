@@ -8,7 +8,7 @@ const hashBytes = 32
 const pathMax = 53
 
 /** That an entry is part of a segment: its bytes, and the way from them to the root of the segment's Merkle tree
- *  (docs/reference/wal-format.md, "Merkle tree"). Plain JSON: it can be kept and sent as it is. */
+ *  (docs/reference/wal-integrity.md, "Merkle tree"). Plain JSON: it can be kept and sent as it is. */
 export interface EntryProof {
   readonly format: typeof proofFormat
   readonly segment: number

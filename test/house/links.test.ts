@@ -1,7 +1,13 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
-import { packageRoot, projectFileExists, projectFiles, readProjectFile } from './project.js'
+import {
+  missingFrom,
+  packageRoot,
+  projectFileExists,
+  projectFiles,
+  readProjectFile,
+} from './project.js'
 
 const topLevel = ['README.md', 'CHANGELOG.md'].filter(projectFileExists)
 
@@ -52,6 +58,31 @@ test('docs/README.md leads to every page', (t) => {
 
   t.deepEqual(
     projectFiles(['docs'], ['.md']).filter((page) => !listed.includes(page)),
+    [],
+  )
+})
+
+test('every page and npm script that the docs or the sources name exists', (t) => {
+  const { scripts } = JSON.parse(readProjectFile('package.json')) as { readonly scripts: object }
+  const named = (pattern: RegExp, files: readonly string[]): string[] =>
+    files.flatMap((file) => readProjectFile(file).match(pattern) ?? [])
+  const sources = projectFiles(['src', 'native'], ['.ts', '.h', '.cc'])
+
+  const pages = named(/docs\/(guide|reference|explanation)\/[\w-]+\.md/g, sources)
+  const commands = named(/(?<=npm run )\w[\w:-]*/g, projectFiles(['docs'], ['.md']))
+
+  t.deepEqual(missingFrom(pages, projectFiles(['docs'], ['.md'])), [])
+  t.deepEqual(missingFrom(commands, Object.keys(scripts)), [])
+})
+
+test('no page has more than 1,500 words outside tables and code blocks', (t) => {
+  const wordCount = (page: string): number =>
+    readProjectFile(page)
+      .replace(/```[\s\S]*?```|^\|.*/gm, '')
+      .split(/\s+/).length
+
+  t.deepEqual(
+    projectFiles(['docs'], ['.md']).filter((page) => wordCount(page) > 1_500),
     [],
   )
 })

@@ -1,11 +1,13 @@
 import test from 'ava'
 import { importScript, readProjectFile } from './project.js'
 
-test('docs/management.md has the routes and metrics of the code: `npm run fix` writes its tables', async (t) => {
-  const { withTables } = (await importScript('management-tables.mjs')) as {
-    readonly withTables: (text: string) => string
-  }
-  const page = readProjectFile('docs/management.md')
+const { tables, withTable } = (await importScript('management-tables.mjs')) as {
+  readonly tables: object
+  readonly withTable: (page: string) => string
+}
 
-  t.is(withTables(page), page)
-})
+for (const page of Object.keys(tables)) {
+  test(`${page} matches the code: \`npm run fix\` writes its table`, (t) => {
+    t.is(readProjectFile(page), withTable(page))
+  })
+}

@@ -10,7 +10,7 @@ interface TestCases {
   readonly chapters: readonly { readonly cases: readonly { readonly id: string }[] }[]
 }
 
-const page = readProjectFile('docs/explanation/testing.md')
+const page = readProjectFile('docs/reference/test-cases.md')
 const testTable = (await importScript('test-table.mjs')) as TestTable
 const { chapters } = (await importScript('test-cases.mjs')) as TestCases
 const ids = chapters.flatMap(({ cases }) => cases.map(({ id }) => id))
@@ -22,12 +22,12 @@ const rows = new Map(
   ),
 )
 
-test('docs/explanation/testing.md lists all 116 cases of the catalogue', (t) => {
+test('docs/reference/test-cases.md lists all 116 cases of the catalogue', (t) => {
   t.is(new Set(ids).size, 116)
   t.deepEqual([...rows.keys()], ids)
 })
 
-test('every case that docs/explanation/testing.md calls covered is named by those tests', (t) => {
+test('every case that docs/reference/test-cases.md calls covered is named by those tests', (t) => {
   const covered = testTable.coveredCases()
   const claimed = [...rows].filter(([, tests]) => tests !== 'not covered yet')
 
@@ -39,7 +39,7 @@ test('every case that docs/explanation/testing.md calls covered is named by thos
   t.deepEqual(wrong, [])
 })
 
-test('docs/explanation/testing.md is up to date: `npm run fix` writes its table', (t) => {
+test('docs/reference/test-cases.md is up to date: `npm run fix` writes its table', (t) => {
   t.true(testTable.withTable(page) === page)
 })
 

@@ -104,7 +104,7 @@ test('M15: the bytes of a forced configuration hold its epoch, and are of a vers
   }
 })
 
-test('the bytes of a change are those of docs/explanation/raft.md', (t) => {
+test('the bytes of a change are those of docs/reference/entry-format.md', (t) => {
   const bytes = encodeMembershipChange(changeOf('l258', 'joint-explicit'))
 
   t.deepEqual([...bytes], [1, 2, 1, 0, 1, 2, 1, 0, 0, 0, 0, 0, 0])

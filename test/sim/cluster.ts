@@ -154,7 +154,7 @@ export class Cluster {
     await closing
   }
 
-  /** Channels are between logs, not between names: docs/explanation/raft.md, "Replicas that began anew". */
+  /** Channels are between logs, not between names: docs/explanation/replica-loss.md, "A lost disk". */
   #mayTalk(message: PeerMessage): boolean {
     const [from, to] = [this.node(message.message.from), this.node(message.message.to)]
     this.#logsOf.set(message, [from.incarnation, to.incarnation])

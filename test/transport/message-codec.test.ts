@@ -87,7 +87,7 @@ test('an append carries the frames as they are and gives them back as a view', (
   t.is(received.frames!.buffer, body.buffer)
 })
 
-test('the bytes are those of docs/reference/protocol.md', (t) => {
+test('the bytes are those of docs/reference/peer-protocol.md', (t) => {
   const body = bodyOf({ message: sampleMessages['append-entries-response'], frames: null })
 
   t.is(

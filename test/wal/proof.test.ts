@@ -110,7 +110,7 @@ function frameOf(term: number, index: number, kind: number, payload: string): Bu
   return Buffer.concat([header, body, crc])
 }
 
-test('the roots of the published vectors are led to (docs/reference/wal-format.md, Merkle tree)', (t) => {
+test('the roots of the published vectors are led to (docs/reference/wal-integrity.md, Merkle tree)', (t) => {
   const frames = [frameOf(7, 42, 1, 'hello'), frameOf(7, 43, 0, ''), frameOf(8, 44, 0, 'x')]
   const [first = '', second = '', third = ''] = frames.map((frame) =>
     createHash('sha256').update(frame).digest('hex'),

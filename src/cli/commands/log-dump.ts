@@ -90,7 +90,7 @@ function formatDetails(item: DumpItem): string {
   }
 }
 
-/** docs/reference/wal-format.md, "Durability ledger". */
+/** docs/reference/wal-ledger.md. */
 function ledgerRecord({ kind, term, index, segment }: DumpItem): string {
   switch (kind) {
     case 0x10:

@@ -28,7 +28,7 @@ const format = 1
 
 export const anchorsFileOf = (dataDir: string): string => path.join(dataDir, 'anchors.json')
 
-/** The newest anchor of each log that was told, and the file that keeps them (docs/reference/wal-format.md §2.6). */
+/** The newest anchor of each log that was told, and the file that keeps them (docs/reference/data-directory.md). */
 export class AnchorTable {
   readonly #file: string
   #rows: ReadonlyMap<string, AnchorRow>

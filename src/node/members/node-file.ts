@@ -1,4 +1,4 @@
-/** `node.json` in the data directory of a node: who it is, and the members of its cluster (docs/reference/wal-format.md §2.5). */
+/** `node.json` in the data directory of a node: who it is, and the members of its cluster (docs/reference/data-directory.md). */
 import { randomUUID } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'

@@ -20,7 +20,7 @@ export interface PeerRegisterOptions {
   readonly isFounder: boolean
 }
 
-/** Which logs a replica's peers have, and the epoch of the partition (docs/explanation/raft.md, "Replicas that began anew").
+/** Which logs a replica's peers have, and the epoch of the partition (docs/explanation/replica-loss.md, "A lost disk").
  *
  *  A peer is known by the incarnation of its log from its first channel on. With another log it has lost what it voted and
  *  acknowledged, and nothing of it is heard until it was removed from the partition. What is known is durable before anything of
@@ -187,7 +187,7 @@ export class PeerRegister implements PeerAdmission {
     if (own === epoch || own === 0 || epoch === 0) return
     const what = `partition ${this.#partition} was recovered by force and is in epoch ${Math.max(own, epoch)}`
     const older = own < epoch ? this.#replica : replica
-    const message = `${what}; replica ${older} is of epoch ${Math.min(own, epoch)}, and its log may contradict what the others went on with. Keep its directory aside and let it join with an empty one (docs/explanation/raft.md)`
+    const message = `${what}; replica ${older} is of epoch ${Math.min(own, epoch)}, and its log may contradict what the others went on with. Keep its directory aside and let it join with an empty one (docs/explanation/replica-loss.md)`
     throw new ClustorError('ERR_EPOCH_MISMATCH', message, {
       fields: { replica: older, epoch: Math.min(own, epoch), epochNow: Math.max(own, epoch) },
     })
@@ -213,7 +213,7 @@ export class PeerRegister implements PeerAdmission {
       incarnation > known
         ? 'it began anew, and what it had voted and acknowledged is lost'
         : 'an older directory was put back'
-    const message = `replica ${replica} has log ${incarnation} in partition ${this.#partition}, known is ${known}: ${what}. Remove the replica from the partition, start it empty, add it as a learner (docs/explanation/raft.md)`
+    const message = `replica ${replica} has log ${incarnation} in partition ${this.#partition}, known is ${known}: ${what}. Remove the replica from the partition, start it empty, add it as a learner (docs/explanation/replica-loss.md)`
     return new ClustorError('ERR_REPLICA_REPLACED', message, {
       fields: { partition: this.#partition, replica, incarnation, known },
     })

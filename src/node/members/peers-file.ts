@@ -1,4 +1,4 @@
-/** `peers.json` beside a log: docs/reference/wal-format.md §2.2. */
+/** `peers.json` beside a log: docs/reference/data-directory.md. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 

@@ -126,7 +126,7 @@ export class ReplicaService implements PartitionService {
   }
 }
 
-/** What operators ask of one replica; docs/reference/protocol.md §4 says what each does. */
+/** What operators ask of one replica; docs/reference/client-protocol.md says what each does. */
 export const replicaOperations: Readonly<
   Record<string, (replica: Pick<Replica, 'snapshots'>) => Promise<unknown>>
 > = {

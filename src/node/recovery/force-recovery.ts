@@ -30,7 +30,7 @@ export interface ForceOptions extends Pick<InspectOptions, 'keys'> {
  *  in its log counts as committed from then on. One write of the log does it: a crash leaves the old state or the new one.
  *
  *  What the lost replicas had acknowledged and this one does not hold is lost; entries that were never acknowledged may
- *  take effect. Replicas of the old epoch are refused from then on (docs/explanation/raft.md, "A majority is lost").
+ *  take effect. Replicas of the old epoch are refused from then on (docs/explanation/replica-loss.md, "A lost majority").
  *  @param directory of the partition, of the most advanced survivor.
  *  @throws ERR_LOCKED while a process has the log open; ERR_INVALID_ARGUMENT when the replica is recovered already; as
  *  opening the log and appending to it. */

@@ -1,4 +1,4 @@
-/** Replaces logs that rotted by copies from the other members (docs/explanation/replica.md, "A log that rots"). */
+/** Replaces logs that rotted by copies from the other members (docs/explanation/replica-loss.md, "A corrupt log"). */
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'

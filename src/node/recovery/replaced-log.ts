@@ -1,4 +1,4 @@
-/** `replaced.json` in the directory of a partition whose log was lost to rot and begins anew (docs/reference/wal-format.md §2.7). */
+/** `replaced.json` in the directory of a partition whose log was lost to rot and begins anew (docs/reference/data-directory.md). */
 import { join } from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'

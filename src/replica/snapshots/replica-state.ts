@@ -2,7 +2,7 @@
  *  of every snapshot. Little-endian:
  *
  *  version u8 = 1; 2 of a partition that was frozen once
- *  configuration: u32 bytes, then as in docs/explanation/raft.md, Membership
+ *  configuration: u32 bytes, then as in docs/reference/entry-format.md
  *  former replicas, skipped indexes: u32 count, then u64 each
  *  with version 2 the fence: epoch u64, u8 1 while it is frozen
  *  sessions: as in src/apply/session-codec.ts, to the end

@@ -1,5 +1,5 @@
 // One test per sentence of Ongaro's dissertation, "Consensus: Bridging Theory and Practice", chapter 4, that states a behaviour, in
-// our own words; docs/explanation/raft.md lists those that are not followed. The name of each test begins with the section.
+// our own words; docs/reference/raft-differences.md lists those that are not followed. The name of each test begins with the section.
 import test from 'ava'
 import { asIndex, asReplica, asTerm } from '../../../src/base/ids.js'
 import { entryKinds } from '../../../src/raft/entry-range.js'

@@ -11,7 +11,7 @@ import { Bench, until } from './harness.js'
 const entriesMax = 3
 const appends = 300
 
-// The engine's docs/reference/protocol.md, §1 and §3, and docs/reference/wal-format.md, "Frame".
+// The engine's docs/reference/peer-protocol.md and docs/reference/wal-format.md, "Frame".
 const appendEntries = 0x14
 const heartbeat = 0x16
 const appendHeadBytes = 36
