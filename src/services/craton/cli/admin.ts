@@ -9,16 +9,16 @@ import { addTableCommands } from './admin/tables.js'
 import { runCommand } from './run.js'
 
 const program = new Command('craton-admin')
-  .description('Looks after nodes, tenants, events and proofs of craton.')
+  .description('Manages the nodes, tenants, events and proofs of craton.')
   .version(version, '-V, --version', 'Print version')
   .helpOption('-h, --help', 'Print help')
-  .option('-s, --server <ADDRESSES>', 'nodes to ask, apart by commas (CRATON_SERVER)')
+  .option('-s, --server <ADDRESSES>', 'nodes to ask, comma-separated (CRATON_SERVER)')
   .option('-t, --tenant <TENANT>', 'number or name', '1')
   .option('--json', 'print JSON')
-  .option('--api-key <KEY>', 'who calls (CRATON_API_KEY)')
-  .option('--tls-cert <FILE>', 'certificate of who calls, for an https server')
-  .option('--tls-key <FILE>', 'its key')
-  .option('--tls-ca <FILE>', 'who vouches for the server')
+  .option('--api-key <KEY>', 'API key of the caller (CRATON_API_KEY)')
+  .option('--tls-cert <FILE>', 'client certificate, for an https server')
+  .option('--tls-key <FILE>', 'private key of the client certificate')
+  .option('--tls-ca <FILE>', 'CA that issued the certificate of the server')
 
 addDataCommands(program)
 addProofCommands(program)

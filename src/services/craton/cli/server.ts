@@ -8,6 +8,7 @@ import { checkAccess } from '../server/api/gate.js'
 import { Members } from '../server/cluster/members.js'
 import { readTls } from '../server/config/tls.js'
 import { Logger } from '../server/telemetry/log.js'
+import { addExamples } from './examples.js'
 
 /** As sysexits.h has them. */
 const exitCodes = { configuration: 64, damaged: 65, directory: 73 }
@@ -30,7 +31,7 @@ interface Flags {
   readonly forceRecover?: true
 }
 
-await new Command('craton-server')
+await addExamples(new Command('craton-server'))
   .usage('[OPTIONS]')
   .description('Runs a node of craton, an event store whose every answer can be proved.')
   .option('--config <PATH>', 'Configuration file path')

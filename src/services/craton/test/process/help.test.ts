@@ -1,0 +1,38 @@
+import { execFileSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import path from 'node:path'
+import { fileURLToPath } from 'node:url'
+import test from 'ava'
+
+const root = fileURLToPath(new URL('../../../', import.meta.url))
+const programs = readdirSync(path.join(root, 'bin')).map((file) => path.basename(file, '.mjs'))
+const helps = new Map(programs.flatMap(helpsBelow))
+
+test('the help of every program and command ends with examples of it', (t) => {
+  t.true(helps.has('craton-admin projection rebuild'))
+  for (const [command, help] of helps) t.true(help.includes(`\nExamples:\n  ${command}`), command)
+})
+
+test('every command and flag that the prose of a page names is in a help', (t) => {
+  const pages = ['../README.md', ...readdirSync(path.join(root, 'docs'))]
+  const text = pages.map((page) => readFileSync(path.join(root, 'docs', page), 'utf8')).join('\n')
+
+  for (const [, line = ''] of text.replaceAll(/\s+/g, ' ').matchAll(/`(craton-[a-z]+ [^`|]+)/g)) {
+    const [command = '', help = ''] =
+      [...helps].findLast(([each]) => `${line} `.startsWith(`${each} `)) ?? []
+    t.false(
+      help === '' || (help.includes('\nCommands:') && /^ [a-z]/.test(line.slice(command.length))),
+      line,
+    )
+    for (const [flag] of line.matchAll(/--[a-z-]+/g)) t.true(help.includes(`${flag} `), line)
+  }
+})
+
+function helpsBelow(command: string): (readonly [command: string, help: string])[] {
+  const [program = '', ...words] = command.split(' ')
+  const file = path.join(root, 'bin', `${program}.mjs`)
+  const help = execFileSync(process.execPath, [file, ...words, '--help'], { encoding: 'utf8' })
+  const [, listed = ''] = /\nCommands:\n([^]*?)\n(\n|$)/.exec(help) ?? []
+  const names = listed.match(/(?<=^ {2})(?!help)[a-z-]+/gm) ?? []
+  return [[command, help], ...names.flatMap((name) => helpsBelow(`${command} ${name}`))]
+}
