@@ -50,7 +50,7 @@ export const controlReasons = {
         .filter(({ loss }) => loss !== null)
         .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ loss }, node) => `${node} finds acknowledged writes lost: ${loss}`,
-    help: 'Stop the nodes and find the newest copy with `clustor recover compare`. Go on from it with `clustor recover force`, or from a backup.',
+    help: 'Stop the nodes and find the newest copy with `clustor recover compare DATA_DIRS`. Go on from it with `clustor recover force`, or from a backup.',
   }),
   'key-epoch-missing': row({
     meaning: 'A node cannot write with the key epoch that the cluster has activated.',

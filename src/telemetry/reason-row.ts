@@ -17,6 +17,8 @@ export interface ReasonRow<Evidence> {
   readonly sentence: (evidence: Evidence, node: string) => string
   /** With a command; NODE and PARTITION in it stand for this node and for the subject. */
   readonly help: string
+  /** Takes the place of `help` for some evidence. */
+  readonly helpOf?: (evidence: Evidence) => string | null
   /** True for a warning: it does not act on writes or copies yet. */
   readonly canWait?: true
   /** When it is told, for the documentation. */

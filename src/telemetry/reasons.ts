@@ -63,7 +63,7 @@ export const reasonTable = {
     errors: ['ERR_LOG_POISONED', 'ERR_APPLY_FAULT'],
     find: inPartitions((partition) => partition.stopped),
     sentence: ({ partition, value }, node) => `${partition} stopped on ${node}: ${value}`,
-    help: 'Look at the log with `clustor log verify`; the others go on, and a node that starts with an empty directory is filled by them.',
+    help: 'Look at the log with `clustor log verify DATA_DIR`; the others go on, and a node that starts with an empty directory is filled by them.',
   }),
   'no-leader': row({
     meaning: 'A partition knows no leader.',
@@ -80,7 +80,7 @@ export const reasonTable = {
     errors: ['ERR_DISK_FULL', 'ERR_QUOTA_EXCEEDED', 'ERR_TOO_MANY_FILES'],
     find: inPartitions(({ diskFull }) => diskFull),
     sentence: ({ partition, value }, node) => `${partition} takes no writes on ${node}: ${value}`,
-    help: 'Make space; it goes on by itself. `clustor log compact` frees what a snapshot covers.',
+    help: 'Make space; it goes on by itself. `clustor log compact --partition PARTITION` frees what a snapshot covers.',
   }),
   'disk-stalled': row({
     meaning: 'A sync has not ended within `syncStallMs`.',
@@ -129,6 +129,10 @@ export const reasonTable = {
       slowWrites.map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: slowSentence,
     help: 'Compare the disks of the nodes with `clustor bench append`, and `clustor_proposal_stage_ms` by stage.',
+    helpOf: ({ stage }) =>
+      stage === 'apply'
+        ? 'Make `apply` cheaper, or spread the writes over more partitions: `clustor partitions create NAME`.'
+        : null,
   }),
   overloaded: row({
     meaning: 'A leader refused writes within the last minute, because they would have been late.',
@@ -140,7 +144,7 @@ export const reasonTable = {
         .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, count, reason, entriesPerSecond, pidShare }, node) =>
       `${partition} refused ${count} writes on ${node}: ${entriesPerSecond} a second get done, and most of the time is that of ${throttleReasons[reason]}${pidShare === undefined ? '' : `; the PID loop leaves ${Math.round(100 * pidShare)} % of the queue`}`,
-    help: 'Clients that wait for `retryAfterMs` come through. When it lasts, spread the writes over more partitions (`clustor partitions create`), or give the slowest part a faster machine.',
+    help: 'Clients that wait for `retryAfterMs` come through. When it lasts, spread the writes over more partitions (`clustor partitions create NAME`), or give the slowest part a faster machine.',
   }),
   'tenant-over-rate': row({
     meaning:
@@ -173,7 +177,7 @@ export const reasonTable = {
       unreachable.map((evidence) => ({ subject: evidence.node, evidence })),
     sentence: ({ node: other, address, error }, node) =>
       `${node} does not reach ${other} at ${address}: ${error}`,
-    help: 'Start that node (`clustor start`), or let the address through.',
+    help: 'Start that node (`clustor start --config FILE`), or let the address through.',
   }),
   'replica-silent': row({
     meaning: 'A leader hears nothing of a replica.',
@@ -182,7 +186,7 @@ export const reasonTable = {
     find: inPartitions(({ silent }) => (silent.length > 0 ? silent.join(' and ') : null)),
     sentence: ({ partition, value }, node) =>
       `The leader of ${partition}, ${node}, hears nothing of ${value}`,
-    help: 'Start it again (`clustor start`); until then fewer further losses are survived.',
+    help: 'Start it again (`clustor start --config FILE`); until then fewer further losses are survived.',
   }),
   'replica-behind': row({
     meaning:
@@ -208,7 +212,7 @@ export const reasonTable = {
     find: inPartitions(({ snapshotError }) => snapshotError),
     sentence: ({ partition, value }, node) =>
       `No snapshot of ${partition} could be taken on ${node}, and its log grows: ${value}`,
-    help: 'Mend the cause, then take one with `clustor snapshot create`.',
+    help: 'Mend the cause, then take one with `clustor snapshot create --partition PARTITION`.',
   }),
   'snapshots-paused': row({
     meaning: 'Somebody has paused the snapshots of a partition on this node.',
@@ -249,7 +253,7 @@ export const reasonTable = {
       leftMs <= 0
         ? `The certificate of ${node} has ended`
         : `The certificate of ${node} ends in ${Math.floor(leftMs / dayMs)} days`,
-    help: 'Issue another one in its place: `clustor security issue`. The node takes it without a restart.',
+    help: 'Issue another one in its place: `clustor security issue --ca CA_DIR --as node/NODE --out IDENTITY_DIR`. The node takes it without a restart.',
   }),
   'no-certificates': row({
     canWait: true,
@@ -258,7 +262,7 @@ export const reasonTable = {
     errors: [],
     find: ({ isInsecure, node }) => when(isInsecure, node, {}),
     sentence: (_, node) => `${node} lets everybody in who reaches its addresses: insecure is set`,
-    help: 'Give it certificates: `clustor security init-ca`, `clustor security issue`.',
+    help: 'Give it certificates: `clustor security init-ca --cluster NAME --out ca`, then `clustor security issue`.',
   }),
   'risky-options': row({
     canWait: true,
@@ -296,14 +300,16 @@ export function helpFor(code: string): string | null {
 
 const reasonsOf = (
   code: ReasonCode,
-  { find, sentence, help, canWait }: ReasonRow<object>,
+  { find, sentence, help, helpOf, canWait }: ReasonRow<object>,
   facts: Facts,
 ): readonly NodeReason[] =>
   find(facts).map(({ subject, evidence }) => ({
     code,
     subject,
     sentence: asSentence(sentence(evidence, facts.node)),
-    help: help.replace(/NODE|PARTITION/g, (word) => (word === 'NODE' ? facts.node : subject)),
+    help: (helpOf?.(evidence) ?? help).replace(/NODE|PARTITION/g, (word) =>
+      word === 'NODE' ? facts.node : subject,
+    ),
     ...(canWait && { canWait }),
     evidence: { ...evidence },
   }))

@@ -72,21 +72,37 @@ test('every command has examples, and no example is left of a command that is go
   t.deepEqual(missingFrom(Object.keys(examples), paths), [])
 })
 
-test('the examples have only flags and arguments that their command takes', (t) => {
-  for (const [path, examplesOf] of Object.entries(examples)) {
-    const words = path.split(' ')
-    const command = words.reduce(
-      (parent, name) => parent.commands.find((each) => each.name() === name) ?? parent,
-      program,
-    )
-    for (const example of examplesOf) {
-      const [, ...given] = example.replace(/ [<>] .*$/, '').split(' ')
-      const { operands, unknown } = command.parseOptions(given.slice(words.length))
+/** The flags of a line that its command does not know, and the flags and arguments that it lacks. */
+function faultsOf(line: string): string[] {
+  const [, ...words] = line.replace(/ [<>] .*$/, '').split(' ')
+  let command = program
+  while (command.commands.length > 0) {
+    const name = words.shift()
+    const below = command.commands.find((each) => each.name() === name)
+    if (below === undefined) return ['the command']
+    command = below
+  }
+  const { operands, unknown } = command.parseOptions(words)
+  const lacking = [
+    ...command.registeredArguments.slice(operands.length).filter(({ required }) => required),
+    ...command.options.filter(({ mandatory, long = '' }) => mandatory && !words.includes(long)),
+  ]
+  return [...unknown, ...lacking.map((each) => each.name())]
+}
 
-      const required = command.registeredArguments.filter((argument) => argument.required)
-      t.deepEqual([given.slice(0, words.length), unknown], [words, []], example)
-      t.true(operands.length >= required.length, example)
+test('each example has the flags and arguments that its command needs, and no others', (t) => {
+  for (const [path, examplesOf] of Object.entries(examples)) {
+    for (const example of examplesOf) {
+      t.true(example.startsWith(`clustor ${path}`), example)
+      t.deepEqual(faultsOf(example), [], example)
     }
+  }
+  t.deepEqual(faultsOf('clustor security init-ca --out ca --quick'), ['--quick', 'cluster'])
+})
+
+test('the command that the console shows for a reason is complete', (t) => {
+  for (const { help } of Object.values(reasonTable)) {
+    t.deepEqual(faultsOf(/`(clustor .*?)`/.exec(help)?.[1] ?? ''), [], help)
   }
 })
 

@@ -40,7 +40,7 @@ export class WriteTelemetry {
   readonly #recent = new Map<string, RecentWrites>()
   /** The newest slow write of each partition. */
   readonly #slow = new Map<string, SlowWrite>()
-  /** The newest refusal for overload of each partition. */
+  /** The newest refusal for overload of each partition, and of each tenant that is over its rate there. */
   readonly #overloads = new Map<string, RefusedWriteFacts & { readonly atMs: number }>()
   #answered = 0
   #unknown = 0
@@ -130,12 +130,14 @@ export class WriteTelemetry {
   }
 
   #noteOverload(partition: string, throttle: Throttle): void {
+    const key =
+      throttle.reason === 'TenantQuota' ? `${partition}/${throttle.tenant ?? ''}` : partition
     const atMs = performance.now()
     const { reason, waitingEntries, entriesPerSecond, tenant = null } = throttle
-    const last = this.#overloads.get(partition)
+    const last = this.#overloads.get(key)
     const count = last !== undefined && atMs - last.atMs < spellMs ? last.count + 1 : 1
     const refused = { partition, count, reason, tenant, waitingEntries, entriesPerSecond, atMs }
-    this.#overloads.set(partition, { ...refused, pidShare: throttle.pidShare })
+    this.#overloads.set(key, { ...refused, pidShare: throttle.pidShare })
   }
 
   #noteSlow(partition: string, batch: TimedBatch): void {
