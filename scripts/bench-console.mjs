@@ -20,6 +20,12 @@ const { values: flags } = parseArgs({
   },
 })
 const rounds = 3
+/** Runs in the page: a timer that is set in an animation frame fires when that frame has been drawn. */
+const markContent = `new MutationObserver((_, observer) => {
+  if (document.querySelector('.matrix') === null) return
+  observer.disconnect()
+  requestAnimationFrame(() => setTimeout(() => performance.mark('cluster-shown')))
+}).observe(document, { childList: true, subtree: true })`
 const main = path.join(packageRoot, 'dist/src/cli/main.js')
 const cwd = mkdtempSync(path.join(packageRoot, 'build', 'bench-console-'))
 const numbers = [1, 2, 3]
@@ -63,22 +69,26 @@ async function measureLoading() {
     args: ['--disable-gpu', '--disable-background-networking'],
   })
   const loads = []
-  for (let round = 0; round < 5; round++) {
+  for (let round = 0; round < 9; round++) {
     const page = await browser.newPage()
+    await page.addInitScript(markContent)
     await page.goto(`${origin}/console`)
+    // Looking for an element puts a large script into the page, which would be measured with it.
+    await delay(1_000)
     await page.locator('.matrix').waitFor()
-    await delay(300)
     loads.push(await page.evaluate(() => performance.getEntries().map((each) => each.toJSON())))
     await page.close()
   }
   await browser.close()
-  const paints = loads.map((entries) =>
-    Math.round(entries.find(({ name }) => name === 'first-contentful-paint').startTime),
-  )
   const files = loads[0].filter(({ name }) => name.includes('/console'))
   const sum = (field) => files.reduce((bytes, file) => bytes + file[field], 0)
   console.log(`${sum('transferSize')} bytes sent, ${sum('decodedBodySize')} uncompressed`)
-  console.log(`first contentful paint: ${median(paints)} ms, the median of ${paints.join(', ')}`)
+  for (const moment of ['first-contentful-paint', 'cluster-shown']) {
+    const timesMs = loads.map((entries) =>
+      Math.round(entries.find(({ name }) => name === moment).startTime),
+    )
+    console.log(`${moment}: ${median(timesMs)} ms, the median of ${timesMs.join(', ')}`)
+  }
 }
 
 async function measureWatching() {

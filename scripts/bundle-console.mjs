@@ -1,6 +1,7 @@
 // Bundles the console for browsers into dist/console: `npm run build` runs it after the compiler.
 
-import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
@@ -9,30 +10,30 @@ import { packageRoot } from './steps.mjs'
 const source = path.join(packageRoot, 'src', 'console')
 const output = path.join(packageRoot, 'dist', 'console')
 
-mkdirSync(output, { recursive: true })
-copyFileSync(path.join(source, 'index.html'), path.join(output, 'index.html'))
-await build({
-  entryPoints: {
-    console: path.join(source, 'main.tsx'),
-    theme: path.join(source, 'theme.tsx'),
-  },
+const options = { bundle: true, minify: true, target: 'es2022', legalComments: 'none' }
+
+rmSync(output, { recursive: true, force: true })
+// Each name has a hash of the content, so browsers keep the files and never mix those of two versions.
+const { metafile } = await build({
+  ...options,
+  entryPoints: [path.join(source, 'main.tsx')],
+  entryNames: '[name]-[hash]',
   outdir: output,
-  bundle: true,
-  minify: true,
-  format: 'iife',
-  target: 'es2022',
+  format: 'esm',
+  splitting: true,
+  metafile: true,
   jsx: 'automatic',
   jsxImportSource: 'preact',
-  legalComments: 'none',
 })
-await build({
-  entryPoints: [path.join(source, 'style.css')],
-  outfile: path.join(output, 'console.css'),
-  minify: true,
-})
+const head = await headOf(metafile.outputs)
+const page = readFileSync(path.join(source, 'index.html'), 'utf8')
+writeFileSync(
+  path.join(output, 'index.html'),
+  page.replace(/<!--.*-->/, () => head),
+)
 
 // Compressed here, so that a node spends nothing on it.
-for (const name of ['index.html', 'console.css', 'console.js', 'theme.js']) {
+for (const name of readdirSync(output)) {
   const file = path.join(output, name)
   writeFileSync(`${file}.gz`, gzipSync(readFileSync(file), { level: 9 }))
 }
@@ -43,3 +44,31 @@ const notices = ['preact', '@preact/signals', '@preact/signals-core', 'uplot'].m
     `${name}\n\n${readFileSync(path.join(packageRoot, 'node_modules', name, 'LICENSE'), 'utf8')}`,
 )
 writeFileSync(path.join(output, 'LICENSES.txt'), notices.join('\n'))
+
+/** Styles and theme are inline, so that the first paint waits for no second request. */
+async function headOf(outputs) {
+  const [main, { imports }] = Object.entries(outputs).find(([, { entryPoint }]) =>
+    entryPoint?.endsWith('main.tsx'),
+  )
+  const shared = imports.filter(({ kind }) => kind === 'import-statement')
+  const address = (file) => `console/${path.basename(file)}`
+  const [theme, style] = await Promise.all(['theme.tsx', 'style.css'].map(minified))
+  const hash = createHash('sha256').update(theme).digest('base64')
+  const policy = `default-src 'self'; script-src 'self' 'sha256-${hash}'; img-src 'self' data:; style-src 'unsafe-inline'`
+  return [
+    `<meta http-equiv="content-security-policy" content="${policy}" />`,
+    `<script type="module" src="${address(main)}"></script>`,
+    ...shared.map((each) => `<link rel="modulepreload" href="${address(each.path)}" />`),
+    `<script>${theme}</script>`,
+    `<style>${style}</style>`,
+  ].join('\n')
+}
+
+async function minified(name) {
+  const { outputFiles } = await build({
+    ...options,
+    entryPoints: [path.join(source, name)],
+    write: false,
+  })
+  return outputFiles[0].text
+}

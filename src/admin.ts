@@ -20,6 +20,7 @@ export type { ConsolePages, PageQuestion, PageRegistration, ShowPage } from './a
 export type { PageCount, PageLink, ShownPage } from './console/facts.js'
 export type {
   CellFacts,
+  GaugeFacts,
   ItemFacts,
   LinkFacts,
   PageFacts,

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { ClustorError } from '../base/errors.js'
 import type { AdminReply, AdminRequest } from './http.js'
@@ -8,15 +8,9 @@ import type { Route } from './route.js'
 import type { AdminSubject } from './subject.js'
 
 /** Everything that the console loads; nothing of it comes from another host. */
-const files = {
-  'index.html': 'text/html; charset=utf-8',
-  'console.css': 'text/css; charset=utf-8',
-  'console.js': 'text/javascript; charset=utf-8',
-  'theme.js': 'text/javascript; charset=utf-8',
-} as const
 const folder = new URL('../../console/', import.meta.url)
-const policy =
-  "default-src 'self'; img-src 'self' data:; style-src 'self' 'unsafe-inline'; frame-ancestors 'none'"
+/** The page carries the rest of its policy; browsers take this part from a header only. */
+const policy = "frame-ancestors 'none'"
 
 const periodMs = 1_000
 
@@ -74,15 +68,17 @@ function questionOf({ query, raw }: AdminRequest): PageQuestion {
 }
 
 function sendFile(name: string, { raw }: AdminRequest, reply: AdminReply): AdminReply {
-  const type = Object.hasOwn(files, name) ? files[name as keyof typeof files] : undefined
-  if (type === undefined) return reply.code(404).send({ error: { code: 'ERR_NOT_FOUND' } })
+  const isPage = name === 'index.html'
+  const isScript = name.endsWith('.js') && readdirSync(folder).includes(name)
+  if (!isPage && !isScript)
+    throw new ClustorError('ERR_NOT_FOUND', `the console has no file ${name}; load the page again`)
   const takesGzip = /\bgzip\b(?!;q=0(?![.\d]))/.test(raw.headers['accept-encoding'] ?? '')
   if (takesGzip) reply.header('content-encoding', 'gzip')
   return reply
-    .type(type)
+    .type(`text/${isPage ? 'html' : 'javascript'}; charset=utf-8`)
     .header('vary', 'accept-encoding')
     .header('content-security-policy', policy)
-    .header('cache-control', 'no-cache')
+    .header('cache-control', isPage ? 'no-cache' : 'private, max-age=31536000, immutable')
     .send(readFileSync(new URL(takesGzip ? `${name}.gz` : name, folder)))
 }
 

@@ -76,7 +76,15 @@ export interface RowFacts {
   readonly isCurrent?: boolean
 }
 
-export type CellFacts = string | LinkFacts
+export type CellFacts = string | LinkFacts | GaugeFacts
+
+/** A bar that runs towards a limit. */
+export interface GaugeFacts {
+  /** 1 at the limit, from where it is drawn as wrong. */
+  readonly share: number
+  /** The same in words, for those who do not see it. */
+  readonly text: string
+}
 
 /** A text that leads somewhere, or that says what is wrong. */
 export interface LinkFacts {

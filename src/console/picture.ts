@@ -14,6 +14,10 @@ export type MarkKind =
   | 'text bad'
   | 'label'
   | 'below'
+  | 'pane'
+  | 'pane open'
+  | 'level'
+  | 'limit'
 
 /** A mark in a track, from one place of the axis to another; a text alone has no end. */
 export interface Mark {
@@ -21,6 +25,8 @@ export interface Mark {
   readonly from: number
   readonly to: number | null
   readonly text?: string
+  /** Of a pane, a level or a limit: the share of the track's height, from 0 to 1. */
+  readonly height?: number
 }
 
 export interface Track {

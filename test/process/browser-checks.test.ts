@@ -74,7 +74,7 @@ browserTest(
     for (const [key, place] of Object.entries(places).toReversed()) {
       await page.keyboard.press('g')
       await page.keyboard.press(key)
-      await page.waitForFunction(`document.activeElement.matches('main h1')`)
+      await page.locator('main h1:focus').waitFor()
       t.is(new URL(page.url()).hash, `#/${place}`)
     }
     const theme = await root('data-theme')
@@ -102,7 +102,7 @@ browserTest(
     await page.keyboard.press('/')
     await page.keyboard.type('orders')
     await page.keyboard.press('Enter')
-    await page.waitForFunction(`location.hash === '#/partition/orders'`)
+    await page.waitForURL(/#\/partition\/orders$/)
     await page.keyboard.press('?')
     await page.getByText('hold still', { exact: true }).last().waitFor()
     await page.keyboard.press('Escape')

@@ -1,13 +1,16 @@
 import path from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 import type { Page } from 'playwright-core'
 
 import { Client } from '../../src/client.js'
+import type { StateMachine } from '../../src/index.js'
 import { createAuthority, issueCertificate } from '../../src/security.js'
 import { SmallDisk } from '../cluster/small-disk.js'
-import { LoopbackCluster } from '../cluster/loopback-cluster.js'
+import { LoopbackCluster, machines } from '../cluster/loopback-cluster.js'
 import { assertReadable, browserTest, go, headline } from '../support/browser.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
+import { poll } from '../support/told.js'
 import { DevCluster } from '../cluster/command.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
@@ -43,7 +46,7 @@ browserTest(
     await headline(page, 'default takes writes.')
 
     await cluster.kill('n3')
-    await reason(page, /does not reach n3/, 'clustor start')
+    await reason(page, /does not reach n3/, 'on n3clustor start')
     await headline(page, 'default takes writes.')
     t.is(await page.locator('.reasons .now', { hasText: 'hears nothing of n3' }).count(), 0)
     await assertReadable(t, page, 'node-killed')
@@ -84,7 +87,7 @@ browserTest(
     disk.fill()
     await writeMuch(t, cluster)
 
-    await reason(page, /default takes no writes on n2/, 'clustor log compact')
+    await reason(page, /default takes no writes on n2/, 'clustor log compact --partition default')
     await page.getByText('refuses', { exact: true }).first().waitFor()
     await headline(page, 'default takes writes.')
     await assertReadable(t, page, 'disk-full')
@@ -131,7 +134,7 @@ browserTest('the picture of a write is made of what each follower answers', asyn
 
   const timed = page.locator('tbody tr', { hasText: /\.\d.*\.\dvotes/ })
   await timed.nth(1).waitFor()
-  t.is(await page.locator('.charts canvas').count(), 4)
+  await page.locator('.charts canvas').nth(3).waitFor()
   await assertReadable(t, page, 'partition')
 })
 
@@ -153,6 +156,77 @@ browserTest(
     await cluster.start('n1', { admin: { listen } })
 
     await headline(page, 'default takes writes.')
+  },
+)
+
+browserTest(
+  'overload is told with the stage that causes it, and a tenant over its rate by its name',
+  async (t, page) => {
+    const cluster = await LoopbackCluster.create(['n1'])
+    t.teardown(() => cluster.remove())
+    const slow = (): StateMachine => ({
+      apply: (batch) =>
+        pause(
+          batch.length,
+          batch.map(() => null),
+        ),
+    })
+    await cluster.start('n1', {
+      admin,
+      machines: { slow },
+      tenants: { trial: { perSecondMax: 1 } },
+    })
+    const partition = await cluster.leader()
+    await open(page, cluster.node('n1').admin?.addresses[0])
+
+    const load = setInterval(() => {
+      for (let at = 0; at < 100; at++)
+        partition
+          .propose(Buffer.of(1), { tenant: at === 0 ? 'trial' : 'shop' })
+          .catch(() => undefined)
+    }, 20)
+    t.teardown(() => clearInterval(load))
+
+    await reason(page, /default refused \d+ writes.*the state machine/, 'clustor partitions create')
+    await reason(page, /of them for the state machine/, 'clustor partitions create')
+    await reason(page, /trial has used up its rate/, '--validate')
+    await page.locator('.worst', { hasText: 'apply' }).waitFor()
+    clearInterval(load)
+    await assertReadable(t, page, 'overload')
+    await go(page, 'partition/default')
+    await reason(page, /default refused/, 'clustor partitions create')
+    await reason(page, /trial has used up its rate/, '--validate')
+    await assertReadable(t, page, 'overload-partition')
+  },
+)
+
+browserTest(
+  'a move says which node it waits for, and a frozen partition how to thaw it',
+  async (t, page) => {
+    const cluster = await LoopbackCluster.create()
+    t.teardown(() => cluster.remove())
+    await cluster.startAll({ admin, machines })
+    const { cluster: administration } = cluster.node('n1')
+    await administration.createPartition({ partition: 'pair', machine: 'key-value', replicas: 2 })
+    await administration.freezePartition({ partition: 'default' })
+    const holders = await poll(async () => (await administration.partitions())[1]?.nodes)
+    const [from = '', to = ''] = [holders[0], cluster.names.find((name) => !holders.includes(name))]
+    await open(page, cluster.node(from).admin?.addresses[0])
+
+    await cluster.stop(to)
+    await t.throwsAsync(
+      cluster.node(from).cluster.movePartition({ partition: 'pair', from, to, timeoutMs: 4_000 }),
+    )
+
+    await headline(page, 'default takes no writes.')
+    await reason(page, /it is frozen/, 'clustor partitions thaw default')
+    await reason(page, /pair is not where it is wanted/, 'clustor members --partition pair')
+    await page.locator('.running .waits', { hasText: to }).first().waitFor()
+    await assertReadable(t, page, 'placement')
+    await go(page, 'operations')
+    await assertReadable(t, page, 'placement-operations')
+    await cluster.start(to, { machines })
+    await page.getByRole('cell', { name: /pair/ }).first().waitFor()
   },
 )
 

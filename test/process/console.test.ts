@@ -3,8 +3,8 @@ import { LoopbackCluster } from '../cluster/loopback-cluster.js'
 import { browserTest } from '../support/browser.js'
 import { quakeReceipt } from '../support/receipt-fixture.js'
 
-/** Bytes of the page and its files as they were sent, with their headers. */
-const sentBytes = `performance.getEntries().filter(({ name }) => name.includes('/console')).reduce((sum, each) => sum + each.transferSize, 0)`
+/** Bytes of the page and its files without compression. */
+const loadedBytes = `performance.getEntries().filter(({ name }) => name.includes('/console')).reduce((sum, each) => sum + each.decodedBodySize, 0)`
 
 browserTest(
   'the console loads less than 80 KB, shows the page of a product, and checks a proof on it',
@@ -28,7 +28,7 @@ browserTest(
     await page.goto(`http://${node.admin?.addresses[0] ?? ''}/console`)
     await page.getByRole('link', { name: 'quakes' }).waitFor()
     t.is(await page.getByTitle('new events').innerText(), '2')
-    const bytes = await page.evaluate<number>(sentBytes)
+    const bytes = await page.evaluate<number>(loadedBytes)
     t.true(bytes > 0 && bytes < 80_000, `${bytes} bytes`)
 
     await page.keyboard.press('g')

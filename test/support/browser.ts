@@ -28,6 +28,9 @@ export function browserTest(
       const errors: string[] = []
       const origins = new Set<string>()
       page.on('pageerror', ({ message }) => errors.push(message))
+      page.on('console', (message) => {
+        if (message.text().includes('Content Security Policy')) errors.push(message.text())
+      })
       page.on('request', (request) => origins.add(new URL(request.url()).origin))
 
       await run(t, page)
@@ -49,17 +52,21 @@ export async function go(page: Page, place: string): Promise<void> {
 }
 
 /** Nothing to scroll sideways from 360 to 2,560 pixels, and everything can be read in light and dark.
- *  @param name of the picture that is kept where the variable CONSOLE_PICTURES names a folder. */
+ *  @param name of the pictures that are kept where the variable CONSOLE_PICTURES names a folder. */
 export async function assertReadable(t: ExecutionContext, page: Page, name: string): Promise<void> {
   const folder = process.env['CONSOLE_PICTURES']
-  if (folder !== undefined)
-    await page.screenshot({ path: path.join(folder, `${name}.png`), fullPage: true })
+  const keep = async (variant: string): Promise<void> => {
+    if (folder !== undefined)
+      await page.screenshot({ path: path.join(folder, `${name}-${variant}.png`), fullPage: true })
+  }
   for (const theme of ['dark', 'light']) {
     await page.evaluate(`document.documentElement.dataset.theme = '${theme}'`)
+    await keep(theme)
     t.deepEqual(await page.evaluate<string[]>(findUnreadable), [], `${name}, ${theme}`)
   }
   for (const width of [360, 760, 1_100, 2_560, viewport.width]) {
     await page.setViewportSize({ ...viewport, width })
+    if (width === 360) await keep('narrow')
     t.is(await page.evaluate<number>(isWide), 0, `${name} is too wide at ${width} pixels`)
   }
 }

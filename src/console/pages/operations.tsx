@@ -58,7 +58,7 @@ function nodes(facts: ClusterFacts): SectionFacts {
       node.silentSinceMs === null ? (node.state ?? 'active') : { text: 'no answer', isWrong: true },
       node.version ?? '–',
       node.silentSinceMs === null && node.leads !== undefined ? count(node.leads) : '–',
-      count(node.partitions.length + node.partitionsLeftOut),
+      node.version === null ? '–' : count(node.partitions.length + node.partitionsLeftOut),
     ],
   }))
   return { title: 'Nodes', table: { head: ['node', 'state', 'version', '#leads', '#holds'], rows } }

@@ -1,10 +1,11 @@
 import type { JSX } from 'preact'
 import { isIll } from '../cluster.js'
 import type { MemberView, PartitionView } from '../cluster.js'
-import type { PartitionFacts } from '../facts.js'
+import type { ClusterFacts, PartitionFacts } from '../facts.js'
 import { memory, partitions } from '../live.js'
 import type { SectionFacts } from '../page-facts.js'
 import { Head } from '../parts/head.js'
+import { Reasons } from '../parts/reasons.js'
 import { Say } from '../parts/say.js'
 import { Section } from '../parts/section.js'
 import { StageCharts } from '../parts/stages.js'
@@ -16,12 +17,13 @@ import { bytes, clock, count, figure, milliseconds } from '../words.js'
 const happeningsMax = 12
 
 /** One partition: its write, its log on each member, and what its leader knows of them. */
-export function Partition({ name }: { name: string }): JSX.Element {
+export function Partition({ name, facts }: { name: string; facts: ClusterFacts }): JSX.Element {
   const views = partitions.value
   const view = name === '' ? views[0] : views.find((each) => each.name === name)
   if (view === undefined)
     return <Say title={name === '' ? 'No partition is open yet.' : `No node lists ${name}.`} />
   const members = view.members.filter((member) => member !== null)
+  const reasons = facts.reasons.filter(({ subject }) => subject === view.name)
   return (
     <section>
       <Say {...sentences(view)} />
@@ -53,6 +55,7 @@ export function Partition({ name }: { name: string }): JSX.Element {
           <StageCharts view={view} />
         </div>
         <div>
+          {reasons.length > 0 && <Reasons key={view.name} facts={{ ...facts, reasons }} />}
           {view.leader !== null && <Section section={logFacts(view.leader)} />}
           <Section section={happened(view.name)} />
         </div>

@@ -5,6 +5,8 @@ import { askPage } from '../ask.js'
 import type { Answer } from '../ask.js'
 import { isHeld } from '../live.js'
 import type { PageFacts, SectionFacts } from '../page-facts.js'
+import { Proof } from '../parts/proof.js'
+import { Query } from '../parts/query.js'
 import { Say } from '../parts/say.js'
 import { Section } from '../parts/section.js'
 
@@ -18,7 +20,12 @@ export function Product({ name, about }: { name: string; about: string }): JSX.E
   const { state, wrong = '', note = '', isEven = false } = answer.value
   const { wide = [], broad = [], narrow = [] } = answer.value
   const sections = (those: readonly SectionFacts[]): JSX.Element[] =>
-    those.map((section, at) => <Section key={at} section={section} page={name} />)
+    those.map((section, at) => (
+      <Section key={at} section={section} page={name}>
+        {section.receipt && <Proof key={section.receipt.text} receipt={section.receipt} />}
+        {section.query && <Query key={section.query.about} query={section.query} page={name} />}
+      </Section>
+    ))
   return (
     <section>
       <Say title={state} wrong={wrong} note={note} />

@@ -1,7 +1,11 @@
 import { useEffect, useRef } from 'preact/hooks'
 import type { JSX } from 'preact'
-import uPlot from 'uplot'
+import type uPlot from 'uplot'
 import type { Latency } from '../facts.js'
+import { onDemand } from '../on-demand.js'
+
+/** As large as the rest of the scripts together, so the page does not wait for it. */
+const library = onDemand(() => import('uplot'))
 
 interface ChartProperties {
   readonly timesMs: number[]
@@ -14,11 +18,13 @@ interface ChartProperties {
 export function Chart({ timesMs, values, topMs }: ChartProperties): JSX.Element {
   const box = useRef<HTMLDivElement>(null)
   const plot = useRef<uPlot | null>(null)
+  const loaded = values.some((value) => value !== undefined) ? library() : 'not needed'
   useEffect(() => {
-    if (box.current === null) return undefined
-    plot.current = new uPlot(optionsFor(box.current), [[], [], []], box.current)
+    plot.current = null
+    if (box.current === null || typeof loaded === 'string') return undefined
+    plot.current = new loaded.default(optionsFor(box.current), [[], [], []], box.current)
     return follow(box.current, plot.current)
-  }, [])
+  }, [loaded])
   useEffect(() => {
     const shares = (of: keyof Latency): (number | null)[] =>
       values.map((value) => (value === undefined ? null : Math.min(1, value[of] / topMs)))

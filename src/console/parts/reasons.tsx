@@ -26,7 +26,7 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
             {reason.command === null ? (
               <p class="help">{withCode(reason.help)}</p>
             ) : (
-              <Command command={reason.command} />
+              <Command command={reason.command} on={machineOf(reason, facts)} />
             )}
           </li>
         ))}
@@ -44,6 +44,12 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
     </section>
   )
 }
+
+/** Most commands work from anywhere; these act on the machine where they are typed. */
+const machineOf = ({ command, subject }: ReasonFacts, { nodes }: ClusterFacts): string =>
+  /^clustor (start|bench) /.test(command ?? '') && nodes.some(({ node }) => node === subject)
+    ? subject
+    : ''
 
 /** What stands between backticks is code. */
 const withCode = (text: string): (JSX.Element | string)[] =>
@@ -71,7 +77,7 @@ function useSolved({ reasons, nodes, atMs }: ClusterFacts): ReasonFacts[] {
 }
 
 /** The console changes nothing: it shows the command, and copies it. */
-export function Command({ command }: { command: string }): JSX.Element {
+export function Command({ command, on = '' }: { command: string; on?: string }): JSX.Element {
   const [isCopied, setCopied] = useState(false)
   const copy = (): void => {
     navigator.clipboard.writeText(command).then(
@@ -87,6 +93,7 @@ export function Command({ command }: { command: string }): JSX.Element {
   }
   return (
     <p class="do">
+      {on !== '' && <small>on {on}</small>}
       <code>
         {command.split(' ').map((word, at) => (
           <>

@@ -1,23 +1,23 @@
 import { useSignal } from '@preact/signals'
-import type { JSX } from 'preact'
+import type { ComponentChildren, JSX } from 'preact'
 import type { ItemFacts, SectionFacts } from '../page-facts.js'
-import { Proof } from './proof.js'
-import { Query } from './query.js'
 import { Command } from './reasons.js'
 import { Cell, Table } from './table.js'
 import { Tracks } from './tracks.js'
 
 /** A part of a page, drawn from plain data.
- *  @param page whose links lead to itself, about something else. */
+ *  @param page whose links lead to itself, about something else.
+ *  @param children the proof and the query box, whose code only the pages of products load. */
 export function Section({
   section,
   page = '',
+  children,
 }: {
   section: SectionFacts
   page?: string
+  children?: ComponentChildren
 }): JSX.Element {
-  const { title, aside, note, picture, items, text, receipt, query, table, facts, command } =
-    section
+  const { title, aside, note, picture, items, text, table, facts, command } = section
   const wanted = useSignal('')
   return (
     <section>
@@ -44,7 +44,10 @@ export function Section({
       {note !== undefined && <p class="waits">{note}</p>}
       {picture && (
         <div class="scroll">
-          <Tracks picture={picture} kind="wide" />
+          <Tracks
+            picture={picture}
+            kind={picture.tracks.some(({ name }) => name !== '') ? 'wide' : 'bare'}
+          />
         </div>
       )}
       {items && (
@@ -55,8 +58,7 @@ export function Section({
         </ol>
       )}
       {text !== undefined && <pre class="event">{text}</pre>}
-      {receipt && <Proof key={receipt.text} receipt={receipt} />}
-      {query && <Query key={query.about} query={query} page={page} />}
+      {children}
       {table && <Table table={table} page={page} wanted={wanted.value} />}
       {facts && (
         <dl class="facts">

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { CellFacts, TableFacts } from '../page-facts.js'
+import type { CellFacts, GaugeFacts, TableFacts } from '../page-facts.js'
 
 interface TableProperties {
   readonly table: TableFacts
@@ -49,9 +49,19 @@ export function Table({ table, page, wanted = '' }: TableProperties): JSX.Elemen
 
 export function Cell({ cell, page }: { cell: CellFacts; page: string }): JSX.Element {
   if (typeof cell === 'string') return <>{cell}</>
+  if ('share' in cell) return <Gauge {...cell} />
   const { text, about, isWrong } = cell
   if (about !== undefined) return <a href={`#/${page}/${encodeURIComponent(about)}`}>{text}</a>
   return <span class={isWrong ? 'bad' : ''}>{isWrong ? `✕ ${text}` : text}</span>
 }
+
+const Gauge = ({ share, text }: GaugeFacts): JSX.Element => (
+  <i
+    class={share < 1 ? 'gauge' : 'gauge over'}
+    role="img"
+    title={text}
+    style={{ '--at': `clamp(0%, ${share * 100}%, 100%)` }}
+  />
+)
 
 const textOf = (cell: CellFacts): string => (typeof cell === 'string' ? cell : cell.text)

@@ -10,7 +10,12 @@ export function Tracks({ picture, kind = '' }: { picture: Picture; kind?: string
   const x = (at: number): string => `${(((at - from) / (to - from)) * 100).toFixed(2)}%`
   const y = (track: number): string => `${(((track + 0.5) / tracks.length) * 100).toFixed(2)}%`
   return (
-    <figure class={`tracks ${kind}`} role="img" aria-label={inWords(picture)}>
+    <figure
+      class={`tracks ${kind}`}
+      style={{ '--ticks': ticks.length }}
+      role="img"
+      aria-label={inWords(picture)}
+    >
       <ol class="who">
         {tracks.map(({ name, note }, at) => (
           <li key={at} title={name}>
@@ -64,7 +69,7 @@ function drawMessage(message: Message, key: number, { x, y }: { x: Place; y: Pla
 }
 
 function drawMark(
-  { kind, from, to, text }: Mark,
+  { kind, from, to, text, height }: Mark,
   { track, at, x }: { track: number; at: number; x: Place },
 ): JSX.Element {
   const width = to === null ? {} : { width: `calc(${x(to)} - ${x(from)})` }
@@ -73,7 +78,7 @@ function drawMark(
     <i
       key={`${String(track)}-${String(at)}`}
       class={kind}
-      style={{ '--r': track, left: x(from), ...width }}
+      style={{ '--r': track, '--height': height, left: x(from), ...width }}
       title={isBox ? text : undefined}
       data-v={text === undefined ? undefined : 'mark'}
     >
