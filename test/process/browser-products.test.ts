@@ -113,11 +113,52 @@ browserTest('ceptra: an alert with its evidence', async (t, page) => {
   await assertReadable(t, page, 'ceptra')
 })
 
+browserTest(
+  'ceptra: live values beside their limits, and the panes around the watermark',
+  async (t, page) => {
+    const address = await serve(t, 'ceptra', 'dev', '--nodes', '1', '--port', '19720')
+    const { origin } = new URL(address)
+    await run('ceptra', 'define', 'examples/security_workflow.yaml', `--server=${origin}`)
+    await page.goto(address)
+
+    let count = 0
+    const logins = setInterval(() => {
+      const data = { user: `user${++count}`, address: '203.0.113.7', outcome: 'DENIED' }
+      const body = JSON.stringify({
+        specversion: '1.0',
+        id: `a-${count}`,
+        source: '/auth',
+        type: 'auth.login',
+        data,
+      })
+      fetch(`${origin}/append`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body,
+      }).catch(() => undefined)
+    }, 100)
+    t.teardown(() => clearInterval(logins))
+
+    await page
+      .getByRole('row', { name: /203\.0\.113\.7 denied is \d+, its limit 20/ })
+      .locator('.over')
+      .waitFor()
+    await page.locator('.who').getByText('limit 20').waitFor()
+    for (const mark of ['.level', '.pane.open', '.pane:not(.open)'])
+      await page.locator(mark).last().waitFor()
+    await assertReadable(t, page, 'ceptra-live')
+  },
+)
+
 browserTest('caxton: a conversation over time', async (t, page) => {
   const address = await serve(t, 'caxton', 'dev', '--api-port', '19740')
-  await run('caxton', 'send', 'intake', '--demo')
-
   await page.goto(address)
+  await page.getByRole('row', { name: /^intake .* 0\.0 0\.0$/ }).waitFor()
+
+  await Promise.all([
+    run('caxton', 'send', 'intake', '--demo'),
+    page.getByRole('row', { name: /^intake \d+ of at most .* (?!0\.0)[\d.]+$/ }).waitFor(),
+  ])
 
   await headline(page, /^5 agents run/)
   await page.locator('.who').getByText('notify').waitFor()

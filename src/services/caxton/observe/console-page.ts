@@ -1,6 +1,6 @@
 import type { Mark, Message as Way, PageFacts, Picture, SectionFacts } from 'clustor/admin'
-import { ownQueues } from '../control/queues.js'
 import type { Host } from '../host/host.js'
+import { ConsoleQueues } from './console-queues.js'
 import { stepOf } from './timeline.js'
 import type { Step } from './timeline.js'
 import { timeOf } from './trace-store.js'
@@ -19,9 +19,14 @@ const titleCharactersMax = 60
 /** So many tell the conversations of half an hour from each other. */
 const idCharacters = 8
 
+export function addConsolePage(host: Host): void {
+  const queues = new ConsoleQueues()
+  host.node.pages.add({ name: 'caxton', key: 'x' }, (about) => consolePage(host, queues, about))
+}
+
 /** What the console of a node says about agents: one conversation over time, and who has how much to do.
  *  @param about the id of a conversation; the newest one when it is empty. */
-export async function consolePage(host: Host, about: string): Promise<PageFacts> {
+async function consolePage(host: Host, queues: ConsoleQueues, about: string): Promise<PageFacts> {
   const recent = new Map<string, Traced[]>()
   for await (const event of host.trace.read({ since: Date.now() - recentMs, lastBytes })) {
     const { conversation_id: id } = event.message
@@ -35,11 +40,15 @@ export async function consolePage(host: Host, about: string): Promise<PageFacts>
   const agents = host.machine.agents()
   const nodes = new Set(agents.flatMap(({ node }) => node ?? []))
   return {
-    state: `${agents.length} agents run on ${nodes.size} ${nodes.size === 1 ? 'node' : 'nodes'}.`,
+    state: `${agents.length} ${agents.length === 1 ? 'agent runs' : 'agents run'} on ${nodes.size} ${nodes.size === 1 ? 'node' : 'nodes'}.`,
     note:
       id === undefined ? 'Nobody has talked for half an hour.' : 'Each message takes effect once.',
     ...(id === undefined ? {} : { wide: [pictured(id, steps)], broad: [messages(id, steps)] }),
-    narrow: [conversations(newest, id), queues(host), homes(host)],
+    narrow: [
+      queues.show([...host.machine.residents.values()], Date.now()),
+      homes(host),
+      conversations(newest, id),
+    ],
   }
 }
 
@@ -69,6 +78,11 @@ function draw(steps: readonly Step[]): Picture {
           ]
         : [],
     )
+  const waitOf = (name: string): Mark => ({
+    kind: 'pencil',
+    from: steps.findIndex(({ to }) => to === name),
+    to: steps.findLastIndex(({ to }) => to === name),
+  })
   const ways = steps.flatMap(({ from, to }, at): Way[] => {
     const sent = steps.findLastIndex((each, before) => before < at && each.to === from)
     if (sent === -1) return []
@@ -87,7 +101,11 @@ function draw(steps: readonly Step[]): Picture {
       at,
       label: time.slice(at === 0 && steps.length < drawnMax / 2 ? 11 : 17, 22),
     })),
-    tracks: names.map((name) => ({ name, note: homes(name), marks: marksOf(name) })),
+    tracks: names.map((name) => ({
+      name,
+      note: homes(name),
+      marks: [waitOf(name), ...marksOf(name)],
+    })),
     messages: ways,
     line: { at: steps.length - 0.15, says: `${hold} of ${steps.length} took effect, each once` },
   }
@@ -104,7 +122,7 @@ function messages(id: string, steps: readonly Step[]): SectionFacts {
           step.time.slice(11, 23),
           step.from,
           step.to,
-          shortOf(step).slice(0, cellCharactersMax),
+          cut(shortOf(step), cellCharactersMax),
           step.latency_ms?.toFixed(1) ?? '–',
           { text: step.outcome, isWrong: hasFailed(step.outcome) },
         ],
@@ -125,20 +143,13 @@ function conversations(
   return { title: 'Conversations', table: { head: ['the newest', '#messages'], rows } }
 }
 
-function queues(host: Host): SectionFacts {
-  const rows = ownQueues(host).map(({ queue, depth, oldest_ms: oldestMs }) => ({
-    cells: [queue, String(depth), oldestMs === null ? '–' : `${(oldestMs / 1_000).toFixed(1)} s`],
-  }))
-  return { title: `Queues of ${host.id}`, table: { head: ['queue', '#waiting', '#oldest'], rows } }
-}
-
 function homes(host: Host): SectionFacts {
   const agents = host.machine.agents()
   const facts = host
     .nodes()
     .map(
       ({ id }) =>
-        [id, agents.flatMap(({ name, node }) => (node === id ? name : [])).join(' ')] as const,
+        [id, agents.flatMap(({ name, node }) => (node === id ? name : [])).join(', ')] as const,
     )
   return { title: 'Agents by node', facts }
 }
@@ -147,7 +158,10 @@ function homes(host: Host): SectionFacts {
 const shortOf = (step: Pick<Step, 'content' | 'performative'> | undefined): string =>
   step === undefined || /^[[{]/.test(step.content)
     ? (step?.performative ?? '')
-    : (step.content.split('\n')[0] ?? '').slice(0, titleCharactersMax)
+    : cut(step.content.split('\n')[0] ?? '', titleCharactersMax)
+
+const cut = (text: string, charactersMax: number): string =>
+  text.length > charactersMax ? `${text.slice(0, charactersMax)}…` : text
 
 const idOf = (id: string): string => id.slice(0, idCharacters)
 

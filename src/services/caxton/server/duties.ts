@@ -4,7 +4,7 @@ import { addReports } from '../control/reports.js'
 import { applyRestore, saveCatalog } from '../control/restore.js'
 import { RollingDriver } from '../control/rolling-driver.js'
 import type { Host } from '../host/host.js'
-import { consolePage } from '../observe/console-page.js'
+import { addConsolePage } from '../observe/console-page.js'
 import type { AppliedEvent } from '../state/events.js'
 
 /** Begins what an open node does for its operators, beside running agents. @returns ends it. */
@@ -15,7 +15,7 @@ export function beginDuties(host: Host): () => void {
     console.error(text)
   }
   addReports(host)
-  host.node.pages.add({ name: 'caxton', key: 'x' }, (about) => consolePage(host, about))
+  addConsolePage(host)
   host.listen((events) => {
     if (events.some(changesCatalog))
       saveCatalog(host).catch(warn('The list of backups was not saved'))

@@ -73,6 +73,13 @@ export class Lanes {
     return this.#lanes.size
   }
 
+  /** The labels of the first lanes. */
+  labelValues(countMax: number): LabelValues[] {
+    const found: LabelValues[] = []
+    for (const { values } of this.#lanes.values()) if (found.push(values) === countMax) break
+    return found
+  }
+
   keyOf(values: LabelValues): string {
     return laneKey(values, this.#lanePositions)
   }

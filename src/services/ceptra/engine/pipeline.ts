@@ -8,6 +8,7 @@ import type { Event } from './event.js'
 import type { Lanes, LabelValues } from './lanes.js'
 import type { QueryValues } from './query-values.js'
 import { shareLanes } from './query-values.js'
+import { RecentPanes } from './recent-panes.js'
 import type { Match } from './rule-state.js'
 import { RuleState } from './rule-state.js'
 import { Judgement, variablesOf } from './scope.js'
@@ -46,6 +47,8 @@ export class Pipeline {
   readonly bundle: Bundle
   readonly clock = new Clock()
   readonly counts: PipelineCounts = { late: 0, errors: 0 }
+  readonly recentPanes = new RecentPanes()
+  readonly queries: readonly QueryValues[]
   /** Each once, however many queries share it. */
   readonly #lanes: readonly Lanes[]
   readonly #sources: readonly SourcePlan[]
@@ -66,6 +69,7 @@ export class Pipeline {
       bundle.labels,
       bundle.laneDomains,
     )
+    this.queries = queries
     this.#lanes = [...new Set(queries.map(({ lanes }) => lanes))]
     this.#sources = planSources(bundle, queries)
     const judgement = new Judgement(bundle.labels, bundle.version, queries)
@@ -97,6 +101,7 @@ export class Pipeline {
   apply(event: Event, leaderMs: number): boolean {
     const taken = this.#sourcesOf(event, leaderMs)
     if (taken.length === 0) return false
+    this.recentPanes.add(event.time)
     this.clock.observe(event.time, leaderMs)
     this.#runTimers()
     const values = this.#labelsOf(taken)

@@ -9,6 +9,7 @@ import { paneOf } from '../engine/panes.js'
 import { Pipeline } from '../engine/pipeline.js'
 import { compileBundle } from '../language/bundle.js'
 import type { Rule } from '../language/rules.js'
+import { standingsOf } from './limits.js'
 import type { Part } from './parts.js'
 import { partsOf } from './parts.js'
 
@@ -52,6 +53,15 @@ export interface Explanation {
   readonly readings: Readonly<Record<string, number | null>>
   readonly contributions: readonly Contribution[]
   readonly contributionCount: number
+  readonly courses: readonly Course[]
+}
+
+/** How the contributions built up a value that the rule compares with a limit. */
+export interface Course {
+  readonly query: string
+  readonly limit: number
+  /** The value of the contributions up to the pane of each time, in milliseconds since 1970. */
+  readonly steps: readonly (readonly [at: number, value: number])[]
 }
 
 interface Found {
@@ -60,6 +70,7 @@ interface Found {
 }
 
 const contributionsMax = 1_000
+const stepsMax = 60
 
 /** Reads a stretch of the log again, with the rules of then, and notes what each value is made of. */
 export class Evidence {
@@ -67,6 +78,7 @@ export class Evidence {
   readonly #intake = new Intake()
   readonly #pipeline: Pipeline
   readonly #rule: Rule
+  /** For each query, the contributions alone. */
   readonly #lanes: readonly Lanes[]
   /** A window may hold millions of events: all are counted, and the newest kept. */
   #found: Found[] = []
@@ -110,8 +122,10 @@ export class Evidence {
     const values = this.#pipeline.labelsOf(target)
     const keys = this.#lanes.map((lanes) => lanes.keyOf(values))
     this.#pipeline.trace = {
-      sample: (query, event, sampled) => {
-        if (this.#isWanted(query, event, sampled, keys)) this.#note(query, event)
+      sample: (query, event, sampled, value) => {
+        if (!this.#isWanted(query, event, sampled, keys)) return
+        this.#note(query, event)
+        this.#lanes[query]?.add(sampled, event.time, value, this.#at)
       },
     }
   }
@@ -166,7 +180,27 @@ export class Evidence {
       readings: judged.readings,
       contributions: this.#newestFound().map((item) => this.#contribution(item)),
       contributionCount: this.#foundCount,
+      courses: this.#courses(this.#pipeline.labelsOf(event), judged.labels),
     }
+  }
+
+  #courses(values: LabelValues, labels: Explanation['labels']): Course[] {
+    const standingsAt = (at: number): ReturnType<typeof standingsOf> => {
+      const read = this.#pipeline.bundle.queries.map(({ query }, position) =>
+        this.#lanes[position]?.read(query, values, at),
+      )
+      return standingsOf(this.#rule, { labels, read: (position) => read[position] })
+    }
+    const looks = this.#newestFound()
+      .filter((_, order, { length }) => (length - 1 - order) % Math.ceil(length / stepsMax) === 0)
+      .map(({ event }) => ({ at: event.time, standings: standingsAt(event.time) }))
+    return standingsAt(this.#at).flatMap((last, position) => {
+      const steps = looks.flatMap(({ at, standings }) => {
+        const value = standings[position]?.value
+        return value === undefined ? [] : [[at, value] as const]
+      })
+      return last === null ? [] : { query: last.query, limit: last.limit, steps }
+    })
   }
 
   #contribution({ event, queries }: Found): Contribution {

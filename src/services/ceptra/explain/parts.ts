@@ -23,7 +23,7 @@ export function partsOf(rule: Rule, variables: object): Part[] {
 }
 
 /** Splits at each `&&` that stands outside of parentheses and quotes; a condition with `||` beside them stays whole. */
-function conjuncts(source: string): string[] {
+export function conjuncts(source: string): string[] {
   const parts: string[] = []
   let depth = 0
   let start = 0

@@ -1,14 +1,17 @@
-import type { ItemFacts, Mark, PageFacts, Picture, SectionFacts } from 'clustor/admin'
+import type { ItemFacts, Mark, PageFacts, Picture, SectionFacts, Track } from 'clustor/admin'
 import type { Derived } from '../engine/outbox.js'
 import { isRetryable } from '../errors.js'
+import type { Course } from '../explain/evidence.js'
 import type { DerivedExplanation } from '../partition/explainer.js'
 import { explainDerived } from '../partition/explainer.js'
 import type { Partitions } from '../partition/partitions.js'
 import type { BundleStatus } from '../partition/queries.js'
 import { latestEvents, totalsOf } from '../partition/totals.js'
+import { figure, ruleLimits, watermarkOf } from './console-outlook.js'
 
 const alertsMax = 30
-const evidenceMax = 20
+const listedMax = 8
+const evidenceMax = 6
 /** Numbers of more events would stand on each other. */
 const numberedMax = 12
 const payloadCharactersMax = 52
@@ -31,7 +34,9 @@ export class ConsolePage {
 
   /** @param about the id of an alert; the newest one when it is empty. */
   async show(about: string): Promise<PageFacts> {
-    const alerts = (await latestEvents(await this.#partitions.forReading(), alertsMax)).toReversed()
+    const partitions = await this.#partitions.forReading()
+    const outlook = (await Promise.all(partitions.map((each) => each.ask('outlook', null)))).flat()
+    const alerts = (await latestEvents(partitions, alertsMax)).toReversed()
     const chosen =
       alerts.find(({ event }) => event.id === about) ??
       alerts.find(({ event }) => event.status === 'firing')
@@ -40,8 +45,14 @@ export class ConsolePage {
     return {
       state: firing === 0 ? 'No alert is firing.' : `${firing} ${plural(firing, 'alert')} firing.`,
       note: judgedUntil(this.#bundles),
-      ...(explained ? { wide: [pictured(explained)], broad: evidence(explained) } : {}),
-      narrow: [alertList(alerts, chosen), bundleList(this.#bundles)],
+      broad: [
+        ...(explained ? [pictured(explained), ...evidence(explained)] : []),
+        ruleLimits(outlook),
+      ],
+      narrow: [
+        alertList(alerts, chosen),
+        ...this.#bundles.map((each) => watermarkOf(each, outlook)),
+      ],
     }
   }
 
@@ -71,20 +82,24 @@ function judgedUntil(bundles: readonly BundleStatus[]): string {
 }
 
 /** The events that count, and the moment at which they were too many. */
-function pictured({ derived, contributions }: DerivedExplanation): SectionFacts {
+function pictured(explanation: DerivedExplanation): SectionFacts {
+  const { derived } = explanation
   const { event, labels } = derived
   const what = Object.values(labels).join(', ')
   return {
     title: `Why ${event.rule} fired${what === '' ? '' : ` for ${what}`}`,
     aside: `event time, ${moment(derived.at).slice(0, 10)}`,
-    picture: draw(
-      contributions.map(({ time }) => Date.parse(time)),
-      derived,
-    ),
+    picture: draw(explanation),
   }
 }
 
-function draw(times: readonly number[], { at, event }: Derived): Picture {
+function draw({
+  derived: { at, event },
+  contributions,
+  contributionCount,
+  courses,
+}: DerivedExplanation): Picture {
+  const times = contributions.map(({ time }) => Date.parse(time))
   const first = Math.min(at, ...times)
   const room = Math.max(1_000, (at - first) / 6)
   const [from, to] = [first - room / 2, at + room]
@@ -95,14 +110,11 @@ function draw(times: readonly number[], { at, event }: Derived): Picture {
     to: null,
     text: String(at + 1),
   }))
-  const says = `judged for good: ${times.length} ${times.length === 1 ? 'event' : 'events'}`
+  const says = `judged for good: ${figure(contributionCount)} ${contributionCount === 1 ? 'event' : 'events'}`
   return {
     from,
     to,
-    ticks: [0, 1, 2, 3, 4].map((step) => {
-      const time = first + ((at - first) * step) / 4
-      return { at: time, label: moment(time).slice(11) }
-    }),
+    ticks: [from, (from + to) / 2, to].map((time) => ({ at: time, label: moment(time).slice(11) })),
     tracks: [
       {
         name: 'events',
@@ -113,6 +125,7 @@ function draw(times: readonly number[], { at, event }: Derived): Picture {
           ...(times.length > numberedMax ? [] : numbers),
         ],
       },
+      ...courses.map((course) => trackOf(course, { from, to })),
       {
         name: 'alert',
         note: event.status,
@@ -124,6 +137,26 @@ function draw(times: readonly number[], { at, event }: Derived): Picture {
     ],
     messages: [],
     line: { at, says },
+  }
+}
+
+function trackOf(
+  { query, limit, steps }: Course,
+  { from, to }: Pick<Picture, 'from' | 'to'>,
+): Track {
+  const values = [0, limit, ...steps.map(([, value]) => value)]
+  const [bottom, top] = [Math.min(...values), Math.max(...values)]
+  const heightOf = (value: number): number => (value - bottom) / (top - bottom || 1)
+  const levels = steps.map(([at, value], order): Mark => ({
+    kind: 'level',
+    from: at,
+    to: steps[order + 1]?.[0] ?? to,
+    height: heightOf(value),
+  }))
+  return {
+    name: query,
+    note: `limit ${figure(limit)}`,
+    marks: [...levels, { kind: 'limit', from, to, height: heightOf(limit) }],
   }
 }
 
@@ -172,16 +205,11 @@ function alertList(alerts: readonly Derived[], chosen: Derived | undefined): Sec
     const says = { text: nameOf(alert), about: alert.event.id }
     return [{ says, note, isOver: end !== undefined, isCurrent: alert === chosen }]
   })
-  return { title: 'Alerts', items, ...(items.length === 0 && { note: 'None lately.' }) }
-}
-
-function bundleList(bundles: readonly BundleStatus[]): SectionFacts {
-  const rows = bundles.map(({ name, version, rules, lanes, late }) => ({
-    cells: [name, ...[version, rules, lanes, late].map((value) => value.toLocaleString('en-US'))],
-  }))
   return {
-    title: 'Rules',
-    table: { head: ['bundle', '#version', '#rules', '#lanes', '#late'], rows },
+    title: 'Alerts',
+    aside: 'the newest',
+    items: items.slice(0, listedMax),
+    ...(items.length === 0 && { note: 'None lately.' }),
   }
 }
 

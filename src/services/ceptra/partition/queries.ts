@@ -1,6 +1,7 @@
 import type { Mark } from '../engine/marks.js'
 import type { Partition } from '../engine/partition.js'
 import type { Pipeline } from '../engine/pipeline.js'
+import { nearestLane } from '../explain/limits.js'
 import { bundleId, compileBundle } from '../language/bundle.js'
 
 /** A bundle as its partition has it. */
@@ -41,6 +42,14 @@ export const queries = {
       next,
     })),
   }),
+
+  /** For the console: how near each rule is to firing, and the events around the watermark. */
+  outlook: (partition: Partition, _: null) =>
+    [...partition.active.values()].map(({ bundle, pipeline }) => ({
+      bundle: bundle.name,
+      rules: bundle.rules.map((rule) => nearestLane(pipeline, rule)),
+      panes: pipeline.recentPanes.list(),
+    })),
 
   /** Derived events after a sequence number; with null the newest. */
   events: (partition: Partition, { after, limit }: { after: number | null; limit: number }) =>

@@ -1,0 +1,21 @@
+import { paneOf } from './panes.js'
+
+export const recentPaneMs = 250
+export const recentPaneCount = 48
+
+/** How many events fell into each of the newest panes. Only the console reads it: it is no part of the replicated state. */
+export class RecentPanes {
+  readonly #slots = Array.from({ length: recentPaneCount }, () => ({ pane: -Infinity, count: 0 }))
+
+  add(timeMs: number): void {
+    const pane = paneOf(timeMs, recentPaneMs)
+    const slot = this.#slots.at(pane % recentPaneCount)
+    if (slot === undefined || pane < slot.pane) return
+    slot.count = pane === slot.pane ? slot.count + 1 : 1
+    slot.pane = pane
+  }
+
+  list(): { readonly pane: number; readonly count: number }[] {
+    return this.#slots.filter(({ count }) => count > 0)
+  }
+}
