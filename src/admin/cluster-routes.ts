@@ -27,14 +27,14 @@ export function clusterRoutes({ administration }: AdminSubject): readonly Route[
       (request) =>
         administration.addNode({ address: text(request, 'address'), ...optionsOf(request) }),
     ),
-    route('delete', '/v1/nodes/:node', 'removeNode', 'Lets a node leave.', async (request) =>
+    route('delete', '/v1/nodes/:node', 'removeNode', 'Removes a node.', async (request) =>
       done(administration.removeNode({ node: named(request, 'node'), ...optionsOf(request) })),
     ),
     route(
       'post',
       '/v1/nodes/:node::replace',
       'replaceNode',
-      'Lets a node leave once the one in `by`, a name or an address, holds everything.',
+      'Removes a node once `by`, a name or an address, has caught up.',
       (request) => {
         const [node, by] = [named(request, 'node'), text(request, 'by')]
         return done(administration.replaceNode({ node, by, ...optionsOf(request) }))
@@ -44,12 +44,17 @@ export function clusterRoutes({ administration }: AdminSubject): readonly Route[
       'post',
       '/v1/nodes/:node::drain',
       'drainNode',
-      'A node leads nothing any more.',
+      'Moves all leaderships off a node.',
       (request) =>
         done(administration.drainNode({ node: named(request, 'node'), ...optionsOf(request) })),
     ),
-    route('post', '/v1/nodes/:node::resume', 'resumeNode', 'A node may lead again.', (request) =>
-      done(administration.resumeNode({ node: named(request, 'node'), ...optionsOf(request) })),
+    route(
+      'post',
+      '/v1/nodes/:node::resume',
+      'resumeNode',
+      'Lets a drained node lead again.',
+      (request) =>
+        done(administration.resumeNode({ node: named(request, 'node'), ...optionsOf(request) })),
     ),
     ...partitionRoutes(administration, route),
     ...placementRoutes(administration, route),
@@ -58,14 +63,14 @@ export function clusterRoutes({ administration }: AdminSubject): readonly Route[
       'get',
       '/v1/upgrade',
       'upgrade',
-      'How far an upgrade is, and which node comes next; `?to=VERSION` says to which.',
+      'Upgrade progress and the next node to restart; `?to=VERSION` sets the target.',
       ({ query }) => administration.upgrade(query as { readonly to?: string }),
     ),
     route(
       'post',
       '/v1/upgrade/finalize',
       'finalizeUpgrade',
-      'Ends an upgrade: the cluster uses what is new, and the version before cannot come back.',
+      'Opens the new feature gates, which rules out a downgrade.',
       (request) => administration.finalizeUpgrade(optionsOf(request)),
     ),
   ]
@@ -88,7 +93,7 @@ function partitionRoutes(
       'get',
       '/v1/partitions/:partition/members',
       'members',
-      'Who holds a partition.',
+      'The replicas of a partition.',
       async (request) => ({
         members: await administration.members({ partition: named(request, 'partition') }),
       }),
@@ -97,7 +102,7 @@ function partitionRoutes(
       'post',
       '/v1/partitions/:partition::transfer',
       'transferLeadership',
-      'Hands the leadership over: to the node in `to`, or to the one that has most of the log.',
+      'Transfers leadership to the node `to`, or to the most up-to-date voter.',
       (request) => {
         const partition = named(request, 'partition')
         const to = optionalText(request, 'to')
@@ -124,7 +129,7 @@ function placementRoutes(
       'post',
       '/v1/partitions',
       'createPartition',
-      'Creates the partition `partition` with the state machine `machine`, on `replicas` nodes (3; 0: on all).',
+      'Creates `partition` with the state machine `machine` on `replicas` nodes (default 3; 0 means all).',
       (request) => {
         const [partition, machine] = [text(request, 'partition'), text(request, 'machine')]
         const { replicas } = bodyOf(request)
@@ -137,7 +142,7 @@ function placementRoutes(
       'post',
       '/v1/partitions/:partition::move',
       'movePartition',
-      'Lets the node in `to` hold what the one in `from` holds; answers when it has everything.',
+      'Moves a replica from the node `from` to the node `to`.',
       (request) => {
         const partition = named(request, 'partition')
         const [from, to] = [text(request, 'from'), text(request, 'to')]
@@ -148,7 +153,7 @@ function placementRoutes(
       'post',
       '/v1/partitions/:partition::undelete',
       'undeletePartition',
-      'Brings back a partition that was deleted within the last day.',
+      'Restores a partition deleted within the last day.',
       (request) =>
         done(
           administration.undeletePartition({
@@ -161,7 +166,7 @@ function placementRoutes(
       'delete',
       '/v1/partitions/:partition',
       'deletePartition',
-      'Deletes a partition; its files wait for a day.',
+      'Deletes a partition; its files are kept for a day.',
       (request) =>
         done(
           administration.deletePartition({
@@ -183,14 +188,14 @@ function fenceRoutes(
       'post',
       '/v1/partitions/:partition::freeze',
       'freezePartition',
-      'A partition refuses all writes; `fenceEpoch` may say with which epoch.',
+      'Makes a partition reject writes; `fenceEpoch` is optional.',
       (request) => administration.freezePartition(fenceRequest(request)),
     ),
     route(
       'post',
       '/v1/partitions/:partition::thaw',
       'thawPartition',
-      'A frozen partition takes writes again.',
+      'Makes a frozen partition accept writes again.',
       (request) => done(administration.thawPartition(fenceRequest(request))),
     ),
   ]

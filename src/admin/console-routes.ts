@@ -27,20 +27,20 @@ export function consoleRoutes(subject: AdminSubject): readonly Route[] {
     read('/console', 'The console, for browsers.', (request, reply) =>
       sendFile('index.html', request, reply),
     ),
-    read('/console/:file', 'Its parts.', (request, reply) =>
+    read('/console/:file', "The console's assets.", (request, reply) =>
       sendFile(parameter(request, 'file') ?? '', request, reply),
     ),
     read('/v1/cluster', 'All nodes and partitions, as this node sees them.', () =>
       subject.cluster(),
     ),
-    read('/v1/cluster/past', 'What writes waited for while somebody looked, for charts.', () => ({
+    read('/v1/cluster/past', 'Write latency by stage, recorded while a console was open.', () => ({
       past: subject.past(),
     })),
-    read('/v1/pages/:page', 'A page that the program around the node adds.', (request) => {
+    read('/v1/pages/:page', 'A console page added by the embedding program.', (request) => {
       const { about = '' } = request.query as { readonly about?: string }
       return subject.pages.show(parameter(request, 'page') ?? '', about)
     }),
-    read('/v1/pages/:page/query', 'Answers the query box of such a page.', (request) =>
+    read('/v1/pages/:page/query', "Runs a query from a console page's query box.", (request) =>
       subject.pages.query(parameter(request, 'page') ?? '', questionOf(request)),
     ),
     read(

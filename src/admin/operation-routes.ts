@@ -27,14 +27,14 @@ export function operationRoutes(subject: AdminSubject): readonly Route[] {
     begin('snapshot', 'Takes a snapshot of a partition on this node.'),
     begin('compact', 'Removes the log that the newest snapshot covers, on this node.'),
     begin('verify-snapshots', 'Reads and checks every byte of the snapshots on this node.'),
-    begin('backup', 'Brings the backup up to now, on the leader of the partition.'),
+    begin('backup', "Updates the backup; call it on the partition's leader."),
     ...storageRoutes(subject),
     {
       method: 'get',
       path: '/v1/operations',
       role: 'observer',
       summary:
-        '`running`: what is under way in the cluster, how far, and what it waits for; `operations`: what was begun here over HTTP.',
+        '`running`: work in progress in the cluster. `operations`: those started on this node over HTTP.',
       handle: async () => ({
         running: (await subject.cluster()).operations,
         operations: operations.list(),
@@ -44,7 +44,7 @@ export function operationRoutes(subject: AdminSubject): readonly Route[] {
       method: 'get',
       path: '/v1/operations/:id',
       role: 'observer',
-      summary: 'One of them; `?wait=30s` waits for its end.',
+      summary: 'One operation; `?wait=30s` waits for it to finish.',
       handle: (request) => operations.get(parameter(request, 'id') ?? '', waitOf(request)),
     },
   ]
@@ -69,7 +69,7 @@ function storageRoutes(subject: AdminSubject): readonly Route[] {
       method: 'get',
       path: '/v1/repairs',
       role: 'observer',
-      summary: 'What was damaged on this node, how far it is back, and what was put aside.',
+      summary: "This node's repairs, and the files that they set aside.",
       handle: report,
     },
     {
@@ -77,7 +77,7 @@ function storageRoutes(subject: AdminSubject): readonly Route[] {
       path: '/v1/partitions/:partition::repair',
       role: 'admin',
       call: 'repair',
-      summary: 'Begins to replace what this node holds of a partition by a copy from the others.',
+      summary: "Starts replacing this node's replica with a copy from the others.",
       handle: (request, reply) => {
         subject.repairs().replace(named(request))
         reply.code(202)
@@ -89,7 +89,7 @@ function storageRoutes(subject: AdminSubject): readonly Route[] {
       path: '/v1/repairs/aside',
       role: 'admin',
       call: 'forget-damaged',
-      summary: 'Removes what was put aside on this node.',
+      summary: 'Deletes the files that repairs set aside on this node.',
       handle: async () => ({ aside: await subject.repairs().forget() }),
     },
   ]

@@ -20,14 +20,14 @@ export function probeRoutes({
     method: 'get',
     path,
     role: 'none',
-    summary: 'Whether the process is alive: fails only when its event loop stands still.',
+    summary: 'Liveness probe; succeeds as long as the event loop runs.',
     handle: () => ({ status: 'ok' }),
   })
   const ready = (path: string): Route => ({
     method: 'get',
     path,
     role: 'none',
-    summary: 'Whether the node should get traffic: 503 when a check says no.',
+    summary: 'Readiness probe; 503 if a check is unhealthy.',
     handle: readiness,
   })
   const readiness = async (request: AdminRequest, reply: AdminReply): Promise<HealthReport> => {
@@ -44,15 +44,14 @@ export function probeRoutes({
       method: 'get',
       path: '/readyz/why',
       role: 'observer',
-      summary: 'The reasons behind `/readyz`: those that count for one of its checks.',
+      summary: 'The reasons that affect readiness.',
       handle: async () => ({ reasons: (await why.reasons()).filter(countsForReadiness) }),
     },
     {
       method: 'get',
       path: '/metrics',
       role: metricsRole,
-      summary:
-        'All metrics, as Prometheus reads them. With `metricsPlain = false` for observers only.',
+      summary: 'Prometheus metrics. Requires the observer role if `metricsPlain = false`.',
       handle: (_, reply) => {
         reply.type(registry.contentType)
         return registry.metrics()

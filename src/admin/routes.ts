@@ -31,7 +31,7 @@ export function ownRoutes(subject: AdminSubject): readonly Route[] {
       method: 'get',
       path: '/v1/openapi.json',
       role: 'observer',
-      summary: 'All of these as an OpenAPI document.',
+      summary: 'The OpenAPI description of these routes.',
       handle: () => openApi(routes),
     },
   ]

@@ -16,12 +16,12 @@ export function securityRoutes(subject: AdminSubject): readonly Route[] {
   return [
     {
       ...{ method: 'get', path: '/v1/roles', role: administrationCalls.roles },
-      summary: "The roles of names that are none of the cluster's own.",
+      summary: 'Roles assigned to names in external certificates.',
       handle: async () => ({ roles: await administration.roles() }),
     },
     {
       ...{ method: 'post', path: '/v1/roles', role: administrationCalls.setRole, call: 'setRole' },
-      summary: 'Gives the name `name` of a certificate the role `role` on every node.',
+      summary: 'Assigns `role` to the certificate name `name` on all nodes.',
       handle: async (request) => {
         // What is no role is refused where the change is decided.
         const [name, role] = [text(request, 'name'), text(request, 'role') as Role]
@@ -31,7 +31,7 @@ export function securityRoutes(subject: AdminSubject): readonly Route[] {
     },
     {
       ...{ method: 'delete', path: '/v1/roles/:name', role: 'admin', call: 'setRole' },
-      summary: 'Takes the role of a name away.',
+      summary: 'Removes a role assignment.',
       handle: async (request) => {
         const name = parameter(request, 'name') ?? ''
         await administration.setRole({ name, role: 'none', ...optionsOf(request) })
@@ -41,7 +41,7 @@ export function securityRoutes(subject: AdminSubject): readonly Route[] {
     {
       ...{ method: 'post', path: '/v1/revocations', role: 'admin', call: 'revokeCertificate' },
       summary:
-        'Refuses the certificate `serial` on every node; `untilMs` says when it ends anyway, in ms since 1970.',
+        'Revokes the certificate `serial` on all nodes; `untilMs` is its expiry in ms since 1970.',
       handle: async (request) => {
         const [serial, untilMs] = [text(request, 'serial'), endOf(request)]
         await administration.revokeCertificate({ serial, untilMs, ...optionsOf(request) })
@@ -51,12 +51,12 @@ export function securityRoutes(subject: AdminSubject): readonly Route[] {
     ...keyRoutes(subject),
     {
       ...{ method: 'get', path: '/v1/audit', role: 'admin' },
-      summary: 'Who changed what through this node, the newest last.',
+      summary: "This node's audit log, oldest first.",
       handle: async () => ({ records: await newestRecords(subject.auditFile) }),
     },
     {
       ...{ method: 'get', path: '/v1/diagnostics', role: 'admin' },
-      summary: 'Everything that helps somebody who looks from outside; no payloads, no keys.',
+      summary: 'A diagnostics report, without payloads or keys.',
       handle: () => subject.diagnostics(),
     },
   ]
@@ -70,8 +70,7 @@ const keyRoutes = ({ administration }: AdminSubject): readonly Route[] => [
   },
   {
     ...{ method: 'post', path: '/v1/keys/activate', role: 'admin', call: 'activateKeys' },
-    summary:
-      'Lets all nodes write with the key epoch `epoch`, by default the newest, once all hold it.',
+    summary: 'Activates the key epoch `epoch`, by default the newest, once all nodes hold it.',
     handle: (request) => {
       const { epoch } = bodyOf(request)
       const asked = epoch === undefined ? {} : { epoch: Number(epoch) }

@@ -23,20 +23,25 @@ export function seedAdminRoutes(subject: AdminSubject): readonly Route[] {
   const snapshot = { role: 'operator', call: 'snapshot' } as const
   const pause = { role: 'operator', call: 'pauseSnapshots' } as const
   return [
-    post('create-partition', create, 'As `/v1/partitions`, in an older form.', async (request) => {
-      const partition = partitionIn(request)
-      const [first] = await administration.partitions()
-      const machine = optionalText(request, 'machine') ?? first?.machine ?? 'key-value'
-      await administration.createPartition({ partition, machine, ...optionsOf(request) })
-      return { partition_id: partition, routing_epoch: '1' }
-    }),
-    post('transfer-leader', transfer, 'As `:transfer`, in an older form.', async (request) => {
+    post(
+      'create-partition',
+      create,
+      'Compatibility form of `POST /v1/partitions`.',
+      async (request) => {
+        const partition = partitionIn(request)
+        const [first] = await administration.partitions()
+        const machine = optionalText(request, 'machine') ?? first?.machine ?? 'key-value'
+        await administration.createPartition({ partition, machine, ...optionsOf(request) })
+        return { partition_id: partition, routing_epoch: '1' }
+      },
+    ),
+    post('transfer-leader', transfer, 'Compatibility form of `:transfer`.', async (request) => {
       const partition = text(request, 'partition_id')
       const to = optionalText(request, 'target_replica_id')
       const { leader } = await administration.transferLeadership({ partition, to })
       return { partition_id: partition, target_replica_id: leader, accepted: true }
     }),
-    post('snapshot-trigger', snapshot, 'As `:snapshot`, in an older form.', async (request) => {
+    post('snapshot-trigger', snapshot, 'Compatibility form of `:snapshot`.', async (request) => {
       const { partition } = partitionOf(subject, text(request, 'partition_id'))
       await subject.work('snapshot', partition)
       return { partition_id: partition, accepted: true }
@@ -44,7 +49,7 @@ export function seedAdminRoutes(subject: AdminSubject): readonly Route[] {
     post(
       'snapshot-throttle',
       pause,
-      'With `enable` false a partition takes no snapshots by itself on this node, for `reason`.',
+      "With `enable` false, pauses a partition's automatic snapshots on this node, recording `reason`.",
       (request) => {
         const { partition } = partitionOf(subject, text(request, 'partition_id'))
         const isOpen = bodyOf(request)['enable'] === true
@@ -57,12 +62,12 @@ export function seedAdminRoutes(subject: AdminSubject): readonly Route[] {
     ),
     {
       ...{ method: 'post', path: '/admin/set-durability-mode', role: 'operator' },
-      summary: 'Says whether this node has the durability `target_mode`, and how it gets it.',
+      summary: 'Reports whether this node uses `target_mode`, and how to configure it.',
       refusal: seedRefusal,
       handle: (request) => durabilityOf(subject, request),
     },
-    report(subject, 'throttle', 'What a partition takes at the moment.', throttleOf),
-    report(subject, 'apply-report', 'How far the state machine of a partition is.', applyReport),
+    report(subject, 'throttle', "A partition's admission state.", throttleOf),
+    report(subject, 'apply-report', "A state machine's progress.", applyReport),
   ]
 }
 

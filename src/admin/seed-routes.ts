@@ -11,7 +11,7 @@ export function seedRoutes(subject: AdminSubject): readonly Route[] {
     method: 'get',
     path: `/why/${question}/:partition`,
     role: 'observer',
-    summary: 'One question about a partition, in an older form than `/v1/why`.',
+    summary: 'Compatibility form of `/v1/why`, for one condition.',
     handle: (request) => {
       const status = partitionOf(subject, parameter(request, 'partition'))
       return { header: headerOf(status, subject), ...answer(status), runtime_terms: [] }
@@ -63,7 +63,7 @@ const readyWhy = (subject: AdminSubject): Route => ({
   method: 'get',
   path: '/readyz/why/:partition',
   role: 'observer',
-  summary: 'How far a partition of this node is, in an older form than `/v1/partitions`.',
+  summary: "Compatibility form of a partition's status.",
   handle: (request) => {
     const { partition, leader, commitIndex, appliedIndex, why } = partitionOf(
       subject,

@@ -17,12 +17,12 @@ export function shrinkRoutes({ administration }: AdminSubject): readonly Route[]
   return [
     {
       ...{ method: 'get', path, role: 'observer' },
-      summary: 'The plans that this node was given since it started.',
+      summary: 'Shrink plans submitted to this node since it started.',
       handle: () => ({ plans: plans.list().map(plainPlan) }),
     },
     {
       ...{ method: 'post', path, role: 'admin', refusal: seedRefusal },
-      summary: 'A plan by which nodes leave: on which nodes each partition is afterwards.',
+      summary: "Submits a shrink plan: each partition's placement after nodes are removed.",
       handle: async (request) => {
         const [id, targets] = [text(request, 'plan_id'), targetsIn(request)]
         return answer(plans.add(id, targets, await administration.partitions()))
@@ -30,13 +30,13 @@ export function shrinkRoutes({ administration }: AdminSubject): readonly Route[]
     },
     {
       ...{ method: 'post', path: `${path}/arm`, role: 'admin', call: 'removeNode' },
-      summary: 'Lets the nodes of a plan leave; answers when they are gone.',
+      summary: "Removes a plan's nodes, and responds when they have left.",
       refusal: seedRefusal,
       handle: (request) => answer(plans.arm(text(request, 'plan_id'), administration)),
     },
     {
       ...{ method: 'post', path: `${path}/cancel`, role: 'admin', call: 'resumeNode' },
-      summary: 'Nodes of a plan that have not left yet stay.',
+      summary: "Cancels a plan's unfinished removals.",
       refusal: seedRefusal,
       handle: (request) => answer(plans.cancel(text(request, 'plan_id'), administration)),
     },

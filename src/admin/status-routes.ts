@@ -17,17 +17,17 @@ export function statusRoutes(subject: AdminSubject): readonly Route[] {
     reasons: await subject.why.reasons(parameter(request, 'subject')),
   })
   return [
-    read('/v1/status', 'This node: who it is, where it listens, whom it hears.', () =>
+    read('/v1/status', "This node's identity, addresses and peer connections.", () =>
       subject.status(),
     ),
-    read('/v1/partitions', 'The partitions of this node, each in a few figures.', () => ({
+    read('/v1/partitions', 'A summary of each local partition.', () => ({
       partitions: subject.partitions().map(summaryOf),
     })),
-    read('/v1/partitions/:partition', 'Everything about one partition.', (request) =>
+    read('/v1/partitions/:partition', 'The full status of one partition.', (request) =>
       partitionOf(subject, parameter(request, 'partition')),
     ),
-    read('/v1/why', 'Everything that is not as it should be, and what helps.', why),
-    read('/v1/why/:subject', 'The same about a partition, a node or a reason.', why),
+    read('/v1/why', "This node's current problems, with remedies.", why),
+    read('/v1/why/:subject', 'Current problems, filtered by partition, node or reason code.', why),
   ]
 }
 

@@ -61,12 +61,10 @@ export const settingTable = {
   cluster: 'Name of the cluster; nodes of another cluster are refused.',
   nodeId: 'Name of this node, one of the members.',
   dataDir: 'Directory of this node; created when missing.',
-  walDir: 'Directory for the logs, on another volume; none: they are in dataDir.',
-  snapshotDir: 'Directory for the snapshots, on another volume; none: they are in dataDir.',
-  keysFile:
-    'File of the keys that encrypt and seal the logs, made by `clustor keys create`; none: plain logs.',
-  backupTo:
-    'Where partitions are backed up: a directory, or `s3://BUCKET/PREFIX?endpoint=URL`; none: nowhere.',
+  walDir: 'Directory for the logs; defaults to dataDir.',
+  snapshotDir: 'Directory for the snapshots; defaults to dataDir.',
+  keysFile: 'Key file from `clustor keys create`; without it, data is not encrypted.',
+  backupTo: 'Backup destination: a directory, or `s3://BUCKET/PREFIX?endpoint=URL`.',
   identity:
     'Directory that `clustor security issue` made for this node: cert.pem, key.pem, ca.pem.',
   tlsCertFile: 'Certificate of this node, PEM; in a file `certFile` of `[tls]`.',
@@ -74,17 +72,17 @@ export const settingTable = {
   tlsCaFile: 'Authorities that are trusted, PEM; `caFile` of `[tls]`.',
   tlsRevokedFile: 'Serial numbers of revoked certificates, one a line; `revokedFile` of `[tls]`.',
   tlsNodes:
-    'Names in the certificates of the other nodes when these come from elsewhere, with commas; `nodes` of `[tls]`.',
-  insecure: 'true: listen on addresses that other machines reach, without certificates.',
+    "With an external CA: the nodes' certificate names, comma-separated; `nodes` of `[tls]`.",
+  insecure: 'true: allow non-loopback addresses without TLS.',
   listen: 'Address for the other nodes, host:port; by default the one in the members table.',
   clientListen: 'Address for clients, host:port; by default the one in the members table.',
   adminListen:
     'Address for probes, metrics and administration, or several with commas; `none` for no such listener; by default 127.0.0.1:26020, or a free port when that is taken.',
   members: 'All nodes of the cluster: name, listen, clientListen.',
-  join: 'Addresses at which members of a cluster listen for other nodes, to join it; `invitation` waits for `clustor nodes add`.',
+  join: 'Peer addresses of a cluster to join; `invitation` waits for `clustor nodes add`.',
   partitions: 'Names of the partitions this cluster replicates.',
-  tenants: 'Who writes, with its part of a busy partition and its rate: name=weight/perSecondMax.',
-  zone: 'What this node may lose together with others of the same name, such as a data centre: partitions are spread over zones.',
+  tenants: 'Weights and rate limits of tenants: name=weight/perSecondMax.',
+  zone: 'Failure domain of this node, such as a data centre; replicas are spread over zones.',
 } as const
 
 /** The name of a setting. */

@@ -192,8 +192,8 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return (await this.#add(entryKinds.session, bytes, options)).result as Fence
   }
 
-  /** Changes which of the cluster's members belong to this partition, and as what, as one entry of the log (docs/explanation/membership.md,
-   *  Membership); resolves with the configuration that is in force once the change is applied here. One at a time, leader only.
+  /** Changes which of the cluster's members belong to this partition, and as what, as one entry of the log (docs/explanation/membership.md).
+   *  Resolves with the configuration that is in force once the change is applied here. One at a time, leader only.
    *  @param change with the numeric ids of members (`status().configuration`); an empty one leaves a joint configuration.
    *  @throws ERR_MEMBERSHIP_REFUSED when the configuration does not admit it; ERR_MEMBERSHIP_BUSY while another is under way, or
    *  a removed member has not caught up as a learner; ERR_INVALID_ARGUMENT for what is no change; and as `propose`. */

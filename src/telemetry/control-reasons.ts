@@ -8,7 +8,7 @@ const silentMsMin = 3_000
 export const controlReasons = {
   'control-plane-silent': row({
     meaning:
-      'No leader of `_control` has been heard for 3 s. The copy of it here is `Fresh`, `Cached` after 60 s, `Stale` after 150 s, `Expired` after 300 s.',
+      'No contact with a leader of `_control` for 3 s. The local copy is `Fresh`, then `Cached` after 60 s, `Stale` after 150 s and `Expired` after 300 s.',
     check: null,
     errors: ['ERR_CONTROL_UNAVAILABLE'],
     find: ({ controlAgeMs, node }) => {
@@ -17,7 +17,7 @@ export const controlReasons = {
     },
     sentence: ({ ageMs, state }, node) =>
       `${node} has heard no leader of the control plane for ${Math.round(ageMs / 1_000)} s (its copy is ${state}); nodes, partitions, keys and roles cannot be changed`,
-    help: 'See that a majority of the nodes that vote on `_control` runs: `clustor status`. When it is lost for good: `clustor recover compare`.',
+    help: 'Check that a majority of the voters of `_control` is running: `clustor status`. If it is lost for good, start with `clustor recover compare`.',
   }),
   'strict-fallback': row({
     meaning:
@@ -39,18 +39,18 @@ export const controlReasons = {
     },
     sentence: ({ partition, otherPartitions, readGate }, node) =>
       `${node} gets no durability proof of ${partition}${otherPartitions > 0 ? ` and ${otherPartitions} more` : ''} stored; writes go on, and ${readGate === 'proven' ? 'reads of what is not proven are refused' : 'so do reads'}`,
-    help: 'See that a majority of the nodes that vote on `_control` runs: `clustor nodes list`.',
+    help: 'Check that a majority of the voters of `_control` is running: `clustor nodes list`.',
   }),
   'history-lost': row({
-    meaning: 'A partition goes on without an entry that `_control` holds a durability proof of.',
+    meaning: 'A partition has lost an entry for which `_control` holds a durability proof.',
     check: null,
     errors: [],
     find: ({ proofs }) =>
       proofs
         .filter(({ loss }) => loss !== null)
         .map((evidence) => ({ subject: evidence.partition, evidence })),
-    sentence: ({ loss }, node) => `${node} finds acknowledged writes lost: ${loss}`,
-    help: 'Stop the nodes and find the newest copy with `clustor recover compare DATA_DIRS`. Go on from it with `clustor recover force`, or from a backup.',
+    sentence: ({ loss }, node) => `${node} has detected lost acknowledged writes: ${loss}`,
+    help: 'Stop the nodes and find the newest copy with `clustor recover compare DATA_DIRS`. Recover from it with `clustor recover force`, or restore a backup.',
   }),
   'key-epoch-missing': row({
     meaning: 'A node cannot write with the key epoch that the cluster has activated.',
@@ -59,7 +59,7 @@ export const controlReasons = {
     find: ({ keyProblem, node }) => when(keyProblem !== null, node, { keyProblem }),
     sentence: ({ keyProblem }, node) =>
       `${node} does not write with the keys of the cluster: ${keyProblem}`,
-    help: 'Give it the key file of the others, which it takes without a restart; `clustor keys status` compares them.',
+    help: 'Copy the current key file to the node; no restart is needed. `clustor keys status` compares the nodes.',
   }),
   'upgrade-unfinished': row({
     meaning: 'The node knows feature gates that the cluster does not use yet.',
@@ -68,16 +68,16 @@ export const controlReasons = {
     find: ({ closedGates }) => when(closedGates.length > 0, 'cluster', { closedGates }),
     sentence: ({ closedGates }) =>
       `An upgrade is not finalized: the cluster does not use ${closedGates.join(', ')} yet`,
-    help: '`clustor upgrade status` shows what is left; `clustor upgrade finalize` ends it, and the way back.',
+    help: '`clustor upgrade status` shows what is left. `clustor upgrade finalize` completes the upgrade and rules out a downgrade.',
   }),
   'placement-waits': row({
-    meaning:
-      'The members of a partition are not those that are wanted, and the next step has to wait.',
+    meaning: "A change of a partition's placement is blocked.",
     check: null,
     errors: [],
     find: inPartitions(({ placementWaitsFor }) => placementWaitsFor),
-    sentence: ({ partition, value }) => `${partition} is not where it is wanted: ${value}`,
-    help: 'It goes on by itself once that node runs and has caught up: `clustor members --partition PARTITION`.',
+    sentence: ({ partition, value }) =>
+      `${partition} has not reached its target placement: ${value}`,
+    help: 'It continues once that node is running and has caught up: `clustor members --partition PARTITION`.',
   }),
   'barrier-waits': row({
     meaning: 'An activation barrier waits for partitions to warm up, or has expired.',
@@ -86,15 +86,15 @@ export const controlReasons = {
     find: ({ barriers }) => barriers.map((evidence) => ({ subject: evidence.id, evidence })),
     sentence: ({ id, state, missing }) =>
       `The activation barrier ${id} is ${state}; not warm: ${missing.join(', ') || 'none'}`,
-    help: '`/warmup` shows how far each replica is; see that their nodes run with `clustor nodes list`.',
+    help: "`/warmup` shows each replica's progress. Check that the nodes are running: `clustor nodes list`.",
   }),
   'node-idle': row({
-    meaning: 'The node is drained, or leaves the cluster.',
+    meaning: 'The node is drained, or is leaving the cluster.',
     check: null,
     errors: [],
     find: ({ state, node }) => when(state !== 'active', node, { state }),
     sentence: ({ state }, node) => `${node} is ${state}, and leads nothing`,
-    help: '`clustor nodes resume NODE` takes that back.',
+    help: 'To return it to service, run `clustor nodes resume NODE`.',
   }),
   frozen: row({
     meaning: 'A partition is frozen.',
@@ -103,6 +103,6 @@ export const controlReasons = {
     find: inPartitions(({ frozen }) => frozen),
     sentence: ({ partition, value }) =>
       `${partition} refuses all writes: it is frozen with fence epoch ${value}`,
-    help: 'When whoever froze it is done: `clustor partitions thaw PARTITION`.',
+    help: 'When the freeze is no longer needed, run `clustor partitions thaw PARTITION`.',
   }),
 } as const

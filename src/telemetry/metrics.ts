@@ -14,49 +14,52 @@ const [gauge, counter, histogram] = [rowOf('gauge'), rowOf('counter'), rowOf('hi
 
 /** Every metric of clustor, once. docs/reference/metrics.md repeats the table; a test compares the two. */
 export const metricTable = {
-  clustor_build_info: gauge('Always 1; the labels say what runs.', 'version', 'cluster', 'node'),
-  clustor_ready: gauge('1 while the node should get traffic, as /readyz says.'),
-  clustor_event_loop_lag_ms: gauge(
-    'How late the event loop was in the worst hundredth of the last minute.',
+  clustor_build_info: gauge(
+    'Always 1; the labels identify the version and the node.',
+    'version',
+    'cluster',
+    'node',
   ),
+  clustor_ready: gauge('1 if /readyz succeeds.'),
+  clustor_event_loop_lag_ms: gauge('99th percentile of event-loop delay over the last minute.'),
   clustor_control_age_ms: gauge(
-    'How long ago the node heard the leader of `_control`; 0 while it does.',
+    'Time since the last contact with the leader of `_control`; 0 while in contact.',
   ),
   clustor_strict_fallback_state: gauge(
-    '1 while a partition of this node gets no durability proof stored in `_control`.',
+    '1 while a local partition cannot store durability proofs in `_control`.',
   ),
-  clustor_wal_fsync_latency_ms: histogram('Time of the syncs of log segments on this node.'),
-  clustor_raft_commit_latency_ms: histogram(
-    'Time from the call of a proposal on the leader until a quorum has it.',
-  ),
+  clustor_wal_fsync_latency_ms: histogram('Latency of log segment syncs.'),
+  clustor_raft_commit_latency_ms: histogram('Latency from proposal to commit, on the leader.'),
   clustor_proposal_stage_ms: histogram(
-    'The same time and that of the state machine, by stage: queue, disk, quorum, apply.',
+    'Proposal latency by stage: queue, disk, quorum, apply.',
     'stage',
   ),
   clustor_proposals_total: counter(
-    'Proposals answered here: applied, not-applied, or unknown when they may still take effect.',
+    'Completed proposals by outcome: applied, not-applied or unknown.',
     'outcome',
   ),
   clustor_refusals_total: counter('Proposals that were not applied, by error code.', 'reason'),
   clustor_elections_total: counter('Elections that this node won.'),
   clustor_partition_leader: gauge('1 on the node that leads the partition.', 'partition'),
-  clustor_partition_term: gauge('Raft term that the partition is in.', 'partition'),
+  clustor_partition_term: gauge('Current Raft term.', 'partition'),
   clustor_partition_commit_index: gauge('Index of the last committed entry.', 'partition'),
   clustor_partition_applied_index: gauge('Index of the last applied entry.', 'partition'),
   clustor_partition_lag_entries: gauge(
-    'Entries that the slowest replica lacks, on the leader; elsewhere entries not yet applied.',
+    'On the leader, the lag of the slowest replica; elsewhere, entries not yet applied.',
     'partition',
   ),
   clustor_partition_entry_credits: gauge(
-    'Proposals that the leader takes besides those that wait, before it refuses more.',
+    'Additional proposals that the leader would admit now.',
     'partition',
   ),
   clustor_partition_snapshot_age_ms: gauge('Age of the newest snapshot here.', 'partition'),
   clustor_partitions_not_shown: gauge(
-    'Partitions without metrics of their own: those with the fewest writes beyond metricsPartitionsMax.',
+    'Partitions omitted from the metrics because of metricsPartitionsMax.',
   ),
-  clustor_disk_free_bytes: gauge('Free space where the data directory is.'),
-  clustor_certificate_expiry_ms: gauge("Until the node's certificate ends; absent without one."),
+  clustor_disk_free_bytes: gauge('Free space on the volume of the data directory.'),
+  clustor_certificate_expiry_ms: gauge(
+    "Time until the node's certificate expires; absent without one.",
+  ),
   clustor_disk_log_bytes: gauge('Bytes of all logs of this node.'),
 } as const satisfies Record<string, MetricRow>
 

@@ -27,14 +27,14 @@ export const reasonTable = {
     find: ({ startWaitsFor, opening, node }) =>
       when(startWaitsFor !== null && opening.length === 0, node, { startWaitsFor }),
     sentence: ({ startWaitsFor }, node) => `${node} has not started: ${startWaitsFor}`,
-    help: 'A new cluster needs all its founders at once: `clustor status`. A node that waits for an invitation needs `clustor nodes add`.',
+    help: 'A new cluster needs all its founders running at once; check with `clustor status`. A node waiting for an invitation needs `clustor nodes add`.',
   }),
   stopping: row({
-    meaning: 'The node was told to stop.',
+    meaning: 'The node is shutting down.',
     check: 'lifecycle',
     errors: ['ERR_CLOSED'],
     find: ({ isStopping, node }) => when(isStopping, node, {}),
-    sentence: (_, node) => `${node} is stopping and hands over what it leads`,
+    sentence: (_, node) => `${node} is stopping and transferring leadership`,
     help: 'Send traffic to another node: `clustor status` shows who leads now.',
   }),
   'partition-opening': row({
@@ -43,57 +43,56 @@ export const reasonTable = {
     errors: ['ERR_PARTITION_UNKNOWN'],
     find: ({ opening }) => opening.map((subject) => ({ subject, evidence: { subject } })),
     sentence: ({ subject }, node) =>
-      `${node} opens ${subject}: it looks for the others and reads its log`,
-    help: 'Wait; when it lasts, see that the other members run: `clustor status`.',
+      `${node} is opening ${subject}: contacting its peers and reading the log`,
+    help: 'Wait. If it persists, check that the other members are running: `clustor status`.',
   }),
   'partition-repairing': row({
-    meaning:
-      'The log of a partition was damaged here, and is being replaced by a copy from the others.',
+    meaning: 'A corrupt replica is being replaced with a copy from the others.',
     check: null,
     errors: ['ERR_LOG_QUARANTINED', 'ERR_LOG_CORRUPT', 'ERR_SNAPSHOT_CORRUPT'],
     find: ({ repairing }) =>
       repairing.map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, damage, obstacle }, node) =>
-      `${node} replaces what it held of ${partition} (${damage})${obstacle === null ? '' : `, and waits: ${obstacle}`}`,
-    help: 'Nothing, while the number of entries that it lacks falls: `clustor repair`. Look at the disk of that machine, which has lost what it had stored.',
+      `${node} is repairing its replica of ${partition} (${damage})${obstacle === null ? '' : `, and waits: ${obstacle}`}`,
+    help: "The repair is automatic; follow it with `clustor repair`. Check that machine's disk, which has lost data.",
   }),
   'partition-stopped': row({
-    meaning: 'A partition takes part in nothing any more: its log or its state machine failed.',
+    meaning: 'A replica has stopped because its log or state machine failed.',
     check: 'disks',
     errors: ['ERR_LOG_POISONED', 'ERR_APPLY_FAULT'],
     find: inPartitions((partition) => partition.stopped),
     sentence: ({ partition, value }, node) => `${partition} stopped on ${node}: ${value}`,
-    help: 'Look at the log with `clustor log verify DATA_DIR`; the others go on, and a node that starts with an empty directory is filled by them.',
+    help: 'Check the log with `clustor log verify DATA_DIR`. A node restarted with an empty directory gets its data from the others.',
   }),
   'no-leader': row({
-    meaning: 'A partition knows no leader.',
+    meaning: 'A partition has no known leader.',
     check: 'partitions',
     errors: ['ERR_NOT_LEADER', 'ERR_PROPOSAL_LOST', 'ERR_UNAVAILABLE'],
     find: inPartitions(({ leader, stopped, term }) => ((leader ?? stopped) === null ? term : null)),
     sentence: ({ partition, value }, node) =>
       `${node} knows no leader of ${partition} in term ${value}`,
-    help: 'See that a majority of the members runs: `clustor status`. When it is lost for good: `clustor recover compare`.',
+    help: 'Check that a majority of the members is running: `clustor status`. If it is lost for good, start with `clustor recover compare`.',
   }),
   'disk-full': row({
-    meaning: 'A log takes no writes for want of space.',
+    meaning: 'A log rejects writes because the disk is full.',
     check: 'disks',
     errors: ['ERR_DISK_FULL', 'ERR_QUOTA_EXCEEDED', 'ERR_TOO_MANY_FILES'],
     find: inPartitions(({ diskFull }) => diskFull),
     sentence: ({ partition, value }, node) => `${partition} takes no writes on ${node}: ${value}`,
-    help: 'Make space; it goes on by itself. `clustor log compact --partition PARTITION` frees what a snapshot covers.',
+    help: 'Free some space; writes resume automatically. `clustor log compact --partition PARTITION` removes log data that a snapshot covers.',
   }),
   'disk-stalled': row({
-    meaning: 'A sync has not ended within `syncStallMs`.',
+    meaning: 'A sync has not completed within `syncStallMs`.',
     check: null,
     errors: [],
     find: inPartitions(({ stalledMs }) => (stalledMs > 0 ? Math.round(stalledMs) : null)),
     sentence: ({ partition, value }, node) =>
       `${partition} waits for the disk of ${node}, which has not answered for ${value} ms`,
-    help: 'Look at the disk of that machine (`dmesg`, `iostat`); another node leads when it lasts: `clustor status`.',
+    help: "Check that machine's disk (`dmesg`, `iostat`). `clustor status` shows whether another node has taken over.",
   }),
   'disk-space': row({
     canWait: true,
-    meaning: 'Less than 1 GiB, or a twentieth of a small disk, is free.',
+    meaning: 'Free space is below both 1 GiB and 5 % of the disk.',
     check: null,
     errors: [],
     find: ({ disk, node }) =>
@@ -102,15 +101,15 @@ export const reasonTable = {
       }),
     sentence: ({ freeBytes }, node) =>
       `${node} has ${formatBytes(Math.floor(freeBytes / mib) * mib)} left for its data`,
-    help: 'Make space before writes are refused. `clustor log compact` frees what a snapshot covers.',
+    help: 'Free some space before writes are refused. `clustor log compact` removes log data that a snapshot covers.',
   }),
   'disk-slow': row({
-    meaning: 'The syncs of the logs take more than 20 ms on average.',
+    meaning: 'Log syncs take more than 20 ms on average.',
     check: null,
     errors: [],
     find: ({ syncMs, node }) => when(syncMs > syncMsMax, node, { syncMs }),
     sentence: ({ syncMs }, node) => `The disk of ${node} takes ${syncMs} ms for a sync on average`,
-    help: 'Measure it there with `clustor bench fsync`, and put `walDir` on a faster one.',
+    help: 'Measure the disk with `clustor bench fsync`, and move `walDir` to a faster one.',
   }),
   'disk-unsafe': row({
     meaning: 'A file system of the node is mounted so that a sync does not reach the device.',
@@ -135,7 +134,7 @@ export const reasonTable = {
         : null,
   }),
   overloaded: row({
-    meaning: 'A leader refused writes within the last minute, because they would have been late.',
+    meaning: 'A leader rejected writes because of overload within the last minute.',
     check: null,
     errors: ['ERR_BUSY'],
     find: ({ refusedWrites }) =>
@@ -143,12 +142,11 @@ export const reasonTable = {
         .filter(({ reason }) => reason !== 'TenantQuota')
         .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, count, reason, entriesPerSecond, pidShare }, node) =>
-      `${partition} refused ${count} writes on ${node}: ${entriesPerSecond} a second get done, and most of the time is that of ${throttleReasons[reason]}${pidShare === undefined ? '' : `; the PID loop leaves ${Math.round(100 * pidShare)} % of the queue`}`,
-    help: 'Clients that wait for `retryAfterMs` come through. When it lasts, spread the writes over more partitions (`clustor partitions create NAME`), or give the slowest part a faster machine.',
+      `${partition} refused ${count} writes on ${node}: ${entriesPerSecond} per second complete, limited by ${throttleReasons[reason]}${pidShare === undefined ? '' : `; the PID loop leaves ${Math.round(100 * pidShare)} % of the queue`}`,
+    help: 'Clients should retry after `retryAfterMs`. If it persists, spread the writes over more partitions (`clustor partitions create NAME`), or use faster hardware.',
   }),
   'tenant-over-rate': row({
-    meaning:
-      'Writes of a tenant were refused within the last minute, because it had used up its rate.',
+    meaning: 'A tenant exceeded its rate limit within the last minute.',
     check: null,
     errors: [],
     find: ({ refusedWrites }) =>
@@ -157,17 +155,17 @@ export const reasonTable = {
         .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, count, tenant }) =>
       `${tenant ?? 'A tenant'} has used up its rate on ${partition}: ${count} writes were refused`,
-    help: 'Let the tenant send less, or raise its `perSecondMax`: check the file with `clustor start --config FILE --validate`, and restart the nodes in turn.',
+    help: "Reduce the tenant's load, or raise its `perSecondMax`: check the file with `clustor start --config FILE --validate`, and restart the nodes one at a time.",
   }),
   ...controlReasons,
   'state-machine-behind': row({
-    meaning: 'A state machine lacks 10,000 committed entries or more.',
+    meaning: 'A state machine is at least 10,000 committed entries behind.',
     check: null,
     errors: [],
     find: inPartitions(({ unapplied }) => (unapplied >= unappliedMax ? unapplied : null)),
     sentence: ({ partition, value }, node) =>
-      `The state machine of ${partition} on ${node} has ${value} committed entries before it`,
-    help: 'Wait after a start, while `clustor status` shows that it catches up; else its `apply` takes too long: `clustor_proposal_stage_ms` of the stage apply says how long.',
+      `The state machine of ${partition} on ${node} has ${value} committed entries left to apply`,
+    help: 'After a restart, wait while `clustor status` shows progress. Otherwise `apply` is too slow; see its stage in `clustor_proposal_stage_ms`.',
   }),
   'node-unreachable': row({
     meaning: 'There is no connection to another node.',
@@ -177,20 +175,20 @@ export const reasonTable = {
       unreachable.map((evidence) => ({ subject: evidence.node, evidence })),
     sentence: ({ node: other, address, error }, node) =>
       `${node} does not reach ${other} at ${address}: ${error}`,
-    help: 'Start that node (`clustor start --config FILE`), or let the address through.',
+    help: 'Start that node (`clustor start --config FILE`), or check the network and firewall.',
   }),
   'replica-silent': row({
-    meaning: 'A leader hears nothing of a replica.',
+    meaning: 'A replica does not respond to its leader.',
     check: null,
     errors: [],
     find: inPartitions(({ silent }) => (silent.length > 0 ? silent.join(' and ') : null)),
     sentence: ({ partition, value }, node) =>
-      `The leader of ${partition}, ${node}, hears nothing of ${value}`,
-    help: 'Start it again (`clustor start --config FILE`); until then fewer further losses are survived.',
+      `The leader of ${partition}, ${node}, gets no answer from ${value}`,
+    help: 'Start it again (`clustor start --config FILE`). Until then the partition tolerates fewer failures.',
   }),
   'replica-behind': row({
     meaning:
-      'A replica lacks 10,000 entries or more. Its lag is `Structural` when that is more than 64 MiB or takes a snapshot, else `Transient`.',
+      'A replica is at least 10,000 entries behind. The lag is `Structural` if it exceeds 64 MiB or needs a snapshot, otherwise `Transient`.',
     check: null,
     errors: [],
     find: ({ partitions }) =>
@@ -202,7 +200,7 @@ export const reasonTable = {
       ),
     sentence: ({ node, entries, partition, lagClass }) =>
       `${node} lacks ${entries} entries of ${partition} (lag class ${lagClass})`,
-    help: 'Wait while `clustor status` shows that it catches up; else look at the disk and the network of that node.',
+    help: "Wait while `clustor status` shows progress. Otherwise check that node's disk and network.",
   }),
   'snapshot-failed': row({
     canWait: true,
@@ -212,10 +210,10 @@ export const reasonTable = {
     find: inPartitions(({ snapshotError }) => snapshotError),
     sentence: ({ partition, value }, node) =>
       `No snapshot of ${partition} could be taken on ${node}, and its log grows: ${value}`,
-    help: 'Mend the cause, then take one with `clustor snapshot create --partition PARTITION`.',
+    help: 'Fix the cause, then retry with `clustor snapshot create --partition PARTITION`.',
   }),
   'snapshots-paused': row({
-    meaning: 'Somebody has paused the snapshots of a partition on this node.',
+    meaning: 'Automatic snapshots of a partition are paused on this node.',
     check: null,
     errors: [],
     find: inPartitions(({ snapshotsPaused }) => snapshotsPaused),
@@ -224,12 +222,12 @@ export const reasonTable = {
     help: 'Enable them at `/admin/snapshot-throttle`, or take one with `clustor snapshot create --partition PARTITION`.',
   }),
   'backup-failed': row({
-    meaning: 'The last round of the backup of a partition failed.',
+    meaning: 'The last backup upload of a partition failed.',
     check: null,
     errors: ['ERR_BACKUP_FOREIGN', 'ERR_BACKUP_UNAVAILABLE'],
     find: inPartitions(({ backupError }) => backupError),
     sentence: ({ partition, value }, node) => `${node} cannot back up ${partition}: ${value}`,
-    help: 'Mend the cause, then try it with `clustor backup create --partition PARTITION`.',
+    help: 'Fix the cause, then retry with `clustor backup create --partition PARTITION`.',
   }),
   'event-loop-lag': row({
     meaning: 'The event loop was more than 250 ms late within the last minute.',
@@ -242,7 +240,7 @@ export const reasonTable = {
     help: 'Let others lead with `clustor nodes drain NODE`. Move heavy work to a worker thread, or give the node one of its own: docs/guide/threads.md.',
   }),
   'certificate-ends': row({
-    meaning: "The node's certificate ends within 7 days.",
+    meaning: "The node's certificate expires within 7 days.",
     check: 'certificate',
     errors: [],
     find: ({ certificateMs, node }) =>
@@ -253,7 +251,7 @@ export const reasonTable = {
       leftMs <= 0
         ? `The certificate of ${node} has ended`
         : `The certificate of ${node} ends in ${Math.floor(leftMs / dayMs)} days`,
-    help: 'Issue another one in its place: `clustor security issue --ca CA_DIR --as node/NODE --out IDENTITY_DIR`. The node takes it without a restart.',
+    help: 'Renew it with `clustor security issue --ca CA_DIR --as node/NODE --out IDENTITY_DIR`. The node reloads it without a restart.',
   }),
   'no-certificates': row({
     canWait: true,
@@ -261,19 +259,19 @@ export const reasonTable = {
     check: null,
     errors: [],
     find: ({ isInsecure, node }) => when(isInsecure, node, {}),
-    sentence: (_, node) => `${node} lets everybody in who reaches its addresses: insecure is set`,
+    sentence: (_, node) => `${node} accepts connections without authentication: insecure is set`,
     help: 'Give it certificates: `clustor security init-ca --cluster NAME --out ca`, then `clustor security issue`.',
   }),
   'risky-options': row({
     canWait: true,
-    meaning: 'An option is set by which an acknowledged write can be lost.',
+    meaning: 'An option is set that can lose acknowledged writes.',
     check: null,
     errors: [],
     find: ({ riskyOptions, node }) =>
       when(riskyOptions.length > 0, node, { options: riskyOptions.join(' and ') }),
     sentence: ({ options }, node) =>
       `${node} may lose acknowledged writes when the power fails: ${options} is set`,
-    help: 'Unless the data can be had again, remove the option, check the file with `clustor start --config FILE --validate`, and restart the node.',
+    help: 'Unless the data is disposable, remove the option, check the file with `clustor start --config FILE --validate`, and restart the node.',
   }),
 } as const
 

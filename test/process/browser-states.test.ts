@@ -48,7 +48,7 @@ browserTest(
     await cluster.kill('n3')
     await reason(page, /does not reach n3/, 'on n3clustor start')
     await headline(page, 'default takes writes.')
-    t.is(await page.locator('.reasons .now', { hasText: 'hears nothing of n3' }).count(), 0)
+    t.is(await page.locator('.reasons .now', { hasText: 'gets no answer from n3' }).count(), 0)
     await assertReadable(t, page, 'node-killed')
     await cluster.kill('n2')
 
@@ -220,7 +220,11 @@ browserTest(
 
     await headline(page, 'default takes no writes.')
     await reason(page, /it is frozen/, 'clustor partitions thaw default')
-    await reason(page, /pair is not where it is wanted/, 'clustor members --partition pair')
+    await reason(
+      page,
+      /pair has not reached its target placement/,
+      'clustor members --partition pair',
+    )
     await page.locator('.running .waits', { hasText: to }).first().waitFor()
     await assertReadable(t, page, 'placement')
     await go(page, 'operations')

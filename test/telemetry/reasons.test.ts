@@ -86,7 +86,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'history-lost': [
     { proofs: [{ ...unproven, loss: 'entry 9 is gone' }] },
-    'n1 finds acknowledged writes lost: entry 9 is gone.',
+    'n1 has detected lost acknowledged writes: entry 9 is gone.',
   ],
   'key-epoch-missing': [
     { keyProblem: 'its keys lack epoch 2' },
@@ -98,7 +98,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'placement-waits': [
     orders({ placementWaitsFor: 'n4 has not caught up' }),
-    'orders is not where it is wanted: n4 has not caught up.',
+    'orders has not reached its target placement: n4 has not caught up.',
   ],
   'barrier-waits': [
     { barriers: [{ id: 'b1', state: 'Pending', missing: ['orders'] }] },
@@ -106,14 +106,14 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'node-idle': [{ state: 'drained' }, 'n1 is drained, and leads nothing.'],
   frozen: [orders({ frozen: 3 }), 'orders refuses all writes: it is frozen with fence epoch 3.'],
-  stopping: [{ isStopping: true }, 'n1 is stopping and hands over what it leads.'],
+  stopping: [{ isStopping: true }, 'n1 is stopping and transferring leadership.'],
   'partition-opening': [
     { opening: ['orders'] },
-    'n1 opens orders: it looks for the others and reads its log.',
+    'n1 is opening orders: contacting its peers and reading the log.',
   ],
   'partition-repairing': [
     { repairing: [{ partition: 'orders', damage: 'a bit flipped', obstacle: 'nobody leads' }] },
-    'n1 replaces what it held of orders (a bit flipped), and waits: nobody leads.',
+    'n1 is repairing its replica of orders (a bit flipped), and waits: nobody leads.',
   ],
   'partition-stopped': [
     orders({ role: 'stopped', stopped: 'the disk failed' }),
@@ -146,7 +146,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   overloaded: [
     { refusedWrites: [{ ...refused, reason: 'WALDevice', tenant: null }] },
-    'orders refused 7 writes on n1: 20000 a second get done, and most of the time is that of the disk of the leader.',
+    'orders refused 7 writes on n1: 20000 per second complete, limited by the disk of the leader.',
   ],
   'tenant-over-rate': [
     { refusedWrites: [{ ...refused, reason: 'TenantQuota', tenant: 'acme' }] },
@@ -158,7 +158,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'state-machine-behind': [
     orders({ unapplied: 50_000 }),
-    'The state machine of orders on n1 has 50000 committed entries before it.',
+    'The state machine of orders on n1 has 50000 committed entries left to apply.',
   ],
   'risky-options': [
     { riskyOptions: ['answerBeforeSync'] },
@@ -170,7 +170,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'replica-silent': [
     orders({ silent: ['n2', 'n3'] }),
-    'The leader of orders, n1, hears nothing of n2 and n3.',
+    'The leader of orders, n1, gets no answer from n2 and n3.',
   ],
   'replica-behind': [
     orders({ behind: [{ node: 'n3', entries: 12_000, bytes: 1e6, needsSnapshot: true }] }),
@@ -188,7 +188,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   'certificate-ends': [{ certificateMs: 50 * hourMs }, 'The certificate of n1 ends in 2 days.'],
   'no-certificates': [
     { isInsecure: true },
-    'n1 lets everybody in who reaches its addresses: insecure is set.',
+    'n1 accepts connections without authentication: insecure is set.',
   ],
 }
 

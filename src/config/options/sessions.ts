@@ -14,6 +14,6 @@ export const sessionRows = {
     16_384,
     1,
     1_000_000,
-    'Answers remembered for one session until its client acknowledges them.',
+    'Maximum unacknowledged results retained per session.',
   ),
 } as const
