@@ -106,6 +106,7 @@ export const rooms = {
     ],
     importsTypes: ['console'],
   },
+  testing: { pure: false, imports: ['base', 'config', 'node'] },
   cli: {
     pure: false,
     imports: ['base', 'config', 'public'],
@@ -124,6 +125,7 @@ export const publicEntries = [
   'src/security.ts',
   'src/snapshot.ts',
   'src/control.ts',
+  'src/testing.ts',
 ]
 
 /** Measuring code: the public API from outside, raw system calls through the addon, the command's flags and local cluster, and

@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava'
 import type { FastifyInstance } from 'fastify'
 import type { AdminOptions } from '../../src/admin/listener.js'
 import { LoopbackCluster, putCommand, untilChange } from '../cluster/loopback-cluster.js'
-import { freeAddresses } from '../support/free-addresses.js'
+import { freeAddresses } from '../../src/testing/loopback.js'
 import { ask, askWhenOpen } from './admin-client.js'
 
 interface Started {

@@ -2,8 +2,8 @@ import { fork } from 'node:child_process'
 import type { Serializable } from 'node:child_process'
 
 import type { NodeOptions } from '../../src/index.js'
-import { Loopback } from './network/loopback.js'
-import type { Hosts } from './network/network.js'
+import { Loopback } from '../../src/testing/loopback.js'
+import type { Hosts } from '../../src/testing/layout.js'
 import { Processes } from './processes.js'
 
 interface Plan {
@@ -58,24 +58,24 @@ export class ClusterProcesses extends Processes {
       execArgv: [...before],
       stdio: ['ignore', 2, 2, 'ipc'],
     })
-    await this.adopt(name, child).heard((message) => message === 'ready')
+    await this.adopt(name, child).message((message) => message === 'ready')
   }
 
   /** Sends the program of a node a message, and resolves with its answer. */
   tell(name: string, message: Serializable): Promise<unknown> {
     this.process(name).child.send(message)
-    return this.process(name).heard((said) => problemIn(said) === undefined)
+    return this.process(name).message((said) => problemIn(said) === undefined)
   }
 
   /** Resolves when a node has reported a problem with this code. */
   async untilProblem(name: string, code: string): Promise<void> {
-    await this.process(name).heard((said) => problemIn(said) === code)
+    await this.process(name).message((said) => problemIn(said) === code)
   }
 
   /** Asks the node to close and waits for the process to end by itself; returns its exit code. */
   close(name: string): Promise<number | null> {
     this.process(name).child.send('close')
-    return this.process(name).ended()
+    return this.process(name).exited()
   }
 
   #optionsOf(name: string): NodeOptions {

@@ -1,25 +1,20 @@
 import type { ChildProcess } from 'node:child_process'
 import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
-import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
+import { TestProcess } from '../../src/testing.js'
+import type { Ended } from '../../src/testing.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
 
 const commandPath = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url))
 
-/** What a command left behind when it ended. */
-export interface Ended {
-  readonly code: number | null
-  readonly stdout: string
-  readonly stderr: string
-}
+export type { Ended }
 
 export interface Surroundings {
   readonly cwd?: string
+  readonly uid?: number
   readonly input?: string | Uint8Array
   readonly environment?: Readonly<Record<string, string>>
 }
@@ -30,6 +25,7 @@ export function startCommand(words: readonly string[], around: Surroundings = {}
   return spawn(process.execPath, [commandPath, ...words], {
     env: { ...Object.fromEntries(inherited), ...around.environment },
     cwd: around.cwd,
+    uid: around.uid,
     stdio: ['pipe', 'pipe', 'pipe'],
   })
 }
@@ -40,15 +36,8 @@ export async function clustor(words: readonly string[], around: Surroundings = {
 }
 
 /** Waits for the end of a command and collects what it prints. */
-export async function ended(child: ChildProcess, input: string | Uint8Array = ''): Promise<Ended> {
-  const { stdin, stdout, stderr } = child
-  if (stdin === null || stdout === null || stderr === null) throw new Error('no pipes')
-  stdin.on('error', () => undefined)
-  stdin.end(input)
-  const exited = once(child, 'exit')
-  const [out, err] = await Promise.all([text(stdout), text(stderr)])
-  await exited
-  return { code: child.exitCode, stdout: out, stderr: err }
+export function ended(child: ChildProcess, input: string | Uint8Array = ''): Promise<Ended> {
+  return new TestProcess(child).finish(input)
 }
 
 /** What `clustor dev --json` says when its cluster is ready. */
@@ -63,35 +52,15 @@ export interface ReadyCluster {
   }[]
 }
 
-/** What a process says on standard error. */
-class Notes {
-  text = ''
-  readonly #child: ChildProcess
-
-  constructor(child: ChildProcess) {
-    this.#child = child
-    child.stderr?.on('data', (chunk: Buffer) => (this.text += chunk.toString()))
-  }
-
-  async match(pattern: RegExp): Promise<RegExpExecArray> {
-    for (;;) {
-      const found = pattern.exec(this.text)
-      if (found !== null) return found
-      await once(this.#child.stderr ?? this.#child, 'data')
-    }
-  }
-}
-
 /** A running `clustor dev`. */
 export class DevCluster {
   readonly child: ChildProcess
   readonly ready: ReadyCluster
+  readonly #process: TestProcess
 
-  readonly #notes: Notes
-
-  private constructor(child: ChildProcess, ready: ReadyCluster, notes: Notes) {
-    this.#notes = notes
-    this.child = child
+  private constructor(started: TestProcess, ready: ReadyCluster) {
+    this.#process = started
+    this.child = started.child
     this.ready = ready
   }
 
@@ -99,17 +68,14 @@ export class DevCluster {
     words: readonly string[] = [],
     around: Surroundings = {},
   ): Promise<DevCluster> {
-    const child = startCommand(['dev', '--json', ...words], around)
-    const notes = new Notes(child)
-    const lines = createInterface({ input: child.stdout ?? process.stdin })
-    const first = await Promise.race([once(lines, 'line'), once(child, 'exit')])
-    if (typeof first[0] !== 'string') throw new Error(`dev ended early: ${notes.text}`)
-    return new DevCluster(child, JSON.parse(first[0]) as ReadyCluster, notes)
+    const started = new TestProcess(startCommand(['dev', '--json', ...words], around))
+    const [line] = await started.printed()
+    return new DevCluster(started, JSON.parse(line) as ReadyCluster)
   }
 
   /** What it says on standard error, as soon as that matches. */
   note(pattern: RegExp): Promise<RegExpExecArray> {
-    return this.#notes.match(pattern)
+    return this.#process.printed(pattern, 'stderr')
   }
 
   /** `--endpoints` for the commands of this cluster. */
@@ -124,13 +90,8 @@ export class DevCluster {
 
   /** Ends it as Ctrl-C does.
    *  @returns its exit code. */
-  async interrupt(signal: 'SIGINT' | 'SIGTERM' | 'SIGKILL' = 'SIGINT'): Promise<number | null> {
-    if (this.child.exitCode === null && this.child.signalCode === null) {
-      const exited = once(this.child, 'exit')
-      this.child.kill(signal)
-      await exited
-    }
-    return this.child.exitCode
+  interrupt(signal: 'SIGINT' | 'SIGTERM' | 'SIGKILL' = 'SIGINT'): Promise<number | null> {
+    return this.#process.kill(signal)
   }
 }
 

@@ -4,8 +4,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { Client } from '../../src/client.js'
 import { clustor } from './command.js'
 import type { Ended } from './command.js'
-import { Layout } from './layout.js'
-import { NodeProcess } from './node-process.js'
+import { Layout } from '../../src/testing/layout.js'
+import { TestProcess } from '../../src/testing.js'
 
 /** What a node says about the partition `default`, as far as tests look. */
 export interface PartitionView {
@@ -19,10 +19,10 @@ export interface PartitionView {
 
 /** Kills, stops and inspects nodes that are processes. How one is started is left to a subclass. */
 export abstract class Processes extends Layout {
-  readonly #started = new Map<string, NodeProcess>()
+  readonly #started = new Map<string, TestProcess>()
 
   /** The newest process of a node. */
-  process(name: string): NodeProcess {
+  process(name: string): TestProcess {
     const started = this.#started.get(name)
     if (started === undefined) throw new Error(`${name} was never started`)
     return started
@@ -38,8 +38,7 @@ export abstract class Processes extends Layout {
 
   /** Resolves when the process is gone. */
   async kill(name: string, signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
-    this.signal(name, signal)
-    await this.#started.get(name)?.ended()
+    await this.#started.get(name)?.kill(signal)
   }
 
   async killAll(): Promise<void> {
@@ -85,8 +84,8 @@ export abstract class Processes extends Layout {
     }
   }
 
-  protected adopt(name: string, child: ChildProcess): NodeProcess {
-    this.#started.set(name, new NodeProcess(child))
+  protected adopt(name: string, child: ChildProcess): TestProcess {
+    this.#started.set(name, new TestProcess(child, { echo: true }))
     return this.process(name)
   }
 }

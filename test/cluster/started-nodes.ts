@@ -1,9 +1,11 @@
 import type { ExecutionContext } from 'ava'
 
+import { until } from '../../src/testing.js'
 import type { Client } from '../../src/client.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { startCommand } from './command.js'
-import { Loopback } from './network/loopback.js'
+import type { Surroundings } from './command.js'
+import { Loopback } from '../../src/testing/loopback.js'
 import { Processes } from './processes.js'
 import type { PartitionView } from './processes.js'
 
@@ -41,6 +43,7 @@ export class StartedNodes extends Processes {
     name: Name,
     among: readonly Name[] | string,
     flags: readonly string[] = [],
+    around: Surroundings = {},
   ): Promise<void> {
     const where =
       typeof among === 'string'
@@ -50,30 +53,28 @@ export class StartedNodes extends Processes {
             `--client-listen=${this.endpoint(name)}`,
           ]
         : [`--members=${this.#tableOf(among)}`]
-    const child = startCommand([
-      'start',
-      '--json',
-      '--cluster=grown',
-      `--node-id=${name}`,
-      `--data-dir=${this.dataDir(name)}`,
-      ...where,
-      '--admin-listen=none',
-      '--segment-bytes=1MiB',
-      '--durability=group',
-      ...this.#flags,
-      ...flags,
-    ])
-    await this.adopt(name, child).heard()
+    const child = startCommand(
+      [
+        'start',
+        '--json',
+        '--cluster=grown',
+        `--node-id=${name}`,
+        `--data-dir=${this.dataDir(name)}`,
+        ...where,
+        '--admin-listen=none',
+        '--segment-bytes=1MiB',
+        '--durability=group',
+        ...this.#flags,
+        ...flags,
+      ],
+      around,
+    )
+    await this.adopt(name, child).printed()
   }
 
   /** Resolves when a node that waits for its cluster can be reached. */
   async untilWaiting(name: Name): Promise<void> {
-    const isThere = (): Promise<boolean> =>
-      this.ask([name], (client) => client.status()).then(
-        () => true,
-        () => false,
-      )
-    while (!(await isThere())) await new Promise((resolve) => setTimeout(resolve, 50))
+    await until(() => this.ask([name], (client) => client.status()))
   }
 
   #tableOf(table: readonly Name[]): string {
@@ -82,22 +83,18 @@ export class StartedNodes extends Processes {
 
   /** Resolves when a node is back as one of three voters, under another id than it had. */
   async untilReplaced(name: Name, before: number): Promise<void> {
-    for (;;) {
-      // Between its two lives it does not listen.
-      const seen = await this.status(name).catch(() => null)
-      const voters = seen?.configuration.incoming ?? []
-      if (voters.length === 3 && !voters.includes(before)) return
-      await new Promise((resolve) => setTimeout(resolve, 50))
-    }
+    await until(async () => {
+      const voters = (await this.status(name)).configuration.incoming
+      return voters.length === 3 && !voters.includes(before)
+    })
   }
 
   /** Resolves when a node sees so many voters. */
-  async untilVoters(name: Name, count: number): Promise<PartitionView> {
-    for (;;) {
+  untilVoters(name: Name, count: number): Promise<PartitionView> {
+    return until(async () => {
       const seen = await this.status(name)
-      if (seen.configuration.incoming.length === count) return seen
-      await new Promise((resolve) => setTimeout(resolve, 50))
-    }
+      return seen.configuration.incoming.length === count && seen
+    })
   }
 }
 

@@ -1,7 +1,7 @@
 import path from 'node:path'
 import test from 'ava'
 
-import { freeAddresses } from '../support/free-addresses.js'
+import { freeAddresses } from '../../src/testing/loopback.js'
 import { runExample } from '../support/run-example.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 

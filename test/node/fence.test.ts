@@ -19,7 +19,7 @@ test('a frozen partition refuses writes on every replica, over snapshots and res
   t.deepEqual(fence, { epoch: 5, isFrozen: true })
   const again = await cluster.leader()
   t.deepEqual(again.status().fence, fence)
-  const client = await Client.connect({ endpoints: cluster.clientAddresses })
+  const client = await Client.connect({ endpoints: cluster.endpoints })
   t.teardown(() => client.close())
   const store = client.keyValue(partitionName)
   await t.throwsAsync(store.put('a', 'two'), { code: 'ERR_FROZEN' })

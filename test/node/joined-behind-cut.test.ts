@@ -3,7 +3,7 @@ import test from 'ava'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import { eventually } from '../support/eventually.js'
-import { freeAddresses } from '../support/free-addresses.js'
+import { freeAddresses } from '../../src/testing/loopback.js'
 import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
 
 const small = {

@@ -8,7 +8,8 @@ import type { CommittedBatch, StateMachine } from '../../src/apply/state-machine
 import { Client } from '../../src/client/client.js'
 import { Node } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
-import { temporaryDirectory } from '../support/temporary-directory.js'
+import { TestCluster } from '../../src/testing.js'
+import { directoryOnDisk } from '../support/temporary-directory.js'
 import { LoopbackCluster, partitionName } from '../cluster/loopback-cluster.js'
 
 /** A client of a cluster of one. */
@@ -23,7 +24,7 @@ async function clientOfOne(
 }
 
 async function connect(t: ExecutionContext, cluster: LoopbackCluster): Promise<Client> {
-  const client = await Client.connect({ endpoints: cluster.clientAddresses })
+  const client = await Client.connect({ endpoints: cluster.endpoints })
   t.teardown(() => client.close())
   return client
 }
@@ -37,18 +38,20 @@ class Counter implements StateMachine {
   }
 }
 
-test('a node that is ready has its partitions open, also when it has just founded its cluster', async (t) => {
-  const node = await Node.open({
-    cluster: 'test',
-    nodeId: 'n1',
-    dataDir: path.join(temporaryDirectory(t), 'n1'),
-    members: { n1: { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' } },
-    machines: { counter: () => new Counter() },
-    partitions: ['default', 'orders'],
+async function readyCounter(t: ExecutionContext, options: Partial<NodeOptions>): Promise<Node> {
+  const machines = { counter: () => new Counter() }
+  const cluster = await TestCluster.start({
+    names: ['n1'],
+    parentDirectory: directoryOnDisk(),
+    machines,
+    ...options,
   })
-  t.teardown(() => node.close())
+  t.teardown(() => cluster.remove())
+  return cluster.node('n1')
+}
 
-  await node.ready()
+test('a node that is ready has its partitions open, also when it has just founded its cluster', async (t) => {
+  const node = await readyCounter(t, { partitions: ['default', 'orders'] })
 
   t.deepEqual(
     node
@@ -60,16 +63,7 @@ test('a node that is ready has its partitions open, also when it has just founde
 })
 
 test('a partition is made at run time with a machine of the program, under a name that can be its directory', async (t) => {
-  const node = await Node.open({
-    cluster: 'test',
-    nodeId: 'n1',
-    dataDir: path.join(temporaryDirectory(t), 'n1'),
-    members: { n1: { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' } },
-    machines: { counter: () => new Counter() },
-    startSmall: true,
-  })
-  t.teardown(() => node.close())
-  await node.ready()
+  const node = await readyCounter(t, { startSmall: true })
   const create = (partition: string) =>
     node.cluster.createPartition({ partition, machine: 'counter' })
 

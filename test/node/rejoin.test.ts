@@ -7,7 +7,7 @@ import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import { rejoinFromBackup } from '../../src/node/recovery/restore-backup.js'
 import { eventually } from '../support/eventually.js'
-import { freeAddresses } from '../support/free-addresses.js'
+import { freeAddresses } from '../../src/testing/loopback.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
 

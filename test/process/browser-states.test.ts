@@ -247,7 +247,7 @@ async function consoleOf(endpoint: string): Promise<string | undefined> {
 
 /** More than the segments that a node has in reserve. */
 async function writeMuch(t: ExecutionContext, cluster: LoopbackCluster): Promise<void> {
-  const client = await Client.connect({ endpoints: cluster.clientAddresses })
+  const client = await Client.connect({ endpoints: cluster.endpoints })
   t.teardown(() => client.close())
   const state = client.keyValue('default')
   for (let at = 0; at < 12; at++) await state.put(`big${at}`, Buffer.alloc(500_000, at))

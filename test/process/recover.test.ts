@@ -9,7 +9,7 @@ import type { MembershipChange, NodeOptions, ReplicaChange, Survivor } from '../
 import { asReplica } from '../../src/base/ids.js'
 import { encodeCommand } from '../../src/key-value/codec.js'
 import { createKeyFile } from '../../src/log.js'
-import { freeAddresses } from '../support/free-addresses.js'
+import { freeAddresses } from '../../src/testing/loopback.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { clustor, ended, startCommand } from '../cluster/command.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'

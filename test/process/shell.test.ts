@@ -3,7 +3,7 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import test from 'ava'
 
-import { freeAddresses } from '../support/free-addresses.js'
+import { freeAddresses } from '../../src/testing/loopback.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { clustor, DevCluster, startCommand } from '../cluster/command.js'
 

@@ -1,16 +1,15 @@
-import type { ChildProcess } from 'node:child_process'
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
+import { spawnSync } from 'node:child_process'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
+import { TestProcess, until } from '../../src/testing.js'
 import { Client } from '../../src/client.js'
-import { freeAddresses } from '../support/free-addresses.js'
+import { freeAddresses } from '../../src/testing/loopback.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { clustor, startCommand } from '../cluster/command.js'
+import { clustor } from '../cluster/command.js'
+import { names, StartedNodes } from '../cluster/started-nodes.js'
 
 interface StartedNode {
   readonly name: string
@@ -19,61 +18,28 @@ interface StartedNode {
   /** While this file exists, the disk of the node answers nothing. */
   readonly hold: string
   /** What it has said on standard error. */
-  readonly said: string[]
+  readonly said: () => string[]
 }
 
 /** Processes of `clustor start` that form one cluster. */
 async function startNodes(t: ExecutionContext, count: number): Promise<readonly StartedNode[]> {
-  const directory = temporaryDirectory(t)
-  const addresses = await freeAddresses(3 * count)
-  const nodes = Array.from({ length: count }, (_, at) => ({
-    name: `n${at + 1}`,
-    peer: addresses[3 * at] ?? '',
-    client: addresses[3 * at + 1] ?? '',
-    admin: addresses[3 * at + 2] ?? '',
-    hold: join(directory, `hold-${at + 1}`),
-    said: [] as string[],
-  }))
-  const members = nodes.map(({ name, peer, client }) => `${name}=${peer}/${client}`).join(',')
-  const children = nodes.map(({ name, admin, hold }) =>
-    startCommand(
-      [
-        ...['start', '--json', '--cluster=c', `--node-id=${name}`, `--members=${members}`],
-        ...[`--data-dir=${join(directory, name)}`, `--admin-listen=${admin}`],
-        ...['--segment-bytes=1MiB', '--log-format=json', '--slow-ms=1s'],
-      ],
-      { environment: { CLUSTOR_TEST_HOLD_SYNCS: hold } },
-    ),
-  )
-  t.teardown(() => Promise.all(children.map(stop)))
-  for (const [at, child] of children.entries()) {
-    createInterface({ input: child.stderr ?? process.stdin }).on('line', (line) => {
-      nodes[at]?.said.push(line)
-    })
-  }
-  await Promise.all(nodes.map(({ admin }) => until(() => isReady(admin))))
-  return nodes
-}
-
-async function stop(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return
-  const exited = once(child, 'exit')
-  child.kill('SIGTERM')
-  await exited
+  const nodes = await StartedNodes.create(t, ['--cluster=c', '--log-format=json', '--slow-ms=1s'])
+  const among = names.slice(0, count)
+  const started = among.map(async (name) => {
+    const [admin = ''] = await freeAddresses(1)
+    const hold = join(nodes.directory, `hold-${name}`)
+    const environment = { CLUSTOR_TEST_HOLD_SYNCS: hold }
+    await nodes.start(name, among, [`--admin-listen=${admin}`], { environment })
+    await until(() => isReady(admin))
+    const said = (): string[] => nodes.process(name).stderr.split('\n')
+    return { name, admin, hold, said, client: nodes.endpoint(name) }
+  })
+  return Promise.all(started)
 }
 
 const isReady = async (admin: string): Promise<boolean> => {
   const answer = await fetch(`http://${admin}/readyz`).catch(() => null)
   return answer?.status === 200
-}
-
-/** Looks until something holds, for at most twenty seconds. */
-async function until(holds: () => boolean | Promise<boolean>): Promise<void> {
-  for (let look = 0; look < 400; look++) {
-    if (await holds()) return
-    await delay(50)
-  }
-  throw new Error('never came true')
 }
 
 test('a slow write is one sentence that names the disk it waited for', async (t) => {
@@ -92,9 +58,9 @@ test('a slow write is one sentence that names the disk it waited for', async (t)
   await delay(1_500)
   await Promise.all(followers.map(({ hold }) => rm(hold)))
   await put
-  await until(() => leading?.said.some((line) => line.includes('A write to')) === true)
+  await until(() => leading?.said().some((line) => line.includes('A write to')) === true)
 
-  const line = leading?.said.find((each) => each.includes('A write to default took')) ?? '{}'
+  const line = leading?.said().find((each) => each.includes('A write to default took')) ?? '{}'
   const { message, fields } = JSON.parse(line) as { message: string; fields: { node: string } }
   t.regex(message, /^A write to default took \d+ ms, \d+ ms of them for the disk of n\d\.$/)
   t.true(followers.some(({ name }) => name === fields.node))
@@ -115,16 +81,13 @@ test('a Prometheus scrapes a node', async (t) => {
     config,
     `global: { scrape_interval: 200ms, scrape_timeout: 200ms }\nscrape_configs:\n- job_name: clustor\n  ${target}\n`,
   )
-  const prometheus = spawn(
+  const prometheus = TestProcess.start([
     'prometheus',
-    [
-      `--config.file=${config}`,
-      `--storage.tsdb.path=${join(directory, 'data')}`,
-      `--web.listen-address=${listen}`,
-    ],
-    { stdio: 'ignore' },
-  )
-  t.teardown(() => stop(prometheus))
+    `--config.file=${config}`,
+    `--storage.tsdb.path=${join(directory, 'data')}`,
+    `--web.listen-address=${listen}`,
+  ])
+  t.teardown(() => prometheus.kill())
   await clustor(['put', 'a', 'b', '--endpoints', node?.client ?? ''])
 
   const query = async (expression: string): Promise<readonly (readonly [number, string])[]> => {

@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3'
 
 import { findProgram } from './find-program.js'
-import { freeAddresses } from './free-addresses.js'
+import { freeAddresses } from '../../src/testing/loopback.js'
 
 /** Why tests that need the server are skipped; null when it is installed. */
 export const s3ServerMissing =

@@ -1,4 +1,4 @@
-import { freeAddresses } from '../../support/free-addresses.js'
+import { freeAddresses } from '../../../src/testing/loopback.js'
 import { Link } from './link.js'
 import type { Network } from './network.js'
 

@@ -1,30 +1,21 @@
-import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
+import { TestProcess } from 'clustor/testing'
 
 const main = fileURLToPath(new URL('../../main.js', import.meta.url))
 
 interface Running {
-  readonly child: ChildProcess
+  readonly child: TestProcess
   readonly url: string
 }
 
 async function start(name: string, directory: string): Promise<Running> {
-  const child = spawn(process.execPath, [main, name, directory], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  const ended = once(child, 'exit').then(([code]) => {
-    throw new Error(`${name} ended with ${String(code)} before it answered`)
-  })
-  const answers = once(createInterface({ input: child.stdout }), 'line')
-  const [line] = (await Promise.race([answers, ended])) as [string]
-  return { child, url: line.replace(/^.* answers at /, '') }
+  const child = TestProcess.start([process.execPath, main, name, directory], { echo: true })
+  const [, url = ''] = await child.printed(/answers at (.*)\n/)
+  return { child, url }
 }
 
 async function move({ url }: Running, item: string, pieces: number): Promise<unknown> {
@@ -37,14 +28,14 @@ test('three processes sell each piece once, also when one of them is killed', as
   const nodes = await Promise.all(['n1', 'n2', 'n3'].map((name) => start(name, directory)))
   const [first, second, third] = nodes as [Running, Running, Running]
   t.teardown(async () => {
-    for (const { child } of nodes) child.kill('SIGKILL')
+    for (const { child } of nodes) await child.kill()
     await rm(directory, { recursive: true, force: true, maxRetries: 5 })
   })
 
   t.deepEqual(await move(first, 'apples', 10), { status: 200, done: true, pieces: 10 })
   t.deepEqual(await move(second, 'apples', -4), { status: 200, done: true, pieces: 6 })
   t.deepEqual(await move(third, 'apples', -9), { status: 409, done: false, pieces: 6 })
-  first.child.kill('SIGKILL')
+  await first.child.kill()
 
   t.deepEqual(await move(second, 'apples', -6), { status: 200, done: true, pieces: 0 })
   t.deepEqual(await (await fetch(third.url)).json(), { apples: 0 })

@@ -2,13 +2,13 @@ import { execFile, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
+import { connect } from 'node:net'
 import { once } from 'node:events'
 import { homedir } from 'node:os'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import { Worker } from 'node:worker_threads'
+import { freePortRange } from 'clustor/testing'
 
 interface Connection {
   request(subject: string, payload: string): Promise<unknown>
@@ -32,7 +32,7 @@ export async function startNats(): Promise<{
 } | null> {
   const program = ['/usr/sbin/nats-server', '/usr/bin/nats-server'].find(existsSync)
   if (program === undefined) return null
-  const port = await freePort()
+  const port = await freePortRange(1)
   const server = spawn(program, ['-a', '127.0.0.1', '-p', String(port)], { stdio: 'ignore' })
   while (!(await isOpen(port))) await new Promise((resolve) => setTimeout(resolve, 20))
   const module = await installClient()
@@ -63,15 +63,6 @@ async function installClient(): Promise<string> {
   const flags = ['--ignore-scripts', '--no-audit', '--no-fund']
   await promisify(execFile)('npm', ['install', ...flags, 'nats@2'], { cwd: place })
   return folder
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  server.close()
-  await once(server, 'close')
-  return port
 }
 
 const isOpen = (port: number): Promise<boolean> =>

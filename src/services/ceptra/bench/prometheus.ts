@@ -1,12 +1,11 @@
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { freePortRange } from 'clustor/testing'
 
 /** Debian's Prometheus with samples of our own. */
 export interface Prometheus {
@@ -23,7 +22,7 @@ export async function startPrometheus(samples: string): Promise<Prometheus> {
   await writeFile(`${folder}/prometheus.yml`, 'scrape_configs: []\n')
   const blocks = ['tsdb', 'create-blocks-from', 'openmetrics']
   await promisify(execFile)('promtool', [...blocks, `${folder}/samples.txt`, `${folder}/data`])
-  const server = `127.0.0.1:${await freePort()}`
+  const server = `127.0.0.1:${await freePortRange(1)}`
   const child = spawn(
     'prometheus',
     [
@@ -47,12 +46,4 @@ export async function startPrometheus(samples: string): Promise<Prometheus> {
     )
   while (!(await isReady())) await setTimeout(50)
   return { server, pid: child.pid ?? 0, close }
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  await new Promise((resolve) => server.close(resolve))
-  return port
 }

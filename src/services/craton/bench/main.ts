@@ -1,11 +1,9 @@
 // craton beside PostgreSQL 15 with Message DB, in interleaved rounds: `node dist/bench/main.js [rounds] [seconds]`. It needs Debian's
 // postgresql-15, and installs Message DB with npm.
 import { chmod, mkdtemp, rm } from 'node:fs/promises'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
-import { once } from 'node:events'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { freePorts } from 'clustor/testing'
 import { CratonStore } from './craton.js'
 import type { Sample, Store } from './load.js'
 import { PostgresStore } from './postgres.js'
@@ -71,12 +69,4 @@ function describe(runs: readonly Sample[]): string {
 function median(values: readonly number[]): number {
   const sorted = [...values].sort((one, other) => one - other)
   return sorted[sorted.length >> 1] ?? 0
-}
-
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'))
-  await Promise.all(servers.map((server) => once(server, 'listening')))
-  const ports = servers.map((server) => (server.address() as AddressInfo).port)
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
-  return ports
 }

@@ -1,30 +1,19 @@
 import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test from 'ava'
+import { freePorts } from 'clustor/testing'
 
 const command = fileURLToPath(new URL('../../../bin/caxton.js', import.meta.url))
 const caxton = async (...given: readonly string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, [command, ...given])).stdout
 
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  const { port } = server.address() as AddressInfo
-  server.close()
-  await once(server, 'close')
-  return port
-}
-
 test('the command speaks TLS to a node that its authority vouches for, and to no other', async (t) => {
   const folder = await mkdtemp(path.join(tmpdir(), 'caxton-tls-'))
-  const [api, gossip, metrics] = [await freePort(), await freePort(), await freePort()]
+  const [api = 0, gossip = 0, metrics = 0] = await freePorts(3)
   const authority = ['--ca-cert', `${folder}/ca.crt`, '--ca-key', `${folder}/ca.key`]
   await caxton('security', 'init-ca', '--output', folder)
   const issue = ['security', 'gen-cert', ...authority, '--output', folder]

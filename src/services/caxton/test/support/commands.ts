@@ -1,6 +1,5 @@
-import { execFile } from 'node:child_process'
-import { setTimeout as pause } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { TestProcess, until as eventually } from 'clustor/testing'
 
 export interface Ran {
   readonly code: number
@@ -12,19 +11,15 @@ export interface Ran {
 export const inPackage = (file: string): string =>
   fileURLToPath(new URL(`../../../${file}`, import.meta.url))
 
-export const attempt = (
-  [program = '', ...words]: readonly string[],
+export async function attempt(
+  command: readonly string[],
   env: NodeJS.ProcessEnv = {},
-): Promise<Ran> =>
-  new Promise((resolve) => {
-    execFile(program, words, { env: { ...process.env, ...env } }, (error, stdout, stderr) => {
-      resolve({
-        code: error === null ? 0 : Number(error.code ?? 1),
-        stdout,
-        output: stdout + stderr,
-      })
-    })
+): Promise<Ran> {
+  const { code, stdout, stderr } = await TestProcess.run(command, {
+    env: { ...process.env, ...env },
   })
+  return { code: code ?? 1, stdout, output: stdout + stderr }
+}
 
 /** @returns what it printed. @throws when it fails. */
 export async function run(words: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<string> {
@@ -35,12 +30,11 @@ export async function run(words: readonly string[], env: NodeJS.ProcessEnv = {})
 
 /** Looks until the text, the JSON or the error fits. */
 export async function until(look: () => unknown, wanted = /^true$/): Promise<void> {
-  const end = Date.now() + 300_000
-  for (;;) {
+  const fits = async (): Promise<true> => {
     const seen = await Promise.resolve().then(look).catch(String)
     const text = typeof seen === 'string' ? seen : JSON.stringify(seen)
-    if (wanted.test(text)) return
-    if (Date.now() > end) throw new Error(`${String(look)} still says ${text}, not ${wanted}`)
-    await pause(200)
+    if (wanted.test(text)) return true
+    throw new Error(`it says ${text}`)
   }
+  await eventually(fits, { what: `${wanted} from ${String(look)}`, timeoutMs: 300_000 })
 }

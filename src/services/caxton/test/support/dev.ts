@@ -1,9 +1,8 @@
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { inPackage, run, until } from './commands.js'
+import { TestProcess } from 'clustor/testing'
+import { inPackage, run } from './commands.js'
 
 const command = inPackage('bin/caxton.js')
 
@@ -19,15 +18,10 @@ export interface Dev {
 
 export async function startDev(...flags: string[]): Promise<Dev> {
   const folder = await mkdtemp(path.join(tmpdir(), 'caxton-test-'))
-  const child = spawn(process.execPath, [command, 'dev', '--api-port', '0', ...flags])
-  process.once('exit', () => child.kill())
-  const ended = once(child, 'exit')
-  let printed = ''
-  for (const stream of [child.stdout, child.stderr])
-    stream.on('data', (text) => (printed += String(text)))
-  await until(() => child.exitCode !== null || printed, /Ctrl-C|^true$/)
-  if (child.exitCode !== null) throw new Error(printed)
-  const nodes = [...printed.matchAll(/^(\S+) +pid (\d+) +(\S+)/gm)].map(
+  const dev = TestProcess.start([process.execPath, command, 'dev', '--api-port', '0', ...flags])
+  process.once('exit', () => dev.child.kill())
+  await dev.printed(/Ctrl-C/)
+  const nodes = [...dev.stdout.matchAll(/^(\S+) +pid (\d+) +(\S+)/gm)].map(
     ([, name = '', pid, api = '']) => ({ name, pid: Number(pid), api }),
   )
   return {
@@ -40,8 +34,7 @@ export async function startDev(...flags: string[]): Promise<Dev> {
     write: (name, text) =>
       writeFile(path.join(folder, name), text).then(() => path.join(folder, name)),
     stop: async () => {
-      child.kill('SIGINT')
-      await ended
+      await dev.kill('SIGINT')
       await rm(folder, { recursive: true, force: true })
     },
   }

@@ -1,5 +1,4 @@
-import { spawn, spawnSync } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
@@ -8,6 +7,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
+import { TestProcess } from 'clustor/testing'
 import { HttpCaller } from '../../network/http-call.js'
 import { attempt, inPackage, run, until } from './commands.js'
 import type { Ran } from './commands.js'
@@ -50,7 +50,7 @@ export class Site {
   readonly #folder: string
   readonly #prefix = `cx${process.pid}`
   readonly #subnet = `10.${100 + ((process.pid >> 8) % 100)}.${process.pid % 256}`
-  readonly #running = new Map<string, ChildProcess>()
+  readonly #running = new Map<string, TestProcess>()
   readonly #servers: Server[] = []
   #operator = new HttpCaller()
 
@@ -115,24 +115,21 @@ export class Site {
   }
 
   start(name: string, line = 'caxton server start'): void {
-    const [program = '', ...words] = this.#enter(
-      name,
-      `echo $$ >/var/lib/pid; exec ${line} --end-with-stdin`,
-    )
-    const child = spawn(program, words, { env: { ...process.env, ...this.environment } })
-    this.#running.set(name, child)
-    for (const stream of [child.stdout, child.stderr])
-      stream.on('data', (text) => this.log.push(`${name}: ${String(text)}`))
-    child.once('exit', () => {
-      if (this.#running.get(name) === child) this.start(name, line)
+    const command = this.#enter(name, `echo $$ >/var/lib/pid; exec ${line} --end-with-stdin`)
+    const node = TestProcess.start(command, { env: { ...process.env, ...this.environment } })
+    this.#running.set(name, node)
+    for (const stream of [node.child.stdout, node.child.stderr])
+      stream?.on('data', (text) => this.log.push(`${name}: ${String(text)}`))
+    node.child.once('exit', () => {
+      if (this.#running.get(name) === node) this.start(name, line)
     })
   }
 
   /** SIGKILL, and nobody starts it again. */
   async kill(name: string): Promise<void> {
-    const child = this.#running.get(name)
+    const node = this.#running.get(name)
     this.#running.delete(name)
-    if (child?.kill('SIGKILL') === true) await once(child, 'exit')
+    await node?.kill()
   }
 
   /** Packets between this machine and the others vanish, in both directions. */

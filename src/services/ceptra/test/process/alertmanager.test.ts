@@ -1,11 +1,11 @@
-import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
+import { TestProcess } from 'clustor/testing'
 import { LocalNode } from '../support/local-node.js'
-import { end, eventually, freePort } from '../support/run.js'
+import { eventually, freePort } from '../support/run.js'
 
 interface Alert {
   readonly labels: Readonly<Record<string, string>>
@@ -41,18 +41,15 @@ ifInstalled(
       `${folder}/config.yml`,
       'route: {receiver: nobody}\nreceivers: [{name: nobody}]\n',
     )
-    const alertmanager = spawn(
+    const alertmanager = TestProcess.start([
       'prometheus-alertmanager',
-      [
-        `--config.file=${folder}/config.yml`,
-        `--storage.path=${folder}/data`,
-        `--web.listen-address=${url.slice(7)}`,
-        '--cluster.listen-address=',
-      ],
-      { stdio: 'ignore' },
-    )
+      `--config.file=${folder}/config.yml`,
+      `--storage.path=${folder}/data`,
+      `--web.listen-address=${url.slice(7)}`,
+      '--cluster.listen-address=',
+    ])
     t.teardown(async () => {
-      await end(alertmanager, 'SIGKILL')
+      await alertmanager.kill()
       await rm(folder, { recursive: true, force: true, maxRetries: 5 })
     })
 

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { end, run as shell, startDev } from '../support/run.js'
+import { run as shell, startDev } from '../support/run.js'
 
 interface Explained {
   readonly confirmed: boolean
@@ -8,7 +8,7 @@ interface Explained {
 
 test('the first five minutes: one alert for a week of earthquakes, and the three events behind it', async (t) => {
   const { server, child } = await startDev()
-  t.teardown(() => end(child))
+  t.teardown(() => child.kill('SIGTERM'))
   const run = async (...flags: string[]): Promise<string> => {
     const { code, stdout, stderr } = await shell(`ceptra ${flags.join(' ')} --server ${server}`)
     t.is(code, 0, stderr)

@@ -1,14 +1,14 @@
-import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
+import { TestProcess } from 'clustor/testing'
+import type { Ended } from 'clustor/testing'
 import { clientOf } from '../../cli/server.js'
 import type { CeptraClient } from '../../client.js'
 import { createIdentities, issueForeign } from './identities.js'
-import type { Environment, Outcome } from './run.js'
-import { end, eventually, freePort, launcher, run } from './run.js'
+import type { Environment } from './run.js'
+import { eventually, freePort, launcher, run } from './run.js'
 
 interface ClusterOptions {
   readonly name?: string
@@ -25,7 +25,7 @@ export class Cluster {
   /** What each node has written to standard error. */
   readonly said: Record<string, string> = {}
   readonly #nodes: ReadonlyMap<string, Environment>
-  readonly #children = new Map<string, ChildProcess>()
+  readonly #children = new Map<string, TestProcess>()
 
   /** Makes certificates and variables, and starts nothing. */
   static async prepare(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
@@ -91,7 +91,7 @@ export class Cluster {
   }
 
   /** Runs a command as on the machine of a node, in the folder of the cluster. */
-  run(name: string, command: string): Promise<Outcome> {
+  run(name: string, command: string): Promise<Ended> {
     return run(command, { env: this.env(name), cwd: this.folder })
   }
 
@@ -118,12 +118,12 @@ export class Cluster {
       '--end-with-stdin',
       `--role=${peers.length === 0 ? 'standalone' : 'auto'}`,
     ]
-    const child = spawn(process.execPath, flags, {
+    const child = TestProcess.start([process.execPath, ...flags], {
       env: { ...this.env(name), CEPTRA_PEER_RAFT_ADDRS: addresses.join(), ...env },
     })
-    child.stderr.on(
+    child.child.stderr?.on(
       'data',
-      (text: Buffer) => (this.said[name] = `${this.said[name] ?? ''}${String(text)}`),
+      (text: string) => (this.said[name] = `${this.said[name] ?? ''}${text}`),
     )
     this.#children.set(name, child)
   }
@@ -137,22 +137,13 @@ export class Cluster {
     for (const name of names) await this.ready(name)
   }
 
-  ready(name: string): Promise<void> {
-    return eventually(() =>
-      this.client(name)
-        .get('/readyz')
-        .then(
-          () => true,
-          () => false,
-        ),
-    )
+  async ready(name: string): Promise<void> {
+    await eventually(() => this.client(name).get('/readyz'))
   }
 
   /** @returns the exit code. */
   async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
-    const child = this.#children.get(name)
-    if (child !== undefined) await end(child, signal)
-    return child?.exitCode ?? null
+    return (await this.#children.get(name)?.kill(signal)) ?? null
   }
 
   /** The node that leads `p0`. */

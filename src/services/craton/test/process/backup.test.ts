@@ -3,7 +3,7 @@ import path from 'node:path'
 import test from 'ava'
 import { verifyLog } from '../../store/verify.js'
 import { Cluster, nodeIds } from './cluster.js'
-import { Bench, data, startServer, stop, until } from './harness.js'
+import { Bench, data, startServer, until } from './harness.js'
 import { s3ServerMissing, startS3Server } from './s3-server.js'
 
 const events = [{ subject: 'a', type: 'Added' }]
@@ -75,16 +75,15 @@ test('a stream lacks no more than --max-lag, outlives a failed upload, and spare
     await (await startServer(t, bench, inBench(node))).client.append({ events })
   await mkdir(inBench('backup'))
   await writeFile(inBench('backup/log'), 'in the way')
-  const { stream, read } = await bench.journal()
 
-  const shipper = bench.background('craton-backup', [...ship('a'), '--max-lag', '1s'], {}, stream)
-  await until('a failed upload', () => read().includes('trying again'))
+  const shipper = bench.background('craton-backup', [...ship('a'), '--max-lag', '1s'])
+  await until('a failed upload', () => shipper.stderr.includes('trying again'))
   await rm(inBench('backup/log'))
   await until(
     'the manifest',
     async () => (await readFile(inBench('backup/BACKUP.json'))).length > 0,
   )
-  await stop(shipper, 'SIGINT')
+  await shipper.kill('SIGINT')
 
   t.regex(
     (await bench.run('craton-backup', [...ship('b'), '--once'])).stderr,

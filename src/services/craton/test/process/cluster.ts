@@ -1,12 +1,11 @@
-import type { ChildProcess } from 'node:child_process'
-import { randomInt } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
 import path from 'node:path'
+import { freePortRange } from 'clustor/testing'
+import type { TestProcess } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
 import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
 import type { Bench, Owner } from './harness.js'
-import { stop, until } from './harness.js'
+import { until } from './harness.js'
 
 export const nodeIds = [1, 2, 3] as const
 
@@ -16,7 +15,7 @@ export class Cluster {
   readonly #ports: readonly number[]
   readonly #ids: readonly number[]
   readonly #settings: Record<string, string>
-  readonly #nodes = new Map<number, ChildProcess>()
+  readonly #nodes = new Map<number, TestProcess>()
 
   static async start(
     bench: Bench,
@@ -65,14 +64,11 @@ export class Cluster {
   }
 
   async stop(id: number, signal: NodeJS.Signals): Promise<void> {
-    const node = this.#nodes.get(id)
-    if (node === undefined) return
-    this.#nodes.delete(id)
-    await stop(node, signal)
+    await this.#nodes.get(id)?.kill(signal)
   }
 
   freeze(id: number): void {
-    this.#nodes.get(id)?.kill('SIGSTOP')
+    this.#nodes.get(id)?.child.kill('SIGSTOP')
   }
 
   /** A client that asks one node only. */
@@ -101,27 +97,6 @@ export class Cluster {
   }
 }
 
-/** Ports whose successors are free as well. They are below those that Linux gives to outgoing connections: one of these could take the port of a
- *  node that is down. */
-export async function portPairs(count: number): Promise<number[]> {
-  const ports: number[] = []
-  while (ports.length < count) {
-    const port = randomInt(5_000, 16_000) * 2
-    if (!ports.includes(port) && (await isFree(port)) && (await isFree(port + 1))) ports.push(port)
-  }
-  return ports
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer()
-    server.once('error', () => {
-      resolve(false)
-    })
-    server.listen(port, '127.0.0.1', () => {
-      server.close(() => {
-        resolve(true)
-      })
-    })
-  })
-}
+/** Ports whose successors are free as well. */
+export const portPairs = (count: number): Promise<number[]> =>
+  Promise.all(Array.from({ length: count }, () => freePortRange(2)))

@@ -2,9 +2,10 @@ import path from 'node:path'
 import { ExpectedVersionConflictError } from '@event-driven-io/emmett'
 import type { Event } from '@event-driven-io/emmett'
 import test from 'ava'
+import { freePorts } from 'clustor/testing'
 import { getCratonEventStore } from '../../client/emmett.js'
 import { CratonClient } from '../../index.js'
-import { Bench, freePorts } from './harness.js'
+import { Bench } from './harness.js'
 
 type Added = Event<'Added', { pieces: number }>
 

@@ -3,7 +3,8 @@ import { open, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import test from 'ava'
-import { Bench, data, freePorts } from './harness.js'
+import { freePorts } from 'clustor/testing'
+import { Bench, data } from './harness.js'
 
 const execute = promisify(execFile)
 
@@ -28,7 +29,7 @@ test('the five minutes of the README: load, ask, prove, and find a changed byte'
 
   const receipt = path.join(bench.directory, 'r')
   await writeFile(receipt, (await admin('receipt', '853')).stdout)
-  server.kill('SIGKILL')
+  await server.kill('SIGKILL')
   t.regex((await admin('verify', '--receipt', receipt)).stdout, /^OK: position 853 /)
   await writeFile(receipt, (await readFile(receipt, 'utf8')).replace('index 853', 'index 852'))
   t.is((await admin('verify', '--receipt', receipt)).code, 1)

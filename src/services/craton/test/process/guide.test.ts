@@ -1,11 +1,12 @@
 // Reads docs/walkthrough.md, or the guide that CRATON_GUIDE names, and does what it shows. The numbers in the titles of this folder are
 // the items of docs/guide.md.
-import { spawn, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import ava from 'ava'
+import { TestProcess } from 'clustor/testing'
 import { nodeIds } from './cluster.js'
-import { Bench, installed, stop, until, wholeFile } from './harness.js'
+import { Bench, installed, until, wholeFile } from './harness.js'
 import { Site } from './site.js'
 
 const missing = ['weed', 'prometheus', 'psql', 'iostat'].filter(
@@ -104,8 +105,8 @@ test('Prometheus scrapes all nodes with the job that is shown, and they name one
   await writeFile(site.on(1, '/tmp/job.yml'), `global: { scrape_interval: 2s }\n${site.on(1, job)}`)
   const flags =
     '--config.file=/tmp/job.yml --storage.tsdb.path=/tmp/series --web.listen-address=localhost:9099'
-  const prometheus = spawn('prometheus', site.on(1, flags).split(' '), { stdio: 'ignore' })
-  t.teardown(() => stop(prometheus, 'SIGKILL'))
+  const prometheus = TestProcess.start(['prometheus', ...site.on(1, flags).split(' ')])
+  t.teardown(() => prometheus.kill('SIGKILL'))
   const query = `curl localhost:9099/api/v1/query --data-urlencode 'query=count_values("id", craton_consensus_leader{job="craton"} > 0)'`
   await t.notThrowsAsync(
     until('three nodes in Prometheus', async () => (await site.shell(1, query)).includes(',"3"]')),

@@ -129,16 +129,16 @@ test('each log level adds its own lines to those above it, and none names a stre
   const levels = ['ERROR', 'WARN', 'INFO', 'DEBUG', 'TRACE']
   for (const [order, level] of levels.entries()) {
     const directory = path.join(bench.directory, level)
-    const { stream, read } = await bench.journal()
     const settings = { CRATON_LOG_LEVEL: level.toLowerCase(), CRATON_STORAGE_SYNC_MODE: 'async' }
-    const { client } = await startServer(t, bench, directory, settings, stream)
+    const { client, server } = await startServer(t, bench, directory, settings)
     await client.append({ events: [event] })
     await t.throwsAsync(client.erase('patient-2'), { code: 'not_found' })
     await client.call('POST', '/v1/log/seal')
     await rename(path.join(directory, 'log/00000000.segment'), path.join(directory, 'lost'))
     await t.throwsAsync(client.read({ stream: event.subject }))
 
-    const seen = read()
+    await until('the error', () => server.stderr.includes('ERROR'))
+    const seen = server.stderr
       .trim()
       .split('\n')
       .map((line) => (JSON.parse(line) as { level: string }).level)
@@ -146,6 +146,6 @@ test('each log level adds its own lines to those above it, and none names a stre
       levels.filter((known) => seen.includes(known)),
       levels.slice(0, order + 1),
     )
-    t.notRegex(read(), /patient/)
+    t.notRegex(server.stderr, /patient/)
   }
 })

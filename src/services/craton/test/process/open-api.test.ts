@@ -1,9 +1,10 @@
 import path from 'node:path'
 import test from 'ava'
 import { fastify } from 'fastify'
+import { freePorts } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
 import { operations } from '../../server/api/operations.js'
-import { Bench, freePorts } from './harness.js'
+import { Bench } from './harness.js'
 
 interface Described {
   readonly responses: Readonly<

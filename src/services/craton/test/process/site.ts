@@ -1,5 +1,4 @@
-import type { ChildProcess } from 'node:child_process'
-import { execFile, spawn } from 'node:child_process'
+import { execFile } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { copyFile, mkdir, writeFile } from 'node:fs/promises'
@@ -9,9 +8,10 @@ import path from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { TestProcess } from 'clustor/testing'
 import { nodeIds } from './cluster.js'
 import type { Bench, Owner } from './harness.js'
-import { installed, stop } from './harness.js'
+import { installed } from './harness.js'
 import { startS3Server } from './s3-server.js'
 
 const execute = promisify(execFile)
@@ -27,7 +27,7 @@ export class Site {
   readonly #owner: Owner
   readonly #directory: string
   readonly #network = `127.${randomInt(1, 255)}.${randomInt(256)}`
-  readonly #services = new Map<number, { readonly command: string; readonly child: ChildProcess }>()
+  readonly #services = new Map<number, { readonly command: string; readonly child: TestProcess }>()
   readonly #environment: NodeJS.ProcessEnv = { ...process.env }
   #collector = ''
 
@@ -77,18 +77,19 @@ export class Site {
   async start(id: number, command = this.#services.get(id)?.command ?? ''): Promise<void> {
     await this.stop(id)
     const line = this.on(id, `exec ${command} 2>> /var/journal`)
-    const child = spawn('bash', ['-c', line], { env: this.#environmentOf(id) })
+    const child = TestProcess.start(['bash', '-c', line], { env: this.#environmentOf(id) })
     this.#services.set(id, { command, child })
-    this.#owner.teardown(() => stop(child, 'SIGKILL'))
-    await Promise.race([once(child.stdout, 'data'), once(child, 'exit')])
-    if (child.exitCode !== null) throw new Error(await this.shell(id, 'cat /var/journal'))
+    this.#owner.teardown(() => child.kill())
+    await child.printed().catch(async () => {
+      throw new Error(await this.shell(id, 'cat /var/journal'))
+    })
   }
 
   async stop(id: number): Promise<void> {
     const { child } = this.#services.get(id) ?? {}
     if (child === undefined) return
-    await stop(child, 'SIGTERM')
-    if (child.exitCode !== 0) throw new Error(await this.shell(id, 'cat /var/journal'))
+    if ((await child.kill('SIGTERM')) !== 0)
+      throw new Error(await this.shell(id, 'cat /var/journal'))
   }
 
   /** Issues a certificate into a folder of a machine. */

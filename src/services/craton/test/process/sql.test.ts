@@ -6,8 +6,9 @@ import { promisify } from 'node:util'
 import { gunzipSync } from 'node:zlib'
 import type { ExecutionContext } from 'ava'
 import test from 'ava'
+import { freePorts } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
-import { Bench, data, freePorts, installed } from './harness.js'
+import { Bench, data, installed } from './harness.js'
 
 const execute = promisify(execFile)
 const programs = '/usr/lib/postgresql/15/bin'

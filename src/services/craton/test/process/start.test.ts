@@ -4,7 +4,7 @@ import test from 'ava'
 import { version } from '../../core/version.js'
 import { CratonClient } from '../../index.js'
 import { portPairs } from './cluster.js'
-import { Bench, installed, startServer, stop, until } from './harness.js'
+import { Bench, startServer, until } from './harness.js'
 
 const anyPorts = {
   CRATON_BIND_ADDRESS: '127.0.0.1:0',
@@ -74,7 +74,7 @@ test('a node that does not start says why, with an exit code for each kind of re
   }
   await client.append({ events: [{ subject: 'a', type: 'Added' }] })
   await refused(73, /another process|in use|locked/)
-  await stop(server, 'SIGTERM')
+  await server.kill('SIGTERM')
 
   await refused(
     64,
@@ -116,7 +116,6 @@ test('a cluster that does not form lives, is not ready, and says why; then its n
   const [one = '', two = '', probes = '', ...apis] = (await portPairs(5)).map(
     (port) => `127.0.0.1:${port}`,
   )
-  const { stream, read } = await bench.journal()
   const flags = (id: number, peer: string, folder: string): string[] => [
     '--node-id',
     String(id),
@@ -132,15 +131,14 @@ test('a cluster that does not form lives, is not ready, and says why; then its n
     CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '1s',
     CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '2s',
   }
-  const first = bench.start(
-    flags(1, two, '1'),
-    { ...settings, CRATON_SERVER_CLUSTER_ADDRESS: one, CRATON_SERVER_HTTP_ADDRESS: probes },
-    installed,
-    stream,
-  )
+  const first = bench.background('craton-server', flags(1, two, '1'), {
+    ...settings,
+    CRATON_SERVER_CLUSTER_ADDRESS: one,
+    CRATON_SERVER_HTTP_ADDRESS: probes,
+  })
 
   await until('a word about the peer', () =>
-    /connection.*refused|refused.*connection/i.test(read()),
+    /connection.*refused|refused.*connection/i.test(first.stderr),
   )
   t.is((await fetch(`http://${probes}/health`)).status, 200)
   t.is((await fetch(`http://${probes}/ready`)).status, 503)
@@ -153,10 +151,10 @@ test('a cluster that does not form lives, is not ready, and says why; then its n
     ...second,
     CRATON_SERVER_CLUSTER_NAME: 'staging',
   })
-  await until('a word about the other cluster', () => read().includes('staging'))
-  await stop(stranger, 'SIGKILL')
+  await until('a word about the other cluster', () => first.stderr.includes('staging'))
+  await stranger.kill('SIGKILL')
 
-  await Promise.all([first, bench.start(flags(2, one, '2'), second)])
+  await Promise.all([first.printed(), bench.start(flags(2, one, '2'), second)])
   for (const [order, api] of apis.entries()) {
     const client = new CratonClient({ endpoints: [`http://${api}`] })
     t.like(await client.append({ events: [{ subject: 'a', type: 'Added' }] }), {

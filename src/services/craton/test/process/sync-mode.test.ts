@@ -1,6 +1,4 @@
-import { once } from 'node:events'
-import { createWriteStream } from 'node:fs'
-import { readFile, rm, writeFile } from 'node:fs/promises'
+import { rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
@@ -12,15 +10,13 @@ const event = { subject: 'a', type: 'Added' }
 test('with sync_mode async an append is answered while the disk hangs, and log, status and metrics say so [25]', async (t) => {
   const bench = await Bench.create(t)
   const hold = path.join(bench.directory, 'hold')
-  const log = createWriteStream(path.join(bench.directory, 'log'))
-  await once(log, 'open')
   const environment = {
     CLUSTOR_TEST_HOLD_SYNCS: hold,
     CRATON_STORAGE_SYNC_MODE: 'async',
     CRATON_LOG_LEVEL: 'warn',
   }
   const directory = path.join(bench.directory, 'c')
-  const { client } = await startServer(t, bench, directory, environment, log)
+  const { client, server } = await startServer(t, bench, directory, environment)
 
   await writeFile(hold, '')
   const { position, receipt } = await client.append({ events: [event] })
@@ -28,7 +24,7 @@ test('with sync_mode async an append is answered while the disk hangs, and log, 
   t.is(receipt, undefined)
   t.is((await client.read()).at(-1)?.position, position)
 
-  t.regex(await readFile(log.path, 'utf8'), /"WARN".*a power failure may lose the last ones/)
+  t.regex(server.stderr, /"WARN".*a power failure may lose the last ones/)
   t.is((await client.call<NodeStatus>('GET', '/v1/status')).sync_mode, 'async')
   const metrics = await (await client.request('GET', '/metrics')).text()
   t.regex(metrics, /^craton_answers_before_sync 1$/m)

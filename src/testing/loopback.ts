@@ -1,5 +1,9 @@
-import { freeAddresses } from '../../support/free-addresses.js'
-import type { Hosts } from './network.js'
+import { freePorts } from './free-ports.js'
+import type { Hosts } from './layout.js'
+
+/** Free ports as `host:port`. */
+export const freeAddresses = async (count: number): Promise<readonly string[]> =>
+  (await freePorts(count)).map((port) => `127.0.0.1:${port}`)
 
 /** Nodes that reach each other directly, on free ports of this machine. */
 export class Loopback implements Hosts {

@@ -1,8 +1,17 @@
 import { cpSync, rmSync } from 'node:fs'
 import path from 'node:path'
 
-import type { MemberAddresses } from '../../src/index.js'
-import type { Hosts } from './network/network.js'
+import type { MemberAddresses } from '../node/node-options.js'
+
+/** Where the processes of a cluster run. Nodes count from 0. */
+export interface Hosts {
+  /** Where a node listens, or where another one reaches it, `host:port`. */
+  peerAddress(node: number, from: number): string
+  /** Where clients reach a node, whatever is cut. */
+  clientAddress(node: number): string
+  /** The program that starts Node.js where the node lives, and what comes before its arguments. */
+  launcher(node: number): { readonly program: string; readonly before: readonly string[] }
+}
 
 /** Where the nodes of a cluster listen and keep their data, whatever runs them. */
 export class Layout {

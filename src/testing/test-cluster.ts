@@ -1,0 +1,113 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+
+import { ClustorError } from '../base/errors.js'
+import type { NodeOptions } from '../node/node-options.js'
+import { Node } from '../node/node.js'
+import { Layout } from './layout.js'
+import type { Hosts } from './layout.js'
+import { Loopback } from './loopback.js'
+import { until } from './until.js'
+
+/** Options of `Node.open` for every node, `machines` among them, and these. */
+export interface TestClusterOptions extends Partial<
+  Omit<NodeOptions, 'nodeId' | 'dataDir' | 'members'>
+> {
+  /** Default: `n1`, `n2`, `n3`. */
+  readonly names?: readonly string[]
+  /** Where the cluster makes its temporary directory; it must be on a disk. Default: `os.tmpdir()`. */
+  readonly parentDirectory?: string
+}
+
+/** Small segments, so that a test does not wait for them to be filled with zeroes. */
+const segmentBytes = 1024 * 1024
+
+/** Nodes in this process, with real logs in a temporary directory and real connections over loopback. */
+export class TestCluster extends Layout {
+  /** What the nodes have reported to `onProblem`. */
+  readonly problems: ClustorError[] = []
+  readonly #open = new Map<string, Node>()
+  readonly #common: Partial<NodeOptions>
+
+  /** Resolves when all nodes are ready. Leaves nothing behind when one cannot start. */
+  static async start(options: TestClusterOptions): Promise<TestCluster> {
+    const { names = ['n1', 'n2', 'n3'], parentDirectory = tmpdir(), ...common } = options
+    const hosts = await Loopback.open(names.length)
+    const directory = await mkdtemp(path.join(parentDirectory, 'clustor-test-'))
+    const cluster = new TestCluster(directory, names, hosts, common)
+    try {
+      for (const name of names) await cluster.open(name)
+      await Promise.all(names.map((name) => cluster.node(name).ready()))
+      return cluster
+    } catch (error) {
+      await cluster.remove()
+      throw error
+    }
+  }
+
+  protected constructor(
+    directory: string,
+    names: readonly string[],
+    hosts: Hosts,
+    common: Partial<NodeOptions> = {},
+  ) {
+    super(directory, names, hosts)
+    this.#common = common
+  }
+
+  /** What a node is opened with. */
+  options(name: string, more: Partial<NodeOptions> = {}): NodeOptions {
+    return {
+      cluster: 'test',
+      nodeId: name,
+      dataDir: this.dataDir(name),
+      members: this.membersFor(name),
+      segmentBytes,
+      onProblem: (error) => this.problems.push(error),
+      ...this.#common,
+      ...more,
+    }
+  }
+
+  /** Opens a node that is stopped, with its data and its addresses. */
+  async open(name: string, more: Partial<NodeOptions> = {}): Promise<Node> {
+    const node = await Node.open(this.options(name, more))
+    this.#open.set(name, node)
+    return node
+  }
+
+  isOpen(name: string): boolean {
+    return this.#open.has(name)
+  }
+
+  /** @throws ERR_CLOSED when it is not open. */
+  node(name: string): Node {
+    const node = this.#open.get(name)
+    if (node === undefined) throw new ClustorError('ERR_CLOSED', `node ${name} is not open`)
+    return node
+  }
+
+  /** The name of the node that leads a partition, as soon as one does. */
+  leaderOf(partition = 'default'): Promise<string> {
+    const leads = (name: string): boolean =>
+      this.#open.get(name)?.partition(partition)?.status().role === 'leader'
+    return until(() => this.names.find(leads), { what: `a leader of ${partition}` })
+  }
+
+  async stop(name: string): Promise<void> {
+    const node = this.node(name)
+    this.#open.delete(name)
+    await node.close()
+  }
+
+  /** Stops all nodes and deletes their data. */
+  async remove(): Promise<void> {
+    for (const name of [...this.#open.keys()]) await this.stop(name)
+    await rm(this.directory, { recursive: true, force: true })
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.remove()
+  }
+}

@@ -1,0 +1,33 @@
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { ClustorError } from '../base/errors.js'
+
+export interface UntilOptions {
+  /** What is waited for, for the error. Default: the source of the function. */
+  readonly what?: string
+  /** Default: 90,000. */
+  readonly timeoutMs?: number
+}
+
+/** Calls a function until it returns something other than false, null or undefined, and resolves with that.
+ *  A call that throws counts as false: a node that is still starting refuses connections.
+ *  @throws (rejects) ERR_TIMEOUT, whose cause is the last error that the function threw. */
+export async function until<Value>(
+  look: () => Value | Promise<Value>,
+  { what = String(look), timeoutMs = 90_000 }: UntilOptions = {},
+): Promise<Exclude<Value, false | null | undefined>> {
+  const endMs = performance.now() + timeoutMs
+  let cause: unknown
+  for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, 100)) {
+    try {
+      const seen: unknown = await look()
+      if ((seen ?? false) !== false) return seen as Exclude<Value, false | null | undefined>
+    } catch (error) {
+      cause = error
+    }
+    if (performance.now() >= endMs) {
+      throw new ClustorError('ERR_TIMEOUT', `waited ${timeoutMs} ms for ${what}`, { cause })
+    }
+    await pause(pauseMs)
+  }
+}
