@@ -3,7 +3,7 @@ import type { ServerResponse } from 'node:http'
 import { ClustorError } from '../base/errors.js'
 import type { AdminReply, AdminRequest } from './http.js'
 import type { PageQuestion } from './pages.js'
-import { parameter } from './route.js'
+import { parameter, readRoute } from './route.js'
 import type { Route } from './route.js'
 import type { AdminSubject } from './subject.js'
 
@@ -16,34 +16,31 @@ const periodMs = 1_000
 
 /** The console, and what it shows once a second. */
 export function consoleRoutes(subject: AdminSubject): readonly Route[] {
-  const read = (path: string, summary: string, handle: Route['handle']): Route => ({
-    method: 'get',
-    path,
-    role: 'observer',
-    summary,
-    handle,
-  })
   return [
-    read('/console', 'The console, for browsers.', (request, reply) =>
+    readRoute('/console', 'The console, for browsers.', (request, reply) =>
       sendFile('index.html', request, reply),
     ),
-    read('/console/:file', "The console's assets.", (request, reply) =>
+    readRoute('/console/:file', "The console's assets.", (request, reply) =>
       sendFile(parameter(request, 'file') ?? '', request, reply),
     ),
-    read('/v1/cluster', 'All nodes and partitions, as this node sees them.', () =>
+    readRoute('/v1/cluster', 'All nodes and partitions, as this node sees them.', () =>
       subject.cluster(),
     ),
-    read('/v1/cluster/past', 'Write latency by stage, recorded while a console was open.', () => ({
-      past: subject.past(),
-    })),
-    read('/v1/pages/:page', 'A console page added by the embedding program.', (request) => {
+    readRoute(
+      '/v1/cluster/past',
+      'Write latency by stage, recorded while a console was open.',
+      () => ({
+        past: subject.past(),
+      }),
+    ),
+    readRoute('/v1/pages/:page', 'A console page added by the embedding program.', (request) => {
       const { about = '' } = request.query as { readonly about?: string }
       return subject.pages.show(parameter(request, 'page') ?? '', about)
     }),
-    read('/v1/pages/:page/query', "Runs a query from a console page's query box.", (request) =>
+    readRoute('/v1/pages/:page/query', "Runs a query from a console page's query box.", (request) =>
       subject.pages.query(parameter(request, 'page') ?? '', questionOf(request)),
     ),
-    read(
+    readRoute(
       '/v1/cluster/live',
       'All nodes and partitions every second, as server-sent events.',
       (request, reply) => {

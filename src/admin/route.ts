@@ -18,3 +18,12 @@ export interface Route {
 /** A parameter of the path. */
 export const parameter = (request: AdminRequest, name: string): string | undefined =>
   (request.params as Readonly<Record<string, string | undefined>>)[name]
+
+/** A GET that every observer may call. */
+export const readRoute = (path: string, summary: string, handle: Route['handle']): Route => ({
+  method: 'get',
+  path,
+  role: 'observer',
+  summary,
+  handle,
+})

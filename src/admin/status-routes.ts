@@ -1,33 +1,30 @@
 import { ClustorError } from '../base/errors.js'
 import type { AdminRequest } from './http.js'
-import { parameter } from './route.js'
+import { parameter, readRoute } from './route.js'
 import type { Route } from './route.js'
 import type { AdminSubject, PlainPartition } from './subject.js'
 
 /** What the node and its partitions are doing. */
 export function statusRoutes(subject: AdminSubject): readonly Route[] {
-  const read = (path: string, summary: string, handle: Route['handle']): Route => ({
-    method: 'get',
-    path,
-    role: 'observer',
-    summary,
-    handle,
-  })
   const why = async (request: AdminRequest): Promise<object> => ({
     reasons: await subject.why.reasons(parameter(request, 'subject')),
   })
   return [
-    read('/v1/status', "This node's identity, addresses and peer connections.", () =>
+    readRoute('/v1/status', "This node's identity, addresses and peer connections.", () =>
       subject.status(),
     ),
-    read('/v1/partitions', 'A summary of each local partition.', () => ({
+    readRoute('/v1/partitions', 'A summary of each local partition.', () => ({
       partitions: subject.partitions().map(summaryOf),
     })),
-    read('/v1/partitions/:partition', 'The full status of one partition.', (request) =>
+    readRoute('/v1/partitions/:partition', 'The full status of one partition.', (request) =>
       partitionOf(subject, parameter(request, 'partition')),
     ),
-    read('/v1/why', "This node's current problems, with remedies.", why),
-    read('/v1/why/:subject', 'Current problems, filtered by partition, node or reason code.', why),
+    readRoute('/v1/why', "This node's current problems, with remedies.", why),
+    readRoute(
+      '/v1/why/:subject',
+      'Current problems, filtered by partition, node or reason code.',
+      why,
+    ),
   ]
 }
 

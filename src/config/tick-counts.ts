@@ -1,6 +1,7 @@
 import type { Options } from './options.js'
 
-type Timing = Pick<
+/** The options that are counted in ticks. */
+export type Timing = Pick<
   Options,
   | 'tickMs'
   | 'heartbeatMs'

@@ -1,6 +1,7 @@
 import { envelopeBytesMax } from '../apply/command.js'
 import type { Options } from '../config/options.js'
 import { tickCounts } from '../config/tick-counts.js'
+import type { Timing } from '../config/tick-counts.js'
 import type { CoreOptions } from '../raft/core-options.js'
 import type { BatchWindowLimits } from './batch-window.js'
 import type { ProposalLimits } from './proposals.js'
@@ -8,18 +9,9 @@ import type { ProposalLimits } from './proposals.js'
 /** The options that a replica reads. All of them have a row in src/config/options.ts. */
 export type ReplicaSettings = Pick<
   Options,
-  | 'tickMs'
-  | 'electionTimeoutMsMin'
-  | 'electionTimeoutMsMax'
-  | 'heartbeatMs'
+  | keyof Timing
   | 'preVote'
   | 'checkQuorum'
-  | 'leaseMs'
-  | 'leaseDriftMs'
-  | 'longestLogWaitMs'
-  | 'quiesceMs'
-  | 'electionBiasMs'
-  | 'highRoundTripMs'
   | 'loopStallMsMax'
   | 'promotionLagEntriesMax'
   | 'promotionRounds'

@@ -1,8 +1,8 @@
 import test from 'ava'
-import { ClustorError } from '../../src/base/errors.js'
 import { environmentLayer, fileLayer } from '../../src/config/config-layers.js'
 import type { ConfigLayer, NodeConfig } from '../../src/config/node-config.js'
 import { resolveNodeConfig } from '../../src/config/node-config.js'
+import { refusalOf } from './refusal.js'
 
 const file = `cluster = "orders"
 nodeId = "n2"
@@ -25,16 +25,6 @@ const flags = (
   settings: Record<string, unknown>,
   options: Record<string, unknown> = {},
 ): ConfigLayer => ({ source: (name) => `--${name}`, settings, options })
-
-function refusalOf(run: () => unknown): ClustorError {
-  try {
-    run()
-  } catch (error) {
-    if (error instanceof ClustorError) return error
-    throw error
-  }
-  throw new Error('nothing was refused')
-}
 
 test('a file says everything about a node; its addresses come from the members table', (t) => {
   const config = resolveNodeConfig([fileLayer(file, 'n2.toml')])

@@ -1,21 +1,11 @@
 import test from 'ava'
-import { ClustorError } from '../../src/base/errors.js'
 import { environmentName, flagName } from '../../src/config/option-names.js'
 import { optionNames, optionTable } from '../../src/config/options.js'
 import type { OptionRow } from '../../src/config/option-rows.js'
 import { readOption, resolveGroup, resolveOptions } from '../../src/config/resolve.js'
+import { refusalOf } from './refusal.js'
 
 const layer = (values: Record<string, unknown>, source = 'node.toml') => ({ source, values })
-
-function refusalOf(run: () => unknown): ClustorError {
-  try {
-    run()
-  } catch (error) {
-    if (error instanceof ClustorError) return error
-    throw error
-  }
-  throw new Error('nothing was refused')
-}
 
 test('without layers every option has the default of its row', (t) => {
   const options = resolveOptions([])

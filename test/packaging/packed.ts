@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import type { ExecutionContext } from 'ava'
 import { importScript, packageRoot } from '../house/project.js'
 
 interface Pack {
@@ -81,3 +82,19 @@ function runIn(
 
 /** The compiler of the checkout, for checking the shipped declarations. */
 export const typescriptCompiler = path.join(packageRoot, 'node_modules/typescript/bin/tsc')
+
+export interface Installed {
+  folder: string
+  tarball: string
+  consumer: Consumer
+}
+
+/** Packs the checkout, and installs it in a new project, which becomes the context of the tests. */
+export async function installTarball(t: ExecutionContext<Installed>): Promise<void> {
+  t.timeout(600_000)
+  const folder = awkwardFolder()
+  const tarball = await packedTarball(folder)
+  t.context = { folder, tarball, consumer: emptyConsumer(folder) }
+  const install = t.context.consumer.run('npm', 'install', tarball, '--prefer-offline')
+  t.is(install.exitCode, 0, install.output)
+}

@@ -3,26 +3,14 @@ import { cpSync, existsSync, readdirSync, rmSync, symlinkSync, writeFileSync } f
 import path from 'node:path'
 import anyTest, { type TestFn } from 'ava'
 import { importScript, packageRoot } from '../house/project.js'
-import {
-  awkwardFolder,
-  type Consumer,
-  emptyConsumer,
-  packedTarball,
-  typescriptCompiler,
-} from './packed.js'
+import { type Consumer, type Installed, installTarball, typescriptCompiler } from './packed.js'
 
 interface Elf {
   readonly readElf: (file: string) => { readonly arch: string; readonly versions: string[] }
   readonly newerThanNodeNeeds: (versions: readonly string[]) => string[]
 }
 
-interface Context {
-  folder: string
-  tarball: string
-  consumer: Consumer
-}
-
-const test = anyTest as TestFn<Context>
+const test = anyTest as TestFn<Installed>
 const prebuildFolder = `prebuilds/${process.platform}-${process.arch}`
 
 /** Runs a script of the checkout. */
@@ -48,15 +36,7 @@ const writeAndRead = `
   await log.close()`
 
 test.before('pack the checkout and install the tarball', async (t) => {
-  t.timeout(600_000)
-  const folder = awkwardFolder()
-  const tarball = await packedTarball(folder)
-  const consumer = emptyConsumer(folder)
-  t.context = { folder, tarball, consumer }
-
-  const install = consumer.run('npm', 'install', tarball, '--prefer-offline')
-
-  t.is(install.exitCode, 0, install.output)
+  await installTarball(t)
 })
 
 test.after.always('remove the folders', (t) => {

@@ -43,21 +43,26 @@ test('without a leader a follower refuses a read', (t) => {
   })
 })
 
-test('L01: a new leader answers no read before an entry of its term is committed', (t) => {
-  const three = cluster(3).elect(1)
-  three.replica(1).propose(40)
-  three.settle()
-  three.block((m) => m.kind === 'append-entries-response' || m.from === 1 || m.to === 1)
-  three.tick(60, 2, 3)
-  const leader = three.leaders.find(({ id }) => id !== 1) ?? three.replica(2)
+for (const [how, started] of [
+  ['by quorum', () => cluster(3)],
+  ['by lease', () => cluster(3, { leaseTicks: 7 }).tick(15)],
+] as const) {
+  test(`L01: a new leader answers no read ${how} before an entry of its term is committed`, (t) => {
+    const three = started().elect(1)
+    three.replica(1).propose(40)
+    three.settle()
+    three.block((m) => m.kind === 'append-entries-response' || m.from === 1 || m.to === 1)
+    three.tick(60, 2, 3)
+    const leader = three.leaders.find(({ id }) => id !== 1) ?? three.replica(2)
 
-  leader.core.readIndex(9)
-  three.tick(10, leader.id)
-  t.deepEqual(leader.readStates, [])
-  three.heal().tick(6, leader.id)
+    leader.core.readIndex(9)
+    three.tick(10, leader.id)
+    t.deepEqual(leader.readStates, [])
+    three.heal().tick(6, leader.id)
 
-  t.deepEqual(leader.readStates as unknown, [{ context: 9, index: 3 }])
-})
+    t.deepEqual(leader.readStates as unknown, [{ context: 9, index: 3 }])
+  })
+}
 
 test('L02: answers to an earlier round do not confirm a later one', (t) => {
   const three = cluster(3).elect(1).isolate(1)

@@ -2,16 +2,10 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import anyTest, { type ExecutionContext, type TestFn } from 'ava'
-import { awkwardFolder, type Consumer, emptyConsumer, packedTarball } from '../packaging/packed.js'
+import { emptyConsumer, type Installed, installTarball } from '../packaging/packed.js'
 import { registryAnswers, unpackedPackage } from './registry.js'
 
-interface Context {
-  folder: string
-  tarball: string
-  consumer: Consumer
-}
-
-const test = anyTest as TestFn<Context>
+const test = anyTest as TestFn<Installed>
 const isReachable = registryAnswers()
 
 /** A program of a user: a plain log and an encrypted one, each written, closed, opened and read. */
@@ -42,16 +36,8 @@ console.log(
 `
 
 test.before('pack the checkout and install the tarball', async (t) => {
-  t.timeout(600_000)
-  const folder = awkwardFolder()
-  const tarball = await packedTarball(folder)
-  const consumer = emptyConsumer(folder)
-  t.context = { folder, tarball, consumer }
-
-  const install = consumer.run('npm', 'install', tarball, '--prefer-offline')
-
-  writeFileSync(path.join(consumer.directory, 'program.mjs'), program)
-  t.is(install.exitCode, 0, install.output)
+  await installTarball(t)
+  writeFileSync(path.join(t.context.consumer.directory, 'program.mjs'), program)
 })
 
 test.after.always('remove the folders', (t) => {
@@ -67,7 +53,7 @@ function isSkipped(t: ExecutionContext): boolean {
 }
 
 /** What the program of the user says under another runtime. */
-function say(context: Context, name: string, command: readonly string[]): string {
+function say(context: Installed, name: string, command: readonly string[]): string {
   const [runtime = '', ...flags] = command
   const run = spawnSync(
     runtime,

@@ -8,7 +8,7 @@ import type { TarSource } from 'modern-tar/fs'
 import { CratonError } from '../core/errors.js'
 import { currentName } from '../store/segments.js'
 import type { BackupManifest } from './manifest.js'
-import { divideState, fromLines, manifestName, stateName, toLines } from './manifest.js'
+import { divideState, fromLines, manifestName, manifestOf, stateName, toLines } from './manifest.js'
 import { measureLog, readSource } from './source.js'
 import { erasedMark } from '../core/state.js'
 import { renameDurably, writeDurably } from '../store/durable.js'
@@ -27,18 +27,8 @@ export async function createArchive(
     const message = `position ${position ?? ''} is ahead of the log, whose last synced position is ${source.size - 1}`
     throw new CratonError('position_ahead', message)
   }
-  const { version, cluster_name, node_id, log_key } = source.identity
   const logDirectory = path.join(dataDirectory, 'log')
-  const manifest: BackupManifest = {
-    format: 1,
-    version,
-    cluster_name,
-    node_id,
-    log_key,
-    time: new Date().toISOString(),
-    position: size - 1,
-    ...measureLog(logDirectory, size),
-  }
+  const manifest = manifestOf(source.identity, size, measureLog(logDirectory, size))
   const { keys, state } = divideState(source.entries, size)
   await writeArchive(output, [
     ...manifest.segments.map((segment) => segmentSource(logDirectory, segment)),

@@ -19,6 +19,21 @@ export interface BackupSegment {
   readonly sha256: string
 }
 
+/** The manifest of a backup of `size` records that is made now. */
+export function manifestOf(
+  {
+    version,
+    cluster_name,
+    node_id,
+    log_key,
+  }: Pick<BackupManifest, 'version' | 'cluster_name' | 'node_id' | 'log_key'>,
+  size: number,
+  log: Pick<BackupManifest, 'root' | 'segments'>,
+): BackupManifest {
+  const time = new Date().toISOString()
+  return { format: 1, version, cluster_name, node_id, log_key, time, position: size - 1, ...log }
+}
+
 export const manifestName = 'BACKUP.json'
 /** Cursors and known ids. */
 export const stateName = 'state.ndjson'

@@ -6,7 +6,7 @@ import { readDuration } from '../server/config/config-keys.js'
 import { segmentNames } from '../store/scan.js'
 import { isSealedName } from '../store/segments.js'
 import type { BackupManifest, BackupSegment } from './manifest.js'
-import { divideState, keysName, manifestName, stateName, toLines } from './manifest.js'
+import { divideState, keysName, manifestName, manifestOf, stateName, toLines } from './manifest.js'
 import { connectTo, Measure, readSource } from './source.js'
 import type { BackupStore } from './stores.js'
 import { openStore } from './stores.js'
@@ -95,19 +95,8 @@ class Shipper {
   async #writeManifest(): Promise<void> {
     const { size, root } = this.#measure
     const { identity, entries } = await readSource(this.#dataDirectory)
-    const { version, cluster_name, node_id, log_key } = identity
     const { keys, state } = divideState(entries, size)
-    const manifest: BackupManifest = {
-      format: 1,
-      version,
-      cluster_name,
-      node_id,
-      log_key,
-      time: new Date().toISOString(),
-      position: size - 1,
-      root,
-      segments: this.#segments,
-    }
+    const manifest = manifestOf(identity, size, { root, segments: this.#segments })
     await this.#store.putText(keysName, toLines(keys))
     await this.#store.putText(stateName, toLines(state))
     await this.#store.putText(manifestName, `${JSON.stringify(manifest, null, 2)}\n`)
