@@ -32,6 +32,7 @@ interface FsyncFlags extends BenchFlags {
 interface ClusterFlags extends BenchFlags, EncryptionFlags {
   readonly clients: readonly number[]
   readonly seconds: number
+  readonly warmUp: number
   readonly connections: number
   readonly durability: string
   readonly against?: 'etcd'
@@ -77,6 +78,7 @@ function addBenchCluster(bench: Command, context: CommandContext): void {
       readPositive,
       2,
     )
+    .option('--warm-up <seconds>', 'load before the first measurement of a round', readPositive, 15)
     .option('--connections <count>', 'connections of the loading process', readPositive, 4)
     .addOption(
       new Option('--durability <mode>', 'how the nodes sync')
@@ -109,6 +111,7 @@ async function runBenchCluster(
     rounds,
     clients,
     seconds,
+    warmUpSeconds: flags.warmUp,
     connections,
     nodeFlags: [`--durability=${flags.durability}`, ...nodeFlagsOf(flags, keysFile)],
     against: flags.against === undefined ? [] : [flags.against],

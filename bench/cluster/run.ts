@@ -18,6 +18,9 @@ export interface ClusterBench {
   readonly rounds: number
   /** Measured time of each load, after a second of warm-up. */
   readonly seconds: number
+  /** Every system is loaded for this long first. In its first ten seconds under load a node spends up to a third of its processor
+   *  time on compiling its code. */
+  readonly warmUpSeconds: number
   readonly connections: number
   readonly nodeFlags: readonly string[]
   readonly against: readonly 'etcd'[]
@@ -61,6 +64,7 @@ export interface ClusterReport {
     readonly payloadBytes: number
     readonly rounds: number
     readonly seconds: number
+    readonly warmUpSeconds: number
     readonly connections: number
     readonly nodeFlags: readonly string[]
   }
@@ -100,9 +104,6 @@ type SystemName = 'clustor' | 'etcd'
 
 const systemsOf = (bench: ClusterBench): SystemName[] => ['clustor', ...bench.against]
 
-/** Every system is loaded like this first: a server that has just started runs code that is not compiled yet. */
-const warmUp = { clients: 64, seconds: 3 }
-
 async function measure(
   name: SystemName,
   round: number,
@@ -113,7 +114,10 @@ async function measure(
   const samples: Sample[] = []
   try {
     bench.onProgress(`round ${round + 1} of ${bench.rounds}: ${system.name}, warming up`)
-    await system.load({ ...warmUp, payloadBytes: bench.payloadBytes }, bench.signal)
+    await system.load(
+      { clients: 64, seconds: bench.warmUpSeconds, payloadBytes: bench.payloadBytes },
+      bench.signal,
+    )
     for (const clients of bench.clients) {
       const place = `round ${round + 1} of ${bench.rounds}`
       bench.onProgress(`${place}: ${system.name}, ${clients} clients`)
@@ -167,7 +171,7 @@ async function start(
 }
 
 function report(samples: readonly Sample[], machine: Machine, bench: ClusterBench): ClusterReport {
-  const { payloadBytes, rounds, seconds, connections, nodeFlags } = bench
+  const { payloadBytes, rounds, seconds, warmUpSeconds, connections, nodeFlags } = bench
   const systems = [...new Set(samples.map(({ system }) => system))].sort((left, right) =>
     left === 'clustor' ? -1 : right === 'clustor' ? 1 : 0,
   )
@@ -180,7 +184,7 @@ function report(samples: readonly Sample[], machine: Machine, bench: ClusterBenc
   return {
     benchmark: 'cluster',
     machine,
-    settings: { nodes: 3, payloadBytes, rounds, seconds, connections, nodeFlags },
+    settings: { nodes: 3, payloadBytes, rounds, seconds, warmUpSeconds, connections, nodeFlags },
     figures,
     ratios,
   }
