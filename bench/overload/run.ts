@@ -42,7 +42,7 @@ export async function benchOverload(bench: OverloadBench): Promise<OverloadRepor
   const system = await ClustorSystem.start(plan, signal)
   try {
     bench.onProgress('warming up')
-    await system.load({ clients, payloadBytes, seconds: 3 }, signal)
+    await system.load({ clients, payloadBytes, seconds: 15 }, signal)
     bench.onProgress(`${clients} clients that wait for their answers`)
     const full = await system.load({ clients, payloadBytes, seconds }, signal)
     const perSecond = full.operationsPerSecond * factor
