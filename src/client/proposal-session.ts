@@ -19,6 +19,7 @@ import type { NodeConnection } from './node-connection.js'
 import { Proposal } from './proposal.js'
 import type { Proposed, ProposalOwner } from './proposal.js'
 import type { Route, RouteUser } from './route.js'
+import { SendWindow } from './send-window.js'
 import { WriteAdmission } from './write-admission.js'
 
 const noSession = asIndex(0)
@@ -35,6 +36,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
   readonly #deadlines: Deadlines
   readonly #backoff: Backoff
   readonly #admission: WriteAdmission
+  readonly #window: SendWindow
   #session: LogIndex = noSession
   #openingOver: NodeConnection | null = null
   /** Before #head: done. From #head to #next: under way. From #next on: to be sent, first those that were sent before. */
@@ -62,6 +64,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
       entries: this.#queue.length - this.#head,
       bytes: this.#queuedBytes,
     }))
+    this.#window = new SendWindow(context.options.inflightProposalsMax)
     route.addUser(this)
     deadlines.add(this)
   }
@@ -97,6 +100,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
   proposalAnswered(proposal: Proposal): void {
     this.#route.confirm()
     if (this.#lastError !== null) this.#recovered()
+    this.#window.answered()
     this.#admission.answered(proposal.payload.length, proposal.calledMs)
     this.#queuedBytes -= proposal.payload.length
     while (this.#head < this.#next && this.#queue[this.#head]?.isAnswered === true) {
@@ -181,7 +185,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     }
     if (connection !== this.#connection) this.#rewind()
     this.#connection = connection
-    const end = this.#head + this.#context.options.inflightProposalsMax
+    const end = this.#head + this.#window.size
     while (this.#next < this.#queue.length && this.#next < end && !connection.clogged) {
       this.#sendNext(connection)
     }
@@ -247,6 +251,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
 
   /** A leader with too much to do refuses this proposal and those behind it. Those before it are still under way. */
   #comeBack(proposal: Proposal, retryAfterMs: number): void {
+    this.#window.refused(this.#next - this.#head)
     this.#rewindTo(this.#queue.indexOf(proposal, this.#head))
     this.#pauseFor(spread(retryAfterMs, this.#context.random))
   }

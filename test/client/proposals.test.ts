@@ -186,6 +186,24 @@ test('a client comes back when it is told to, and sends again only what was refu
   await cluster.stop()
 })
 
+test('a session sends half as much after each refusal, and more again when it is answered', async (t) => {
+  const cluster = await FakeCluster.start(1)
+  const client = await Client.connect({ endpoints: cluster.endpoints })
+  const rounds: number[] = []
+  cluster.fate = ({ sequence }) => {
+    rounds.push(sequence === 1 ? 1 : (rounds.pop() ?? 0) + 1)
+    return rounds.length <= 6 ? overloaded(1) : 'answer'
+  }
+
+  await Promise.all(proposeAll(client, texts(1, 128)))
+
+  t.deepEqual(rounds, [128, 64, 32, 16, 8, 8, 128])
+  t.true(cluster.seen.slice(-32).some((seen) => seen.sequence - seen.acknowledgedSequence > 12))
+  t.deepEqual(cluster.texts, texts(1, 128))
+  await client.close()
+  await cluster.stop()
+})
+
 test('a proposal that is sent once is told a refusal at once, and a lost connection leaves it unknown', async (t) => {
   const cluster = await FakeCluster.start(2)
   cluster.leader = 1
