@@ -12,6 +12,7 @@ export const defaultLimits: Limits = {
   memoryBytes: 10 * MiB,
   turnMs: 5_000,
   mailbox: 1_000,
+  mailboxBytes: 16 * MiB,
   stateBytes: MiB,
 }
 
@@ -27,6 +28,7 @@ export interface GivenAgent {
   readonly env?: Readonly<Record<string, string>>
   readonly secrets?: NonNullable<AgentPlan['secrets']>
   readonly fast?: boolean
+  readonly restarts?: readonly string[]
   readonly limits?: Partial<Limits>
 }
 
@@ -64,6 +66,7 @@ export async function checkAgent(pool: WorkerPool, given: GivenAgent): Promise<C
     env,
     secrets: given.secrets ?? {},
     fast,
+    restarts: given.restarts ?? [],
     ...offers,
     description: given.description ?? '',
     capabilities: given.capabilities ?? [],
@@ -97,6 +100,7 @@ const fields: Readonly<Record<keyof GivenAgent, readonly [fits: Check, expected:
     `one of ${Object.keys(priorities).join(', ')}`,
   ],
   capabilities: [isTexts, 'a list of names'],
+  restarts: [isTexts, 'a list of agents'],
   hosts: [isTexts, 'a list of hosts'],
   env: [mapOf(isText), 'a map of texts'],
   secrets: [

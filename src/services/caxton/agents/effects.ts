@@ -3,6 +3,7 @@ import type { Call, SandboxPlan, Sent } from '../sandbox/protocol.js'
 import type { Resident } from '../state/agents.js'
 import type { AgentMachine } from '../state/machine.js'
 import type { Message } from '../state/types.js'
+import { askPrefix } from '../state/call-answers.js'
 
 interface Origin {
   readonly sender: string
@@ -36,10 +37,15 @@ export function sandboxPlanOf({ codes }: AgentMachine, { agent, state }: Residen
   return { name, app, kind, code, limits, env, state: [...state] }
 }
 
-/** Names a question to the world by what it asks, so that a turn that runs again finds the answer. */
-export function keyOf(messageId: string, { id, ...request }: Call): string {
-  return createHash('sha256')
-    .update(JSON.stringify([messageId, id, request]))
-    .digest('base64url')
-    .slice(0, 24)
+/** Names the calls of a turn by what they ask and how often that was asked before. A turn that runs again finds its answers, in
+ *  whatever order it makes its calls. */
+export function callKeys(messageId: string): (call: Call) => string {
+  const counts = new Map<string, number>()
+  return (call) => {
+    const request = JSON.stringify([messageId, { ...call, id: undefined }])
+    const hash = createHash('sha256').update(request).digest('base64url').slice(0, 24)
+    const count = (counts.get(hash) ?? 0) + 1
+    counts.set(hash, count)
+    return `${call.op === 'ask' ? askPrefix : 'call-'}${hash}-${count}`
+  }
 }

@@ -9,6 +9,7 @@ import type { Message } from '../state/types.js'
 import { isOver } from './calls.js'
 import type { Calls, OpenTurn } from './calls.js'
 import { messagesOf, sandboxPlanOf } from './effects.js'
+import { weightOf } from '../base/json.js'
 
 export interface FastPorts {
   readonly pool: WorkerPool
@@ -18,7 +19,7 @@ export interface FastPorts {
   /** Whether agents may run here at all. It takes no lease, so fast agents go on in a minority. */
   readonly mayRun: () => boolean
   readonly answer: (message: Message) => void
-  readonly forward: (messages: readonly Message[]) => void
+  readonly forward: (messages: readonly Message[]) => Promise<void>
   readonly log: (agent: string, text: string) => void
 }
 
@@ -32,6 +33,8 @@ export class FastLane {
   readonly #ports: FastPorts
   readonly #sandbox = randomUUID()
   readonly #waiting: Message[] = []
+  readonly #forwarding: Promise<void>[] = []
+  #waitingBytes = 0
   #turns = 0
 
   constructor(resident: Resident, ports: FastPorts) {
@@ -39,14 +42,17 @@ export class FastLane {
     this.#ports = ports
   }
 
-  get depth(): number {
-    return this.#waiting.length
+  get isFull(): boolean {
+    const { mailbox, mailboxBytes = Infinity } = this.#resident.agent.limits
+    return this.#waiting.length >= mailbox || this.#waitingBytes >= mailboxBytes
   }
 
   add(message: Message): void {
+    this.#waitingBytes += weightOf(message.content)
     if (this.#waiting.push(message) > 1) return
     setImmediate(() => {
       this.#work().catch((error: unknown) => {
+        this.#waitingBytes = 0
         for (const dropped of this.#waiting.splice(0)) this.#fail(dropped, (error as Error).message)
       })
     })
@@ -65,25 +71,30 @@ export class FastLane {
       for (const [position, ran] of results.entries()) {
         const message = messages[position] as Message
         // A turn that has reached out must not run again.
-        const ended = isOver(ran) ? ran : ((await calls.serve(this.#open(message), ran)) ?? lost)
+        const ended = isOver(ran)
+          ? ran
+          : ((await calls.serve(this.#open(message, at), ran)) ?? lost)
         measures.ended(this.#resident.agent.name, ended, {
           isFirst: position === 0 && plan !== null,
         })
         this.#finish(message, ended, at)
       }
-      this.#waiting.splice(0, results.length)
+      // An agent that keeps itself busy must not send faster than the log takes it.
+      if (this.#forwarding.length > 0) await Promise.all(this.#forwarding.splice(0))
+      for (const { content } of this.#waiting.splice(0, results.length))
+        this.#waitingBytes -= weightOf(content)
     }
   }
 
-  #open(message: Message): OpenTurn {
+  #open(message: Message, at: number): OpenTurn {
     return {
       agent: this.#resident.agent,
       sandbox: this.#sandbox,
       message,
-      tries: 0,
+      at,
       settled: () => Promise.resolve(this.#ports.mayRun()),
       recall: () => undefined,
-      keep: () => Promise.resolve(),
+      keep: () => Promise.resolve(true),
     }
   }
 
@@ -104,7 +115,7 @@ export class FastLane {
       if (message.ask === true && sent.in_reply_to === message.message_id) this.#ports.answer(sent)
       else others.push(sent)
     }
-    if (others.length > 0) this.#ports.forward(others)
+    if (others.length > 0) this.#forwarding.push(this.#ports.forward(others))
   }
 
   #fail(message: Message, reason: string): void {
@@ -113,4 +124,8 @@ export class FastLane {
   }
 }
 
-const lost: Ended = { kind: 'failed', error: 'its worker was ended', tookMs: 0 }
+const lost: Ended = {
+  kind: 'failed',
+  error: 'it was interrupted: its worker ended, or no majority answered',
+  tookMs: 0,
+}

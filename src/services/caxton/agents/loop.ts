@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto'
-import { setTimeout as pause } from 'node:timers/promises'
 import type { Measures } from '../observe/measures.js'
 import type { WorkerPool } from '../sandbox/pool.js'
 import type { Ended } from '../sandbox/protocol.js'
@@ -11,6 +10,8 @@ import type { Agent, Waiting } from '../state/types.js'
 import { isOver } from './calls.js'
 import type { Calls, OpenTurn } from './calls.js'
 import { messagesOf, sandboxPlanOf } from './effects.js'
+import { weightOf } from '../base/json.js'
+import { clockOf } from '../state/call-answers.js'
 
 /** What a loop needs of its node. */
 export interface LoopPorts {
@@ -29,6 +30,7 @@ export interface LoopPorts {
 const batchMax = 32
 /** Turns that were run and whose entries are under way. */
 const uncommittedMax = 64
+const uncommittedBytesMax = 1024 * 1024
 const pauseMs = 100
 const fullPauseMs = 250
 
@@ -39,6 +41,8 @@ export class AgentLoop {
   readonly #ports: LoopPorts
   /** Messages whose turns were proposed and are not applied here yet. */
   readonly #taken = new Set<string>()
+  /** An agent that is deleted and deployed again counts its epochs anew. */
+  #id = ''
   #epoch = 0
   /** Of the latest turn that was proposed. */
   #sequence = 0
@@ -46,6 +50,10 @@ export class AgentLoop {
   #run = ''
   #follows: string | undefined
   #underWay = 0
+  #underWayBytes = 0
+  /** Calls that wait until nothing is under way. */
+  readonly #onDrained: (() => void)[] = []
+  #mustRestart = false
   #refused = false
   #working: Promise<void> | null = null
   #woken = false
@@ -75,6 +83,11 @@ export class AgentLoop {
     this.#refused = true
   }
 
+  /** The next turn gets a new instance. */
+  restart(): void {
+    this.#mustRestart = true
+  }
+
   /** Lets go of the agent; resolves when the turn under way has ended. */
   async stop(): Promise<void> {
     this.end()
@@ -96,6 +109,7 @@ export class AgentLoop {
         const { ready, wakeAt } = readyMessages(resident.mailbox, {
           now: Date.now(),
           taken: this.#taken,
+          begun: resident.begun,
           countMax: batchMax,
         })
         if (ready.length > 0) await this.#turns(resident, ready)
@@ -120,17 +134,25 @@ export class AgentLoop {
   /** Whether a turn may begin now; if not, the entry that is waited for wakes the loop. */
   #isReady({ agent }: Resident): boolean {
     // A node that catches up after a restart meets turns of its earlier life.
-    if (agent.epoch !== this.#epoch || agent.sequence > this.#sequence || this.#refused) {
+    if (
+      agent.id !== this.#id ||
+      agent.epoch !== this.#epoch ||
+      agent.sequence > this.#sequence ||
+      this.#refused
+    ) {
       if (this.#underWay > 0) return false
       this.#startOver(agent)
     }
-    if (this.#underWay >= uncommittedMax) return false
+    if (this.#underWay >= uncommittedMax || this.#underWayBytes >= uncommittedBytesMax) return false
+    if (this.#mustRestart) this.#ports.pool.drop(this.#name)
+    this.#mustRestart = false
     // A new sandbox begins with the replicated state, so everything before must be in it.
     return this.#ports.pool.has(this.#name) || agent.sequence === this.#sequence
   }
 
-  #startOver({ epoch, sequence, run = '' }: Agent): void {
+  #startOver({ id, epoch, sequence, run = '' }: Agent): void {
     this.#ports.pool.drop(this.#name)
+    this.#id = id
     this.#epoch = epoch
     this.#sequence = sequence
     this.#follows = run
@@ -146,35 +168,45 @@ export class AgentLoop {
     const plan = pool.has(this.#name) ? null : sandboxPlanOf(machine, resident)
     const messages = batch.map(({ message }) => message)
     const at = Date.now()
+    const clock = clockOf(batch[0]?.answers, at)
     measures.begun(this.#name)
-    const results = await pool.run(this.#name, { messages, at, plan })
+    const results = await pool.run(this.#name, { messages, at: clock, plan })
     for (const [position, ran] of results.entries()) {
       const waiting = batch[position] as Waiting
-      const ended = isOver(ran) ? ran : await calls.serve(this.#open(resident, waiting), ran)
-      if (ended === null) return
+      const ended = isOver(ran) ? ran : await calls.serve(this.#open(resident, waiting, clock), ran)
+      if (ended === null) {
+        await new Promise((resolve) => setTimeout(resolve, pauseMs))
+        return
+      }
       this.#commit(this.#turnOf(resident, waiting, ended, at))
       measures.ended(this.#name, ended, { isFirst: position === 0 && plan !== null })
     }
   }
 
-  #open({ agent, answers }: Resident, { message, tries }: Waiting): OpenTurn {
-    const epoch = this.#epoch
+  #open({ agent }: Resident, { message }: Waiting, at: number): OpenTurn {
+    const { machine, propose } = this.#ports
+    const id = message.message_id
     return {
       agent,
       sandbox: this.#name,
       message,
-      tries,
+      at,
       settled: () => this.#settled(),
-      recall: (key) => answers.get(key),
-      keep: (key, value) =>
-        this.#ports.propose({
+      recall: (key) =>
+        machine.residents.get(agent.name)?.mailbox.find((each) => each.message.message_id === id)
+          ?.answers?.[key],
+      keep: async (key, value) => {
+        const answer = await propose({
           kind: 'answer',
           at: Date.now(),
           agent: agent.name,
-          epoch,
+          message: id,
+          sequence: this.#sequence + 1,
           key,
           value,
-        }),
+        })
+        return answer.kind === 'done' && answer.count === 1
+      },
     }
   }
 
@@ -192,7 +224,7 @@ export class AgentLoop {
       follows: this.#follows,
       message: message.message_id,
       node: this.#ports.node,
-      tookMs: Math.round(ended.tookMs * 1_000) / 1_000,
+      tookMs: ended.tookMs,
       state: isDone ? ended.state : [],
       sends: isDone ? messagesOf(ended.sends, origin) : [],
       error: isDone ? undefined : ended.error,
@@ -200,12 +232,13 @@ export class AgentLoop {
   }
 
   #commit(turn: Turn): void {
-    // A turn that could not reach out because the node lost its majority is no failure of the agent.
+    // It was computed upon a turn that was refused.
     if (this.#refused) return
     this.#sequence = turn.sequence
     this.#follows = undefined
     this.#taken.add(turn.message)
     this.#underWay += 1
+    this.#underWayBytes += bytesOf(turn)
     this.#propose(turn)
   }
 
@@ -219,10 +252,15 @@ export class AgentLoop {
   #judged(turn: Turn, verdict: string): void {
     if (verdict === 'queue-full' && !this.#isEnded) {
       // The receiver is slower than this agent: wait for it, and let nothing overtake.
-      setTimeout(() => this.#propose(turn), fullPauseMs)
+      setTimeout(() => {
+        if (this.#ports.machine.holdsBack(turn)) this.#judged(turn, verdict)
+        else this.#propose(turn)
+      }, fullPauseMs)
       return
     }
     this.#underWay -= 1
+    this.#underWayBytes -= bytesOf(turn)
+    if (this.#underWay === 0) for (const resume of this.#onDrained.splice(0)) resume()
     if (verdict !== 'committed') this.#refused = true
     if (this.#refused) this.#later(pauseMs)
     else this.wake()
@@ -230,13 +268,12 @@ export class AgentLoop {
 
   /** Resolves when every earlier turn is committed: only then may this one touch the world. */
   async #settled(): Promise<boolean> {
-    while (this.#underWay > 0) await pause(1)
+    if (this.#underWay > 0) await new Promise<void>((resume) => this.#onDrained.push(resume))
     const { confirm, mayAct, machine } = this.#ports
     const isConfirmed = await confirm(this.#name, this.#epoch).catch(() => false)
     const isNext = machine.residents.get(this.#name)?.agent.sequence === this.#sequence
     if (isConfirmed && isNext && mayAct()) return !this.#refused
     this.#refused = true
-    await pause(pauseMs)
     return false
   }
 
@@ -245,3 +282,6 @@ export class AgentLoop {
     this.#timer = setTimeout(() => this.wake(), Math.min(Math.max(afterMs, 0), 2 ** 31 - 1)).unref()
   }
 }
+
+const bytesOf = ({ state, sends }: Turn): number =>
+  sends.reduce((sum, { content }) => sum + weightOf(content), weightOf(state))

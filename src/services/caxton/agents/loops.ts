@@ -1,6 +1,7 @@
 import type { AppliedEvent } from '../state/events.js'
 import { AgentLoop } from './loop.js'
 import type { LoopPorts } from './loop.js'
+import type { Turn } from '../state/commands.js'
 
 /** The loops of the agents that are placed on this node. */
 export class AgentLoops {
@@ -16,7 +17,7 @@ export class AgentLoops {
   hear(events: readonly AppliedEvent[]): void {
     for (const event of events) {
       if (event.kind === 'restored') for (const loop of this.#loops.values()) loop.distrust()
-      if (event.kind === 'turn') this.#loops.get(event.turn.agent)?.applied(event.turn.message)
+      if (event.kind === 'turn') this.#applied(event.turn)
       else if (event.kind === 'mail') this.#deliver(event.agent)
       else if (event.kind === 'changed' || event.kind === 'restored') this.#arrange()
     }
@@ -34,6 +35,13 @@ export class AgentLoops {
   close(): void {
     for (const loop of this.#loops.values()) loop.end()
     this.#loops.clear()
+  }
+
+  #applied({ agent, message, error }: Turn): void {
+    this.#loops.get(agent)?.applied(message)
+    if (error === undefined) return
+    for (const name of this.#ports.machine.residents.get(agent)?.agent.restarts ?? [])
+      this.#loops.get(name)?.restart()
   }
 
   #deliver(receiver: string): void {

@@ -71,7 +71,7 @@ const executorOf = (host: Host, agent: string): AgentExecutor => ({
     const text = userMessage.parts
       .map(({ content }) => (content?.$case === 'text' ? content.value : ''))
       .join('')
-    const { content } = await host.router.ask(
+    const { content } = await host.delivery.router.ask(
       readQuestion({
         receiver: agent,
         content: text,

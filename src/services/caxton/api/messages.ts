@@ -9,12 +9,12 @@ export function messageRoutes(host: Host, app: FastifyInstance): void {
   app.post('/v1/messages', async ({ body }, reply) => {
     const isBatch = isRecord(body) && 'messages' in body
     const messages = readMessages(isBatch ? body.messages : [body])
-    const receipt = await host.router.send(messages)
+    const receipt = await host.delivery.router.send(messages)
     const ids = messages.map(({ message_id, conversation_id }) => ({ message_id, conversation_id }))
     return reply.status(202).send({ ...(isBatch ? { messages: ids } : ids[0]), ...receipt })
   })
   app.post<{ Body: { timeout_ms?: unknown } }>('/v1/ask', ({ body }) =>
-    host.router.ask(readQuestion(body), readTimeout(body.timeout_ms)),
+    host.delivery.router.ask(readQuestion(body), readTimeout(body.timeout_ms)),
   )
   app.get<{ Params: { id: string } }>('/v1/answers/:id', ({ params }) => {
     const answer = host.machine.post.answers.get(params.id)

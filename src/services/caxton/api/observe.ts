@@ -57,15 +57,12 @@ async function replay(
 ): Promise<unknown> {
   const { machine, trace } = host
   const changed =
-    body.code === undefined
-      ? null
-      : { agent: needed('agent', body.agent), code: Buffer.from(body.code, 'base64') }
+    body.code === undefined ? null : { agent: needed('agent', body.agent), code: body.code }
   const rows = await replayConversation(
     {
       trace,
       residentOf: (agent) => machine.residents.get(agent),
       codeOf: (sha256) => machine.codes.get(sha256),
-      answerOf: (message) => machine.post.answers.get(message),
     },
     needed('conversation_id', body.conversation_id),
     changed,

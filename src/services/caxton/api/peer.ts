@@ -15,14 +15,14 @@ export function peerRoutes(host: Host, app: FastifyInstance): void {
     host.proposals.serve(body.payloads.map((payload) => Buffer.from(payload, 'latin1'))),
   )
   app.post<{ Body: { node: string } }>('/v1/peer/lease', async ({ body }) => {
-    await host.placement.grant(body.node)
+    await host.delivery.placement.grant(body.node)
     return {}
   })
   app.post<{ Body: { name: string; query: Query } }>('/v1/peer/report', ({ body }) =>
     host.reports.own(body.name, body.query),
   )
   app.post<{ Body: { agents: string[] } }>('/v1/peer/released', async ({ body }) => {
-    await host.loops.released(body.agents)
+    await host.delivery.released(body.agents)
     return {}
   })
   app.post<{ Body: { id: string } }>('/v1/peer/join', () => ({ members: membersOf(host) }))

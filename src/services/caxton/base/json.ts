@@ -19,3 +19,19 @@ export const isId = (value: unknown): value is string =>
 
 export const isListOf = (value: unknown, fits: (item: unknown) => boolean): boolean =>
   Array.isArray(value) && value.every(fits)
+
+const valueBytes = 16
+
+/** Estimates the memory of a JSON value without serializing it. Every replica gets the same number, also after a snapshot. */
+export function weightOf(value: unknown): number {
+  if (typeof value === 'string') return valueBytes + value.length
+  if (value === undefined) return 0
+  let bytes = valueBytes
+  if (Array.isArray(value)) {
+    for (const item of value) bytes += weightOf(item)
+  } else if (isRecord(value)) {
+    for (const key in value)
+      if (value[key] !== undefined) bytes += key.length + weightOf(value[key])
+  }
+  return bytes
+}

@@ -152,7 +152,7 @@ async function openAgents(folder: string, defer: Defer): Promise<Record<string, 
   ]
   await deploy(host, agents)
   const ask: Request = async (message) => {
-    const answer = await host.router.ask(message)
+    const answer = await host.delivery.router.ask(message)
     if (answer.content !== content)
       throw new Error(`${message.receiver} answered ${JSON.stringify(answer.content)}`)
   }

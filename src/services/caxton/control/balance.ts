@@ -14,8 +14,8 @@ export async function rebalance(host: Host, { dryRun }: { dryRun: boolean }): Pr
   if (leader !== null && leader !== host.id) {
     return host.peers.call<MoveRow[]>(leader, 'rebalance', { dryRun }, { timeoutMs: 60_000 })
   }
-  const plans = planRebalance(host.machine.agents(), host.placement.usable())
-  if (!dryRun && plans.length > 0) await host.placement.move(plans)
+  const plans = planRebalance(host.machine.agents(), host.delivery.placement.usable())
+  if (!dryRun && plans.length > 0) await host.delivery.placement.move(plans)
   return plans.map(({ agent, from, to }) => {
     const isThere = host.machine.residents.get(agent)?.agent.node === to
     return { agent, from, to, result: dryRun ? 'planned' : isThere ? 'moved' : 'under way' }

@@ -20,8 +20,8 @@ export class Healing {
   }
 
   #look(): void {
-    const { events, lease, outbox, machine, config } = this.#host
-    const isMinority = !lease.isFresh(config.values['coordination.partition.detection_timeout'])
+    const { events, delivery, outbox, machine } = this.#host
+    const isMinority = !delivery.hasMajority
     if (isMinority && !this.#isMinority)
       events.tell('warning', 'Network partition: no majority answers this node')
     if (!isMinority && this.#isMinority) events.tell('info', 'Partition healed, merging state')

@@ -45,7 +45,7 @@ export function ownState(host: Host): StateRow {
     hash: host.machine.digest().slice(0, 12),
     agents: host.agentsHere().length,
     queued: host.outbox.waiting,
-    last_contact_ms: host.lease.sinceConfirmedMs(),
+    last_contact_ms: host.delivery.lease.sinceConfirmedMs(),
   }
 }
 

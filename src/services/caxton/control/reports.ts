@@ -24,7 +24,7 @@ export function addReports(host: Host): void {
   })
   reports.add('emergency-resume', async () => {
     await host.emergency.resume()
-    host.loops.wakeAll()
+    host.delivery.loops.wakeAll()
     return { agents: host.agentsHere().length }
   })
   reports.add('replay-outbox', () => host.outbox.replay())
@@ -75,7 +75,7 @@ async function collectGarbage(host: Host, aggressive: boolean): Promise<unknown>
   const { runInNewContext } = await import('node:vm')
   setFlagsFromString('--expose-gc')
   ;(runInNewContext('gc') as () => void)()
-  host.loops.wakeAll()
+  host.delivery.loops.wakeAll()
   const after = host.resources.read().memoryBytes
   return { before, after, freed: Math.max(0, before - after) }
 }

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { readFile, rename, writeFile } from 'node:fs/promises'
+import { readFile, rename, stat, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { openArchive } from 'clustor/snapshot'
 import { CaxtonError } from '../base/errors.js'
@@ -61,7 +61,14 @@ export async function applyRestore(host: Host): Promise<boolean> {
     const bytes = state.subarray(offset, offset + partBytes)
     await host.proposals.storeCode({ sha256: id, offset, totalBytes: state.length, bytes })
   }
-  const answer = await host.proposals.settle({ kind: 'restore', at: Date.now(), sha256: id })
+  // The same backup may be restored again on purpose, but not because this node died before it had put the folder aside.
+  const { mtimeMs } = await stat(path.join(folder, 'state.bin'))
+  const answer = await host.proposals.settle({
+    kind: 'restore',
+    at: Date.now(),
+    sha256: id,
+    id: `${id} ${mtimeMs}`,
+  })
   if (answer.kind !== 'done' || answer.count < 0) throw new Error('the state did not arrive')
   await rename(folder, `${folder}d-${Date.now()}`)
   host.events.tell('info', `Restored ${answer.count} agents from a backup`)

@@ -110,12 +110,12 @@ export class RollingDriver {
 
   /** A node gets agents again: a canary without work would prove nothing. */
   async #readmit(node: string): Promise<void> {
-    const { proposals, gossip, placement } = this.#host
+    const { proposals, gossip, delivery } = this.#host
     await proposals.settle({ kind: 'fence', at: Date.now(), node, fence: 'none' })
     const isAlive = (): boolean =>
       gossip.members().some(({ id, status }) => id === node && status === 'alive')
     const isWell = await waitUntil(
-      () => !this.#leads() || (isAlive() && placement.usable().includes(node)),
+      () => !this.#leads() || (isAlive() && delivery.placement.usable().includes(node)),
       restartTimeoutMs,
     )
     if (!isWell) throw new Error(`${node} has started and takes no work; see its log`)

@@ -17,9 +17,7 @@ export interface ClusterStatus {
 /** Raft decides whether this node is on the side of the majority; gossip only counts. */
 export function clusterStatus(host: Host): ClusterStatus {
   const { leader, term } = host.partition.status()
-  const isMajority = host.lease.isFresh(
-    host.config.values['coordination.partition.detection_timeout'],
-  )
+  const isMajority = host.delivery.hasMajority
   const members = host.gossip.members()
   return {
     node: host.id,

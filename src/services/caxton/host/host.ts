@@ -6,10 +6,7 @@ import type { ClustorError, Partition } from 'clustor'
 import type { AdminRoutes } from 'clustor/admin'
 import type { Registry } from 'prom-client'
 import { Emergency } from '../control/emergency.js'
-import { Calls } from '../agents/calls.js'
 import { Callers } from '../messages/callers.js'
-import { Router } from '../messages/router.js'
-import { AgentLoops } from '../agents/loops.js'
 import { WorkerPool } from '../sandbox/pool.js'
 import { Outbox } from '../messages/outbox.js'
 import { AgentLogs } from '../observe/agent-logs.js'
@@ -18,11 +15,8 @@ import { ResourceMeter } from '../observe/resources.js'
 import { TraceStore } from '../observe/trace-store.js'
 import { Credentials } from '../security/credentials.js'
 import type { AppliedEvent } from '../state/events.js'
-import { breakerOf } from '../state/admission.js'
 import { AgentMachine } from '../state/machine.js'
-import type { Message } from '../state/types.js'
 import { version } from '../version.js'
-import { AnswerBoard } from '../messages/answers.js'
 import type { Config } from '../config/config.js'
 import { Digests } from '../observe/digests.js'
 import { EndedNodes } from '../network/ended-nodes.js'
@@ -30,21 +24,18 @@ import { EventBoard } from '../observe/event-board.js'
 import { FrontDoor, callerOf } from '../network/front-door.js'
 import type { MemberMeta } from '../membership/member.js'
 import { Gossip } from '../membership/gossip.js'
-import { Lease } from './leases.js'
 import { advertisedApi, advertisedCluster, memberTable } from '../config/members.js'
 import type { Members } from '../config/members.js'
 import { Peers } from '../network/peers.js'
-import { Placement } from './placement.js'
-import { Proposals } from './proposals.js'
 import { Reports } from '../network/reports.js'
+import { fetchGranted } from '../agents/fetch.js'
+import { Delivery } from './delivery.js'
 
 const partitionName = 'caxton'
-/** The most that the engine allows: the largest turn must fit. */
+/** The most that the engine allows: the deployment of a large app must fit. */
 const proposalBytesMax = 3 * 1024 * 1024
 /** More patient than the engine's default: this thread also serves the API, and agents move only after 12 s anyway. */
 const elections = { heartbeatMs: 100, electionTimeoutMsMin: 500, electionTimeoutMsMax: 1_000 }
-const proposeTimeoutMs = 15_000
-const releaseTimeoutMs = 35_000
 
 /** What a node can have done to itself as a whole. */
 export interface Life {
@@ -64,7 +55,6 @@ export class Host {
   readonly members: Members
   readonly life: Life
   readonly startedAt = Date.now()
-  readonly answers = new AnswerBoard()
   readonly events = new EventBoard()
   readonly digests = new Digests()
   readonly measures = new Measures()
@@ -74,17 +64,13 @@ export class Host {
   readonly peers: Peers
   readonly reports: Reports
   readonly callers: Callers
-  router!: Router
   trace!: TraceStore
   outbox!: Outbox
   credentials: Credentials | null = null
   emergency!: Emergency
   node!: Node
   partition!: Partition<AgentMachine>
-  proposals!: Proposals
-  placement!: Placement
-  lease!: Lease
-  loops!: AgentLoops
+  delivery!: Delivery
   gossip!: Gossip
   /** Resolves when the cluster knows this start of the node. */
   registered!: Promise<void>
@@ -121,7 +107,7 @@ export class Host {
     this.trace = await TraceStore.open(path.join(this.directory, 'trace'))
     this.emergency = await Emergency.open(this.directory, this.pool)
     this.outbox = await Outbox.open(path.join(this.directory, 'outbox'), {
-      deliver: (messages) => this.#replay(messages),
+      deliver: (messages) => this.delivery.replay(messages),
       tell: (text) => this.events.tell('info', text),
     })
     this.node = await Node.open({
@@ -169,6 +155,10 @@ export class Host {
       : this.config.values['api.listen']
   }
 
+  get proposals(): Delivery['proposals'] {
+    return this.delivery.proposals
+  }
+
   /** What is applied here. Other parts read it and never change it. */
   get machine(): AgentMachine {
     return this.partition.readLocal((machine) => machine).value
@@ -199,21 +189,12 @@ export class Host {
     return known ?? (founder === undefined ? null : `${scheme}://${founder}`)
   }
 
-  /** The answer to a message that asked, as soon as it is committed. */
-  answerTo(message: string, timeoutMs: number): Promise<Message | null> {
-    const known = this.machine.post.answers.get(message)
-    return known === undefined ? this.answers.wait(message, timeoutMs) : Promise.resolve(known)
-  }
-
   async close(): Promise<void> {
     if (this.isOpen) {
       this.isOpen = false
-      this.placement.close()
-      this.lease.close()
+      this.delivery.close()
       this.gossip.close()
-      this.loops.close()
     }
-    this.answers.close()
     this.#ended.close()
     await Promise.all(this.#doors.map((door) => door.close()))
     this.peers.close()
@@ -235,27 +216,21 @@ export class Host {
   }
 
   #begin(): void {
-    const { partition, peers } = this
-    this.proposals = new Proposals(partition, peers, proposeTimeoutMs)
-    const propose = this.proposals.propose.bind(this.proposals)
-    this.placement = new Placement({
+    const { partition, machine, peers, pool, outbox, measures, logs, callers } = this
+    this.delivery = new Delivery({
       partition,
-      self: this.id,
-      propose,
-      hasEnded: (name) => this.#ended.has(name),
-      released: (name, agents) =>
-        name === this.id
-          ? this.loops.released(agents)
-          : peers.call(name, 'released', { agents }, { timeoutMs: releaseTimeoutMs }),
-      now: Date.now,
-    })
-    this.lease = new Lease({
-      partition,
+      machine,
       peers,
-      serve: (name) => this.placement.grant(name),
-      onChange: () => this.loops.wakeAll(),
+      pool,
+      outbox,
+      measures,
+      logs,
+      callers,
+      settings: this.config.values,
+      fetch: fetchGranted,
+      isStopped: () => !this.isOpen || this.emergency.isStopped,
+      hasEnded: (name) => this.#ended.has(name),
     })
-    this.#beginAgents()
     this.gossip = new Gossip({
       node: this.node,
       settings: this.config.values,
@@ -267,51 +242,12 @@ export class Host {
     this.registered = this.#register()
   }
 
-  #beginAgents(): void {
-    const { partition, pool, measures, machine, logs, callers, answers, outbox } = this
-    const { values } = this.config
-    const propose = this.proposals.propose.bind(this.proposals)
-    const answerTo = this.answerTo.bind(this)
-    const calls = new Calls({ pool, logs, callers, propose, answerTo })
-    const shared = { pool, machine, measures, calls, propose }
-    this.loops = new AgentLoops({
-      ...shared,
-      node: this.id,
-      mayAct: () => this.#mayRun() && this.lease.held,
-      confirm: (agent, epoch) =>
-        partition.read((state) => state.residents.get(agent)?.agent.epoch === epoch, {
-          anywhere: true,
-        }),
-    })
-    this.router = new Router({
-      ...shared,
-      answers,
-      answerTo,
-      outbox,
-      queuesWrites: values['coordination.partition.queue_writes'],
-      hasMajority: () => this.lease.isFresh(values['coordination.partition.detection_timeout']),
-      mayRun: () => this.#mayRun() && machine.nodes.get(this.id)?.fence !== 'isolated',
-      log: (agent, text) => logs.add(agent, [text]),
-    })
-  }
-
   #hear(events: readonly AppliedEvent[]): void {
     this.trace.hear(events)
     if (!this.isOpen) return
-    this.loops.hear(events)
-    this.answers.hear(events)
+    this.delivery.hear(events)
     this.digests.hear(events)
     for (const listener of this.#listeners) listener(events)
-  }
-
-  #mayRun(): boolean {
-    if (!this.isOpen || this.emergency.isStopped) return false
-    return breakerOf(this.machine.settings).state !== 'open'
-  }
-
-  async #replay(messages: readonly Message[]): Promise<number> {
-    const answer = await this.proposals.propose({ kind: 'replay', at: Date.now(), messages })
-    return answer.kind === 'done' ? answer.count : 0
   }
 
   #describe(): MemberMeta {

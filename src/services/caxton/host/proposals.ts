@@ -1,7 +1,9 @@
+import { randomUUID } from 'node:crypto'
 import { ClustorError } from 'clustor'
 import type { LogIndex, Partition } from 'clustor'
 import type { Answer, CodePart, Command } from '../state/commands.js'
-import { decodeAnswers, encodeCode, encodeCommand } from '../state/commands.js'
+import { decodeAnswers, encodeCode, encodeEntry, writeCommand } from '../state/codec.js'
+import { pieceCharacters, splitCommand } from '../state/pieces.js'
 import type { AgentMachine } from '../state/machine.js'
 import { CaxtonError, noLeader } from '../base/errors.js'
 import type { Peers } from '../network/peers.js'
@@ -33,6 +35,7 @@ interface Gathered {
 
 const entryCharactersMax = 64 * 1024
 const pauseMs = 50
+const pieceTriesMax = 3
 const batchBytesMax = 4 * 1024 * 1024
 
 /** Brings commands to the leader, wherever it is. A command whose fate is unknown is proposed again: each of them has its effect
@@ -55,8 +58,9 @@ export class Proposals {
   /** The commands of one turn of the event loop share an entry.
    *  @throws ERR_NO_LEADER when no majority took it in time; it may still take effect. */
   propose(command: Command): Promise<Answer> {
+    const text = writeCommand(command)
+    if (text.length > pieceCharacters) return this.#inPieces(text)
     return new Promise((resolve, reject) => {
-      const text = JSON.stringify(command)
       if (this.#gatheredCharacters + text.length > entryCharactersMax) this.#flush()
       this.#gatheredCharacters += text.length
       if (this.#gathered.push({ text, resolve, reject }) === 1) setImmediate(() => this.#flush())
@@ -66,7 +70,7 @@ export class Proposals {
   /** As `propose`, in an entry of its own. */
   proposeAlone(command: Command): Promise<Proposed> {
     this.#flush()
-    return this.#send(encodeCommand(command))
+    return this.#send(encodeEntry([writeCommand(command)]))
   }
 
   storeCode(part: CodePart): Promise<Proposed> {
@@ -94,12 +98,27 @@ export class Proposals {
     )
   }
 
+  /** No piece tells the outcome when the answer to the completing one was lost, or earlier ones were evicted. */
+  async #inPieces(text: string): Promise<Answer> {
+    const pieces = splitCommand(randomUUID(), text)
+    for (let tries = 0; tries < pieceTriesMax; tries += 1) {
+      const proposed = await Promise.all(pieces.map((piece) => this.proposeAlone(piece)))
+      const answer = proposed
+        .flatMap(({ answers }) => answers)
+        .find(({ kind }) => kind !== 'incomplete')
+      if (answer !== undefined) return answer
+    }
+    throw new CaxtonError('ERR_BUSY', 503, 'too many large messages are under way', {
+      help: 'send it again under the same message_id',
+    })
+  }
+
   #flush(): void {
     const gathered = this.#gathered
     if (gathered.length === 0) return
     this.#gathered = []
     this.#gatheredCharacters = 0
-    this.#send(Buffer.from(`[${gathered.map(({ text }) => text).join(',')}]`)).then(
+    this.#send(encodeEntry(gathered.map(({ text }) => text))).then(
       ({ answers }) =>
         gathered.forEach(({ resolve }, position) => resolve(answers[position] as Answer)),
       (error: unknown) => gathered.forEach(({ reject }) => reject(error)),

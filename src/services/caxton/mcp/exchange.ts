@@ -67,11 +67,11 @@ class Exchange implements Caller {
   #asked: () => void = () => undefined
 
   constructor(visit: Visit, message: Message) {
-    const { callers, router, id } = visit.host
+    const { callers, delivery, id } = visit.host
     this.#visit = visit
     this.#message = message
     callers.here.set(message.message_id, this)
-    this.#answer = router
+    this.#answer = delivery.router
       .ask({ ...message, caller: id }, answerTimeoutMs)
       .finally(() => callers.here.delete(message.message_id))
   }

@@ -89,7 +89,7 @@ export async function complete(
     name: offer.name,
     argument,
   }
-  const answer = await host.router.ask({
+  const answer = await host.delivery.router.ask({
     ...readQuestion({ receiver: agent, content }),
     caller: host.id,
   })

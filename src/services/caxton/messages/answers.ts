@@ -34,6 +34,12 @@ export class AnswerBoard {
     for (const event of events) if (event.kind === 'answered') this.give(event.message)
   }
 
+  /** The state came from a snapshot, so no event tells of the answers in it. */
+  recheck(answerTo: (message: string) => Message | undefined): void {
+    for (const answer of [...this.#waiting.keys()].map(answerTo))
+      if (answer !== undefined) this.give(answer)
+  }
+
   close(): void {
     clearInterval(this.#timer)
     this.#sweep(Infinity)

@@ -1,12 +1,8 @@
 import { randomUUID } from 'node:crypto'
 import { CaxtonError } from '../base/errors.js'
-import { depthMax, idCharactersMax, isId, isRecord, isTooDeep } from '../base/json.js'
-import { isPerformative, performatives } from '../state/types.js'
+import { depthMax, idCharactersMax, isId, isRecord, isTooDeep, weightOf } from '../base/json.js'
+import { contentBytesMax, isPerformative, performatives } from '../state/types.js'
 import type { Message } from '../state/types.js'
-
-const contentBytesMax = 1024 * 1024
-/** What is accepted together must fit into one entry of the log, also when it comes from the outbox. */
-const batchBytesMax = 2 * contentBytesMax
 
 /** Checks a caller's messages and fills in what is missing; only the receiver is needed. @throws CaxtonError that names the field. */
 export function readMessages(given: unknown): Message[] {
@@ -14,7 +10,7 @@ export function readMessages(given: unknown): Message[] {
   const messages = given.map((one: unknown) =>
     readMessage(one, isRecord(one) && one.ask === true ? true : undefined),
   )
-  if (messages.length > 1) assertFits('the batch', messages, batchBytesMax)
+  if (messages.length > 1) assertFits('the batch', messages)
   return messages
 }
 
@@ -28,7 +24,7 @@ function readMessage(given: unknown, ask: Message['ask']): Message {
   if (!isPerformative(performative))
     throw invalid(`performative must be one of ${performatives.join(', ')}`)
   if (isTooDeep(content)) throw invalid(`its content is nested more than ${depthMax} deep`)
-  assertFits('its content', content, contentBytesMax)
+  assertFits('its content', content)
   return {
     message_id: readId('message_id', given.message_id ?? randomUUID()),
     performative,
@@ -42,10 +38,10 @@ function readMessage(given: unknown, ask: Message['ask']): Message {
   }
 }
 
-function assertFits(what: string, value: unknown, bytesMax: number): void {
-  const bytes = Buffer.byteLength(JSON.stringify(value))
-  if (bytes > bytesMax)
-    throw invalid(`${what} has ${bytes} bytes; send at most ${bytesMax} at a time`)
+function assertFits(what: string, value: unknown): void {
+  const bytes = Math.max(weightOf(value), Buffer.byteLength(JSON.stringify(value)))
+  if (bytes > contentBytesMax)
+    throw invalid(`${what} takes ${bytes} bytes; send at most ${contentBytesMax} at a time`)
 }
 
 function readId(field: string, given: unknown): string {

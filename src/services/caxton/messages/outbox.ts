@@ -1,5 +1,7 @@
 import { DurableLog } from 'clustor/log'
 import type { Message } from '../state/types.js'
+import { weightOf } from '../base/json.js'
+import { contentBytesMax } from '../state/types.js'
 
 /** What became of the queued messages. */
 export interface Replayed {
@@ -18,6 +20,8 @@ interface OutboxPorts {
 }
 
 const waitingMax = 100_000
+/** After the replay all of it is in the memory of every node. */
+const waitingBytesMax = 64 * 1024 * 1024
 const batchBytes = 256 * 1024
 
 /** Messages that a node took while no majority could be reached: on its own disk, in their order. When the cluster is whole again
@@ -29,6 +33,7 @@ export class Outbox {
   #next = 1
   /** Messages in entries from there on, in all and by conversation. */
   #waiting = 0
+  #waitingBytes = 0
   readonly #conversations = new Map<string, number>()
   #appending: Promise<unknown> = Promise.resolve()
   #replaying: Promise<Replayed> | null = null
@@ -39,7 +44,14 @@ export class Outbox {
   }
 
   static async open(directory: string, ports: OutboxPorts): Promise<Outbox> {
-    const { log } = await DurableLog.open({ directory })
+    const { log } = await DurableLog.open({
+      directory,
+      payloadBytesMax: contentBytesMax + batchBytes,
+    })
+    return Outbox.over(log, ports)
+  }
+
+  static async over(log: DurableLog, ports: OutboxPorts): Promise<Outbox> {
     const outbox = new Outbox(log, ports)
     // What was replayed leaves a mark, since only whole segments are removed.
     for await (const { index, payload } of log.read()) {
@@ -57,7 +69,7 @@ export class Outbox {
   }
 
   get isFull(): boolean {
-    return this.#waiting >= waitingMax
+    return this.#waiting >= waitingMax || this.#waitingBytes >= waitingBytesMax
   }
 
   /** Whether something of the message's conversation waits here. */
@@ -119,7 +131,8 @@ export class Outbox {
 
   #count(messages: readonly Message[], step: 1 | -1): void {
     this.#waiting += step * messages.length
-    for (const { conversation_id: id } of messages) {
+    for (const { conversation_id: id, content } of messages) {
+      this.#waitingBytes += step * weightOf(content)
       const count = (this.#conversations.get(id) ?? 0) + step
       if (count === 0) this.#conversations.delete(id)
       else this.#conversations.set(id, count)

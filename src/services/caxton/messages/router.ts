@@ -78,10 +78,7 @@ export class Router {
     if (resident?.agent.fast !== true || resident.agent.wanted !== 'running') return false
     if (message.due !== undefined || !mayRun()) return false
     const lane = this.#laneOf(resident)
-    const refusal =
-      lane.depth >= resident.agent.limits.mailbox
-        ? 'queue-full'
-        : refusalOf(machine.settings, message, Date.now())
+    const refusal = lane.isFull ? 'queue-full' : refusalOf(machine.settings, message, Date.now())
     if (refusal !== null)
       throw refused(refusal, message.receiver, { message_id: message.message_id })
     measures.received.add()
@@ -95,8 +92,8 @@ export class Router {
     const lane = new FastLane(resident, {
       ...this.#ports,
       answer: (message) => this.#ports.answers.give(message),
-      forward: (messages) => {
-        this.send(messages).catch((error: unknown) => {
+      forward: async (messages) => {
+        await this.send(messages).catch((error: unknown) => {
           this.#ports.log(
             resident.agent.name,
             `what it sent was dropped: ${(error as Error).message}`,

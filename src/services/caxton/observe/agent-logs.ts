@@ -15,7 +15,12 @@ export class AgentLogs {
   add(agent: string, texts: readonly string[]): void {
     if (texts.length === 0) return
     const at = Date.now()
-    const lines = texts.map((text) => ({ at, agent, text: text.slice(0, charactersMax) }))
+    // A slice would keep the whole text alive.
+    const lines = texts.map((text) => ({
+      at,
+      agent,
+      text: structuredClone(text.slice(0, charactersMax)),
+    }))
     this.#lines.set(agent, [...(this.#lines.get(agent) ?? []), ...lines].slice(-linesMax))
   }
 

@@ -1,12 +1,13 @@
 import { WorkerPool } from '../sandbox/pool.js'
-import { keyOf } from '../agents/effects.js'
+import { callKeys } from '../agents/effects.js'
 import type { Call, Ran, SandboxPlan, Sent } from '../sandbox/protocol.js'
-import { retryDelaysMs } from '../state/agents.js'
 import type { Resident } from '../state/agents.js'
 import type { StateChange } from '../state/commands.js'
-import type { Message } from '../state/types.js'
 import { turnsOf } from './analysis.js'
 import type { TraceStore, Traced } from './trace-store.js'
+import { checkAgent } from '../agents/deploy.js'
+import { CaxtonError } from '../base/errors.js'
+import { clockOf } from '../state/call-answers.js'
 
 /** Later turns may have run on a node whose clock is behind. */
 const clockSkewMsMax = 60_000
@@ -26,7 +27,6 @@ interface ReplayPorts {
   readonly trace: TraceStore
   readonly residentOf: (agent: string) => Resident | undefined
   readonly codeOf: (sha256: string) => Uint8Array | undefined
-  readonly answerOf: (message: string) => Message | undefined
 }
 
 /** Runs the turns of a conversation again, each on the state that its agent had then, and compares what they do. Nothing of it takes
@@ -34,98 +34,110 @@ interface ReplayPorts {
 export async function replayConversation(
   ports: ReplayPorts,
   conversation: string,
-  changed: { readonly agent: string; readonly code: Uint8Array } | null,
+  changed: { readonly agent: string; readonly code: string } | null,
 ): Promise<ReplayRow[]> {
-  const turns = await turnsOf(ports.trace, conversation)
+  const turns = (await turnsOf(ports.trace, conversation)).filter(({ turn }) =>
+    changed === null ? turn.error === undefined : turn.agent === changed.agent,
+  )
+  const residents = [...new Set(turns.map(({ turn }) => turn.agent))].flatMap(
+    (name) => ports.residentOf(name) ?? [],
+  )
+  if (residents.length === 0) throw nothingToReplay(conversation, changed?.agent)
   const pool = new WorkerPool(1)
-  const rows: ReplayRow[] = []
+  const rows = new Map<TracedTurn, ReplayRow>()
   try {
-    for (const traced of turns) {
-      const { agent } = traced.turn
-      if (traced.turn.error !== undefined && changed === null) continue
-      if (changed !== null && changed.agent !== agent) continue
-      const resident = ports.residentOf(agent)
-      if (resident === undefined) continue
-      const code = changed?.code ?? ports.codeOf(resident.agent.code) ?? new Uint8Array()
-      const state = await stateBefore(ports.trace, resident, traced)
-      const plan = { ...resident.agent, code, state: [...state] } as unknown as SandboxPlan
-      rows.push(compare(traced, await runAgain(ports, pool, plan, traced)))
-      pool.drop(agent)
+    for (const resident of residents) {
+      const { name, app, limits, env, kind, code } = resident.agent
+      // Changed code gets the checks and the memory limit of a deployment.
+      const checked =
+        changed &&
+        (await checkAgent(pool, {
+          name,
+          env,
+          code: changed.code,
+          limits: { memoryBytes: limits.memoryBytes, turnMs: limits.turnMs },
+        }))
+      const plan = {
+        name,
+        app,
+        limits,
+        env,
+        kind: checked?.plan.kind ?? kind,
+        code: checked?.code ?? ports.codeOf(code) ?? new Uint8Array(),
+      }
+      const own = turns.filter(({ turn }) => turn.agent === name)
+      for await (const [traced, state] of statesBefore(ports.trace, resident, own))
+        rows.set(traced, compare(traced, await runAgain(pool, { ...plan, state }, traced)))
     }
-    return rows
+    return turns.flatMap((traced) => rows.get(traced) ?? [])
   } finally {
     await pool.close()
   }
 }
 
-/** Goes back from the state of today, turn by turn. */
-async function stateBefore(
+const nothingToReplay = (conversation: string, agent = 'a deployed agent'): CaxtonError =>
+  new CaxtonError(
+    'ERR_NO_TURNS',
+    404,
+    `the trace has no turn of ${agent} in conversation ${conversation}`,
+    {
+      help: `see \`caxton trace --conversation-id ${conversation}\`; --agent names the agent whose code --with replaces`,
+    },
+  )
+
+/** Undoes the agent's turns, the latest first, and yields the state that each of the wanted ones found. */
+async function* statesBefore(
   trace: TraceStore,
   { agent, state }: Resident,
-  { turn, index }: TracedTurn,
-): Promise<Map<string, string>> {
+  turns: readonly TracedTurn[],
+): AsyncGenerator<[TracedTurn, SandboxPlan['state']]> {
+  const placeOf = ({ index, turn }: TracedTurn): string => `${index} ${turn.sequence}`
+  const wanted = new Map(turns.map((traced) => [placeOf(traced), traced]))
   const undone = new Map(state)
-  const later: TracedTurn[] = []
-  for await (const event of trace.read({
-    since: turn.at - clockSkewMsMax,
-    text: `"agent":"${agent.name}"`,
-  })) {
-    if (
-      event.kind === 'turn' &&
-      event.turn.agent === agent.name &&
-      (event.index > index || (event.index === index && event.turn.sequence >= turn.sequence))
-    ) {
-      later.push(event)
-    }
+  const steps: { before: TracedTurn['before']; traced: TracedTurn | undefined }[] = []
+  const since = (turns[0]?.turn.at ?? 0) - clockSkewMsMax
+  for await (const event of trace.read({ since, text: JSON.stringify(agent.name) })) {
+    if (event.kind !== 'turn' || event.turn.agent !== agent.name) continue
+    const traced = wanted.get(placeOf(event))
+    if (traced !== undefined || event.before.length > 0)
+      steps.push({ before: event.before, traced })
   }
-  for (const { before } of later.reverse()) {
+  for (const { before, traced } of steps.reverse()) {
     for (const [key, value] of before) {
       if (value === null) undone.delete(key)
       else undone.set(key, value)
     }
+    if (traced !== undefined) yield [traced, [...undone]]
   }
-  return undone
 }
 
+/** Gives the recorded answers in the order in which they came. A question that was not asked then has none. */
 async function runAgain(
-  ports: ReplayPorts,
   pool: WorkerPool,
   plan: SandboxPlan,
-  { message, turn, answers }: TracedTurn,
+  { message, turn, answers = {} }: TracedTurn,
 ): Promise<Ran | null> {
   let [ran = null]: (Ran | null)[] = await pool.run(plan.name, {
     messages: [message],
-    at: turn.at,
+    at: clockOf(answers, turn.at),
     plan,
   })
-  const open: Call[] = []
+  const keyOf = callKeys(message.message_id)
+  const open = new Map<string, Call>()
   while (ran?.kind === 'waiting') {
-    open.push(...ran.calls)
-    const call = open.shift()
-    if (call === undefined) return { kind: 'failed', error: 'it waits for nothing', tookMs: 0 }
-    const recorded = answerTo(ports, call, message, answers)
-    if (recorded === null) {
-      return { kind: 'failed', error: `it asks something new: ${JSON.stringify(call)}`, tookMs: 0 }
-    }
-    ran = await pool.answer(plan.name, call.id, recorded)
+    for (const call of ran.calls) open.set(keyOf(call), call)
+    const [key = '', answer = ''] = Object.entries(answers).find(([each]) => open.has(each)) ?? []
+    const call = open.get(key)
+    if (call === undefined)
+      return {
+        kind: 'failed',
+        error: `it asks something new: ${JSON.stringify([...open.values()])}`,
+        tookMs: 0,
+      }
+    open.delete(key)
+    ran = await pool.answer(plan.name, call.id, answer)
   }
   return ran
-}
-
-/** The answer that was committed for the same question; a question that was not asked then has none. */
-function answerTo(
-  { answerOf }: ReplayPorts,
-  call: Call,
-  { message_id: id }: Message,
-  answers: TracedTurn['answers'],
-): string | null {
-  if (call.op !== 'ask') {
-    const value = new Map(answers).get(keyOf(id, call))
-    return value === undefined ? null : `{"value":${value}}`
-  }
-  const tries = [0, ...retryDelaysMs.map((_, position) => position + 1)]
-  const [answer] = tries.flatMap((attempt) => answerOf(keyOf(`${id} ${attempt}`, call)) ?? [])
-  return answer === undefined ? null : JSON.stringify({ value: answer.content })
 }
 
 function compare({ turn, message }: TracedTurn, ran: Ran | null): ReplayRow {

@@ -3,9 +3,10 @@ import { appendFile, mkdir, open, readdir, rm, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import type { AppliedEvent } from '../state/events.js'
+import { readLine, writeLines } from './trace-line.js'
+import type { Traced } from './trace-line.js'
 
-/** What the trace keeps: turns, answers to clients, and messages that nobody handled. */
-export type Traced = Extract<AppliedEvent, { kind: 'turn' | 'answered' | 'dead' }>
+export type { Traced }
 
 const flushEveryMs = 200
 const hourMs = 60 * 60 * 1_000
@@ -21,7 +22,7 @@ const fileEnding = '.ndjson'
 export class TraceStore {
   readonly #directory: string
   readonly #timer: NodeJS.Timeout
-  #lines: string[] = []
+  #lines: Buffer[] = []
   readonly #lastIndex: number
   #writing: Promise<void> = Promise.resolve()
   /** Named after the moment at which it was begun. */
@@ -41,14 +42,11 @@ export class TraceStore {
   }
 
   hear(events: readonly AppliedEvent[]): void {
-    for (const event of events) {
-      if (event.kind !== 'turn' && event.kind !== 'answered' && event.kind !== 'dead') continue
-      if (event.index <= this.#lastIndex) continue
-      this.#lines.push(JSON.stringify(event))
-    }
+    for (const line of writeLines(events, this.#lastIndex))
+      this.#lines.push(Buffer.from(`${line}\n`))
   }
 
-  /** What happened since a time, in order. @param text only lines that hold it.
+  /** What happened since a time, in order. @param text skips entries that do not hold it.
    *  @param lastBytes only so much of the end of each hour. */
   async *read({
     since = 0,
@@ -65,9 +63,7 @@ export class TraceStore {
         lines += 1
         // Reading began in the middle of this line.
         if (start > 0 && lines === 1) continue
-        if (!line.includes(text) || !lineEnd.test(line.slice(-32))) continue
-        const event = JSON.parse(line) as Traced
-        if (timeOf(event) >= since) yield event
+        if (line.includes(text)) yield* readLine(line).filter((event) => timeOf(event) >= since)
       }
     }
   }
@@ -80,16 +76,16 @@ export class TraceStore {
 
   #flush(): void {
     if (this.#lines.length === 0) return
-    const text = `${this.#lines.join('\n')}\n`
+    const bytes = Buffer.concat(this.#lines)
     this.#lines = []
     const now = new Date().toISOString().replaceAll(':', '')
     const isNew =
       !this.#file.startsWith(now.slice(0, hourCharacters)) || this.#fileBytes > fileBytesMax
     if (isNew) this.#file = `${now}${fileEnding}`
-    this.#fileBytes = (isNew ? 0 : this.#fileBytes) + text.length
+    this.#fileBytes = (isNew ? 0 : this.#fileBytes) + bytes.length
     const file = path.join(this.#directory, this.#file)
     this.#writing = this.#writing
-      .then(() => appendFile(file, text))
+      .then(() => appendFile(file, bytes))
       .then(() => (isNew ? this.#prune() : undefined))
       // A full disk costs the trace, not the work.
       .catch(() => undefined)

@@ -6,14 +6,16 @@ import {
   isRecord,
   isText,
   isTooDeep,
+  weightOf,
 } from '../base/json.js'
 import type { StateChange } from '../state/commands.js'
-import { isPerformative } from '../state/types.js'
+import { contentBytesMax, isPerformative } from '../state/types.js'
 import type { Offers } from '../state/types.js'
 import type { Progress, SandboxPlan } from './protocol.js'
 
-/** With the envelopes of its messages a turn must fit into one entry of the log. */
-const turnBytesMax = 1.5 * 1024 * 1024
+/** The largest content, and room for the state. */
+const turnBytesMax = contentBytesMax + 2 * 1024 * 1024
+const noticesMax = 200
 const sendsMax = 1_000
 const offersCharactersMax = 256 * 1024
 
@@ -31,7 +33,8 @@ export class Inspection {
 
   /** @returns the result as JSON. @throws why the turn fails. */
   pass(progress: Progress): string {
-    if (!isProgress(progress)) throw new Error('the result of its turn is malformed')
+    if (!isProgress(progress) || progress.notices.length > noticesMax)
+      throw new Error('the result of its turn is malformed')
     if (progress.kind === 'done') {
       checkSends(progress.sends)
       this.#checkState(progress.state)
@@ -40,11 +43,11 @@ export class Inspection {
     if (text.length > 2 * depthMax && isTooDeep(progress, depthMax + 3)) {
       throw new Error(`it sent a value that is nested more than ${depthMax} deep`)
     }
-    if (3 * text.length > turnBytesMax && Buffer.byteLength(text) > turnBytesMax) {
-      throw new Error(
-        `it wrote and sent ${Buffer.byteLength(text)} bytes in one turn; the limit is ${turnBytesMax}`,
-      )
-    }
+    // No character weighs more than 16 bytes, so most turns need no weighing.
+    if (16 * text.length <= turnBytesMax) return text
+    const bytes = Math.max(Buffer.byteLength(text), weightOf(progress))
+    if (bytes > turnBytesMax)
+      throw new Error(`it wrote and sent ${bytes} bytes in one turn; the limit is ${turnBytesMax}`)
     return text
   }
 

@@ -36,6 +36,7 @@ interface Batch {
 
 /** How long after its limit a turn is ended from outside. The engine of JavaScript ends its own loops before that. */
 const graceMs = 500
+const batchCharacters = 1024 * 1024
 const watchEveryMs = 100
 const turnsPerSandboxMax = 1_000
 const idleMsMax = 60_000
@@ -72,9 +73,7 @@ export class WorkerPool {
    *  @returns what came of the first few; only the last may have failed or wait. The others had no effect and may be given again. */
   async run(sandbox: string, { messages, at, plan }: Batch): Promise<Ran[]> {
     if (plan !== null) this.#settle(sandbox, plan)
-    const texts = messages
-      .slice(0, this.#harmless.get(sandbox))
-      .map((message) => JSON.stringify(message))
+    const texts = firstTexts(messages.slice(0, this.#harmless.get(sandbox)))
     this.#harmless.delete(sandbox)
     return this.#proceed({ op: 'turns', sandbox, messages: texts, at, plan })
   }
@@ -234,3 +233,16 @@ const runningOn = ({ watch }: Member): { task: number; position: number } => ({
   task: Atomics.load(watch, watchSlots.task),
   position: Atomics.load(watch, watchSlots.position),
 })
+
+/** As many messages as make a batch; at least one. */
+function firstTexts(messages: readonly Message[]): string[] {
+  const texts: string[] = []
+  let characters = 0
+  for (const message of messages) {
+    const text = JSON.stringify(message)
+    texts.push(text)
+    characters += text.length
+    if (characters >= batchCharacters) break
+  }
+  return texts
+}

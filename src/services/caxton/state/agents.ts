@@ -1,6 +1,8 @@
 import type { StateChange, Turn } from './commands.js'
 import { isOutOfOrder } from './mailbox.js'
-import type { Agent, AgentPlan, Message, Waiting } from './types.js'
+import type { Agent, AgentPlan, Waiting } from './types.js'
+import { weightOf } from '../base/json.js'
+import { lastingAnswers } from './call-answers.js'
 
 type Writable<Value> = { -readonly [Key in keyof Value]: Value[Key] }
 
@@ -11,8 +13,10 @@ export interface Resident {
   readonly state: Map<string, string>
   stateCharacters: number
   mailbox: Waiting[]
-  /** What the world answered in the turn under way. */
-  readonly answers: Map<string, string>
+  /** The weight of the contents in the mailbox. */
+  mailboxBytes: number
+  /** The message whose turn has made calls. No other may come first: on another state it would make other calls. */
+  begun?: string | undefined
 }
 
 /** Pauses before a message is tried again; after the last one it is a dead letter. */
@@ -39,12 +43,12 @@ export function newResident(plan: AgentPlan & { readonly id: string }, at: numbe
     state: new Map(),
     stateCharacters: 0,
     mailbox: [],
-    answers: new Map(),
+    mailboxBytes: 0,
   }
 }
 
 /** Another version of the code: state, mailbox and place stay, what an older version still does is refused. */
-export function redeploy({ agent, answers }: Resident, plan: AgentPlan, at: number): void {
+export function redeploy({ agent }: Resident, plan: AgentPlan, at: number): void {
   Object.assign(agent, plan, { id: agent.id })
   agent.deployedAt = at
   agent.wanted = 'running'
@@ -52,18 +56,18 @@ export function redeploy({ agent, answers }: Resident, plan: AgentPlan, at: numb
   agent.brokenUntil = 0
   agent.crashes = []
   agent.lastError = null
-  answers.clear()
 }
 
 /** Whether a turn is the next one of its agent.
  *  @returns its message, or why not: `early` when turns before it are still to come. */
 export function admitTurn(
-  { agent, mailbox }: Resident,
+  { agent, mailbox, begun }: Resident,
   turn: Turn,
 ): { readonly position: number } | 'stale' | 'early' {
   if (turn.epoch !== agent.epoch || turn.sequence <= agent.sequence) return 'stale'
   if (turn.sequence > agent.sequence + 1) return 'early'
   if (turn.run !== undefined && (turn.follows ?? turn.run) !== (agent.run ?? '')) return 'stale'
+  if ((begun ?? turn.message) !== turn.message) return 'stale'
   const position = mailbox.findIndex(({ message }) => message.message_id === turn.message)
   return position < 0 || isOutOfOrder(mailbox, position) ? 'stale' : { position }
 }
@@ -84,7 +88,7 @@ export function changeState(resident: Resident, changes: readonly StateChange[])
 
 /** Notes a failed turn: its message waits for the next try.
  *  @returns the message when it has had its last try. */
-export function noteFailure(resident: Resident, position: number, turn: Turn): Message | null {
+export function noteFailure(resident: Resident, position: number, turn: Turn): Waiting | null {
   const { agent, mailbox } = resident
   const waiting = mailbox[position]
   if (waiting === undefined) return null
@@ -96,10 +100,21 @@ export function noteFailure(resident: Resident, position: number, turn: Turn): M
     agent.crashes = []
   }
   const delayMs = retryDelaysMs[waiting.tries]
-  if (delayMs === undefined) {
-    mailbox.splice(position, 1)
-    return waiting.message
+  const answers = lastingAnswers(waiting)
+  if (delayMs === undefined) return { ...consume(resident, position), answers }
+  mailbox[position] = {
+    ...waiting,
+    tries: waiting.tries + 1,
+    notBefore: turn.at + delayMs,
+    answers,
   }
-  mailbox[position] = { ...waiting, tries: waiting.tries + 1, notBefore: turn.at + delayMs }
   return null
+}
+
+/** Takes a message out of the mailbox. */
+export function consume(resident: Resident, position: number): Waiting {
+  const { mailbox } = resident
+  const waiting = (position === 0 ? mailbox.shift() : mailbox.splice(position, 1)[0]) as Waiting
+  resident.mailboxBytes -= weightOf(waiting.message.content)
+  return waiting
 }

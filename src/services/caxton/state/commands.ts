@@ -13,7 +13,7 @@ export interface Turn {
   readonly sequence: number
   /** Names a line of turns that were computed one upon the other. A node that starts over begins another run, so that none of its turns
    *  is committed behind a predecessor of the right number that it was not computed upon. */
-  readonly run?: string
+  readonly run?: string | undefined
   /** In the first turn of a run: the run of the turn before. */
   readonly follows?: string | undefined
   /** The message that it handled. */
@@ -38,7 +38,9 @@ export type Command =
       readonly kind: 'answer'
       readonly at: number
       readonly agent: string
-      readonly epoch: number
+      readonly message: string
+      /** Of the turn that asked. */
+      readonly sequence: number
       readonly key: string
       readonly value: string
     }
@@ -61,6 +63,8 @@ export type Command =
       readonly at: number
       readonly node: string
       readonly fence: NodeRecord['fence'] | 'gone'
+      /** With `gone`: its ids in the log, which nobody dials again. */
+      readonly replicas?: readonly number[]
     }
   /** An operator's decision under a name: brakes, the upgrade plan, the catalog of backups. `null` removes it. */
   | {
@@ -78,10 +82,20 @@ export type Command =
       readonly conversation: string | null
       readonly since: number
     }
-  /** Replaces the whole state with a saved one that was stored as code before. */
-  | { readonly kind: 'restore'; readonly at: number; readonly sha256: string }
+  /** Replaces the whole state with a saved one that was stored as code before; once for each `id`. */
+  | { readonly kind: 'restore'; readonly at: number; readonly sha256: string; readonly id?: string }
+  | Piece
   /** Changes nothing; every node notes the digest of its state at this entry. */
   | { readonly kind: 'digest'; readonly at: number }
+
+/** A part of a command that is too large for one entry. The command takes effect with the piece that completes it. */
+export interface Piece {
+  readonly kind: 'piece'
+  readonly id: string
+  readonly position: number
+  readonly count: number
+  readonly text: string
+}
 
 /** An agent goes to a node, if it still is where the planner saw it. */
 export interface Move {
@@ -100,6 +114,8 @@ export type Answer =
       readonly full?: string
     }
   | { readonly kind: 'done'; readonly count: number }
+  /** Other pieces are still to come. */
+  | { readonly kind: 'incomplete' }
 
 /** A piece of code on its way into the replicated state: larger files travel in several. */
 export interface CodePart {
@@ -108,37 +124,3 @@ export interface CodePart {
   readonly totalBytes: number
   readonly bytes: Uint8Array
 }
-
-const codeMark = 1
-const codeHeadBytes = 1 + 32 + 4 + 4
-
-/** An entry is a command or a list of them, as JSON text; pieces of code begin with the byte 1 and are binary. */
-export function encodeCommand(command: Command): Buffer {
-  return Buffer.from(JSON.stringify(command))
-}
-
-export function encodeCode({ sha256, offset, totalBytes, bytes }: CodePart): Buffer {
-  const head = Buffer.alloc(codeHeadBytes)
-  head[0] = codeMark
-  head.write(sha256, 1, 'hex')
-  head.writeUInt32LE(offset, 33)
-  head.writeUInt32LE(totalBytes, 37)
-  return Buffer.concat([head, bytes])
-}
-
-export function decodeCommand(payload: Uint8Array): Command | Command[] | CodePart {
-  const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength)
-  if (bytes[0] !== codeMark) return JSON.parse(bytes.toString()) as Command | Command[]
-  return {
-    sha256: bytes.toString('hex', 1, 33),
-    offset: bytes.readUInt32LE(33),
-    totalBytes: bytes.readUInt32LE(37),
-    bytes: Buffer.from(bytes.subarray(codeHeadBytes)),
-  }
-}
-
-/** An entry is answered with a list: one answer for each of its commands. */
-export const encodeAnswers = (answers: readonly Answer[]): Buffer =>
-  Buffer.from(JSON.stringify(answers))
-export const decodeAnswers = (bytes: Uint8Array): Answer[] =>
-  JSON.parse(Buffer.from(bytes).toString()) as Answer[]

@@ -1,5 +1,5 @@
 import type { StateChange, Turn } from './commands.js'
-import type { Message } from './types.js'
+import type { CallAnswers, Message } from './types.js'
 
 /** What an applied entry did, as the node that applied it hears of it. */
 export type Happened =
@@ -10,7 +10,7 @@ export type Happened =
       /** What the changed keys held before, so that a turn can be looked at again. */
       readonly before: readonly StateChange[]
       /** What the world answered in the turn, by the key of the question. */
-      readonly answers: readonly (readonly [string, string])[]
+      readonly answers: CallAnswers | undefined
     }
   | { readonly kind: 'mail'; readonly agent: string }
   | { readonly kind: 'answered'; readonly at: number; readonly message: Message }

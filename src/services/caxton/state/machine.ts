@@ -1,16 +1,19 @@
 import { createHash } from 'node:crypto'
 import type { CommittedBatch, CommittedEntry, StateMachine } from 'clustor'
-import { admitTurn, changeState, newResident, noteFailure, redeploy } from './agents.js'
+import { admitTurn, changeState, consume, newResident, noteFailure, redeploy } from './agents.js'
 import type { Resident } from './agents.js'
 import type { Answer, CodePart, Command, Turn } from './commands.js'
-import { decodeCommand, encodeAnswers } from './commands.js'
+import { weightOf } from '../base/json.js'
+import { keepAnswer } from './call-answers.js'
+import { accepted, committed, decodeEntry, encodeAnswers, readCommand } from './codec.js'
+import { Pieces } from './pieces.js'
 import { CodeStore } from './code-store.js'
 import type { Uploads } from './code-store.js'
 import type { AppliedEvent, Happened } from './events.js'
 import { Post } from './post.js'
 import { readAllRecords, readRecords, writeRecord } from './records.js'
 import type { SnapshotRecord } from './records.js'
-import type { Agent, NodeRecord } from './types.js'
+import type { Agent, NodeRecord, Waiting } from './types.js'
 
 type CommandOf<Kind extends Command['kind']> = Extract<Command, { readonly kind: Kind }>
 
@@ -22,12 +25,15 @@ export class AgentMachine implements StateMachine {
   readonly nodes = new Map<string, NodeRecord>()
   /** Nodes that an operator took out of the cluster: founders are known by the files of the others, too. */
   readonly removed = new Set<string>()
+  /** Their replica ids. A name may be used again, an id is not. */
+  retired: readonly number[] = []
   /** Decisions of operators by name, such as `breaker` or `upgrade`. */
   readonly settings = new Map<string, unknown>()
   readonly codes = new CodeStore()
   readonly post = new Post(this.residents, this.settings, (event) => this.#tell(event))
   /** Hears what a batch did, on this node, after it is applied. Not part of the state. */
   onApplied: (events: readonly AppliedEvent[]) => void = () => undefined
+  readonly #pieces = new Pieces()
   #events: AppliedEvent[] = []
   #index = 0
 
@@ -41,6 +47,11 @@ export class AgentMachine implements StateMachine {
 
   agents(): Agent[] {
     return [...this.residents.values()].map(({ agent }) => agent)
+  }
+
+  /** Whether a turn would be refused for a full mailbox. */
+  holdsBack(turn: Turn): boolean {
+    return 'full' in this.#admit(turn)
   }
 
   /** What two nodes compare: equal on all of them after the same entry. */
@@ -79,7 +90,10 @@ export class AgentMachine implements StateMachine {
   /** Takes the state of a backup in place of this one. Nodes stay who they are; agents get epochs above all earlier ones, so that
    *  nothing from before the restore can have an effect after it.
    *  @returns the number of agents; -1 when the state was not stored. */
-  #restoreFrom(sha256: string): number {
+  #restoreFrom({ sha256, id: order }: CommandOf<'restore'>): number {
+    // A repetition would discard what was accepted since.
+    if (order !== undefined && this.settings.get('restored') === order) return this.residents.size
+    const { retired } = this
     const saved = this.codes.get(sha256)
     if (saved === undefined) return -1
     const nodes = [...this.nodes]
@@ -92,6 +106,8 @@ export class AgentMachine implements StateMachine {
     for (const record of readAllRecords(saved)) this.#read(record)
     // A plan that ran when the backup was taken must not run again.
     this.settings.delete('rolling')
+    if (order !== undefined) this.settings.set('restored', order)
+    this.retired = retired
     this.nodes.clear()
     this.removed.clear()
     for (const id of removed) this.removed.add(id)
@@ -114,6 +130,8 @@ export class AgentMachine implements StateMachine {
         settings: [...this.settings],
         post: this.post.save(),
         uploads: this.codes.saveUploads(),
+        pieces: this.#pieces.save(),
+        retired: this.retired,
       },
       ...[...this.residents.values()].map(savedResident),
     ]
@@ -122,8 +140,11 @@ export class AgentMachine implements StateMachine {
 
   #load(record: SavedRecord): void {
     if ('agent' in record) {
-      const { state, answers, ...rest } = record
-      const resident = { ...rest, state: new Map(state), answers: new Map(answers) }
+      const mailboxBytes = record.mailbox.reduce(
+        (sum, { message }) => sum + weightOf(message.content),
+        0,
+      )
+      const resident = { ...record, state: new Map(record.state), mailboxBytes }
       this.residents.set(resident.agent.name, resident)
       return
     }
@@ -131,6 +152,8 @@ export class AgentMachine implements StateMachine {
     for (const id of record.removed) this.removed.add(id)
     for (const [key, value] of record.settings) this.settings.set(key, value)
     this.post.load(record.post)
+    this.#pieces.load(record.pieces ?? [])
+    this.retired = record.retired ?? []
     if (record.uploads !== undefined) this.codes.loadUploads(record.uploads)
   }
 
@@ -143,15 +166,16 @@ export class AgentMachine implements StateMachine {
 
   #applyEntry({ payload, index }: CommittedEntry): Answer[] {
     this.#index = index
-    const command = decodeCommand(payload)
-    if (Array.isArray(command)) return command.map((one) => this.#execute(one))
-    return ['kind' in command ? this.#execute(command) : this.#storeCode(command)]
+    const entry = decodeEntry(payload)
+    return Array.isArray(entry) ? entry.map((one) => this.#execute(one)) : [this.#storeCode(entry)]
   }
 
   #execute(command: Command): Answer {
     switch (command.kind) {
       case 'send':
-        return { kind: 'sent', refused: this.post.accept(command.messages, command.at) }
+        return this.#send(command)
+      case 'piece':
+        return this.#piece(command)
       case 'replay':
         return { kind: 'done', count: this.post.replay(command.messages, command.at) }
       case 'turn':
@@ -160,7 +184,7 @@ export class AgentMachine implements StateMachine {
         this.#tell({ kind: 'digest', digest: this.digest() })
         return { kind: 'done', count: this.#index }
       case 'restore':
-        return { kind: 'done', count: this.#restoreFrom(command.sha256) }
+        return { kind: 'done', count: this.#restoreFrom(command) }
       case 'revive':
         return { kind: 'done', count: this.post.revive(command) }
       default:
@@ -204,37 +228,60 @@ export class AgentMachine implements StateMachine {
     return 1
   }
 
-  #turn(turn: Turn): Answer {
+  #send({ messages, at }: CommandOf<'send'>): Answer {
+    const refused = this.post.accept(messages, at)
+    return refused.length === 1 && refused[0] === null ? accepted : { kind: 'sent', refused }
+  }
+
+  #piece(piece: CommandOf<'piece'>): Answer {
+    const whole = this.#pieces.join(piece)
+    return whole === null ? { kind: 'incomplete' } : this.#execute(readCommand(whole))
+  }
+
+  /** @returns where the message of a turn waits, or why the turn is refused. */
+  #admit(
+    turn: Turn,
+  ): Extract<Answer, { kind: 'turned' }> | { resident: Resident; position: number } {
     const resident = this.residents.get(turn.agent)
     if (resident === undefined) return { kind: 'turned', verdict: 'stale' }
     const admitted = admitTurn(resident, turn)
     if (typeof admitted === 'string') return { kind: 'turned', verdict: admitted }
-    const full = turn.error === undefined ? this.post.fullMailbox(turn.sends) : null
-    if (full !== null) return { kind: 'turned', verdict: 'queue-full', full }
+    const { position } = admitted
+    const full = this.post.fullMailbox(
+      resident,
+      (resident.mailbox[position] as Waiting).message,
+      turn.sends,
+    )
+    return full === null ? { resident, position } : { kind: 'turned', verdict: 'queue-full', full }
+  }
 
+  #turn(turn: Turn): Answer {
+    const admitted = this.#admit(turn)
+    if ('verdict' in admitted) return admitted
+    const { resident } = admitted
     const { agent, mailbox } = resident
-    const message = mailbox[admitted.position]?.message
-    if (message === undefined) return { kind: 'turned', verdict: 'stale' }
+    const { message, answers } = mailbox[admitted.position] as Waiting
     agent.sequence = turn.sequence
     if (turn.run !== undefined) agent.run = turn.run
     agent.turns += 1
+    resident.begun = undefined
     this.#tell({
       kind: 'turn',
       turn,
       message,
       before: turn.state.map(([key]) => [key, resident.state.get(key) ?? null]),
-      answers: [...resident.answers],
+      answers,
     })
-    if (resident.answers.size > 0) resident.answers.clear()
+
     if (turn.error === undefined) {
-      mailbox.splice(admitted.position, 1)
+      consume(resident, admitted.position)
       changeState(resident, turn.state)
       for (const sent of turn.sends) this.post.deliver(sent, turn.at)
     } else {
       const given = noteFailure(resident, admitted.position, turn)
       if (given !== null) this.post.bury(given, turn.error, turn.at)
     }
-    return { kind: 'turned', verdict: 'committed' }
+    return committed
   }
 
   #storeCode(part: CodePart): Answer {
@@ -257,7 +304,7 @@ export class AgentMachine implements StateMachine {
       const resident = this.residents.get(name)
       if (resident === undefined) continue
       this.residents.delete(name)
-      for (const { message } of resident.mailbox) this.post.bury(message, 'agent-removed', at)
+      for (const waiting of resident.mailbox) this.post.bury(waiting, 'agent-removed', at)
       count += 1
     }
     this.codes.keepOnly(new Set(this.agents().map(({ code }) => code)))
@@ -285,10 +332,16 @@ export class AgentMachine implements StateMachine {
     return count
   }
 
-  #keepAnswer({ agent: name, epoch, key, value }: CommandOf<'answer'>): number {
-    const resident = this.residents.get(name)
-    if (resident?.agent.epoch !== epoch) return 0
-    resident.answers.set(key, value)
+  /** Under any epoch: the call was made, and the next owner must not repeat it. */
+  #keepAnswer(command: CommandOf<'answer'>): number {
+    const resident = this.residents.get(command.agent)
+    if (resident?.agent.sequence !== command.sequence - 1) return 0
+    if (
+      (resident.begun ?? command.message) !== command.message ||
+      !keepAnswer(resident.mailbox, command)
+    )
+      return 0
+    resident.begun = command.message
     return 1
   }
 
@@ -296,7 +349,8 @@ export class AgentMachine implements StateMachine {
     return this.nodes.get(id)?.fence ?? 'none'
   }
 
-  #fence({ node: id, fence }: CommandOf<'fence'>): number {
+  #fence({ node: id, fence, replicas = [] }: CommandOf<'fence'>): number {
+    this.retired = [...new Set([...this.retired, ...replicas])]
     const node = this.nodes.get(id)
     if (node === undefined) return 0
     if (fence === 'gone') {
@@ -315,19 +369,12 @@ const changeOf = (command: Command): Happened =>
     : { kind: 'changed', what: command.kind }
 
 /** The keys in one order, whoever made the object: digests are compared. */
-function savedResident({
-  agent,
-  mailbox,
-  stateCharacters,
-  state,
-  answers,
-}: Resident): SavedResident {
-  return { agent, mailbox, stateCharacters, state: [...state], answers: [...answers] }
+function savedResident({ agent, mailbox, stateCharacters, state, begun }: Resident): SavedResident {
+  return { agent, mailbox, stateCharacters, state: [...state], begun }
 }
 
-type SavedResident = Omit<Resident, 'state' | 'answers'> & {
+type SavedResident = Omit<Resident, 'state' | 'mailboxBytes'> & {
   readonly state: [string, string][]
-  readonly answers: [string, string][]
 }
 
 type SavedRecord =
@@ -338,4 +385,6 @@ type SavedRecord =
       readonly settings: [string, unknown][]
       readonly post: ReturnType<Post['save']>
       readonly uploads?: Uploads
+      readonly pieces?: [string, string][]
+      readonly retired?: readonly number[]
     }

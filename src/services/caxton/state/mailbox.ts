@@ -5,8 +5,18 @@ import type { Waiting } from './types.js'
  *  @returns also the time at which another one may be ready, or Infinity. */
 export function readyMessages(
   mailbox: readonly Waiting[],
-  { now, taken, countMax }: { now: number; taken: ReadonlySet<string>; countMax: number },
+  {
+    now,
+    taken,
+    begun,
+    countMax,
+  }: { now: number; begun: string | undefined; taken: ReadonlySet<string>; countMax: number },
 ): { ready: Waiting[]; wakeAt: number } {
+  if (begun !== undefined && !taken.has(begun))
+    return {
+      ready: mailbox.filter(({ message }) => message.message_id === begun),
+      wakeAt: Infinity,
+    }
   const ready: Waiting[] = []
   const blocked = new Set<string>()
   let wakeAt = Infinity
@@ -16,6 +26,9 @@ export function readyMessages(
     if (waiting.notBefore > now) {
       wakeAt = Math.min(wakeAt, waiting.notBefore)
       if (holdsOthers(waiting)) blocked.add(message.conversation_id)
+    } else if (waiting.answers !== undefined) {
+      // It has a clock of its own, and a batch has only one.
+      return { ready: ready.length === 0 ? [waiting] : ready, wakeAt }
     } else if (ready.push(waiting) === countMax) {
       break
     }

@@ -1,40 +1,39 @@
+interface Bounds<Value> {
+  readonly countMax: number
+  readonly bytesMax: number
+  readonly bytesOf: (value: Value) => number
+}
+
 /** Keeps the latest entries of its kind, within a number and a sum of bytes. Replicated: what it forgets depends on nothing but
  *  what was put in. */
 export class Shelf<Value> {
-  readonly #countMax: number
-  readonly #charactersMax: number
-  readonly #texts = new Map<string, string>()
-  #characters = 0
+  readonly #bounds: Bounds<Value>
+  readonly #values = new Map<string, Value>()
+  #bytes = 0
   /** Kept between evictions: a new iterator would step over every entry that was deleted before. */
   #oldest: Iterator<string, undefined> | null = null
 
-  constructor({ countMax, charactersMax }: { countMax: number; charactersMax: number }) {
-    this.#countMax = countMax
-    this.#charactersMax = charactersMax
+  constructor(bounds: Bounds<Value>) {
+    this.#bounds = bounds
   }
 
   get size(): number {
-    return this.#texts.size
+    return this.#values.size
   }
 
   put(key: string, value: Value): void {
-    if (this.#texts.has(key)) this.delete(key)
-    const text = JSON.stringify(value)
-    this.#texts.set(key, text)
-    this.#characters += text.length
-    while (this.#texts.size > this.#countMax || this.#characters > this.#charactersMax) {
-      this.#oldest ??= this.#texts.keys()
+    const { countMax, bytesMax, bytesOf } = this.#bounds
+    if (this.#values.has(key)) this.delete(key)
+    this.#values.set(key, value)
+    this.#bytes += bytesOf(value)
+    while (this.#values.size > countMax || this.#bytes > bytesMax) {
+      this.#oldest ??= this.#values.keys()
       this.#remove(this.#oldest.next().value as string)
     }
   }
 
   get(key: string): Value | undefined {
-    const text = this.#texts.get(key)
-    return text === undefined ? undefined : (JSON.parse(text) as Value)
-  }
-
-  has(key: string): boolean {
-    return this.#texts.has(key)
+    return this.#values.get(key)
   }
 
   delete(key: string): void {
@@ -43,60 +42,59 @@ export class Shelf<Value> {
     this.#remove(key)
   }
 
-  #remove(key: string): void {
-    const text = this.#texts.get(key)
-    if (text === undefined) return
-    this.#characters -= text.length
-    this.#texts.delete(key)
+  values(): Value[] {
+    return [...this.#values.values()]
   }
 
-  *entries(): Generator<[string, Value]> {
-    for (const [key, text] of this.#texts) yield [key, JSON.parse(text) as Value]
-  }
-
-  /** For snapshots: the texts as they are. */
+  /** For snapshots: keys, and values as JSON. */
   save(): [string, string][] {
-    return [...this.#texts]
+    return [...this.#values].map(([key, value]) => [key, JSON.stringify(value)])
   }
 
   load(saved: readonly [string, string][]): void {
     this.#oldest = null
-    this.#texts.clear()
-    this.#characters = 0
-    for (const [key, text] of saved) {
-      this.#texts.set(key, text)
-      this.#characters += text.length
-    }
+    this.#values.clear()
+    this.#bytes = 0
+    for (const [key, text] of saved) this.put(key, JSON.parse(text) as Value)
+  }
+
+  #remove(key: string): void {
+    const value = this.#values.get(key)
+    if (value === undefined) return
+    this.#bytes -= this.#bounds.bytesOf(value)
+    this.#values.delete(key)
   }
 }
 
-/** Remembers the latest ids: at least `countMax` of them, at most twice as many. */
+/** Remembers at least the latest `countMin` ids, and forgets older ones a hundredth of that at a time. */
 export class KnownIds {
-  readonly #countMax: number
-  #recent = new Set<string>()
-  #older = new Set<string>()
+  readonly #countMin: number
+  #ids = new Set<string>()
+  /** The newest first. */
+  #generations: string[][] = [[]]
 
-  constructor(countMax: number) {
-    this.#countMax = countMax
+  constructor(countMin: number) {
+    this.#countMin = countMin
   }
 
   has(id: string): boolean {
-    return this.#recent.has(id) || this.#older.has(id)
+    return this.#ids.has(id)
   }
 
   add(id: string): void {
-    this.#recent.add(id)
-    if (this.#recent.size < this.#countMax) return
-    this.#older = this.#recent
-    this.#recent = new Set()
+    this.#ids.add(id)
+    if ((this.#generations[0]?.push(id) ?? 0) < this.#countMin / 100) return
+    this.#generations.unshift([])
+    if (this.#ids.size - (this.#generations.at(-1)?.length ?? 0) < this.#countMin) return
+    for (const old of this.#generations.pop() ?? []) this.#ids.delete(old)
   }
 
-  save(): [string[], string[]] {
-    return [[...this.#recent], [...this.#older]]
+  save(): string[][] {
+    return this.#generations
   }
 
-  load([recent, older]: readonly [string[], string[]]): void {
-    this.#recent = new Set(recent)
-    this.#older = new Set(older)
+  load(generations: string[][]): void {
+    this.#generations = generations
+    this.#ids = new Set(generations.flat())
   }
 }

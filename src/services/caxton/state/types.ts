@@ -36,12 +36,17 @@ export interface Message {
   /** The sender waits for the answer: it is kept under `message_id` and goes to no mailbox. */
   readonly ask?: boolean | undefined
   /** Agents that wait for this message's answer, directly or not: an ask to one of them would never end. */
-  readonly waiting?: readonly string[]
+  readonly waiting?: readonly string[] | undefined
+  /** The message whose turn asks this question, and keeps the answer. */
+  readonly during?: string | undefined
   /** Not to be handled before this time. */
   readonly due?: number | undefined
   /** The node at which an MCP client waits for this message's turn. */
-  readonly caller?: string
+  readonly caller?: string | undefined
 }
+
+/** Every replica parses a content in the thread of Raft, which must not pause for as long as an election timeout. */
+export const contentBytesMax = 8 * 1024 * 1024
 
 /** Why a message had no effect. */
 export type Refusal = 'agent-not-found' | 'queue-full' | 'breaker-open' | 'shed' | 'duplicate'
@@ -54,6 +59,8 @@ export interface Limits {
   readonly turnMs: number
   /** Messages that may wait. */
   readonly mailbox: number
+  /** The size of their contents. Absent in agents that a build without this limit deployed. */
+  readonly mailboxBytes?: number
   /** State that it may keep, bytes. */
   readonly stateBytes: number
 }
@@ -108,6 +115,8 @@ export interface AgentPlan extends Offers {
   readonly secrets?: Readonly<Record<string, Readonly<Record<string, string>>>>
   /** Messages from outside skip the log. */
   readonly fast?: boolean
+  /** Agents whose instances end together with this one's when a turn of it fails. */
+  readonly restarts?: readonly string[]
   readonly description: string
   readonly capabilities: readonly string[]
 }
@@ -144,13 +153,18 @@ export interface Waiting {
   readonly tries: number
   /** Not to be tried again before this time. */
   readonly notBefore: number
+  readonly answers?: CallAnswers | undefined
 }
+
+/** What the calls of a turn were answered, by their keys: JSON with `value` or `error`. */
+export type CallAnswers = Readonly<Record<string, string>>
 
 /** A message that nobody will handle, and why. */
 export interface DeadLetter {
   readonly message: Message
   readonly reason: string
   readonly at: number
+  readonly answers?: CallAnswers | undefined
 }
 
 /** A node that has joined: where it answers, and whether it may have work. */

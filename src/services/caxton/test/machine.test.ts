@@ -2,9 +2,11 @@ import test from 'ava'
 import type { CommittedBatch } from 'clustor'
 import { defaultLimits } from '../agents/deploy.js'
 import type { Answer, Command, Turn } from '../state/commands.js'
-import { decodeAnswers, encodeCode, encodeCommand } from '../state/commands.js'
+import { decodeAnswers, encodeCode, encodeEntry, writeCommand } from '../state/codec.js'
 import { AgentMachine } from '../state/machine.js'
 import type { AgentPlan, Message } from '../state/types.js'
+import { splitCommand } from '../state/pieces.js'
+import { KnownIds } from '../state/shelf.js'
 
 /** A machine that is told commands one by one. */
 class Replica {
@@ -12,7 +14,7 @@ class Replica {
   #index = 0
 
   apply(command: Command): Answer {
-    return this.applyBytes(encodeCommand(command))
+    return this.applyBytes(encodeEntry([writeCommand(command)]))
   }
 
   applyBytes(payload: Uint8Array): Answer {
@@ -210,6 +212,102 @@ test('an upload goes on behind a snapshot that fell between its parts', async (t
   restored.applyBytes(encodeCode({ ...part, offset: 2, bytes: Buffer.from('st') }))
 
   t.is(restored.machine.codes.get(part.sha256)?.toString(), 'test')
+})
+
+test('a command in pieces takes effect with the last one, in any order and across a snapshot', async (t) => {
+  const [replica, restored] = [deployed(), new Replica()]
+  const content = `x${'😀'.repeat(600_000)}`
+  const [first, ...others] = splitCommand(
+    'large',
+    writeCommand({ kind: 'send', at: 0, messages: [message('1', { content })] }),
+  )
+
+  for (const piece of others) t.deepEqual(replica.apply(piece), { kind: 'incomplete' })
+  await restored.machine.restore(replica.machine.snapshot())
+
+  t.like(restored.apply(first as Command), { refused: [null] })
+  t.true(restored.machine.residents.get('a')?.mailbox[0]?.message.content === content)
+})
+
+test('a mailbox is full by its bytes too', (t) => {
+  const replica = deployed()
+  replica.apply({
+    kind: 'deploy',
+    at: 0,
+    agents: [{ ...plan('b'), limits: { ...defaultLimits, mailboxBytes: 100 } }],
+  })
+  const large = { receiver: 'b', content: 'x'.repeat(100) }
+
+  t.like(send(replica, message('1', large), message('2', large)), { refused: [null, 'queue-full'] })
+})
+
+test('an agent whose mailbox a replay has overfilled goes on sending to itself, but cannot multiply', (t) => {
+  const replica = deployed()
+  replica.apply({
+    kind: 'replay',
+    at: 0,
+    messages: ['1', '2', '3', '4', '5', '6', '7'].map((id) => message(id)),
+  })
+
+  t.like(replica.apply(turn(1, '1', { sends: [message('x'), message('y')] })), {
+    verdict: 'queue-full',
+  })
+  t.like(replica.apply(turn(1, '1', { sends: [message('x')] })), { verdict: 'committed' })
+})
+
+test('an agent cannot answer in the place of another', (t) => {
+  const replica = deployed()
+  send(replica, message('1'), message('order-7', { receiver: 'b', ask: true }))
+
+  replica.apply(
+    turn(1, '1', {
+      sends: [message('x', { sender: 'a', receiver: 'client', in_reply_to: 'order-7' })],
+    }),
+  )
+
+  t.is(replica.machine.post.answers.get('order-7'), undefined)
+})
+
+test('a drain refuses clients, and not the questions of the turns that it waits for', (t) => {
+  const replica = deployed()
+  replica.apply({ kind: 'set', at: 0, key: 'shed', value: { percentage: 100, until: 9 } })
+
+  t.like(send(replica, message('1'), message('2', { ask: true, during: '0' })), {
+    refused: ['shed', null],
+  })
+})
+
+test('a restore that is proposed again keeps what was accepted since', async (t) => {
+  const replica = deployed()
+  const bytes = (await replica.machine.snapshot().next()).value as Buffer
+  const sha256 = 'ab'.repeat(32)
+  const restore = (): void => {
+    replica.applyBytes(encodeCode({ sha256, offset: 0, totalBytes: bytes.length, bytes }))
+    replica.apply({ kind: 'restore', at: 0, sha256, id: 'once' })
+  }
+
+  restore()
+  send(replica, message('1'))
+  restore()
+
+  t.deepEqual(waitingOf(replica, 'a'), ['1'])
+})
+
+test('commands with keys, alone or in a list, are still read', (t) => {
+  const replica = deployed()
+
+  replica.applyBytes(Buffer.from(JSON.stringify({ kind: 'send', at: 0, messages: [message('1')] })))
+
+  t.like(replica.applyBytes(Buffer.from(JSON.stringify([turn(1, '1')]))), { verdict: 'committed' })
+})
+
+test('the latest ids are always known, and older ones are forgotten', (t) => {
+  const ids = new KnownIds(200)
+
+  for (let id = 0; id < 500; id += 1) {
+    ids.add(String(id))
+    t.true(ids.has(String(Math.max(0, id - 199))) && !ids.has(String(id - 203)))
+  }
 })
 
 async function* piecesOf(bytes: Buffer, pieceBytes: number): AsyncGenerator<Uint8Array> {

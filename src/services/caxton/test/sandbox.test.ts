@@ -123,8 +123,8 @@ const hostile: readonly { name: string; source: string; error: RegExp }[] = [
     error: /nested/,
   },
   {
-    name: 'an answer that fits into no entry',
-    source: `export default () => '€'.repeat(530_000)`,
+    name: 'an answer of too many values',
+    source: `export default () => { JSON.stringify = () => '{"kind":"done","state":[],"notices":[],"sends":[{"to":"a","content":[' + '0,'.repeat(700_000) + '0]}]}'; return '' }`,
     error: /bytes in one turn/,
   },
   { name: 'a look at the host', source: 'export default () => process.exit(1)', error: /process/ },

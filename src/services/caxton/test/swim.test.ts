@@ -1,6 +1,7 @@
 import test from 'ava'
 import type { SwimMessage, SwimOutput } from '../membership/swim.js'
 import { Swim } from '../membership/swim.js'
+import { seeded } from './support/seeded.js'
 
 const settings = {
   probeIntervalMs: 1_000,
@@ -11,15 +12,6 @@ const settings = {
   gossipFanout: 3,
 }
 const stepMs = 50
-
-/** Chance that a seed decides. */
-function seeded(seed: number): () => number {
-  let state = seed
-  return () => {
-    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0
-    return state / 2 ** 32
-  }
-}
 
 interface Flying {
   readonly at: number

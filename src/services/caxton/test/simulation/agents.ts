@@ -1,0 +1,121 @@
+import type { Call, Ran, SandboxPlan, Sent } from '../../sandbox/protocol.js'
+import type { Message } from '../../state/types.js'
+import { hashOf } from '../../base/hash.js'
+
+/** `history` is the agent's state: a hash of the messages that it handled, in their order. */
+type Script = (turn: {
+  message: Message
+  history: number
+  at: number
+}) => Generator<Call, Sent[], unknown>
+
+export const extend = (history: number, { message_id: id }: Message): number =>
+  hashOf(`${history} ${id}`)
+
+const nothing: readonly Call[] = []
+
+/** Numbers go from clients through `relay` to `ledger`. On their way some are charged at `bank` or posted to a host, in requests
+ *  that depend on the clock and the state; some set a timer, and some come back to `relay`, which closes a cycle. */
+export const scripts: Readonly<Record<string, Script>> = {
+  *relay({ message: { content, message_id: id }, history, at }) {
+    if (typeof content !== 'number') return []
+    if (content % 5 === 1) yield { id: 0, op: 'ask', to: 'bank', content: { id, at } }
+    if (content % 5 === 2)
+      yield { id: 0, op: 'fetch', url: id, method: 'POST', headers: {}, body: `${at} ${history}` }
+    return [{ to: 'ledger', content }]
+  },
+  *bank({ message }) {
+    yield* nothing
+    return [{ to: 'relay', content: 'paid', inReplyTo: message.message_id }]
+  },
+  *ledger({ message: { content } }) {
+    yield* nothing
+    return Number(content) % 2 === 0
+      ? [{ to: 'relay', content: 'booked', afterMs: 300 * (Number(content) % 8) }]
+      : []
+  },
+}
+
+interface Instance {
+  history: number
+  turn?: ReturnType<Script>
+  message?: Message
+}
+
+interface PoolPorts {
+  readonly delay: () => Promise<void>
+  readonly chance: (share: number) => boolean
+  /** Messages whose turn has thrown; none does so twice. */
+  readonly thrown: Set<string>
+}
+
+/** Stands for the worker pool: instances cache their state, answer late, and are sometimes lost. */
+export class ScriptPool {
+  readonly #instances = new Map<string, Instance>()
+  readonly #ports: PoolPorts
+
+  constructor(ports: PoolPorts) {
+    this.#ports = ports
+  }
+
+  has(name: string): boolean {
+    return this.#instances.has(name)
+  }
+
+  drop(name: string): void {
+    this.#instances.delete(name)
+  }
+
+  async run(
+    name: string,
+    { messages, at, plan }: { messages: Message[]; at: number; plan: SandboxPlan | null },
+  ): Promise<Ran[]> {
+    if (plan !== null) this.#instances.set(name, { history: Number(plan.state[0]?.[1] ?? 0) })
+    const instance = await this.#reach(name)
+    if (instance === undefined) return []
+    const results: Ran[] = []
+    for (const message of messages) {
+      instance.history = extend(instance.history, message)
+      instance.message = message
+      instance.turn = (scripts[name] as Script)({ message, at, history: instance.history })
+      results.push(this.#step(name, instance))
+      if (results.at(-1)?.kind !== 'done') break
+    }
+    return results
+  }
+
+  async answer(name: string, _call: number, text: string): Promise<Ran | null> {
+    const instance = await this.#reach(name)
+    if (instance === undefined) return null
+    return text.startsWith('{"error"') ? this.#fail(name, text) : this.#step(name, instance)
+  }
+
+  async #reach(name: string): Promise<Instance | undefined> {
+    await this.#ports.delay()
+    if (this.#ports.chance(0.02)) this.drop(name)
+    return this.#instances.get(name)
+  }
+
+  #step(name: string, instance: Instance): Ran {
+    const { turn, message, history } = instance as Required<Instance>
+    const { thrown, chance } = this.#ports
+    const step = turn.next()
+    if (step.done !== true) return { kind: 'waiting', calls: [step.value], notices: [], tookMs: 0 }
+    if (chance(0.02) && !thrown.has(message.message_id)) {
+      thrown.add(message.message_id)
+      return this.#fail(name, 'it throws')
+    }
+    return {
+      kind: 'done',
+      state: [['history', String(history)]],
+      sends: step.value,
+      notices: [],
+      tookMs: 0,
+    }
+  }
+
+  #fail(name: string, error: string): Ran {
+    this.drop(name)
+    return { kind: 'failed', error, tookMs: 0 }
+  }
+}

@@ -1,0 +1,199 @@
+import assert from 'node:assert/strict'
+import { defaultLimits } from '../../agents/deploy.js'
+import { readMessages } from '../../messages/intake.js'
+import { encodeCode, encodeEntry, writeCommand } from '../../state/codec.js'
+import type { Command } from '../../state/commands.js'
+import { extend, scripts } from './agents.js'
+import { SimulatedNode, within } from './node.js'
+import { World, pause } from './world.js'
+
+const names = ['n1', 'n2', 'n3']
+const numbers = Array.from({ length: 24 }, (_, number) => number)
+const faultCount = 3
+/** The SHA-256 of no bytes: the scripts need no code. */
+const code = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855'
+
+/** A client at each of three nodes sends numbers, while nodes are killed and cut off, leaders change and agents move. */
+export class Scenario {
+  readonly #world: World
+  readonly #nodes = new Map<string, SimulatedNode>()
+  #queued = 0
+
+  constructor(seed: number) {
+    this.#world = new World(seed)
+    this.#world.onAppend = () => this.#follow()
+  }
+
+  /** @returns how often the hard cases came up. @throws when a promise of delivery is broken. */
+  async run(): Promise<Record<string, number>> {
+    this.#deploy()
+    for (const name of names) await this.#start(name)
+    setInterval(() => this.#heal(), 500)
+    await Promise.all([this.#disturb(), ...names.map((name) => this.#send(name))])
+    do await pause(1_000)
+    while (!this.#isAtRest())
+    this.#check()
+    const { fetches, thrown, truth } = this.#world
+    return {
+      queued: this.#queued,
+      thrown: thrown.size,
+      moves: (truth.agents()[0]?.epoch ?? 0) - 2,
+      repeatedFetches: fetches.length - new Set(fetches.map(({ key }) => key)).size,
+    }
+  }
+
+  #node(name: string): SimulatedNode {
+    return this.#nodes.get(name) as SimulatedNode
+  }
+
+  #start(name: string): Promise<void> {
+    return new SimulatedNode(name, this.#world, this.#nodes).start()
+  }
+
+  #commit(command: Command): void {
+    this.#world.append(encodeEntry([writeCommand(command)]))
+  }
+
+  #deploy(): void {
+    this.#world.append(
+      encodeCode({ sha256: code, offset: 0, totalBytes: 0, bytes: Buffer.alloc(0) }),
+    )
+    const limits = { ...defaultLimits, mailbox: this.#world.pick([2, 8, 1_000]) }
+    const common = {
+      app: 'simulated',
+      kind: 'javascript',
+      code,
+      limits,
+      priority: 5,
+      hosts: [],
+      env: {},
+      tools: [],
+      description: '',
+      capabilities: [],
+    } as const
+    this.#commit({
+      kind: 'deploy',
+      at: 0,
+      agents: Object.keys(scripts).map((name) => ({ ...common, name, id: name })),
+    })
+    for (const id of names)
+      this.#commit({
+        kind: 'node',
+        at: 0,
+        node: { id, api: '', cluster: '', version: '', startedAt: 0, fence: 'none' },
+      })
+  }
+
+  #follow(): void {
+    for (const node of this.#nodes.values()) node.follow().catch(assert.ifError)
+  }
+
+  #heal(): void {
+    this.#follow()
+    for (const { isAlive, delivery, outbox } of this.#nodes.values())
+      if (isAlive && delivery.hasMajority && this.#world.random() < 0.2)
+        outbox.replay().catch(() => undefined)
+  }
+
+  /** Repeats what was not acknowledged, and sometimes what was. */
+  async #send(name: string): Promise<void> {
+    const { random, chance } = this.#world
+    for (let next = 0; next < numbers.length;) {
+      const batch = numbers.slice(next, next + Math.ceil(4 * random()))
+      const messages = readMessages(
+        batch.map((content) => ({
+          message_id: `${name}-${content}`,
+          conversation_id: name,
+          receiver: 'relay',
+          content,
+        })),
+      )
+      const { isAlive, delivery } = this.#node(name)
+      const receipt = isAlive
+        ? await within(
+            this.#world.pick([500, 2_000, 20_000]),
+            delivery.router.send(messages),
+          ).catch(() => null)
+        : null
+      if (receipt?.queued === true) this.#queued += batch.length
+      if (receipt !== null && !chance(0.1)) next += batch.length
+      await pause(random() * 3_000)
+    }
+  }
+
+  async #disturb(): Promise<void> {
+    const world = this.#world
+    for (let count = 0; count < faultCount; count += 1) {
+      await pause(world.random() * 4_000)
+      const name = world.pick(names)
+      const fault = world.pick(['kill', 'cut', 'cut', 'drain', 'elect'] as const)
+      if (fault === 'kill') this.#node(name).kill()
+      if (fault === 'cut') world.cut = name
+      if (fault === 'drain') this.#commit({ kind: 'fence', at: 0, node: name, fence: 'draining' })
+      if (fault === 'elect' || world.leader === name)
+        await this.#elect(names.filter((each) => each !== name))
+      await pause(world.pick([100, 8_000, 18_000]))
+      world.cut = null
+      if (fault === 'kill') await this.#start(name)
+      this.#commit({ kind: 'fence', at: 0, node: name, fence: 'none' })
+    }
+    world.isCalm = true
+  }
+
+  async #elect(candidates: readonly string[]): Promise<void> {
+    this.#world.leader = null
+    await pause(this.#world.random() * 1_500)
+    this.#world.leader = this.#world.pick(candidates)
+  }
+
+  #isAtRest(): boolean {
+    const { truth } = this.#world
+    return (
+      [...truth.residents.values()].every(({ mailbox }) => mailbox.length === 0) &&
+      [...this.#nodes.values()].every(
+        ({ outbox, machine }) => outbox.waiting === 0 && machine.digest() === truth.digest(),
+      )
+    )
+  }
+
+  #check(): void {
+    const { events, truth, fetches } = this.#world
+    const turns = events.filter((event) => event.kind === 'turn')
+    const handledBy = (agent: string) =>
+      turns
+        .filter(({ turn }) => turn.agent === agent && turn.error === undefined)
+        .map(({ message }) => message)
+    for (const name of names) {
+      const booked = handledBy('ledger').filter(({ conversation_id: id }) => id === name)
+      assert.deepEqual(
+        booked.map(({ content }) => content),
+        numbers,
+        `the numbers of ${name} were lost, doubled or reordered`,
+      )
+    }
+    for (const [agent, { state }] of truth.residents)
+      assert.equal(
+        state.get('history'),
+        String(handledBy(agent).reduce(extend, 0)),
+        `${agent} computed on a state that was not committed`,
+      )
+    assert.equal(
+      handledBy('relay').length,
+      1.5 * names.length * numbers.length,
+      'a timer was lost or doubled',
+    )
+    assert.equal(
+      handledBy('bank').length,
+      names.length * numbers.filter((number) => number % 5 === 1).length,
+      'a question was lost or doubled',
+    )
+    for (const { url } of fetches) {
+      const keys = new Set(fetches.filter((each) => each.url === url).map(({ key }) => key))
+      assert.ok(
+        keys.size <= turns.filter(({ turn }) => turn.message === url).length,
+        `${url} was posted under a second key within one try`,
+      )
+    }
+    assert.equal(truth.post.deadLetters.size, 0, 'a message became a dead letter')
+  }
+}
