@@ -301,6 +301,12 @@ export class Node {
     return new ControlFeeds({ control, members: this.#members, host: this.#partitions })
   }
 
+  /** Stops dialling a replica that was removed from every partition, and refuses its return, until this node closes. For programs that
+   *  change members themselves; with `machines`, `cluster.removeNode` does it. */
+  retirePeer(replica: number): void {
+    this.#members.retire(replica)
+  }
+
   /** Whether every node of the cluster knows a gate, its own or one of option `gates`, and `clustor upgrade finalize` was said since. */
   usesGate(gate: string): boolean {
     return this.#membership.control?.state.gates.includes(gate) ?? false

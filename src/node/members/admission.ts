@@ -82,6 +82,9 @@ export class Admission implements MembershipSource, StewardSource {
     const { members } = this.#ports
     const admitted = this.#admitted.get(partition)
     if (admitted === undefined) return null
+    // A request that is fulfilled must not undo a later demotion or removal.
+    for (const id of admitted)
+      if (members.isRetired(id) || hasEntered(id, configuration, members)) admitted.delete(id)
     const names = new Set([...admitted].map((replica) => members.get(replica)?.node))
     const stays = (id: ReplicaId): boolean =>
       admitted.has(id) || !names.has(members.get(id)?.node ?? '')
@@ -138,6 +141,11 @@ export class Admission implements MembershipSource, StewardSource {
 
   async #meet(member: KnownMember): Promise<ControlMap> {
     const { members, isConnected } = this.#ports
+    if (members.isRetired(member.replica))
+      throw new ClustorError(
+        'ERR_MEMBERSHIP_REFUSED',
+        `node ${member.node} was removed for good: start it with an empty directory to let it join again`,
+      )
     assertNameIsFree(member, members, isConnected)
     await members.learn(member)
     return {}
@@ -168,6 +176,18 @@ export function assertNameIsFree(
   throw new ClustorError('ERR_REPLICA_REPLACED', message, {
     fields: { node, replica: other.replica },
   })
+}
+
+/** Whether a replica votes, and its predecessors of the same name are gone. */
+function hasEntered(
+  id: ReplicaId,
+  configuration: MembershipConfiguration,
+  members: ClusterMembers,
+): boolean {
+  const namesakes = memberIds(configuration).filter(
+    (each) => members.get(each)?.node === members.get(id)?.node,
+  )
+  return configuration.incoming.includes(id) && namesakes.length === 1
 }
 
 const isVoter = ({ configuration, replica, abstains }: PartitionStatus): boolean =>

@@ -18,6 +18,7 @@ export class ClusterMembers {
   /** The gates that this version knows; none without a control plane. */
   readonly knownGates: readonly string[]
   readonly #config: NodeConfig
+  readonly #retired = new Set<number>()
   #record: NodeRecord
   #writing: Promise<void> = Promise.resolve()
   #isWriteWaiting = false
@@ -88,7 +89,7 @@ export class ClusterMembers {
     if (this.#record.belonging === null) return []
     const newest = new Map(this.#all().map((member) => [member.node, member]))
     return [...newest.values()]
-      .filter(({ node }) => node !== this.#config.nodeId)
+      .filter(({ node, replica }) => node !== this.#config.nodeId && !this.isRetired(replica))
       .map((member) => ({
         replica: member.replica,
         node: member.node,
@@ -142,6 +143,17 @@ export class ClusterMembers {
     const member = this.get(replica)
     if (member === null) return null
     return { node: member.node, clientAddress: this.#reachable(member).clientListen }
+  }
+
+  /** See Node.retirePeer. */
+  retire(replica: number): void {
+    if (this.isRetired(replica)) return
+    this.#retired.add(replica)
+    this.#changed()
+  }
+
+  isRetired(replica: number): boolean {
+    return this.#retired.has(replica)
   }
 
   /** Calls back whenever somebody came, went or moved. */
