@@ -1,5 +1,6 @@
+import type { Command } from 'commander'
 import type { CompletedCommand, CompletedFlag, Word } from './completion.js'
-import { flatten } from './completion.js'
+import { describeCommands, flatten } from './completion.js'
 
 /** Writes the script that completes a program. It knows all words by itself: starting the program for every tab would be slow,
  *  and shells would have to run what stands in an unfinished command line. */
@@ -7,6 +8,10 @@ export const completionScripts = { bash: bashScript, zsh: zshScript, fish: fishS
 
 export type Shell = keyof typeof completionScripts
 export const shells = Object.keys(completionScripts) as Shell[]
+
+/** `clustor/completion`: the script with which a shell completes a program that is built with commander. */
+export const completionScript = (program: Command, shell: Shell): string =>
+  completionScripts[shell](describeCommands(program))
 
 function bashScript(program: CompletedCommand): string {
   const [name = ''] = program.names

@@ -1,8 +1,7 @@
 import type { Command } from 'commander'
 import { Argument } from 'commander'
-import { describeCommands } from '../completion.js'
 import type { Shell } from '../completion-scripts.js'
-import { completionScripts, shells } from '../completion-scripts.js'
+import { completionScript, shells } from '../completion-scripts.js'
 import type { CommandContext } from '../context.js'
 
 /** `clustor completion SHELL`: prints what makes a shell complete commands and flags. */
@@ -12,6 +11,6 @@ export function addCompletion(program: Command, { output }: CommandContext): voi
     .description('print the script with which a shell completes commands and flags')
     .addArgument(new Argument('<shell>', 'whose script').choices(shells))
     .action((shell: Shell) => {
-      output.line(completionScripts[shell](describeCommands(program)))
+      output.line(completionScript(program, shell))
     })
 }
