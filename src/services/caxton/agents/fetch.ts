@@ -11,13 +11,15 @@ export async function fetchGranted(
   idempotencyKey: string,
 ): Promise<unknown> {
   const url = new URL(call.url)
-  const granted = [url.host, url.hostname].find((host) => hosts.includes(host))
+  const granted = grantFor(url, hosts)
   if (granted === undefined) {
     throw new Error(
-      `${name} may not reach ${url.host}: grant it with --hosts, or \`hosts\` in app.yaml`,
+      `${name} may not reach ${url.protocol}//${url.host}: grant ${addressOf(url)} with --hosts, or \`hosts\` in app.yaml`,
     )
   }
   const headers = new Headers(call.headers)
+  // Another name would reach another site behind the same address.
+  headers.delete('host')
   for (const [header, value] of Object.entries(secrets[granted] ?? {})) headers.set(header, value)
   headers.set('idempotency-key', idempotencyKey)
   const response = await fetch(url, {
@@ -34,6 +36,18 @@ export async function fetchGranted(
     body: await readBody(response, url),
   }
 }
+
+/** A grant without a port is for HTTPS on 443. Otherwise an agent could send its secrets in the clear, or reach other services of
+ *  the host, such as this node's own API. */
+function grantFor(url: URL, hosts: readonly string[]): string | undefined {
+  if (url.protocol !== 'http:' && url.protocol !== 'https:') return undefined
+  return [url.origin, addressOf(url), ...(url.protocol === 'https:' ? [url.host] : [])].find(
+    (grant) => hosts.includes(grant),
+  )
+}
+
+const addressOf = ({ hostname, port, protocol }: URL): string =>
+  `${hostname}:${port === '' ? (protocol === 'http:' ? 80 : 443) : port}`
 
 async function readBody({ body }: Response, { host }: URL): Promise<string> {
   const chunks: Uint8Array[] = []

@@ -16,7 +16,7 @@ export async function readRemote(
 ): Promise<GivenAgent> {
   const headers = readHeaders(flags.header ?? [])
   const card = await findCard(url, headers)
-  const { host, hostname } = new URL(card ?? url)
+  const { origin, hostname } = new URL(card ?? url)
   const [kind, given] =
     card === null
       ? ['mcp', [{ url, headers: {} }, await toolsOf({ url, headers })]]
@@ -29,8 +29,8 @@ export const tools = agent.tools`
   return {
     name: flags.name ?? hostname.replace(/[^a-zA-Z0-9._-]/g, ''),
     description: `${kind === 'mcp' ? 'the MCP server' : 'the A2A agent'} at ${card ?? url}`,
-    hosts: [host],
-    secrets: { [host]: headers },
+    hosts: [origin],
+    secrets: { [origin]: headers },
     code: await bundle(url, { stdin: { contents: text, resolveDir: folder } }),
   }
 }

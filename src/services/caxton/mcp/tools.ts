@@ -1,4 +1,4 @@
-import { INVALID_PARAMS, ProtocolError, fromJsonSchema } from '@modelcontextprotocol/server'
+import { INVALID_PARAMS, ProtocolError } from '@modelcontextprotocol/server'
 import type {
   CallToolRequestParams,
   CallToolResult,
@@ -61,11 +61,13 @@ export async function callTool(
   const tool = offeredTools(visit.host.machine.agents()).find((each) => each.name === name)
   if (tool === undefined)
     throw new ProtocolError(INVALID_PARAMS, `no agent offers the tool ${name}`)
-  const { issues } = await validatorOf(tool.inputSchema)['~standard'].validate(given)
-  if (issues !== undefined)
-    return refusal(
-      `the arguments of ${name} are not valid: ${issues.map(({ message }) => message).join('; ')}`,
-    )
+  const { pool, machine } = visit.host
+  const issues = await pool.validate(
+    machine.residents.get(tool.agent)?.agent.app ?? '',
+    tool.inputSchema,
+    given,
+  )
+  if (issues !== '') return refusal(`the arguments of ${name} are not valid: ${issues}`)
   try {
     return await askAgent(
       visit,
@@ -82,24 +84,6 @@ export async function callTool(
 }
 
 const refusal = (text: string): CallToolResult => ({ content: partsOf(text), isError: true })
-
-type Validator = ReturnType<typeof fromJsonSchema>
-const validators = new WeakMap<object, Validator>()
-
-function validatorOf(schema: object): Validator {
-  const validator = validators.get(schema) ?? fromJsonSchema(withoutPatterns(schema))
-  validators.set(schema, validator)
-  return validator
-}
-
-/** Arguments are checked in the thread of Raft, where no regular expression of an agent may run. */
-function withoutPatterns(schema: object): Record<string, unknown> {
-  const text = JSON.stringify(schema, (key, value: unknown) => {
-    if (isRecord(value) && 'patternProperties' in value) return {}
-    return key === 'pattern' && isText(value) ? undefined : value
-  })
-  return JSON.parse(text) as Record<string, unknown>
-}
 
 export const textOf = (value: unknown): string =>
   isText(value) ? value : JSON.stringify(value, null, 2)

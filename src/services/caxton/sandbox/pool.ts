@@ -36,6 +36,7 @@ interface Batch {
 
 /** How long after its limit a turn is ended from outside. The engine of JavaScript ends its own loops before that. */
 const graceMs = 500
+const validationMs = 2_000
 const batchCharacters = 1024 * 1024
 const watchEveryMs = 100
 const turnsPerSandboxMax = 1_000
@@ -92,6 +93,17 @@ export class WorkerPool {
       plan.limits.turnMs,
     )
     return offers ?? failure?.error ?? 'its worker was lost; try again'
+  }
+
+  /** Checks a value against a JSON Schema of an app. @returns what is wrong with it, or ''. */
+  async validate(app: string, schema: object, value: unknown): Promise<string> {
+    const task = {
+      op: 'validate',
+      schema: JSON.stringify(schema),
+      value: JSON.stringify(value),
+    } as const
+    const { issues, failure } = await this.#ask(this.#memberFor(app), task, validationMs)
+    return issues ?? `the check failed: ${failure?.error ?? 'its worker was lost; try again'}`
   }
 
   drop(sandbox: string): void {

@@ -102,6 +102,7 @@ export type Task =
     }
   /** Loads an agent once, to see whether it does and what it offers. */
   | { readonly op: 'describe'; readonly plan: SandboxPlan }
+  | { readonly op: 'validate'; readonly schema: string; readonly value: string }
   | { readonly op: 'profile'; readonly durationMs: number }
 
 export type ToWorker =
@@ -114,6 +115,8 @@ export interface Outcome {
   readonly memoryBytes?: number
   readonly offers?: Offers
   readonly profile?: string
+  /** Empty for a valid value. */
+  readonly issues?: string
   /** The task failed as a whole, in the turn at this position. */
   readonly failure?: { readonly error: string; readonly position: number }
 }

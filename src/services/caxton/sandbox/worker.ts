@@ -47,11 +47,13 @@ async function handle(request: ToWorker): Promise<void> {
   const fail = (error: unknown): void =>
     answer({ failure: { error: describe(error), position: 0 } })
   if (request.op === 'profile') profile(request.durationMs).then(answer, fail)
-  else await perform(request).then(answer, fail)
+  else await (request.op === 'validate' ? check(request) : perform(request)).then(answer, fail)
 }
 
 /** Whatever runs code of an agent is watched, its loading too. */
-async function perform(task: Exclude<Task, { op: 'profile' }> & { id: number }): Promise<Outcome> {
+async function perform(
+  task: Exclude<Task, { op: 'profile' | 'validate' }> & { id: number },
+): Promise<Outcome> {
   const since = performance.now()
   const make = task.op === 'answer' || task.plan === null ? null : await prepare(task.plan)
   Atomics.store(watch, watchSlots.position, 0)
@@ -66,6 +68,21 @@ async function perform(task: Exclude<Task, { op: 'profile' }> & { id: number }):
     // What failed while it loaded may have left anything behind in its engine.
     if (task.op !== 'answer' && task.plan !== null) engines.delete(task.plan.app)
     throw error
+  } finally {
+    Atomics.store(watch, watchSlots.task, 0)
+  }
+}
+
+/** A schema is code of an agent too: patterns and references can make it take for ever. */
+async function check({
+  id,
+  schema,
+  value,
+}: Extract<ToWorker, { op: 'validate' }>): Promise<Outcome> {
+  const { validate } = await import('./schema.js')
+  Atomics.store(watch, watchSlots.task, id)
+  try {
+    return { issues: (await validate(schema, value)).slice(0, errorCharactersMax) }
   } finally {
     Atomics.store(watch, watchSlots.task, 0)
   }

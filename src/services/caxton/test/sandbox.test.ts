@@ -5,6 +5,7 @@ import { limitMemory } from '../sandbox/memory-limit.js'
 import { WorkerPool } from '../sandbox/pool.js'
 import type { Ran, SandboxPlan } from '../sandbox/protocol.js'
 import type { Message } from '../state/types.js'
+import { fetchGranted } from '../agents/fetch.js'
 
 // One worker serves all, and some of the tests end it.
 const test = ava.serial
@@ -202,4 +203,33 @@ test('a module that never returns ends its worker, and only that turn is blamed'
   }
 
   t.deepEqual(results.map(errorOf), ['no error', 'it computed for more than 100 ms'])
+})
+
+test('a module cannot take memory through tables or garbage-collected types', (t) => {
+  const limited = (hex: string): Buffer =>
+    limitMemory(Buffer.from(`0061736d01000000${hex}`, 'hex'), 65_536)
+  // (table (export "t") 1 funcref) (memory 1)
+  const { exports } = new WebAssembly.Instance(
+    new WebAssembly.Module(new Uint8Array(limited('040401700001050301000107050101740100'))),
+  )
+
+  t.throws(() => (exports.t as WebAssembly.Table).grow(100_000))
+  // (table 2097152 funcref)
+  t.throws(() => limited('040701700080808001'), { message: /tables of 100000/ })
+  // (type (array (mut i32)))
+  t.throws(() => limited('0104015e7f01'), { message: /garbage-collected/ })
+})
+
+test('a granted name opens neither other ports nor plain HTTP', async (t) => {
+  for (const url of [
+    'http://localhost',
+    'http://localhost:443',
+    'https://localhost:8080',
+    'data:,a',
+  ]) {
+    const call = { id: 0, op: 'fetch', url, method: 'GET', headers: {}, body: null } as const
+    await t.throwsAsync(fetchGranted({ name: 'agent', hosts: ['localhost', ''] }, call, 'key'), {
+      message: /may not reach/,
+    })
+  }
 })

@@ -85,11 +85,15 @@ test('a subscriber hears that the state behind a resource has changed', async (t
   await t.throwsAsync(client.readResource({ uri: 'test://nothing' }), { message: /not found/i })
 })
 
-test('arguments are checked, but by no regular expression of an agent', async (t) => {
+test('arguments are checked, and a schema that takes for ever ends only the check', async (t) => {
   const client = await connect(t)
 
   t.regex(await call(client, 'json_schema_2020_12_tool', { name: 7 }), /not valid.*"isError":true/)
-  t.regex(await call(client, 'json_schema_2020_12_tool', { name: `${'a'.repeat(50)}b` }), /taken/)
+  t.regex(
+    await call(client, 'json_schema_2020_12_tool', { name: `${'a'.repeat(50)}b` }),
+    /computed for more/,
+  )
+  t.regex(await call(client, 'json_schema_2020_12_tool', { name: 'aa' }), /taken/)
 })
 
 test('an A2A agent and an MCP server elsewhere become agents by their URLs', async (t) => {
