@@ -71,11 +71,12 @@ function olderRoutes(host: Host, app: FastifyInstance): void {
   })
 }
 
-/** By name or id. */
+/** By name, by id, or by as much of the id as tables show. */
 export function residentOf(host: Host, name: string): Resident {
   const { residents } = host.machine
   const found =
-    residents.get(name) ?? [...residents.values()].find(({ agent }) => agent.id === name)
+    residents.get(name) ??
+    [...residents.values()].find(({ agent }) => name.length >= 8 && agent.id.startsWith(name))
   if (found !== undefined) return found
   throw new CaxtonError('agent-not-found', 404, `there is no agent ${name}`, {
     help: 'see `caxton agent list`',

@@ -5,7 +5,7 @@ import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import type { LatencySummary } from '../observe/latency.js'
 import type { Resources } from '../observe/resources.js'
-import { admittedPercentage, breakerOf } from '../state/admission.js'
+import { admittedPercentage, breakerOf, sheddingOf } from '../state/admission.js'
 import type { Breaker } from '../state/admission.js'
 import { priorities } from '../state/types.js'
 import { needed, readDuration } from './operations.js'
@@ -51,10 +51,11 @@ async function drainQueues(host: Host, timeoutMs: number): Promise<{ done: numbe
     return boxes.flat().filter(({ notBefore }) => notBefore <= Date.now()).length
   }
   const before = waiting()
+  const shedding = sheddingOf(host.machine.settings)
   await set(host, 'shed', { percentage: 100, until: Date.now() + timeoutMs })
   const end = Date.now() + timeoutMs
   while (waiting() > 0 && Date.now() < end) await new Promise((resolve) => setTimeout(resolve, 100))
-  await set(host, 'shed', null)
+  await set(host, 'shed', shedding)
   const left = waiting()
   return { done: Math.max(0, before - left), left }
 }
@@ -86,7 +87,7 @@ function resourceRoutes(host: Host, app: FastifyInstance): void {
     '/v1/cluster/shed-load',
     async ({ body }) => {
       const { percentage = 0, duration = '10m' } = body
-      if (!(percentage >= 0 && percentage <= 100)) {
+      if (!(Number.isFinite(percentage) && percentage >= 0 && percentage <= 100)) {
         throw new CaxtonError('ERR_PERCENTAGE', 400, 'the percentage must be from 0 to 100')
       }
       const until = Date.now() + readDuration(duration)

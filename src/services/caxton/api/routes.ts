@@ -41,7 +41,8 @@ export const apiRoutes =
     app.addHook('onRoute', (route) => {
       route.bodyLimit = bodyBytesMax
     })
-    app.addHook('onRequest', (_request, _reply, done) => {
+    app.addHook('onRequest', (_request, reply, done) => {
+      if (host.isOpen && !host.delivery.hasMajority) reply.header('caxton-stale', 'true')
       if (host.isOpen) done()
       else done(new CaxtonError('ERR_STARTING', 503, `${host.id} starts; try again in a moment`))
     })

@@ -18,15 +18,15 @@ export function securityCommands(program: Command): void {
   security
     .command('init-ca')
     .description('make a certificate authority: ca.crt and ca.key')
-    .requiredOption('--output <folder>')
+    .requiredOption('--output <folder>', 'where the files go')
     .action(initAuthority)
   security
     .command('gen-cert')
     .description('make the certificate and key of a node')
-    .requiredOption('--node-id <name>')
-    .requiredOption('--ca-cert <file>')
-    .requiredOption('--ca-key <file>')
-    .requiredOption('--output <folder>')
+    .requiredOption('--node-id <name>', 'the node or operator that it is for')
+    .requiredOption('--ca-cert <file>', 'certificate of the authority')
+    .requiredOption('--ca-key <file>', 'key of the authority')
+    .requiredOption('--output <folder>', 'where the files go')
     .option('--cluster <name>', 'as coordination.cluster.name has it', 'caxton')
     .option('--hosts <list>', 'names and addresses by which others call it', '')
     .action(generate)
@@ -39,8 +39,8 @@ export function securityCommands(program: Command): void {
   security
     .command('rotate-certs')
     .description('new certificates for all nodes; their keys never leave them')
-    .requiredOption('--ca-cert <file>')
-    .requiredOption('--ca-key <file>')
+    .requiredOption('--ca-cert <file>', 'certificate of the authority')
+    .requiredOption('--ca-key <file>', 'key of the authority')
     .action(rotate)
 }
 
@@ -93,11 +93,21 @@ async function readAuthority({
   readonly caCert: string
   readonly caKey: string
 }): Promise<{ certificate: string; key: string }> {
+  // `init-ca` is usually given the folder `certs` of the configuration, and people name the folder above it.
   const read = (file: string): Promise<string> =>
-    readFile(file, 'utf8').catch(() => {
-      throw new ConfigError(`${file} cannot be read; \`caxton security init-ca\` makes it`)
-    })
+    readFile(file, 'utf8')
+      .catch(() => readBelow(file))
+      .catch(() => {
+        throw new ConfigError(`${file} cannot be read; \`caxton security init-ca\` makes it`)
+      })
   return { certificate: await read(caCert), key: await read(caKey) }
+}
+
+async function readBelow(file: string): Promise<string> {
+  const below = path.join(path.dirname(file), 'certs', path.basename(file))
+  const text = await readFile(below, 'utf8')
+  console.error(`note: ${file} cannot be read; using ${below}`)
+  return text
 }
 
 interface CertificateRow {
@@ -145,6 +155,7 @@ async function rotate(
     })
     results.push([node, duration(expiryOf(certificate) - Date.now()), 'INSTALLED'])
   }
+  if (silent.length > 0) process.exitCode = 1
   print(command, results, () => {
     printTable(['NODE-ID', 'EXPIRES-IN', 'STATUS'], results)
     printSilent(silent)

@@ -32,7 +32,10 @@ export class Emergency {
   /** Ends all workers, whatever they do. */
   async stop(): Promise<void> {
     this.#isStopped = true
-    await Promise.all([this.#pool.endAll(), writeFile(this.#flag, new Date().toISOString())])
+    await Promise.all([
+      this.#pool.endAll(),
+      writeFile(this.#flag, new Date().toISOString(), { flush: true }),
+    ])
   }
 
   async resume(): Promise<void> {

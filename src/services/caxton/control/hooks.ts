@@ -70,8 +70,9 @@ function hookOf(command: string | null): Hook | null {
 /** Installs another version the way that the package in this folder was installed. */
 export function installerOf(folder: string): Hook | null {
   if (folder.startsWith('/usr/lib/caxton/')) {
-    const command = 'apt-get install --yes --allow-downgrades caxton={version}'
-    return { command, trial: `test -w /var/lib/dpkg && ${command} --simulate` }
+    // The configuration belongs to the administrator, and nobody is there to answer a question about it.
+    const command = `${process.getuid?.() === 0 ? '' : 'sudo -n '}apt-get install --yes --allow-downgrades -o Dpkg::Options::=--force-confold caxton={version}`
+    return { command, trial: `${command} --simulate` }
   }
   const [, prefix, lib] = /^(.+?)(\/lib)?\/node_modules\/@clustor\/caxton\/$/.exec(folder) ?? []
   if (prefix === undefined) return null

@@ -14,7 +14,7 @@ const usualPort = 7946
 const agentsOn = (host: Host, node: string): number =>
   host.machine.agents().filter((agent) => agent.node === node).length
 
-async function fence(host: Host, node: string, to: NodeRecord['fence'] | 'gone'): Promise<void> {
+async function fence(host: Host, node: string, to: NodeRecord['fence']): Promise<void> {
   await host.proposals.settle({ kind: 'fence', at: Date.now(), node, fence: to })
 }
 
@@ -79,12 +79,38 @@ async function invite(host: Host, name: string): Promise<{ node: string }> {
 
 export async function* removeNode(host: Host, node: string, { force }: { force: boolean }): Job {
   assertKnown(host, node)
-  if (!force) yield await drain(host, node, 'draining')
+  if (node === host.id)
+    throw new CaxtonError('ERR_OWN_NODE', 409, `${node} cannot see its own removal through`, {
+      help: 'run this on another node, or name one with --server',
+    })
+  if (!force) {
+    yield await drain(host, node, 'draining')
+    yield await emptyOutbox(host, node)
+  }
+  const replicas = (await host.node.cluster.nodes())
+    .filter((row) => row.node === node)
+    .map(({ replica }) => replica)
   yield { node, step: 'leave the log', result: await changeMember(host, node, 'remove') }
   // While it is still known; one that does not answer has nothing to stop.
   await host.peers.call(node, 'stand-by', {}).catch(() => undefined)
-  await fence(host, node, 'gone')
+  await host.proposals.settle({ kind: 'fence', at: Date.now(), node, fence: 'gone', replicas })
   yield { node, step: 'forget', result: 'removed' }
+}
+
+/** What a node has queued is on no other disk. */
+async function emptyOutbox(host: Host, node: string): Promise<JobRow> {
+  const { silent } = await host.reports.gather(
+    'replay-outbox',
+    {},
+    { only: node, timeoutMs: moveTimeoutMs },
+  )
+  if (silent[0] === undefined) return { node, step: 'replay its outbox', result: 'empty' }
+  throw new CaxtonError(
+    'ERR_UNREACHABLE',
+    503,
+    `${node} may hold queued messages: ${silent[0].reason}`,
+    { help: 'bring it back first, or give them up with --force' },
+  )
 }
 
 /** Fences a node: no agents, no vote. It works when the node does not answer, too. */

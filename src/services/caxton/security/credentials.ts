@@ -1,3 +1,4 @@
+import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import path from 'node:path'
@@ -62,15 +63,27 @@ export class Credentials {
   /** Makes the next key. It lies beside the current one until its certificate comes. */
   async request(node: string): Promise<string> {
     const { request, key } = await createRequest(node)
-    await writeFile(`${this.#files.key}.new`, key, { mode: 0o600 })
+    await writeFile(`${this.#files.key}.new`, key, { mode: 0o600, flush: true })
     return request
   }
 
   /** Takes the certificate of the next key; connections from now on use it. */
   async install(certificate: string): Promise<void> {
+    const trusted =
+      this.#authority.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
+    if (
+      !trusted.some((pem) =>
+        new X509Certificate(certificate).verify(new X509Certificate(pem).publicKey),
+      )
+    )
+      throw new CaxtonError(
+        'ERR_CERTIFICATE',
+        409,
+        `the certificate is not signed by the authority in ${this.#files.ca}`,
+      )
     const key = await readFile(`${this.#files.key}.new`, 'utf8')
     createSecureContext({ cert: certificate, key, ca: this.#authority })
-    await writeFile(this.#files.cert, certificate)
+    await writeFile(this.#files.cert, certificate, { flush: true })
     await rename(`${this.#files.key}.new`, this.#files.key)
     this.#certificate = certificate
     this.#key = key

@@ -16,7 +16,12 @@ export function beginDuties(host: Host): () => void {
   }
   addReports(host)
   addConsolePage(host)
+  const retirePeers = (): void => {
+    for (const replica of host.machine.retired) host.node.retirePeer(replica)
+  }
+  retirePeers()
   host.listen((events) => {
+    if (events.some(({ kind }) => kind === 'changed' || kind === 'restored')) retirePeers()
     if (events.some(changesCatalog))
       saveCatalog(host).catch(warn('The list of backups was not saved'))
   })

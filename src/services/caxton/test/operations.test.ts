@@ -46,7 +46,7 @@ test('a rollback includes the node whose upgrade has not ended', (t) => {
 test('a node is upgraded the way that it was installed', (t) => {
   const commandOf = (folder: string): string => installerOf(folder)?.command ?? 'none'
 
-  t.regex(commandOf('/usr/lib/caxton/'), /^apt-get /)
+  t.regex(commandOf('/usr/lib/caxton/'), /^(sudo -n )?apt-get /)
   t.regex(
     commandOf('/usr/local/lib/node_modules/@clustor/caxton/'),
     /--global --prefix '.usr.local' /,

@@ -212,7 +212,7 @@ function adapt(line: string, backup: string): string {
     .replace('--duration 60s', '--duration 1s')
     .replace('cluster watch', 'cluster watch --for 3s')
     .replace(' /backup/', ' /var/lib/backup/')
-    .replaceAll('/etc/caxton/ca.', '/etc/caxton/certs/ca.')
+
   return s3ServerMissing === null ? adapted : adapted.replace('s3://', '/var/lib/')
 }
 
