@@ -74,6 +74,7 @@ function steering(agent: Command): void {
     })
   agent
     .command('resume')
+    .description('let a suspended or failed agent run again')
     .argument('<name>')
     .action(async (name: string, _flags: unknown, command: Command) => {
       const path = `/v1/agents/${encodeURIComponent(name)}/resume`

@@ -19,6 +19,7 @@ export interface DeployFlags {
 /** What `app.yaml` says: agents by name, each with its file. */
 interface AppFile {
   readonly app?: string
+  readonly restart?: string
   readonly agents?: Readonly<Record<string, Omit<GivenAgent, 'name' | 'code'> & { file?: string }>>
 }
 
@@ -33,9 +34,13 @@ function withFlags(
   { priority, capabilities, hosts, memory, fast }: DeployFlags,
 ): GivenAgent {
   const limits = memory === undefined ? undefined : { ...agent.limits, memoryBytes: memory }
-  const given = Object.entries({ priority, capabilities, hosts, fast, limits }).filter(
-    ([, value]) => value !== undefined,
-  )
+  const given = Object.entries({
+    priority,
+    capabilities,
+    hosts: hosts?.map(grantOf),
+    fast,
+    limits,
+  }).filter(([, value]) => value !== undefined)
   return { ...agent, ...Object.fromEntries(given) }
 }
 
@@ -48,26 +53,59 @@ async function readAgents(source: string, flags: DeployFlags): Promise<GivenAgen
   const text = await readFile(file, 'utf8').catch(() => {
     throw new ConfigError(`${source} has no app.yaml`)
   })
-  const { app = path.basename(path.resolve(source)), agents = {} } = (parse(text) ?? {}) as AppFile
+  const {
+    app = path.basename(path.resolve(source)),
+    restart = 'one-for-one',
+    agents,
+    ...others
+  } = (parse(text) ?? {}) as AppFile
+  const [unknown] = Object.keys(others)
+  if (unknown !== undefined)
+    throw new ConfigError(`${file}: there is no key ${unknown}; known are app, restart and agents`)
+  const strategy = strategies.get(restart)
+  if (strategy === undefined)
+    throw new ConfigError(`${file}: restart must be one of ${[...strategies.keys()].join(', ')}`)
+  const names = Object.keys(agents ?? {})
   return Promise.all(
-    Object.entries(agents).map(async ([name, given]) => {
-      const { file: code, ...rest } = { ...given }
+    names.map(async (name, position) => {
+      const { file: code, ...given } = { ...agents?.[name] }
       if (code === undefined) throw new ConfigError(`${file}: agent ${name} names no file`)
       return {
-        ...rest,
-        name,
-        app,
-        env: expand(rest.env ?? {}, () => ''),
-        secrets: Object.fromEntries(
-          Object.entries(rest.secrets ?? {}).map(([host, headers]) => [
-            host,
-            expand(headers, missingSecret),
-          ]),
-        ),
+        ...withVariables({ restarts: strategy(names, position), ...given, name, app }),
         code: await loadCode(path.join(source, code)),
       }
     }),
   )
+}
+
+/** The other agents that restart when the one at a position fails. */
+const strategies = new Map<string, (names: string[], position: number) => string[]>([
+  ['one-for-one', () => []],
+  ['one-for-all', (names, position) => names.toSpliced(position, 1)],
+  ['rest-for-one', (names, position) => names.slice(position + 1)],
+])
+
+/** A host whose variable is not set is left out with its secrets, so that an app can have optional services. */
+function withVariables(agent: GivenAgent): GivenAgent {
+  const { hosts = [], env, secrets } = agent
+  const granted = Object.entries(secrets ?? {}).filter(([host]) => grantOf(host) !== '')
+  return {
+    ...agent,
+    env: expand(env ?? {}, () => ''),
+    hosts: [hosts]
+      .flat()
+      .map(grantOf)
+      .filter((host) => host !== ''),
+    secrets: Object.fromEntries(
+      granted.map(([host, headers]) => [grantOf(host), expand(headers, missingSecret)]),
+    ),
+  }
+}
+
+/** A URL grants its origin. */
+function grantOf(given: string): string {
+  const { host = '' } = expand({ host: given }, () => '')
+  return isRemote(host) ? new URL(host).origin : host
 }
 
 async function readSingle(file: string, flags: DeployFlags): Promise<GivenAgent> {

@@ -8,6 +8,7 @@ export function backupCommands(program: Command): void {
   const backup = program.command('backup').description('save and restore everything')
   backup
     .command('create')
+    .description('save agents, states and mailboxes as of one moment')
     .option('--type <type>', 'full is the only one', 'full')
     .requiredOption('--destination <place>', 'a folder on the node, or s3://bucket/prefix')
     .option('--compress', 'with gzip')
@@ -15,14 +16,17 @@ export function backupCommands(program: Command): void {
       const answer = await ApiClient.of(command).post<BackupManifest>('/v1/backups', flags)
       print(command, answer, (manifest) => printBackups([manifest], 'created'))
     })
-  backup.command('list').action(async (_flags: unknown, command: Command) => {
-    const answer = await ApiClient.of(command).get<{ rows: BackupManifest[] }>('/v1/backups')
-    print(command, answer, ({ rows }) => printBackups(rows, 'known'))
-  })
+  backup
+    .command('list')
+    .description('the backups that the cluster has taken')
+    .action(async (_flags: unknown, command: Command) => {
+      const answer = await ApiClient.of(command).get<{ rows: BackupManifest[] }>('/v1/backups')
+      print(command, answer, ({ rows }) => printBackups(rows, 'known'))
+    })
   backup
     .command('verify')
     .description('read a backup and compare it with its manifest')
-    .requiredOption('--id <id>')
+    .requiredOption('--id <id>', 'as `backup create` printed it')
     .action(async ({ id }: { id: string }, command: Command) => {
       const route = `/v1/backups/${encodeURIComponent(id)}/verify`
       const answer = await ApiClient.of(command).post<BackupManifest>(route)
@@ -31,7 +35,7 @@ export function backupCommands(program: Command): void {
   backup
     .command('restore')
     .description('lay a backup ready in the folder of a node; it takes effect with `cluster start`')
-    .requiredOption('--id <id>')
+    .requiredOption('--id <id>', 'as `backup create` printed it')
     .requiredOption('--target <folder>', 'data folder of a node on this machine')
     .option('--source <place>', 'where the backup is, when the folder does not know')
     .action(async (flags: { id: string; target: string; source?: string }, command: Command) => {

@@ -15,14 +15,12 @@ export function clusterChanges(cluster: Command): void {
     .action((address: string, _flags: unknown, command: Command) =>
       runJob(command, 'add-node', { address }),
     )
-  for (const [name, description] of nodeJobs) {
-    job(name, description)
-      .requiredOption('--node <node>')
-      .option('--force', 'do not wait for its agents to move')
-      .option('--from-peers', 'take everything from the other nodes')
-      .action((flags: { node: string; force?: boolean }, command: Command) =>
-        runJob(command, name, { node: flags.node, force: flags.force === true }),
-      )
+  for (const [name, description, option] of nodeJobs) {
+    const nodeJob = job(name, description).requiredOption('--node <node>', 'its NODE-ID')
+    if (option !== undefined) nodeJob.option(option[0], option[1])
+    nodeJob.action((flags: { node: string; force?: boolean }, command: Command) =>
+      runJob(command, name, { node: flags.node, force: flags.force === true }),
+    )
   }
   job('stop', 'close all nodes but for a small listener, so that `start` can open them')
     .option('--all', 'every node; needed, because nothing runs afterwards')
@@ -38,9 +36,17 @@ export function clusterChanges(cluster: Command): void {
 }
 
 const nodeJobs = [
-  ['remove', 'take a node out of the cluster for good'],
+  [
+    'remove',
+    'take a node out of the cluster for good',
+    ['--force', 'wait neither for its agents nor for the messages that it has queued'],
+  ],
   ['isolate', 'fence a node: no agents, no vote'],
-  ['rebuild', 'throw the data of an isolated node away and fetch it from the others'],
+  [
+    'rebuild',
+    'throw the data of an isolated node away and fetch it from the others',
+    ['--from-peers', 'take everything from the other nodes; the only source'],
+  ],
   ['rejoin', 'let an isolated node take part again, if it equals the others'],
 ] as const
 
@@ -162,10 +168,14 @@ function restarts(cluster: Command): void {
     })
   upgrade
     .command('start')
+    .description('check every node, then upgrade the canary and the rest')
     .requiredOption('--version <version>', 'such as v1.2.0')
     .option('--canary-duration <duration>', 'how long the first node is observed', '24h')
     .action(startUpgrade)
-  upgrade.command('status').action(showUpgrade)
+  upgrade
+    .command('status')
+    .description('phase, progress and health of the canary')
+    .action(showUpgrade)
   const orders = { rollback: 'back to the version before', resume: 'go on after a pause' }
   for (const [name, description] of Object.entries(orders)) {
     upgrade

@@ -4,6 +4,7 @@ import type { ClusterStatus } from '../control/status.js'
 import { ApiClient } from './api-client.js'
 import { duration, print, printSilent, printTable, size } from './output.js'
 import type { Silent } from './output.js'
+import { readDurationMs } from './flags.js'
 
 interface MemberRow {
   readonly id: string
@@ -123,7 +124,7 @@ function connectivity(cluster: Command): void {
   cluster
     .command('watch')
     .description('what happens to the cluster, as it happens')
-    .option('--for <duration>', 'end after a while, such as 30s')
+    .option('--for <duration>', 'end after a while, such as 30s', readDurationMs)
     .action(watch)
   cluster
     .command('detect-partition')
@@ -132,11 +133,8 @@ function connectivity(cluster: Command): void {
     .action(detect)
 }
 
-async function watch(flags: { readonly for?: string }, command: Command): Promise<void> {
-  if (flags.for !== undefined) {
-    const { durationMs } = await import('../config/config.js')
-    setTimeout(() => process.exit(0), durationMs(flags.for) ?? 0)
-  }
+async function watch(flags: { readonly for?: number }, command: Command): Promise<void> {
+  if (flags.for !== undefined) setTimeout(() => process.exit(0), flags.for).unref()
   for await (const line of ApiClient.of(command).lines('/v1/cluster/events')) {
     if (!line.startsWith('data: ')) continue
     const notice = JSON.parse(line.slice('data: '.length)) as { level: string; text: string }

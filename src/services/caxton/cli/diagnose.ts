@@ -14,6 +14,7 @@ export function diagnoseCommands(program: Command): void {
     .command('debug')
     .description('collect what helps to find a fault')
     .command('dump')
+    .description('write configuration, status and recent trace of all nodes to one file')
     .option('--output <file>', 'a .tar.gz', 'caxton-debug.tar.gz')
     .action(dump)
   program
@@ -21,7 +22,7 @@ export function diagnoseCommands(program: Command): void {
     .description('the configuration in force')
     .command('diff')
     .description('compare a running node with a file; exit code 1 when they differ')
-    .requiredOption('--baseline <file>')
+    .requiredOption('--baseline <file>', 'a configuration in YAML')
     .action(diff)
 }
 

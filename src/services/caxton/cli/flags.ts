@@ -1,4 +1,5 @@
 import { InvalidArgumentError } from 'commander'
+import { durationMs } from '../config/config.js'
 
 export function readCount(text: string): number {
   if (/^[1-9]\d*$/.test(text)) return Number(text)
@@ -13,3 +14,9 @@ export function readMemory(text: string): number {
 }
 
 export const readList = (text: string): string[] => text.split(',').map((item) => item.trim())
+
+export function readDurationMs(text: string): number {
+  const ms = durationMs(text)
+  if (ms !== null) return ms
+  throw new InvalidArgumentError('It must be a duration such as 30s or 10m.')
+}

@@ -1,19 +1,21 @@
 import { randomUUID } from 'node:crypto'
 import { createReadStream } from 'node:fs'
-import { createInterface } from 'node:readline'
+import { readFile } from 'node:fs/promises'
+import { text as textOf } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import type { Message } from '../state/types.js'
 import { ApiClient, ApiError } from './api-client.js'
 import { readCount } from './flags.js'
 import { print } from './output.js'
+import { batchLines } from './line-batches.js'
 
 const demoLog = new URL('../../examples/incident-desk/demo.log', import.meta.url)
 const linesMax = 500
-const charactersMax = 200_000
 
 interface SendFlags {
   readonly demo?: boolean
+  readonly file?: string
   readonly conversationId?: string
   readonly lines: number
 }
@@ -25,6 +27,7 @@ export function messageCommands(program: Command): void {
     .argument('<agent>')
     .argument('[text]', 'text or JSON; - reads standard input, many lines to a message')
     .option('--demo', 'send the log that comes with the package')
+    .option('--file <file>', 'send this text or JSON file as one message, up to 8 MiB')
     .option('--conversation-id <id>', 'go on with a conversation')
     .option('--lines <count>', 'lines of standard input to a message', readCount, linesMax)
     .action(send)
@@ -32,7 +35,8 @@ export function messageCommands(program: Command): void {
     .command('ask')
     .description('ask an agent and wait for its answer')
     .argument('<agent>')
-    .argument('<text>', 'text or JSON')
+    .argument('[text]', 'text or JSON; - reads standard input')
+    .option('--file <file>', 'send this text or JSON file as one message, up to 8 MiB')
     .option('--conversation-id <id>', 'go on with a conversation')
     .action(ask)
 }
@@ -45,12 +49,12 @@ async function send(
 ): Promise<void> {
   const api = ApiClient.of(command)
   const conversation = flags.conversationId ?? randomUUID()
-  if (flags.demo !== true && text === undefined) {
-    command.error('error: what is to be sent? Give a text, - for standard input, or --demo')
+  if (flags.demo !== true && (text ?? flags.file) === undefined) {
+    command.error('error: what is to be sent? Give a text, - for standard input, --file or --demo')
   }
   const isStream = flags.demo === true || text === '-'
   const input = flags.demo === true ? createReadStream(fileURLToPath(demoLog)) : process.stdin
-  const contents = isStream ? piecesOf(input, flags.lines) : [read(text ?? '')]
+  const contents = isStream ? batchLines(input, flags.lines) : [await contentOf(text, flags)]
   let messages = 0
   let lines = 0
   let queued = 0
@@ -87,40 +91,36 @@ async function sendOne(api: ApiClient, message: Partial<Message>): Promise<{ que
   }
 }
 
-async function* piecesOf(input: NodeJS.ReadableStream, count: number): AsyncGenerator<string> {
-  let lines: string[] = []
-  let characters = 0
-  for await (const line of createInterface({ input, crlfDelay: Infinity })) {
-    lines.push(line)
-    characters += line.length
-    if (lines.length < count && characters < charactersMax) continue
-    yield lines.join('\n')
-    lines = []
-    characters = 0
-  }
-  if (lines.length > 0) yield lines.join('\n')
-}
-
 async function ask(
   agent: string,
-  text: string,
-  flags: { readonly conversationId?: string },
+  text: string | undefined,
+  flags: Pick<SendFlags, 'conversationId' | 'file'>,
   command: Command,
 ): Promise<void> {
+  if ((text ?? flags.file) === undefined)
+    command.error('error: what is the question? Give a text, - for standard input, or --file')
   const conversation = flags.conversationId ?? randomUUID()
   const answer = await ApiClient.of(command).post<Message>('/v1/ask', {
     // The client tries the next node when one dies under the request, and the id makes that count once.
     message_id: randomUUID(),
     receiver: agent,
-    content: read(text),
+    content: await contentOf(text, flags),
     conversation_id: conversation,
   })
-  print(command, answer, ({ content, performative }) => {
-    if (performative === 'failure') process.exitCode = 1
+  if (answer.performative === 'failure') process.exitCode = 1
+  print(command, answer, ({ content }) => {
     console.log(typeof content === 'string' ? content : JSON.stringify(content, null, 2))
   })
   // On standard error, so that the answer alone goes into a pipe.
   console.error(`\nconversation ${answer.conversation_id}`)
+}
+
+async function contentOf(
+  text: string | undefined,
+  { file }: Pick<SendFlags, 'file'>,
+): Promise<unknown> {
+  if (file !== undefined) return read(new TextDecoder().decode(await readFile(file)))
+  return read(text === '-' ? await textOf(process.stdin) : (text ?? ''))
 }
 
 /** What looks like a JSON object or array is sent as one. */

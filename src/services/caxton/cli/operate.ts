@@ -98,20 +98,23 @@ function resourceCommands(program: Command): void {
       })
     })
   const memory = program.command('memory').description('memory of the nodes')
-  memory.command('stats').action(async (_flags: unknown, command: Command) => {
-    const answer =
-      await ApiClient.of(command).get<Gathered<Resources & { agents: number }>>('/v1/resources')
-    print(command, answer, ({ rows, silent }) => {
-      const cells = rows.map(({ node, memoryBytes, memoryLimitBytes, agents }) => [
-        node,
-        size(memoryBytes),
-        size(memoryLimitBytes),
-        agents,
-      ])
-      printTable(['NODE', 'USED', 'LIMIT', 'AGENTS'], cells)
-      printSilent(silent)
+  memory
+    .command('stats')
+    .description('memory in use on each node, and its limit')
+    .action(async (_flags: unknown, command: Command) => {
+      const answer =
+        await ApiClient.of(command).get<Gathered<Resources & { agents: number }>>('/v1/resources')
+      print(command, answer, ({ rows, silent }) => {
+        const cells = rows.map(({ node, memoryBytes, memoryLimitBytes, agents }) => [
+          node,
+          size(memoryBytes),
+          size(memoryLimitBytes),
+          agents,
+        ])
+        printTable(['NODE', 'USED', 'LIMIT', 'AGENTS'], cells)
+        printSilent(silent)
+      })
     })
-  })
   memory
     .command('gc')
     .description('collect garbage')
@@ -145,9 +148,12 @@ function breakerCommands(program: Command): void {
       rows.map(({ scope, state, admitted_percent }) => [scope, state, `${admitted_percent}%`]),
     )
   }
-  breaker.command('status').action(async (_flags: unknown, command: Command) => {
-    print(command, await ApiClient.of(command).get<BreakerAnswer>('/v1/breakers'), show)
-  })
+  breaker
+    .command('status')
+    .description('which breakers are open')
+    .action(async (_flags: unknown, command: Command) => {
+      print(command, await ApiClient.of(command).get<BreakerAnswer>('/v1/breakers'), show)
+    })
   breaker
     .command('activate')
     .description('agents handle nothing, and nothing new is taken')
@@ -157,6 +163,7 @@ function breakerCommands(program: Command): void {
     })
   breaker
     .command('reset')
+    .description('close the breakers, at once or gradually')
     .option('--gradual', 'let a growing share of the conversations through')
     .option('--duration <duration>', 'until all pass', '10m')
     .action(async (flags: { gradual?: boolean; duration: string }, command: Command) => {
@@ -226,5 +233,5 @@ async function emergencyStop(flags: StopFlags, command: Command): Promise<void> 
 
 export async function writeReport(file: string, bytes: Uint8Array | string): Promise<void> {
   await writeFile(file, bytes)
-  console.log(`written: ${file}`)
+  console.error(`written: ${file}`)
 }

@@ -1,4 +1,6 @@
-import { Command } from 'commander'
+import { completionScript, shells } from 'clustor/completion'
+import type { Shell } from 'clustor/completion'
+import { Argument, Command } from 'commander'
 import { version } from '../version.js'
 import { agentCommands } from './agent.js'
 import { backupCommands } from './backup.js'
@@ -12,6 +14,7 @@ import { operateCommands } from './operate.js'
 import { securityCommands } from './security.js'
 import { serverCommands } from './server.js'
 import { traceCommands } from './trace.js'
+import { addExamples } from './examples.js'
 
 /** The whole command, for the shell and for the tests that compare it with its documents. */
 export function createProgram(): Command {
@@ -30,6 +33,12 @@ export function createProgram(): Command {
   for (const add of [securityCommands, diagnoseCommands]) add(program)
   addCommonOptions(program)
   benchCommands(program)
+  program
+    .command('completion')
+    .description('print the script that completes commands and flags in a shell')
+    .addArgument(new Argument('<shell>').choices(shells))
+    .action((shell: Shell) => console.log(completionScript(program, shell)))
+  addExamples(program)
   return program
 }
 

@@ -39,6 +39,8 @@ export class Requests {
     return new Promise((resolve, reject) => {
       const request = (isSecure ? https : http).request(url, options, (response) => {
         const { statusCode: status = 0 } = response
+        if (response.headers['caxton-stale'] !== undefined && method === 'GET')
+          console.error('note: this node reaches no majority, so its answer may be stale')
         const ok = status >= 200 && status < 300
         resolve({ status, ok, body: response, json: () => json(response) })
       })

@@ -27,6 +27,7 @@ export function traceCommands(program: Command): void {
     .command('analyze')
     .description('look for patterns')
     .command('messages')
+    .description('count contents and errors that match a pattern')
     .requiredOption('--pattern <expression>', 'such as "timeout|error"')
     .option('--last <duration>', 'how far back', '1h')
     .action(async (flags: { pattern: string; last: string }, command: Command) => {
@@ -42,7 +43,7 @@ export function traceCommands(program: Command): void {
   program
     .command('profile')
     .description('where an agent spends its time')
-    .requiredOption('--agent <name>')
+    .requiredOption('--agent <name>', 'the agent to sample')
     .option('--duration <duration>', 'how long to look', '60s')
     .option('--output <file>', 'for the tools of a browser')
     .action(profile)
@@ -72,6 +73,10 @@ async function trace(flags: TraceFlags, command: Command): Promise<void> {
   const query = new URLSearchParams({ conversation: conversationId })
   const answer = await api.get<{ steps: Step[] }>(`/v1/traces?${query}`)
   print(command, answer, printSteps)
+  if (answer.steps.length === 0)
+    console.error(
+      `no message of ${conversationId} was handled in the last 24 hours; see \`caxton queue stats\` for those that wait`,
+    )
 }
 
 function printCascade({ step, agent, followed }: Cascade, indent: string): void {

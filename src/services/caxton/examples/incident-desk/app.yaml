@@ -14,11 +14,17 @@ agents:
   explain:
     file: explain.js
     description: says what a cause means and what helps
+    # Optional: the chat completions URL of an OpenAI-compatible server.
+    env:
+      MODEL_URL: ${DESK_MODEL_URL}
+      MODEL: ${DESK_MODEL}
+    hosts: ['${DESK_MODEL_URL}']
+    secrets:
+      ${DESK_MODEL_URL}: { authorization: 'Bearer ${DESK_MODEL_KEY}' }
   notify:
     file: notify.js
-    description: posts critical incidents to WEBHOOK_URL
+    description: posts critical incidents to DESK_WEBHOOK_URL
     priority: low
     env:
-      WEBHOOK_URL: ${WEBHOOK_URL}
-    # The hosts that it may reach; add that of your webhook.
-    hosts: [hooks.slack.com]
+      WEBHOOK_URL: ${DESK_WEBHOOK_URL}
+    hosts: ['${DESK_WEBHOOK_URL}']

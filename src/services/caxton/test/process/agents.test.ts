@@ -26,12 +26,6 @@ const toolchains = {
     file: 'shout.go',
     words: ['env', 'GOOS=wasip1', 'GOARCH=wasm', 'go', 'build'],
   },
-  tinygo: {
-    has: (await attempt(['tinygo', 'version'])).code === 0,
-    needs: 'tinygo',
-    file: 'shout.go',
-    words: ['tinygo', 'build', '-target=wasip1'],
-  },
 }
 
 const { caxton, nodes, folder, write, stop } = await startDev('--no-sample')
@@ -136,6 +130,81 @@ test('the node adds a secret for a granted host, and the agent does not see it',
 
   t.deepEqual((await api('/v1/ask', { receiver: 'door' })).content, ['true', { N: '1' }])
   t.notRegex(JSON.stringify([await api('/v1/agents'), await api('/v1/diagnostics', {})]), /sesame/)
+})
+
+test('a content of 7 MiB goes through two agents and back, and the leader keeps its term', async (t) => {
+  const agents = Object.entries({
+    front: `ctx.ask('back', content)`,
+    back: 'content.toUpperCase()',
+  }).map(([name, body]) => ({
+    name,
+    limits: { memoryBytes: 128 << 20, turnMs: 60_000 },
+    code: btoa(`export default ({ content }, ctx) => ${body}`),
+  }))
+  await api('/v1/agents', { agents })
+  const { term } = await api('/v1/cluster')
+  const content = 'abcdefg'.repeat(1 << 20)
+
+  const answer = await api('/v1/ask', { receiver: 'front', content })
+
+  t.true(answer.content === content.toUpperCase(), JSON.stringify(answer).slice(0, 300))
+  t.like(await api('/v1/cluster'), { term })
+  await t.throwsAsync(
+    caxton('send', 'front', '--file', await write('large.txt', content + content)),
+    { message: /send at most 8388608/ },
+  )
+})
+
+for (const [restart, turnsSeen] of Object.entries({
+  'one-for-one': [2, 2],
+  'rest-for-one': [2, 1],
+  'one-for-all': [1, 1],
+})) {
+  test(`with ${restart} a failure restarts the instances that it should`, async (t) => {
+    await write(
+      'member.js',
+      `let turns = 0; export default ({ content }) => { if (content === 'fail') throw new Error('no'); return ++turns }`,
+    )
+    await write(
+      'app.yaml',
+      `{ restart: ${restart}, agents: { one: { file: member.js }, two: { file: member.js }, three: { file: member.js } } }`,
+    )
+    await caxton('agent', 'deploy', folder)
+    const askOthers = (): Promise<unknown[]> =>
+      Promise.all(
+        ['one', 'three'].map(async (receiver) => (await api('/v1/ask', { receiver })).content),
+      )
+    await askOthers()
+
+    await api('/v1/messages', { receiver: 'two', content: 'fail' })
+    await until(() => api('/v1/agents/two'), /"failures":[1-9]/)
+
+    t.deepEqual(await askOthers(), turnsSeen)
+    await caxton('agent', 'delete', 'two')
+  })
+}
+
+test('a turn that fails after its question does not ask again when it is retried', async (t) => {
+  await caxton('agent', 'deploy', await write('bank.js', `export default () => 'paid'`))
+  await caxton(
+    'agent',
+    'deploy',
+    await write(
+      'shop.js',
+      `export default async (_, ctx) => { throw new Error(await ctx.ask('bank', ctx.now)) }`,
+    ),
+  )
+
+  await t.throwsAsync(caxton('ask', 'shop', 'buy'), { message: /paid/ })
+
+  t.like(
+    [await api('/v1/agents/shop'), await api('/v1/agents/bank')],
+    [{ failures: 4 }, { messages: 1 }],
+  )
+})
+
+test('a replay of nothing is refused', async (t) => {
+  await t.throwsAsync(caxton('replay', 'unheard-of'), { message: /has no turn/ })
 })
 
 test('malformed requests are refused before they reach the log', async (t) => {
