@@ -118,16 +118,21 @@ function requestOf({ format, url }: Sink, events: readonly Told[], own: string):
   }
 }
 
-/** The form that Alertmanager's second API takes. */
+/** The form that Alertmanager's second API takes. It answers 400 to an odd name and to an alert that ends before it starts, which
+ *  would hold up every alert behind it; `since` is the end of a pane, and may lie in the future. */
 function toAlert({ event, labels, since, bundle }: Told, own: string): object {
   const annotations = Object.entries(event.data).map(
-    ([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)] as const,
+    ([name, value]) =>
+      [
+        name.replaceAll(/^(?=\d|$)|\W/g, '_'),
+        typeof value === 'string' ? value : JSON.stringify(value),
+      ] as const,
   )
   return {
     labels: { ...labels, alertname: event.rule, bundle },
     annotations: Object.fromEntries(annotations),
     generatorURL: `${own}/v1/why/${event.id}`,
-    startsAt: new Date(since).toISOString(),
+    startsAt: new Date(Math.min(since, Date.parse(event.time))).toISOString(),
     ...(event.status === 'resolved' ? { endsAt: event.time } : {}),
   }
 }

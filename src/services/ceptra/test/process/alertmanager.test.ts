@@ -18,15 +18,18 @@ bundle: {name: orders, def_version: 1}
 workflow:
   name: orders
   phases:
-    - {name: feed, type: source.events, options: {labels: {shop: payload.shop}}}
+    - {name: feed, type: source.events, options: {labels: {shop: payload.shop}, samples: {n: "true"}}}
+    # Its pane ends long after the alert does.
+    - {name: year, type: aggregate.promql, options: {queries: {n: {expression: 'count_over_time(n[1y])'}}}}
     - name: judge
       type: classify.cel
       options:
+        bindings: {year: phase.year.metrics}
         rules:
           - name: large_order
             when: payload.amount > 1000
             hold: 10m
-            emit: {channel: orders, payload: {amount: payload.amount}}
+            emit: {channel: orders, payload: {amount: payload.amount, orders-so-far: 'year["n"].value'}}
     - {name: out, type: sink.http, options: {channel: orders, format: alertmanager, url: "${url}"}}
 `
 
@@ -63,7 +66,7 @@ ifInstalled(
     await eventually(async () => (await shown().catch(() => [])).length > 0)
     const [alert] = await shown()
     t.deepEqual(alert?.labels, { alertname: 'large_order', bundle: 'orders', shop: 'berlin' })
-    t.deepEqual(alert?.annotations, { amount: '5000' })
+    t.deepEqual(alert?.annotations, { amount: '5000', orders_so_far: '1' })
     const evidence = (await (await fetch(alert?.generatorURL ?? '')).json()) as { matched: boolean }
     t.true(evidence.matched)
 
