@@ -52,7 +52,9 @@ async function compare(text: string, options: BacktestOptions): Promise<void> {
 async function runFile(text: string, file: string, { json }: BacktestOptions): Promise<void> {
   const { compileBundle } = await import('../language/bundle.js')
   const { Backtest } = await import('../explain/backtest.js')
-  const backtest = new Backtest(compileBundle(text))
+  const bundle = compileBundle(text)
+  for (const warning of bundle.warnings) note(warning)
+  const backtest = new Backtest(bundle)
   // As in the engine's thread: an expression without a value may throw, and needs no stack.
   Error.stackTraceLimit = 0
   let alerts = 0

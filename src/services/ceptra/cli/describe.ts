@@ -6,8 +6,9 @@ export function describeEvent({ id, time, status, rule, data }: DerivedEvent): s
   return `${time.slice(0, 19).replace('T', ' ')}  ${status.padEnd(8)}  ${rule}  ${fields.join(' ')}  ${id}`
 }
 
-const shown = (value: unknown): string =>
-  typeof value === 'string' ? value : JSON.stringify(value)
+/** A sender's text must not move the cursor of a terminal, or forge a line. */
+export const shown = (value: unknown): string =>
+  typeof value === 'string' && !/\p{Cc}/u.test(value) ? value : JSON.stringify(value)
 
 /** Such as `1 alert`, `2 alerts`. */
 export const counted = (count: number, what: string): string =>

@@ -8,6 +8,9 @@ import { definitionCommands } from './definitions.js'
 import { operatorCommands } from './operator.js'
 import { startCommand } from './start.js'
 
+// CEL's library computes days and reads timestamps through the local time zone, and replicas in different zones must agree.
+process.env['TZ'] = 'UTC'
+
 const program = new Command('ceptra')
   .description('Alerts that name their evidence.')
   .version(version)

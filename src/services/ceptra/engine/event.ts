@@ -4,8 +4,8 @@ export interface Event {
   readonly source: string
   /** Event time, ms. */
   readonly time: number
-  /** The attributes of the CloudEvent. */
-  readonly headers: Readonly<Record<string, unknown>>
+  /** The attributes of the CloudEvent. Here and in the payload, an object with a field `constructor` is a Map. */
+  readonly headers: unknown
   readonly payload: unknown
   /** Where it stands: the entry of the log, and its position therein. */
   readonly index: number
@@ -45,12 +45,14 @@ export function readEvent(line: string, place: EventPlace): Event | string {
   const time = readTime(headers['time'], place.leaderMs)
   if (!(time >= timeMsMin && time <= timeMsMax))
     return 'has a time that is none: RFC 3339, or milliseconds since 1970'
+  const payload = isCloudEvent ? headers['data'] : value
+  const isUsual = !line.includes('constructor') && !line.includes('\\u00')
   return {
     id,
     source,
     time,
-    headers,
-    payload: isCloudEvent ? headers['data'] : value,
+    headers: isUsual ? headers : withMaps(headers),
+    payload: isUsual ? payload : withMaps(payload),
     index: place.index,
     offset: place.offset,
   }
@@ -64,6 +66,18 @@ export function parseLine(line: string): unknown {
     return undefined
   }
 }
+
+/** CEL's library tells types by `constructor`. With a field of that name, a sender could hide an event from every rule. */
+function withMaps(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(withMaps)
+  const fields = Object.entries(value).map(([name, item]) => [name, withMaps(item)] as const)
+  return Object.hasOwn(value, 'constructor') ? new Map(fields) : Object.fromEntries(fields)
+}
+
+/** The fields of an object in an event. */
+export const fieldsOf = (value: object): Readonly<Record<string, unknown>> =>
+  (value instanceof Map ? Object.fromEntries(value) : value) as Record<string, unknown>
 
 function isDeeper(value: unknown, levels: number): boolean {
   if (typeof value !== 'object' || value === null) return false
@@ -84,7 +98,7 @@ const timePattern = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(Z|[+-]\d\d(?::
 /** Which partition an event goes to, before it is read any further. */
 export function partitionKeyOf(value: unknown): string {
   if (typeof value !== 'object' || value === null) return ''
-  const { partitionkey, source } = value as Record<string, unknown>
+  const { partitionkey, source } = fieldsOf(value)
   const key = partitionkey ?? source
   return typeof key === 'string' ? key : ''
 }

@@ -8,6 +8,7 @@ import type { LabelValues } from '../engine/lanes.js'
 import { paneOf } from '../engine/panes.js'
 import { Pipeline } from '../engine/pipeline.js'
 import { compileBundle } from '../language/bundle.js'
+import { toPlain } from '../language/cel.js'
 import type { Rule } from '../language/rules.js'
 import { standingsOf } from './limits.js'
 import type { Part } from './parts.js'
@@ -205,7 +206,12 @@ export class Evidence {
 
   #contribution({ event, queries }: Found): Contribution {
     const names = [...queries].map((query) => this.#pipeline.bundle.queries[query]?.name ?? '')
-    return { ...told(event), index: event.index, queries: names, payload: event.payload }
+    return {
+      ...told(event),
+      index: event.index,
+      queries: names,
+      payload: toPlain(event.payload ?? null),
+    }
   }
 }
 

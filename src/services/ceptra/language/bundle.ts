@@ -41,7 +41,7 @@ export interface Bundle {
   readonly queries: readonly NamedQuery[]
   readonly rules: readonly Rule[]
   readonly sinks: readonly Sink[]
-  /** What was accepted and has no effect. */
+  /** What was accepted, and may not do what its author expects. */
   readonly warnings: readonly string[]
 }
 
@@ -66,6 +66,17 @@ export function compileBundle(text: string): Bundle {
     readRules(phase, { queries, labels: declared.labels, warnings }),
   )
   const sinks = ofType(/^sink\.http$/).map(readSink)
+  // Names are part of the ids of alerts and of the cursors of sinks: with two alike, one would swallow the other's alerts.
+  assertUnique(
+    'rule',
+    ofType(/^classify\.cel$/).flatMap((phase) => phase.get('options').get('rules').items()),
+  )
+  assertUnique('sink', ofType(/^sink\.http$/))
+  assertUnique('phase', ofType(/^aggregate\.promql$/))
+  for (const { name, channel } of sinks) {
+    if (rules.some((rule) => rule.channel === channel)) continue
+    warnings.push(`sink ${name}: no rule of this bundle emits to the channel ${channel}`)
+  }
   for (const phase of ofType(/^sink\.checkpoint$/)) {
     warnings.push(`phase ${nameOf(phase)}: snapshots are taken by themselves`)
   }
@@ -108,6 +119,12 @@ export const bundleId = ({ name, version, text }: Bundle): string =>
   `${name}@${version}#${createHash('sha256').update(text).digest('hex').slice(0, 12)}`
 
 const nameOf = (phase: Field): string => phase.get('name').text()
+
+function assertUnique(what: string, fields: readonly Field[]): void {
+  const names = fields.map(nameOf)
+  const second = fields.find((field, position) => names.indexOf(nameOf(field)) < position)
+  second?.fail(`there is a ${what} named ${nameOf(second)} already: choose another name`)
+}
 
 function readBundleName(field: Field): string {
   const name = field.text()

@@ -6,6 +6,15 @@ import { matchesPattern } from './pattern.js'
 /** Stands in for `matches`, under a name of the same length. */
 export const linearMatches = 're2like'
 
+/** Stands in for `duration`, whose parser takes the cube of a text's length. */
+export const boundedDuration = 'timespan'
+const durationCharactersMax = 64
+const parseDuration = new Environment().registerVariable('text', 'string').parse('duration(text)')
+
+/** Is called on the list of a macro that reads the event for each item. */
+export const boundedItems = 'bounded'
+const itemsMax = 1_000
+
 const numeric = (value: unknown): number => Number(value)
 
 /** Mixed arithmetic gives a double, as a person expects who writes `value + 5`. */
@@ -14,6 +23,7 @@ const arithmetic = {
   '-': (a: unknown, b: unknown) => numeric(a) - numeric(b),
   '*': (a: unknown, b: unknown) => numeric(a) * numeric(b),
   '/': (a: unknown, b: unknown) => numeric(a) / numeric(b),
+  '%': (a: unknown, b: unknown) => numeric(a) % numeric(b),
 } as const
 
 /** What every expression may use; a bundle adds its aliases to a clone. */
@@ -42,6 +52,10 @@ function buildLibrary(): Environment {
     environment.registerOperator(`int ${operator} double: double`, compute)
   }
   return environment
+    .registerOperator('double == int', (a: number, b: bigint) => a === Number(b))
+    .registerFunction(`${boundedDuration}(string): google.protobuf.Duration`, durationOf)
+    .registerFunction(`list.${boundedItems}(): dyn`, bounded)
+    .registerFunction(`map.${boundedItems}(): dyn`, bounded)
     .registerFunction('max(dyn, dyn): double', (a, b) => Math.max(numeric(a), numeric(b)))
     .registerFunction('min(dyn, dyn): double', (a, b) => Math.min(numeric(a), numeric(b)))
     .registerFunction('clamp(dyn, dyn, dyn): double', (value, low, high) =>
@@ -50,9 +64,32 @@ function buildLibrary(): Environment {
     .registerFunction('safe_div(dyn, dyn, dyn): double', (a, b, otherwise) =>
       numeric(b) === 0 ? numeric(otherwise) : numeric(a) / numeric(b),
     )
+    .registerFunction('int(uint): int', signed)
+    .registerFunction('int(google.protobuf.Timestamp): int', (time: Date) =>
+      BigInt(Math.floor(time.getTime() / 1_000)),
+    )
+    .registerFunction('string(google.protobuf.Timestamp): string', (time: Date) =>
+      time.toISOString().replace('.000Z', 'Z'),
+    )
+    .registerFunction('string(google.protobuf.Duration): string', String)
     .registerFunction('last(list): dyn', (list: unknown[]) => list.at(-1) ?? null)
     .registerFunction(`string.${linearMatches}(string): bool`, matchesPattern)
     .registerFunction('coalesce(ast, ast): dyn', coalesce)
+}
+
+function signed({ value }: { readonly value: bigint }): bigint {
+  if (value < 2n ** 63n) return value
+  throw new Error(`${value} is too large for an int`)
+}
+
+function durationOf(text: string): unknown {
+  if (text.length <= durationCharactersMax) return parseDuration({ text })
+  throw new Error(`a duration has at most ${durationCharactersMax} characters`)
+}
+
+function bounded(items: object): object {
+  if ((items instanceof Map ? items.size : Object.keys(items).length) <= itemsMax) return items
+  throw new Error(`a macro that reads the event for each item takes at most ${itemsMax} items`)
 }
 
 interface CoalesceMacro {

@@ -1,6 +1,7 @@
 import type { ASTNode, Environment, TypeCheckResult } from '@marcbachmann/cel-js'
 import { Duration, UnsignedInt } from '@marcbachmann/cel-js/evaluator'
-import { library, linearMatches } from './cel-library.js'
+import { boundedDuration, boundedItems, library, linearMatches } from './cel-library.js'
+import { compilePattern } from './pattern.js'
 import type { Quick } from './quick.js'
 import { compileQuick, unsure } from './quick.js'
 
@@ -51,11 +52,12 @@ export class Expressions {
   /** @throws ExpressionError naming what is wrong and where. */
   compile(source: string): Expression {
     try {
-      const { ast } = this.#environment.parse(source)
+      const written = this.#environment.parse(source)
+      const { ast } = written
       assertNotNested(ast)
-      const parsed = this.#environment.parse(withLinearPatterns(source, ast))
-      const checked = parsed.check()
+      const checked = written.check()
       if (!checked.valid) throw failure(checked)
+      const parsed = this.#environment.parse(withBounds(source, ast))
       const references = this.#references(ast)
       return {
         source,
@@ -128,28 +130,62 @@ function* nodes(value: unknown, seen = new Set<unknown>()): Generator<ASTNode> {
 
 const macros: ReadonlySet<unknown> = new Set(['all', 'exists', 'exists_one', 'filter', 'map'])
 
-const isMacro = ({ op, args }: ASTNode): boolean => op === 'rcall' && macros.has(args[0])
+/** What a macro computes for each item; nothing for any other node. */
+const macroBody = ({ op, args }: ASTNode): ASTNode[] =>
+  op === 'rcall' && macros.has(args[0]) ? [...nodes(args[2])] : []
 
 /** A macro inside a macro takes the square of the list's length: with one event a sender could stop the engine. */
 function assertNotNested(ast: ASTNode): void {
   for (const node of nodes(ast)) {
-    if (!isMacro(node) || ![...nodes(node.args)].some(isMacro)) continue
+    if (macroBody(node).every((inner) => macroBody(inner).length === 0)) continue
     throw new ExpressionError('all, exists, filter and map cannot stand in one another', node.start)
   }
 }
 
-/** Sends `matches` to RE2, whose time grows with the text alone. Both names are equally long, so that offsets stay. */
-function withLinearPatterns(source: string, ast: ASTNode): string {
-  let text = source
-  for (const node of nodes(ast)) {
-    if (node.op !== 'rcall') continue
-    const [name, receiver] = node.args
-    if (name !== 'matches') continue
-    const start = source.indexOf('matches', receiver.end)
-    text = text.slice(0, start) + linearMatches + text.slice(start + linearMatches.length)
-  }
-  return text
+/** The name of a call, and what is called in its place. */
+interface Replacement {
+  readonly offset: number
+  readonly name: string
+  readonly by: string
 }
+
+/** Rewrites the calls whose time a sender could make grow faster than the event. The library lets nobody replace its functions. */
+function withBounds(source: string, ast: ASTNode): string {
+  return [...nodes(ast)]
+    .flatMap((node) => replacementOf(node, source) ?? [])
+    .sort((a, b) => b.offset - a.offset)
+    .reduce(
+      (text, { offset, name, by }) => text.slice(0, offset) + by + text.slice(offset + name.length),
+      source,
+    )
+}
+
+const eventVariables: ReadonlySet<unknown> = new Set([
+  'payload',
+  'headers',
+  'labels',
+  'partition_key',
+])
+
+function replacementOf(node: ASTNode, source: string): Replacement | null {
+  if (node.op === 'call' && node.args[0] === 'duration') {
+    return { offset: nameAfter(source, node.start), name: 'duration', by: boundedDuration }
+  }
+  if (node.op !== 'rcall') return null
+  const [name, receiver, [first]] = node.args
+  const offset = nameAfter(source, receiver.end)
+  if (name === 'matches') {
+    // A pattern that is none would make the rule never match.
+    if (first?.op === 'value' && typeof first.args === 'string') compilePattern(first.args)
+    return { offset, name, by: linearMatches }
+  }
+  const readsEvent = macroBody(node).some(({ op, args }) => op === 'id' && eventVariables.has(args))
+  return readsEvent ? { offset, name, by: `${boundedItems}().${name}` } : null
+}
+
+/** Where the next name begins, behind punctuation and comments. */
+const nameAfter = (source: string, offset: number): number =>
+  offset + (/^(?:[\s().]|\/\/.*)*/.exec(source.slice(offset))?.[0].length ?? 0)
 
 /** Turns a value of CEL into one that JSON can hold: whole numbers are bigints there. */
 export function toPlain(value: unknown): unknown {

@@ -170,7 +170,7 @@ const isOperator = (name: string): name is MatchOperator => ['=', '!=', '=~', '!
 const shown = (token: string): string => (token === '' ? 'the end' : `"${token}"`)
 
 const tokenPattern =
-  /\s*(?:#[^\n]*\n?\s*)*("(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|\d+[a-z][\da-z]*|[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|[a-zA-Z_:][\w:]*|=~|!~|!=|[=(){}[\],]|\S|$)/gy
+  /\s*(?:#[^\n]*\n?\s*)*("(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|`[^`]*`|\d+[a-df-z][\da-z]*|[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|[a-zA-Z_:][\w:]*|=~|!~|!=|[=(){}[\],]|\S|$)/gy
 
 /** The tokens of a query, one ahead. */
 class Tokens {
@@ -214,9 +214,14 @@ class Tokens {
 
   string(): string {
     const text = this.peek()
-    if (!/^["']/.test(text)) this.fail(`expected a text in quotes, found ${shown(text)}`)
+    if (!/^["'`]./s.test(text)) this.fail(`expected a text in quotes, found ${shown(text)}`)
+    const read = (escape: string): string =>
+      unescaped(escape.slice(1)) ??
+      this.fail(`${escape} is no escape; in a regular expression write \\${escape}`)
+    const inner = text.slice(1, -1)
+    const value = text.startsWith('`') ? inner : inner.replaceAll(escapePattern, read)
     this.#position++
-    return text.slice(1, -1).replaceAll(/\\(.)/g, (_, escaped: string) => unescaped(escaped))
+    return value
   }
 
   end(): void {
@@ -228,5 +233,21 @@ class Tokens {
   }
 }
 
-const escapes: Readonly<Record<string, string>> = { n: '\n', t: '\t', r: '\r' }
-const unescaped = (character: string): string => escapes[character] ?? character
+/** The escapes of Go, as in Prometheus, without those for single bytes beyond ASCII. */
+const escapePattern = /\\(?:x[0-7][\da-fA-F]|u[\da-fA-F]{4}|U000[\da-fA-F]{5}|[01][0-7]{2}|.)/g
+const escapes: Readonly<Record<string, string>> = {
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+}
+
+function unescaped(escape: string): string | undefined {
+  if (escape.length === 1) return `\\"'`.includes(escape) ? escape : escapes[escape]
+  return String.fromCodePoint(
+    /^\d/.test(escape) ? parseInt(escape, 8) : parseInt(escape.slice(1), 16),
+  )
+}

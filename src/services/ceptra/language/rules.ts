@@ -2,6 +2,7 @@ import type { NamedExpression } from './compile.js'
 import { compileAs } from './compile.js'
 import type { Expression } from './cel.js'
 import { Expressions } from './cel.js'
+import { library } from './cel-library.js'
 import type { Field } from './fields.js'
 import type { Query } from './promql.js'
 
@@ -60,6 +61,8 @@ type Bindings = Map<string, Map<string, number>>
 function readBindings(fields: Field, queries: readonly NamedQuery[]): Bindings {
   const bindings: Bindings = new Map()
   for (const [alias, field] of fields.entries()) {
+    if (library.hasVariable(alias))
+      field.fail(`${alias} is a variable of every rule: choose another alias`)
     const phase = /^phase\.(.+)\.metrics$/.exec(field.text())?.[1]
     const names = queries.flatMap((query, position) =>
       query.phase === phase ? [[query.name, position] as const] : [],
@@ -98,7 +101,7 @@ function readRule(field: Field, tools: RuleTools): Rule {
     when,
     by: by ?? lanesOf(queries, tools),
     holdMs: field.get('hold').present ? field.get('hold').duration() : null,
-    unless: readAbsence(field.get('unless'), expressions),
+    unless: readAbsence(field.get('unless'), tools),
     channel: emit.get('channel').textOr('alerts'),
     payload,
     attributes: readAttributes(emit),
@@ -138,13 +141,12 @@ function lanesOf(
   return labels.filter((label) => lanes.some((lane) => lane.includes(label)))
 }
 
-function readAbsence(field: Field, expressions: Expressions): Absence | null {
+function readAbsence(field: Field, { expressions, bindings }: RuleTools): Absence | null {
   if (!field.present) return null
   field.allow(['within', 'when'])
-  return {
-    withinMs: field.get('within').duration(),
-    when: compileAs(expressions, field.get('when'), 'bool'),
-  }
+  const when = compileAs(expressions, field.get('when'), 'bool')
+  resolve(field.get('when'), when, bindings)
+  return { withinMs: field.get('within').duration(), when }
 }
 
 function readAttributes(emit: Field): Record<string, string> {

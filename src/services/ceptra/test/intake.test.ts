@@ -113,3 +113,10 @@ test('ids are bounded by memory, and the window says how far back they reach', (
   t.true(dedup.size > 1_000 && dedup.size < 2_000, `${dedup.size} ids`)
   t.deepEqual([dedup.find(key(oldest - 1)), dedup.find(key(oldest))], [undefined, oldest])
 })
+
+test('a field named constructor hides no event from the rules, however it is spelt', (t) => {
+  const engine = new TestEngine()
+  engine.send(['{"id":"a","amount":1,"\\u0063onstructor":null}'])
+
+  t.is(engine.valueAfter({ id: 'b', amount: 2, constructor: 'Ferrari' }), 3)
+})

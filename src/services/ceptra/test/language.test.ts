@@ -20,6 +20,10 @@ const mistakes: readonly (readonly [string, string, RegExp])[] = [
   ['strong[1h]', 'string[1h]', /no source has samples named string; there are strong/],
   ['by (region) (count', 'by (regoin) (count', /no source declares the label regoin/],
   ['strong[1h]', 'strong{region=~"*wan"}[1h]', /missing argument to repetition operator/],
+  ['strong[1h]', 'strong{region=~"\\d+"}[1h]', /\\d is no escape/],
+  ['payload.mag >= 4.5', 'payload.place.matches("(")', /missing closing \)/],
+  ['hold: 24h', `unless: {within: 1m, when: 'hour["x"].value > 0'}`, /hour has no query "x"/],
+  ['hour: phase.hour.metrics', 'labels: phase.hour.metrics', /labels is a variable of every rule/],
   ['sum by', 'sum without', /`without` is not supported/],
   ['count_over_time', 'stddev_over_time', /expected one of count_over_time/],
   ['hold: 24h', 'hodl: 24h', /no option "hodl"; there are name, when/],
@@ -62,6 +66,9 @@ const values: readonly (readonly [string, unknown])[] = [
   ['2 * payload.n + 5', 11],
   ['[1u, duration("1m"), b"a"]', [1, '60s', 'YQ==']],
   ['payload.n / 2', 1.5],
+  ['payload.n % 2 == 1 && double(payload.n) == 3 && 4 != double(payload.n)', true],
+  ['payload.list.filter(x, x > 1).map(x, x * payload.n)', [6]],
+  ['(payload.place) // matches\n .matches("(?i)taiwan")', true],
   ['max(payload.n, 10)', 10],
   ['clamp(payload.n, 0, 2)', 2],
   ['safe_div(payload.n, 0, -1)', -1],
@@ -92,4 +99,28 @@ test('an expression that a sender could make slow is refused or stays quick', (t
     message: /cannot stand in one another/,
   })
   t.false(expressions.compile('payload.text.matches("^(a+)+$")').evaluate(scope))
+})
+
+test('a long duration, and a long list whose macro reads the event again, have no value', (t) => {
+  const scope = {
+    payload: { text: '1'.repeat(100_000), list: Array.from({ length: 1_001 }, () => 1) },
+  }
+  const evaluate = (source: string): unknown => new Expressions([]).compile(source).evaluate(scope)
+
+  t.throws(() => evaluate('duration(payload.text)'), { message: /at most 64 characters/ })
+  t.throws(() => evaluate('payload.list.all(x, x in payload.list)'), {
+    message: /at most 1000 items/,
+  })
+  t.true(evaluate('payload.list.all(x, x > 0)'))
+})
+
+test('two rules or two sinks of one name are refused, and a sink without a rule is warned of', (t) => {
+  const sink = '    - {name: out, type: sink.http, options: {channel: quake, url: "http://x"}}\n'
+  const rule = '          - {name: earthquake_cluster, when: "true"}\n'
+
+  t.throws(() => compileBundle(quakes + rule), {
+    message: /a rule named earthquake_cluster already/,
+  })
+  t.throws(() => compileBundle(quakes + sink + sink), { message: /a sink named out already/ })
+  t.regex(compileBundle(quakes + sink).warnings.join(), /no rule .* channel quake$/)
 })

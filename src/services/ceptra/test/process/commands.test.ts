@@ -10,7 +10,15 @@ const cwd = await mkdtemp(`${tmpdir()}/ceptra-commands-`)
 const fromWindows = (text: string): string => `\ufeff${text.trim().replaceAll('\n', '\r\n')}`
 const event = (id: string): string =>
   JSON.stringify({ id, time: '2024-01-01 12:00:00', user: 'eve', failed: true })
-await writeFile(`${cwd}/watch.yaml`, fromWindows(watchBundle({ least: 2 })))
+await writeFile(
+  `${cwd}/watch.yaml`,
+  fromWindows(
+    watchBundle({ least: 2 }).replace(
+      'user: labels.user',
+      `$&, hour: 'timestamp(payload.time + ".000").getHours()'`,
+    ),
+  ),
+)
 await writeFile(
   `${cwd}/events.ndjson`,
   fromWindows([event('a'), '', '{"id":', event('b')].join('\n')),
@@ -26,7 +34,7 @@ test('a backtest prints lines of JSON, alike in every time zone, from files with
     rule: 'many_failures',
     status: 'firing',
     windowend: Date.UTC(2024, 0, 1, 12, 0, 14, 999),
-    data: { user: 'eve', failures: 2 },
+    data: { user: 'eve', failures: 2, hour: 12 },
   })
   t.regex(stderr, /line 3 is no JSON object/)
 })
