@@ -56,8 +56,10 @@ export class CeptraClient {
     return this.post('/v1/definitions', text)
   }
 
-  activate(name: string): Promise<{ readonly version: number }> {
-    return this.post('/v1/activate', name)
+  /** @param overrides partitions whose warm-up is not waited for: they take no events until it is over. */
+  activate(name: string, overrides: readonly string[] = []): Promise<{ readonly version: number }> {
+    const query = overrides.map((partition) => `override=${encodeURIComponent(partition)}`)
+    return this.post(`/v1/activate?${query.join('&')}`, name)
   }
 
   async events(limit: number): Promise<readonly Derived[]> {

@@ -52,8 +52,9 @@ async function compare(text: string, options: BacktestOptions): Promise<void> {
 async function runFile(text: string, file: string, { json }: BacktestOptions): Promise<void> {
   const { compileBundle } = await import('../language/bundle.js')
   const { Backtest } = await import('../explain/backtest.js')
+  const { warningsOf } = await import('../engine/budget.js')
   const bundle = compileBundle(text)
-  for (const warning of bundle.warnings) note(warning)
+  for (const warning of warningsOf(bundle)) note(warning)
   const backtest = new Backtest(bundle)
   // As in the engine's thread: an expression without a value may throw, and needs no stack.
   Error.stackTraceLimit = 0

@@ -1,11 +1,32 @@
 import { Command } from 'commander'
+import { counted, note } from './describe.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 import { readText } from './files.js'
 
 /** Commands for bundles. */
 export function definitionCommands(): Command[] {
-  return [defineCommand(), activateCommand(), abortCommand()]
+  return [checkCommand(), defineCommand(), activateCommand(), abortCommand()]
+}
+
+function checkCommand(): Command {
+  return new Command('check')
+    .description('check a bundle without a cluster, and estimate the memory of its windows')
+    .argument('<bundle>', 'a YAML file')
+    .action(async (file: string) => {
+      const { compileBundle } = await import('../language/bundle.js')
+      const { budgetsOf, warningsOf } = await import('../engine/budget.js')
+      const bundle = compileBundle(readText(file))
+      for (const warning of warningsOf(bundle)) note(warning)
+      console.log(
+        `${bundle.name} version ${bundle.version} is valid: ${counted(bundle.rules.length, 'rule')}`,
+      )
+      for (const { queries, panes, slots, bytes } of budgetsOf(bundle)) {
+        console.log(
+          `  ${queries.join(', ')}: up to ${slots / panes} series of ${panes} panes, about ${Math.ceil(bytes / 1024 ** 2)} MiB per partition when all are full`,
+        )
+      }
+    })
 }
 
 function defineCommand(): Command {
@@ -20,7 +41,7 @@ function defineCommand(): Command {
     async (file: string, options: ServerOptions & { activate?: true }) => {
       const client = clientOf(options)
       const { name, version, state, inForce, warnings } = await client.define(readText(file))
-      for (const warning of warnings) process.stderr.write(`ceptra: ${warning}\n`)
+      for (const warning of warnings) note(warning)
       if (state === 'active') console.log(`${name} version ${version} is in force`)
       else if (options.activate) {
         await client.activate(name)
@@ -37,10 +58,16 @@ function activateCommand(): Command {
   const command = new Command('activate')
     .description('put the version that waits into force, on all nodes at the same entry of the log')
     .argument('<name>', 'the name of the bundle')
-  return withServer(command).action(async (name: string, options: ServerOptions) => {
-    const { version } = await clientOf(options).activate(name)
-    console.log(`${name} version ${version} is in force`)
-  })
+    .option(
+      '--override <partition...>',
+      'do not wait for their warm-up; they take no events until it is over',
+    )
+  return withServer(command).action(
+    async (name: string, options: ServerOptions & { override?: string[] }) => {
+      const { version } = await clientOf(options).activate(name, options.override)
+      console.log(`${name} version ${version} is in force`)
+    },
+  )
 }
 
 function abortCommand(): Command {

@@ -3,12 +3,16 @@ import type { DerivedEvent } from '../engine/outbox.js'
 /** A derived event on one line. */
 export function describeEvent({ id, time, status, rule, data }: DerivedEvent): string {
   const fields = Object.entries(data).map(([name, value]) => `${name}=${shown(value)}`)
-  return `${time.slice(0, 19).replace('T', ' ')}  ${status.padEnd(8)}  ${rule}  ${fields.join(' ')}  ${id}`
+  return `${moment(time)}  ${status.padEnd(8)}  ${rule}  ${fields.join(' ')}  ${id}`
 }
 
 /** A sender's text must not move the cursor of a terminal, or forge a line. */
 export const shown = (value: unknown): string =>
   typeof value === 'string' && !/\p{Cc}/u.test(value) ? value : JSON.stringify(value)
+
+/** To the second, in UTC. */
+export const moment = (time: string | number): string =>
+  new Date(time).toISOString().slice(0, 19).replace('T', ' ')
 
 /** Such as `1 alert`, `2 alerts`. */
 export const counted = (count: number, what: string): string =>

@@ -1,6 +1,7 @@
 import { Command } from 'commander'
+import type { Queries } from '../partition/queries.js'
 import { countUpTo } from './arguments.js'
-import { counted, describeEvent, note } from './describe.js'
+import { counted, describeEvent, moment, note, shown } from './describe.js'
 import { linesOf } from './files.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
@@ -8,7 +9,7 @@ import { whyCommand } from './why.js'
 
 /** Commands for events that come in, and for those that come out. */
 export function eventCommands(): Command[] {
-  return [loadCommand(), listCommand(), whyCommand()]
+  return [loadCommand(), listCommand(), lateCommand(), whyCommand()]
 }
 
 /** With the other lines of its chunk, such a line still fits into a request. */
@@ -44,19 +45,24 @@ async function load(file: string, options: ServerOptions): Promise<void> {
     if (sent.length === 0) continue
     const answer = await client.append(sent.map(({ text }) => text))
     totals.accepted += answer.accepted
-    totals.duplicates += answer.duplicates.length
+    for (const { offset, index, divergent } of answer.duplicates) {
+      if (divergent)
+        refuse(sent[offset]?.number ?? 0, `another event had its id, at entry ${index}`)
+      else totals.duplicates++
+    }
     totals.late += answer.late.length
     totals.alerts += answer.fired
     totals.shown += answer.derived.filter(({ status }) => status === 'firing').length
     for (const { offset, message } of answer.refused) refuse(sent[offset]?.number ?? 0, message)
     for (const event of answer.derived) console.log(describeEvent(event))
   }
-  const { accepted, duplicates, refused, late, alerts, shown } = totals
+  const { accepted, duplicates, refused, late, alerts } = totals
   if (late > 0)
     note(
-      `${counted(late, 'event')} came when their window was over: is the file in the order of time?`,
+      `${counted(late, 'event')} came when their window was over: is the file in the order of time? \`ceptra late\` lists them`,
     )
-  if (shown < alerts) note(`${shown} of the alerts are shown; \`ceptra events\` lists the latest`)
+  if (totals.shown < alerts)
+    note(`${totals.shown} of the alerts are shown; \`ceptra events\` lists the latest`)
   console.log(
     `${accepted} events taken, ${duplicates} known already, ${refused} refused; ${counted(alerts, 'alert')}`,
   )
@@ -77,4 +83,22 @@ function listCommand(): Command {
       if (events.length === 0 && !options.json) console.log('no alerts so far')
     },
   )
+}
+
+function lateCommand(): Command {
+  const command = new Command('late')
+    .description('the latest events that came too late for a query')
+    .option('--json', 'as lines of JSON')
+  return withServer(command).action(async (options: ServerOptions & { json?: true }) => {
+    const samples = await clientOf(options).get<ReturnType<Queries['late']>>('/v1/late')
+    for (const sample of samples) {
+      const { time, id, bundle, query, watermark } = sample
+      console.log(
+        options.json
+          ? JSON.stringify(sample)
+          : `${moment(time)}  ${shown(id)}  ${bundle}/${query}  ${watermark - time} ms behind the watermark`,
+      )
+    }
+    if (samples.length === 0 && !options.json) console.log('no event came too late')
+  })
 }

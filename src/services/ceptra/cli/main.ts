@@ -6,6 +6,7 @@ import { devCommand, devNodeCommand } from './dev.js'
 import { eventCommands } from './events.js'
 import { definitionCommands } from './definitions.js'
 import { operatorCommands } from './operator.js'
+import { settingsCommand } from './settings.js'
 import { startCommand } from './start.js'
 
 // CEL's library computes days and reads timestamps through the local time zone, and replicas in different zones must agree.
@@ -24,6 +25,7 @@ for (const command of [
   ...eventCommands(),
   ...operatorCommands(),
   backtestCommand(),
+  settingsCommand(),
 ]) {
   program.addCommand(command)
 }

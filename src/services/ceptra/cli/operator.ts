@@ -1,5 +1,7 @@
 import { Command } from 'commander'
 import { messageOf } from '../errors.js'
+import type { NodeState } from '../node/state.js'
+import { counted, moment } from './describe.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 
@@ -25,31 +27,28 @@ function statusCommand(): Command {
     console.log(
       `  control plane: epoch ${control.epoch}, led by ${control.leader ?? 'nobody'}, voters ${control.voters.join(', ') || 'unknown'}`,
     )
-    for (const {
-      name,
-      role,
-      leader,
-      appliedIndex,
-      commitIndex,
-      frozen,
-      bundles,
-      staged,
-    } of partitions) {
-      console.log(
-        `  ${name}: ${role}, led by ${leader ?? 'nobody'}, entry ${appliedIndex} of ${commitIndex}${frozen === null ? '' : ', frozen'}`,
-      )
-      for (const bundle of bundles) {
-        console.log(
-          `    ${bundle.name} version ${bundle.version}: ${bundle.alerts} alerts go on, ${bundle.lanes} lanes`,
-        )
-      }
-      for (const bundle of staged) {
-        console.log(
-          `    ${bundle.name} version ${bundle.version} waits: ${bundle.live ? 'ready to activate' : 'reads the log'}`,
-        )
-      }
-    }
+    for (const partition of partitions) printPartition(partition)
   })
+}
+
+function printPartition(partition: NodeState['partitions'][number]): void {
+  const { name, role, leader, appliedIndex, commitIndex, frozen, horizon, stall } = partition
+  console.log(
+    `  ${name}: ${role}, led by ${leader ?? 'nobody'}, entry ${appliedIndex} of ${commitIndex}, ${partition.eventsPerSecond.toFixed(1)} events/s${frozen === null ? '' : ', frozen'}`,
+  )
+  const held =
+    stall === null ? '' : `, stalled ${Math.round(stall.lagMs / 1_000)} s behind the events`
+  if (horizon !== null) console.log(`    windows are final up to ${moment(horizon)}${held}`)
+  for (const { name: bundle, version, alerts, lanes, watermark } of partition.bundles) {
+    console.log(
+      `    ${bundle} version ${version}: ${counted(alerts, 'alert')} firing, ${counted(lanes, 'lane')}, ${watermark === null ? 'no event yet' : `watermark ${moment(watermark)}`}`,
+    )
+  }
+  for (const { name: bundle, version, live } of partition.staged) {
+    console.log(
+      `    ${bundle} version ${version} waits: ${live ? 'ready to activate' : 'reads the log'}`,
+    )
+  }
 }
 
 interface Digest {

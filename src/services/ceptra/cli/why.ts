@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import type { Contribution, Explanation } from '../explain/evidence.js'
 import type { DerivedExplanation } from '../partition/explainer.js'
-import { describeEvent, shown } from './describe.js'
+import { describeEvent, moment, shown } from './describe.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 
@@ -76,5 +76,5 @@ function printContributions({ contributions, contributionCount }: Explanation): 
 
 function line({ time, id, payload }: Contribution): string {
   const text = JSON.stringify(payload)
-  return `${time.slice(0, 19).replace('T', ' ')}  ${shown(id)}  ${text.length > 140 ? `${text.slice(0, 139)}…` : text}`
+  return `${moment(time)}  ${shown(id)}  ${text.length > 140 ? `${text.slice(0, 139)}…` : text}`
 }

@@ -4,8 +4,8 @@ import { hasCode } from '../errors.js'
 import type { PartitionService } from '../partition/partition-service.js'
 import type { Partitions } from '../partition/partitions.js'
 
-/** A node reports so often while a version reads the log, and while it only waits. */
-const replayingMs = 1_000
+/** A node reports so often while a version moves on in the log, and while the log stands still. */
+const movingMs = 1_000
 const readyMs = 10_000
 /** A node that has missed three reports holds no activation back. */
 export const warmupWindowMs = 3 * readyMs
@@ -41,7 +41,10 @@ export class Activations {
     const isTold = warmups.every(({ partition, state }) =>
       told.some((each) => each.partition === partition && each.state === state),
     )
-    const pauseMs = warmups.every(({ state }) => state === 'Ready') ? readyMs : replayingMs
+    const isStill = warmups.every(({ partition, checkpointIndex }) =>
+      told.some((each) => each.partition === partition && each.checkpointIndex === checkpointIndex),
+    )
+    const pauseMs = isStill ? readyMs : movingMs
     const isDue = performance.now() - (this.#reportedAtMs.get(id) ?? -Infinity) >= pauseMs
     if (warmups.length === 0 || (isTold && !isDue)) return
     await control.warmup(...warmups)

@@ -1,4 +1,5 @@
 import type { Node } from 'clustor'
+import { warningsOf } from '../engine/budget.js'
 import { assertNewer } from '../engine/partition.js'
 import type { Definition } from '../engine/partition.js'
 import { CeptraError, hasCode } from '../errors.js'
@@ -9,6 +10,8 @@ import type { Partitions } from '../partition/partitions.js'
 import { until } from '../waiting.js'
 import { runs, stages, warmupWindowMs } from './activations.js'
 import type { Peers } from './peers.js'
+import type { GateVerdict } from './shadow-gate.js'
+import { judgeShadows } from './shadow-gate.js'
 
 /** What became of a definition. */
 export interface DefinitionAnswer {
@@ -44,7 +47,8 @@ export class Versions {
 
   /** Stages a version in every partition, and activates it when it is the first. @throws ERR_BUNDLE_VERSION; as `activate`. */
   async define(bundle: Bundle): Promise<DefinitionAnswer> {
-    const { name, version, warnings } = bundle
+    const { name, version } = bundle
+    const warnings = warningsOf(bundle)
     const id = bundleId(bundle)
     const all = await this.#ports.partitions.caughtUp()
     const inForce = versionInForce(all, name)
@@ -68,8 +72,12 @@ export class Versions {
     }
   }
 
-  /** Resolves when the version that waits is in force in every partition. @throws ERR_BUNDLE_UNKNOWN; ERR_WARMUP after a minute. */
-  async activate(name: string): Promise<{ readonly name: string; readonly version: number }> {
+  /** Resolves when the version that waits is in force in every partition.
+   *  @param overrides partitions whose warm-up is not waited for. @throws ERR_BUNDLE_UNKNOWN; ERR_WARMUP after a minute. */
+  async activate(
+    name: string,
+    overrides: readonly string[],
+  ): Promise<{ readonly name: string; readonly version: number }> {
     const all = await this.#ports.partitions.caughtUp()
     const { id, version } = stagedVersion(all, name)
     const lacking = all.find((partition) => !stages(partition, id) && !runs(partition, id))
@@ -78,7 +86,7 @@ export class Versions {
       throw new CeptraError('ERR_BUNDLE_UNKNOWN', message)
     }
     await this.#raise(name, id)
-    await this.#complete(name, id)
+    await this.#complete(name, id, overrides)
     return { name, version }
   }
 
@@ -87,6 +95,12 @@ export class Versions {
     const { node, partitions, peers } = this.#ports
     const all = await partitions.caughtUp()
     const barrier = node.control.barriers().find(({ id }) => id === name)
+    if (barrier !== undefined && all.some((partition) => runs(partition, barrier.bundle))) {
+      throw new CeptraError(
+        'ERR_BUNDLE_VERSION',
+        `the new version of ${name} is in force in some partition: \`ceptra activate ${name}\` completes that`,
+      )
+    }
     await node.control.withdrawBarrier(barrier ?? { id: name, bundle: stagedVersion(all, name).id })
     await Promise.all(all.map((partition) => peers.propose(partition, 'abort', name)))
     return { name }
@@ -135,28 +149,76 @@ export class Versions {
   }
 
   /** Passes the barrier as soon as it is ready. From then on the leaders do the rest, with this node or without it. */
-  async #complete(id: string, bundle: string): Promise<void> {
+  async #complete(id: string, bundle: string, overrides: readonly string[] = []): Promise<void> {
     const { node, partitions } = this.#ports
     const barrier = () => node.control.barriers().find((each) => each.bundle === bundle)
-    const isActive = await until(async () => {
-      if (barrier()?.state === 'Ready')
-        await node.control.passBarrier({ id, bundle }).catch(ignoreRace)
-      return partitions.all().every((partition) => runs(partition, bundle))
+    const gate = await this.#gate(bundle, overrides)
+    const isActive = (): boolean => partitions.all().every((partition) => runs(partition, bundle))
+    await until(async () => {
+      const state = barrier()?.state
+      if (isActive() || state === 'Passed' || state === undefined) return isActive()
+      const { decision } = gate()
+      const isForced =
+        overrides.length > 0 || partitions.all().some((partition) => runs(partition, bundle))
+      if (decision !== 'Ready') return decision === 'RequiresOverride'
+      if (state === 'Ready') await node.control.passBarrier({ id, bundle }).catch(ignoreRace)
+      else if (isForced) await this.#force(bundle)
+      return false
     }, activationMs)
-    if (isActive) return node.control.finishBarrier({ id, bundle })
-    const { state = 'withdrawn', missing = [] } = barrier() ?? {}
-    const where = missing.length === 0 ? '' : ` for ${missing.join(', ')}`
-    const message = `${id} is not in force yet: its barrier is ${state}${where}; /warmup says how far each node is, and \`ceptra activate ${id}\` goes on`
-    throw new CeptraError('ERR_WARMUP', message)
+    if (!isActive()) throw notInForce(id, barrier()?.state ?? 'withdrawn', gate())
+    const isPassed = (barrier()?.state ?? 'Passed') === 'Passed'
+    await (isPassed
+      ? node.control.finishBarrier({ id, bundle })
+      : node.control.withdrawBarrier({ id, bundle }).catch(ignoreRace))
+  }
+
+  /** @returns what the reports say at the time of each call, about the log as it is now. */
+  async #gate(bundle: string, overrides: readonly string[]): Promise<() => GateVerdict> {
+    const { node, partitions } = this.#ports
+    const heads = (await partitions.forReading()).map(({ name, view, status }) => ({
+      partition: name,
+      headIndex: view.appliedIndex,
+      voterCount: status.voters.length,
+    }))
+    return () => {
+      const reports = node.control.warmups().filter((each) => each.bundle === bundle)
+      const shadows = heads
+        .filter(({ partition }) => !runs(partitions.get(partition), bundle))
+        .map((head) => ({
+          ...head,
+          reports: reports.filter(({ partition }) => partition === head.partition),
+        }))
+      return judgeShadows(shadows, {
+        nowMs: Date.now(),
+        graceMs: partitions.settings.warmup_grace_ms,
+        overrides,
+      })
+    }
+  }
+
+  /** Goes past the barrier. The state is the same as otherwise, because a replica reads the log before it applies the activation. */
+  async #force(bundle: string): Promise<void> {
+    const { partitions, peers } = this.#ports
+    const waiting = (await partitions.caughtUp()).filter((partition) => stages(partition, bundle))
+    await Promise.all(
+      waiting.map((partition) => peers.propose(partition, 'activate', bundle).catch(ignoreRace)),
+    )
   }
 }
 
 export const logStartsOf = ({ open }: Partitions): LogStarts =>
   Object.fromEntries(open.map(({ name, status }) => [name, status.firstIndex]))
 
+function notInForce(name: string, barrier: string, { blocked }: GateVerdict): CeptraError {
+  const states = blocked.map(({ partition, state }) => `, ${partition} is ${state}`).join('')
+  const message = `${name} is not in force yet: its barrier is ${barrier}${states}; /warmup says how far each node is. \`ceptra activate ${name}\` tries again, with --override PARTITION without waiting for that one`
+  return new CeptraError('ERR_WARMUP', message)
+}
+
 /** Another replica has reported meanwhile, or another request has done it. */
 function ignoreRace(error: unknown): void {
-  if (!hasCode(error, 'ERR_BARRIER') && !hasCode(error, 'ERR_NOT_FOUND')) throw error
+  if (!['ERR_BARRIER', 'ERR_NOT_FOUND', 'ERR_BUNDLE_UNKNOWN'].some((code) => hasCode(error, code)))
+    throw error
 }
 
 function versionInForce(all: readonly PartitionService[], name: string): number {
@@ -176,8 +238,8 @@ function stagedVersion(
 }
 
 /** How far back the windows, alerts and deadlines of a bundle reach. */
-function reachMs({ queries, rules }: Bundle): number {
+function reachMs({ queries, rules, time }: Bundle): number {
   const windows = queries.map(({ query }) => 2 * query.range.windowMs)
   const memories = rules.map(({ holdMs, unless }) => (holdMs ?? 0) + 2 * (unless?.withinMs ?? 0))
-  return Math.max(0, ...windows) + Math.max(0, ...memories)
+  return time.latenessMs + Math.max(0, ...windows) + Math.max(0, ...memories)
 }

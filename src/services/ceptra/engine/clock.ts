@@ -1,9 +1,8 @@
-/** How far behind the newest event a stream may be in disorder before its events count as late. */
-const disorderMs = 2_000
-/** Event time never passes the leader's clock by less than this. */
-const guardMs = 200
+import type { TimePolicy } from '../language/time-policy.js'
+import { defaultTimePolicy } from '../language/time-policy.js'
+
 /** Events that are so much older than the leader's clock are history: then only events move the time. */
-const historyMs = 30 * 60_000
+export const historyMs = 30 * 60_000
 
 /** A clock as plain data. */
 export interface ClockState {
@@ -15,10 +14,15 @@ export interface ClockState {
 /** Event time as one bundle sees it: a pure function of the entries, the same on every replica.
  *  `watermark` says that windows up to there are complete, but for late events; it never falls. */
 export class Clock {
+  readonly #policy: TimePolicy
   /** The largest difference between an event's time and the leader's so far. */
   #lead = -Infinity
   #newest = -Infinity
   #watermark = -Infinity
+
+  constructor(policy = defaultTimePolicy) {
+    this.#policy = policy
+  }
 
   get newest(): number {
     return this.#newest
@@ -37,11 +41,17 @@ export class Clock {
 
   /** Lets time go on without an event. */
   advance(leaderMs: number): void {
+    this.#watermark = this.watermarkAt(leaderMs)
+  }
+
+  /** Where the watermark is at least when an event comes at that time. */
+  watermarkAt(leaderMs: number): number {
+    const { latenessMs, guardMs } = this.#policy
     const reached =
       this.#lead < -historyMs
-        ? this.#newest - disorderMs
-        : Math.min(leaderMs + this.#lead - disorderMs, leaderMs - guardMs)
-    this.#watermark = Math.max(this.#watermark, reached)
+        ? this.#newest - latenessMs
+        : Math.min(leaderMs + this.#lead - latenessMs, leaderMs - guardMs)
+    return Math.max(this.#watermark, reached)
   }
 
   save(): ClockState {

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
-import type { IntakeState } from './intake.js'
+
 import type { Partition, PartitionState } from './partition.js'
 
-const format = 2
+const format = 3
 
-/** The state of a partition: a line of JSON, then the records of the ids that its intakes know. Numbers are written so that they read
+/** The state of a partition: a line of JSON, then the records of the ids that it knows. Numbers are written so that they read
  *  back as the same doubles, and maps in the order of their insertion, which the log decides: replicas with the same state write the
  *  same bytes. Later entries do not change the parts. */
 export function encodeState(partition: Partition): Uint8Array[] {
@@ -43,13 +43,6 @@ export function digestOf(partition: Partition): string {
 
 /** Puts something else in the place of each generation's records, always in the same order: JSON holds their lengths. */
 function mapRecords(state: PartitionState, replace: (records: unknown) => unknown): object {
-  const mapped = (intake: IntakeState): object => ({
-    ...intake,
-    dedup: intake.dedup.map((each) => ({ ...each, records: replace(each.records) })),
-  })
-  return {
-    ...state,
-    intake: mapped(state.intake),
-    staged: state.staged.map((each) => ({ ...each, intake: mapped(each.intake) })),
-  }
+  const dedup = state.intake.dedup.map((each) => ({ ...each, records: replace(each.records) }))
+  return { ...state, intake: { ...state.intake, dedup } }
 }

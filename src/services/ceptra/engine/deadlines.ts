@@ -41,10 +41,10 @@ export class Deadlines<What> {
   }
 
   /** An event of the kind that prevents. */
-  prevent(lane: string, timeMs: number): void {
+  prevent(lane: string, timeMs: number, watermark: number): void {
     const entry = this.#lane(lane)
     insert(entry.seen, timeMs, (time) => time)
-    this.#thin(entry)
+    this.#thin(entry, watermark)
     const kept = entry.pending.filter(({ since }) => !this.#prevents(since, timeMs))
     entry.pending.splice(0, entry.pending.length, ...kept)
   }
@@ -113,13 +113,12 @@ export class Deadlines<What> {
 
   /** Drops a time whose neighbours are no further apart than `within`: whatever it prevents, one of them prevents. So a lane
    *  needs two times for each length of `within`, however many events it has. */
-  #thin(entry: LaneDeadlines<What>): void {
-    const newest = entry.seen.at(-1) ?? 0
+  #thin(entry: LaneDeadlines<What>, watermark: number): void {
     const kept: number[] = []
     for (const [position, timeMs] of entry.seen.entries()) {
       const next = entry.seen[position + 1] ?? Infinity
       const isNeeded = next - (kept.at(-1) ?? -Infinity) > this.#withinMs
-      if (isNeeded && timeMs > newest - 4 * this.#withinMs) kept.push(timeMs)
+      if (isNeeded && timeMs > watermark - this.#withinMs) kept.push(timeMs)
     }
     entry.seen = kept
   }

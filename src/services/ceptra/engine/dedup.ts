@@ -1,5 +1,7 @@
-import type { IdKey } from './id-table.js'
+import type { IdKey, Sighting } from './id-table.js'
 import { IdTable } from './id-table.js'
+import type { SettingValues } from './settings.js'
+import { defaultSettings } from './settings.js'
 
 /** Ids that came within one stretch of the leader's time. */
 interface Generation {
@@ -19,19 +21,12 @@ export interface SavedGeneration {
 const generationMs = 5 * 60_000
 /** Each lookup asks every generation: from so many on, a generation lasts in proportion to the time that all of them cover. */
 const generationsUsual = 8
-/** An id is remembered for at least this long, memory permitting. */
-const retentionMs = 30 * 60_000
-const bytesMaxDefault = 256 * 1024 * 1024
 
-/** Which events came already, and at which index of the log. An id is forgotten half an hour after it came, if an event of that
+/** Which events came already, and at which index of the log. An id is forgotten `dedup_window_ms` after it came, if an event of that
  *  age would no longer be counted anyway; earlier only when memory runs out, whole generations at a time. */
 export class Dedup {
-  readonly #bytesMax: number
+  limits: Pick<SettingValues, 'dedup_window_ms' | 'dedup_bytes_max'> = defaultSettings
   #generations: Generation[] = []
-
-  constructor(bytesMax = bytesMaxDefault) {
-    this.#bytesMax = bytesMax
-  }
 
   get size(): number {
     return this.#generations.reduce((total, { ids }) => total + ids.count, 0)
@@ -40,25 +35,22 @@ export class Dedup {
   /** How far back it reaches. */
   windowMs(leaderMs: number): number {
     const oldest = this.#generations[0]
-    return oldest === undefined ? retentionMs : Math.max(0, leaderMs - oldest.since)
+    return oldest === undefined ? this.limits.dedup_window_ms : Math.max(0, leaderMs - oldest.since)
   }
 
-  /** The index at which a key came first; undefined when it did not. */
-  find(key: IdKey): number | undefined {
+  /** Undefined for a key that is not known. */
+  find(key: IdKey): Sighting | undefined {
     for (const { ids } of this.#generations) {
-      const index = ids.find(key)
-      if (index !== undefined) return index
+      const first = ids.find(key)
+      if (first !== undefined) return first
     }
     return undefined
   }
 
-  add(
-    key: IdKey,
-    index: number,
-    { eventMs, leaderMs }: { eventMs: number; leaderMs: number },
-  ): void {
+  add(key: IdKey, seen: Sighting & { eventMs: number; leaderMs: number }): void {
+    const { eventMs, leaderMs } = seen
     const generation = this.#current(leaderMs)
-    generation.ids.add(key, index)
+    generation.ids.add(key, seen)
     generation.newestEvent = Math.max(generation.newestEvent, eventMs)
   }
 
@@ -68,7 +60,8 @@ export class Dedup {
     for (;;) {
       const [oldest, next] = this.#generations
       if (oldest === undefined || next === undefined) return
-      if (next.since > leaderMs - retentionMs || oldest.newestEvent > countedAfter) return
+      if (next.since > leaderMs - this.limits.dedup_window_ms || oldest.newestEvent > countedAfter)
+        return
       this.#generations.shift()
     }
   }
@@ -92,12 +85,13 @@ export class Dedup {
 
   #current(leaderMs: number): Generation {
     const newest = this.#generations.at(-1)
-    const roomBytes = this.#bytesMax / generationsUsual
+    const bytesMax = this.limits.dedup_bytes_max
+    const roomBytes = bytesMax / generationsUsual
     if (newest !== undefined && newest.ids.bytes < roomBytes) {
       const lastsMs = Math.max(generationMs, this.windowMs(newest.since) / generationsUsual)
       if (leaderMs < newest.since + lastsMs) return newest
     }
-    while (this.#bytes + roomBytes > this.#bytesMax) this.#generations.shift()
+    while (this.#bytes + roomBytes > bytesMax) this.#generations.shift()
     const made = { since: leaderMs, newestEvent: 0, ids: new IdTable() }
     this.#generations.push(made)
     return made

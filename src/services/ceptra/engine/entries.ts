@@ -5,7 +5,7 @@ export const entryKinds = {
   define: 3,
   activate: 4,
   abort: 5,
-  /** Has no effect, and is not written: `_control` holds the addresses of the nodes. */
+
   settings: 6,
   freeze: 7,
   thaw: 8,
@@ -49,4 +49,10 @@ export function decodeEntry(bytes: Uint8Array): Entry {
     throw new Error('the log has an entry of a kind that this version does not know')
   const leaderMs = Number(buffer.readBigUInt64BE(1))
   return { kind, leaderMs, body: buffer.toString('utf8', headBytes) }
+}
+
+/** The body of an entry `events`: a line with the key of the request, empty for none, then an event on each line. */
+export function splitEvents(body: string): { key: string; lines: string[] } {
+  const headEnd = body.indexOf('\n')
+  return { key: body.slice(0, headEnd), lines: body.slice(headEnd + 1).split('\n') }
 }

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { fieldsOf } from './event.js'
 
 /** Spreads a text evenly over the whole numbers below 2^53. The same everywhere, and quick: two 32-bit hashes (FNV-1a with
  *  different seeds over UTF-16 units), each mixed until every bit depends on every other. */
@@ -11,6 +12,32 @@ export function spread(text: string): number {
     low = Math.imul(low ^ unit, 0x85ebca6b)
   }
   return (mix(high) & 0x1fffff) * 2 ** 32 + mix(low ^ high)
+}
+
+/** 28 bits that tell payloads apart, whatever their white space and the order of their fields are. It finds mistakes, not attacks. */
+export const fingerprintOf = (payload: unknown): number => hashValue(payload, 0) >>> 4
+
+const double = new DataView(new ArrayBuffer(8))
+
+function hashValue(value: unknown, seed: number): number {
+  if (typeof value === 'string') return hashText(value, seed)
+  if (typeof value === 'number') {
+    double.setFloat64(0, value + 0)
+    return mix(mix(seed ^ double.getInt32(0)) + double.getInt32(4)) | 0
+  }
+  if (typeof value !== 'object' || value === null) return hashText(String(value), ~seed)
+  if (Array.isArray(value))
+    return value.reduce<number>((hash, item) => hashValue(item, hash + 1), seed + 2)
+  const fields = fieldsOf(value)
+  let sum = seed
+  for (const name in fields) sum = (sum + hashValue(fields[name], hashText(name, seed))) | 0
+  return sum
+}
+
+function hashText(text: string, seed: number): number {
+  let hash = seed ^ 0x811c9dc5
+  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
+  return mix(hash) | 0
 }
 
 /** The finalizer of MurmurHash3. */

@@ -1,9 +1,16 @@
-// A record is `source FF id FE index`; for the key of a request it is `FD key FE index`. A UTF-16 unit below 128 takes one byte and any
-// other three, the index seven; none of those bytes is above 0x83, so the three marks stand for themselves.
+// A record is `source FF id FE index fingerprint`; the key of a request has `FD key` before the FE. A UTF-16 unit below 128 takes one byte and any
+// other three, the index seven, the fingerprint four; none of those bytes is above 0x83, so the three marks stand for themselves.
 const requestMark = 0xfd
 const endMark = 0xfe
 const idMark = 0xff
 const indexBytes = 7
+const valueBytes = indexBytes + 4
+
+/** Where a key came first, and the fingerprint of its payload. */
+export interface Sighting {
+  readonly index: number
+  readonly fingerprint: number
+}
 
 /** It differs from process to process, so that nobody can prepare ids that share a slot. No answer and no saved byte depends on it. */
 const seed = Math.floor(Math.random() * 2 ** 31)
@@ -65,13 +72,13 @@ export class IdTable {
     return this.#usedBytes + 24 * this.count
   }
 
-  find(key: IdKey): number | undefined {
+  find(key: IdKey): Sighting | undefined {
     const slots = this.#slots
     const mask = slots.length - 2
     for (let slot = key.hash & mask; slots[slot + 1] !== 0; slot = (slot + 2) & mask) {
       if (slots[slot] !== key.hash) continue
       const offset = (slots[slot + 1] as number) - 1
-      if (this.#holds(key, offset)) return this.#indexAt(offset + key.length)
+      if (this.#holds(key, offset)) return this.#sightingAt(offset + key.length)
     }
     return undefined
   }
@@ -83,18 +90,18 @@ export class IdTable {
     const offset = Buffer.from(buffer, byteOffset, this.#usedBytes).indexOf(
       bytes.subarray(0, length),
     )
-    return offset < 0 ? undefined : this.#indexAt(offset + length)
+    return offset < 0 ? undefined : this.#sightingAt(offset + length).index
   }
 
   /** Adds a key that is not there. */
-  add({ bytes, length, hash }: IdKey, index: number): void {
+  add({ bytes, length, hash }: IdKey, { index, fingerprint }: Sighting): void {
     const start = this.#usedBytes
     const end = start + length
-    if (end + indexBytes > this.#records.length) this.#growRecords(end + indexBytes)
+    if (end + valueBytes > this.#records.length) this.#growRecords(end + valueBytes)
     const records = this.#records
     for (let at = 0; at < length; at++) records[start + at] = bytes[at] as number
-    for (let at = end, rest = index; rest > 0; rest = Math.floor(rest / 128))
-      records[at++] = rest & 127
+    writeNumber(records, end, index)
+    writeNumber(records, end + indexBytes, fingerprint)
     this.#enter(hash, end)
   }
 
@@ -103,16 +110,19 @@ export class IdTable {
     return true
   }
 
-  #indexAt(offset: number): number {
-    const digits = this.#records.subarray(offset, offset + indexBytes)
-    return digits.reduceRight((index, digit) => index * 128 + digit, 0)
+  #sightingAt(offset: number): Sighting {
+    const read = (from: number, to: number): number =>
+      this.#records
+        .subarray(offset + from, offset + to)
+        .reduceRight((value, digit) => value * 128 + digit, 0)
+    return { index: read(0, indexBytes), fingerprint: read(indexBytes, valueBytes) }
   }
 
   /** Takes in the record that stands behind the used bytes. */
   #enter(hash: number, keyEnd: number): void {
     if (4 * ++this.count > this.#slots.length) this.#growSlots()
     place(this.#slots, hash, this.#usedBytes + 1)
-    this.#usedBytes = keyEnd + indexBytes
+    this.#usedBytes = keyEnd + valueBytes
   }
 
   #growRecords(neededBytes: number): void {
@@ -137,6 +147,12 @@ function place(slots: Int32Array, hash: number, pointer: number): void {
   while (slots[slot + 1] !== 0) slot = (slot + 2) & mask
   slots[slot] = hash
   slots[slot + 1] = pointer
+}
+
+/** Seven bits to a byte, the lowest first, into bytes that are zero. */
+function writeNumber(bytes: Uint8Array, start: number, value: number): void {
+  for (let at = start, rest = value; rest > 0; rest = Math.floor(rest / 128))
+    bytes[at++] = rest & 127
 }
 
 /** @returns where the text ends. */

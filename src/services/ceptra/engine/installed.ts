@@ -2,12 +2,13 @@ import { compileBundle } from '../language/bundle.js'
 import type { Bundle } from '../language/bundle.js'
 import type { Entry } from './entries.js'
 import type { Event } from './event.js'
-import { Intake } from './intake.js'
-import type { IntakeState } from './intake.js'
+
 import type { Mark } from './marks.js'
 import { Marks } from './marks.js'
 import type { Firing } from './pipeline.js'
 import { Pipeline } from './pipeline.js'
+import type { Omitted } from './rereading.js'
+import { Rereader } from './rereading.js'
 
 /** A bundle at work in a partition, with what is needed to explain it later. */
 export class Installed {
@@ -24,12 +25,11 @@ export class Installed {
 
   /** @param late gets the offsets of the events that came too late for some query. */
   apply(events: readonly Event[], leaderMs: number, late?: Set<number>): void {
-    const { counts } = this.pipeline
     for (const event of events) {
       this.marks.note(event.time, event.index, this.pipeline.clock)
-      const lateBefore = counts.late
+      const lateBefore = this.pipeline.late.total
       this.pipeline.apply(event, leaderMs)
-      if (counts.late > lateBefore) late?.add(event.offset)
+      if (this.pipeline.late.total > lateBefore) late?.add(event.offset)
     }
   }
 
@@ -50,7 +50,7 @@ export interface InstalledState {
   readonly pipeline: unknown
 }
 
-/** A version that is not in force yet. It reads the log from where it matters, with an intake of its own, and says nothing: what
+/** A version that is not in force yet. It reads the log from where it matters, and says nothing: what
  *  it knows depends on the log alone, however fast a replica gets there. */
 export class Staged {
   readonly installed: Installed
@@ -59,9 +59,10 @@ export class Staged {
   next: number
   /** Whether it has read everything that was applied, and gets each entry as it is applied. */
   live = false
-  readonly #intake = new Intake()
+  readonly reader: Rereader
 
-  constructor(partition: string, text: string, from: number) {
+  constructor(partition: string, { text, from }: { text: string; from: number }, omitted: Omitted) {
+    this.reader = new Rereader(omitted)
     this.installed = new Installed(partition, compileBundle(text), () => undefined)
     this.from = from
     this.next = from
@@ -70,20 +71,22 @@ export class Staged {
   apply(entry: Entry, index: number): void {
     if (index < this.next) return
     this.next = index + 1
-    const events = this.#intake.follow(entry, index)
-    const { leaderMs } = this.#intake
+    const events = this.reader.follow(entry, index)
+    const { leaderMs } = this.reader
     this.installed.apply(events, leaderMs)
     if (entry.kind === 'tick') this.installed.pipeline.advance(leaderMs)
   }
 
+  /** Of a version that is live. */
   save(): StagedState {
     const { from, next } = this
-    return { from, next, intake: this.#intake.save(), installed: this.installed.save() }
+    return { from, next, leaderMs: this.reader.leaderMs, installed: this.installed.save() }
   }
 
-  load({ next, intake, installed }: StagedState): void {
+  load({ next, leaderMs, installed }: StagedState): void {
     this.next = next
-    this.#intake.load(intake)
+    this.reader.leaderMs = leaderMs
+    this.live = true
     this.installed.load(installed)
   }
 }
@@ -92,6 +95,6 @@ export class Staged {
 export interface StagedState {
   readonly from: number
   readonly next: number
-  readonly intake: IntakeState
+  readonly leaderMs: number
   readonly installed: InstalledState
 }

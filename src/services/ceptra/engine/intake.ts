@@ -1,8 +1,11 @@
+import { historyMs } from './clock.js'
 import { Dedup } from './dedup.js'
 import type { SavedGeneration } from './dedup.js'
 import type { Entry } from './entries.js'
+import { splitEvents } from './entries.js'
 import type { Event } from './event.js'
 import { readEvent } from './event.js'
+import { fingerprintOf } from './hash.js'
 import { IdKey } from './id-table.js'
 
 /** Events may be ahead of the leader's clock by this much. */
@@ -19,6 +22,8 @@ export interface Refusal {
 export interface Duplicate {
   readonly offset: number
   readonly index: number
+  /** It is not what came then: its id, or the key of its request, was used for something else. It does not count either. */
+  readonly divergent?: true
 }
 
 /** What an entry with events brought. */
@@ -36,16 +41,14 @@ export interface Freeze {
   readonly routes: readonly string[]
 }
 
-/** The way into a partition: reads events, and lets each one in once. It depends on the entries alone, so a stretch of the log
- *  that is read again gives the same events. */
+/** The way into a partition: reads events, and lets each one in once.  */
 export class Intake {
   readonly dedup = new Dedup()
   readonly #key = new IdKey()
   #leaderMs = 0
   frozen: Freeze | null = null
   /** Since the beginning of the log. */
-  taken = 0
-  repeated = 0
+  counts = { taken: 0, repeated: 0, divergent: 0, futureSkew: 0, pastSkew: 0 }
   /** The last entry that let an event in. */
   lastIndex = 0
 
@@ -67,50 +70,38 @@ export class Intake {
     return entry.kind === 'events' ? this.take(entry, index).events : []
   }
 
-  /** Reads an entry of the kind `events`: a line with the key of the request, empty for none, then an event on each line. */
+  /** Reads an entry of the kind `events`. */
   take({ body, leaderMs: stamp }: Entry, index: number): Taken {
     const leaderMs = this.clock(stamp)
-    const headEnd = body.indexOf('\n')
-    const key = body.slice(0, headEnd)
-    const lines = body.slice(headEnd + 1).split('\n')
+    const { key, lines } = splitEvents(body)
     const first = key === '' ? undefined : this.dedup.find(this.#key.ofRequest(key))
-    if (first !== undefined) {
-      this.repeated += lines.length
-      return {
-        events: [],
-        duplicates: lines.map((_, offset) => ({ offset, index: first })),
-        refused: [],
-      }
-    }
-    const taken = { events: [] as Event[], duplicates: [] as Duplicate[], refused: [] as Refusal[] }
+    const taken: Collected = { events: [], duplicates: [], refused: [] }
     let offset = 0
-    for (const line of lines) this.#takeLine(line, { index, offset: offset++, leaderMs }, taken)
+    for (const line of lines) {
+      const place = { index, offset: offset++, leaderMs }
+      if (first === undefined) this.#takeLine(line, place, taken)
+      else
+        taken.duplicates.push(
+          this.#duplicate(readEvent(line, place), { offset: place.offset, index: first.index }),
+        )
+    }
     if (taken.events.length > 0) this.lastIndex = index
-    this.taken += taken.events.length
-    this.repeated += taken.duplicates.length
+    this.counts.taken += taken.events.length
     // The repetition of a request must not call an event known that was refused: such a request is judged event by event again.
     if (key !== '' && taken.events.length > 0 && taken.refused.length === 0) {
-      this.dedup.add(this.#key.ofRequest(key), index, { eventMs: 0, leaderMs })
+      this.dedup.add(this.#key.ofRequest(key), { index, fingerprint: 0, eventMs: 0, leaderMs })
     }
     return taken
   }
 
   save(): IntakeState {
-    const { frozen, taken, repeated, lastIndex } = this
-    return {
-      leaderMs: this.#leaderMs,
-      frozen,
-      taken,
-      repeated,
-      lastIndex,
-      dedup: this.dedup.save(),
-    }
+    const { leaderMs, frozen, counts, lastIndex } = this
+    return { leaderMs, frozen, counts, lastIndex, dedup: this.dedup.save() }
   }
 
-  load({ leaderMs, frozen, taken, repeated, lastIndex, dedup }: IntakeState): void {
+  load({ leaderMs, frozen, counts, lastIndex, dedup }: IntakeState): void {
     this.lastIndex = lastIndex
-    this.taken = taken
-    this.repeated = repeated
+    this.counts = { ...counts }
     this.#leaderMs = leaderMs
     this.frozen = frozen
     this.dedup.load(dedup)
@@ -134,7 +125,7 @@ export class Intake {
     const key = this.#key.ofEvent(event.source, event.id)
     const first = this.dedup.find(key)
     if (first !== undefined) {
-      taken.duplicates.push({ offset, index: first })
+      taken.duplicates.push(this.#duplicate(event, { offset, index: first.index }))
       return
     }
     const refusal = this.#refusalOf(event, leaderMs)
@@ -142,8 +133,24 @@ export class Intake {
       taken.refused.push({ offset, ...refusal })
       return
     }
-    this.dedup.add(key, index, { eventMs: event.time, leaderMs })
+    if (event.time < leaderMs - historyMs) this.counts.pastSkew++
+    this.dedup.add(key, {
+      index,
+      fingerprint: fingerprintOf(event.payload),
+      eventMs: event.time,
+      leaderMs,
+    })
     taken.events.push(event)
+  }
+
+  #duplicate(event: Event | string, duplicate: Duplicate): Duplicate {
+    this.counts.repeated++
+    if (typeof event !== 'string') {
+      const first = this.dedup.find(this.#key.ofEvent(event.source, event.id))
+      if (first?.fingerprint === fingerprintOf(event.payload)) return duplicate
+    }
+    this.counts.divergent++
+    return { ...duplicate, divergent: true }
   }
 
   #refusalOf({ id, time }: Event, leaderMs: number): Omit<Refusal, 'offset'> | null {
@@ -152,6 +159,7 @@ export class Intake {
       return { reason: 'PERMANENT_EPOCH', message: `the partition is frozen at epoch ${epoch}` }
     }
     if (time <= leaderMs + futureMs) return null
+    this.counts.futureSkew++
     const aheadMs = time - leaderMs
     return {
       reason: 'FUTURE_SKEW',
@@ -170,8 +178,7 @@ interface Collected {
 export interface IntakeState {
   readonly leaderMs: number
   readonly frozen: Freeze | null
-  readonly taken: number
-  readonly repeated: number
+  readonly counts: Intake['counts']
   readonly lastIndex: number
   readonly dedup: readonly SavedGeneration[]
 }

@@ -1,3 +1,4 @@
+import type { Bundle } from '../language/bundle.js'
 import { matchesWhole } from '../language/pattern.js'
 import type { Matcher, Query, RangeFunction } from '../language/promql.js'
 import { CounterSeries } from './counter.js'
@@ -37,13 +38,16 @@ const seriesMax = 1_000_000
 export class Lanes {
   readonly window: PaneWindow
   readonly windowMs: number
+  /** A pane counts samples until the watermark is so far past its last millisecond. */
+  readonly correctionMs: number
   readonly #make: () => Series
   readonly #matches: readonly ((values: LabelValues) => boolean)[]
   readonly #lanePositions: readonly number[]
   /** Positions that tell the series of a lane apart; none when a lane needs a single one. */
   readonly #seriesPositions: readonly number[]
   readonly #itemPosition: number
-  readonly #bound: number
+  /** The most series. */
+  readonly bound: number
   #lanes = new Map<string, Lane>()
   #seriesCount = 0
   #foundFor: LabelValues | null = null
@@ -52,18 +56,22 @@ export class Lanes {
   /** Samples without a place, because the query has as many lanes as it may have. */
   overflows = 0
 
-  constructor(query: Query, labels: readonly string[], domains: ReadonlyMap<string, number>) {
+  constructor(
+    query: Query,
+    { labels, laneDomains: domains, time }: Pick<Bundle, 'labels' | 'laneDomains' | 'time'>,
+  ) {
     const { range, by } = query
     const positionsOf = (names: readonly string[]): number[] =>
       names.map((name) => labels.indexOf(name)).sort((a, b) => a - b)
     this.#make = () => makeSeries(query, this.window)
     this.window = paneWindow(range.windowMs)
     this.windowMs = this.window.count * this.window.paneMs
+    this.correctionMs = Math.max(1, Math.min(time.correctionMs, this.windowMs))
     this.#matches = range.matchers.map((matcher) => compileMatcher(matcher, labels))
     this.#lanePositions = positionsOf(by ?? labels.filter((label) => label !== range.item))
     this.#seriesPositions = isOneSeries(query) ? [] : positionsOf(labels)
     this.#itemPosition = labels.indexOf(range.item)
-    this.#bound = (isOneSeries(query) && by !== null ? by : labels).reduce(
+    this.bound = (isOneSeries(query) && by !== null ? by : labels).reduce(
       (product, label) => Math.min(seriesMax, product * (domains.get(label) ?? defaultDomain)),
       1,
     )
@@ -88,7 +96,7 @@ export class Lanes {
   accepts(timeMs: number, watermark: number): boolean {
     if (timeMs > watermark) return true
     const { paneMs } = this.window
-    return paneEnd(paneOf(timeMs, paneMs), paneMs) > watermark - this.windowMs
+    return paneEnd(paneOf(timeMs, paneMs), paneMs) > watermark - this.correctionMs
   }
 
   /** Counts a sample. @returns whether it belongs to this query and has a place. */
@@ -148,7 +156,7 @@ export class Lanes {
     const known = this.#find(values)?.series.get(name)
     if (known !== undefined) return known
     this.#sweep(watermark)
-    if (this.#seriesCount >= this.#bound) {
+    if (this.#seriesCount >= this.bound) {
       this.overflows++
       return null
     }
@@ -180,7 +188,7 @@ export class Lanes {
 
   /** Frees what no window can reach any more: once for each window, and when there is no room once for each pane. */
   #sweep(watermark: number): void {
-    const pauseMs = this.#seriesCount < this.#bound ? this.windowMs : this.window.paneMs
+    const pauseMs = this.#seriesCount < this.bound ? this.windowMs : this.window.paneMs
     if (watermark - this.#sweptAt < pauseMs) return
     this.#sweptAt = watermark
     this.#foundFor = null

@@ -35,7 +35,7 @@ export interface Derived {
 }
 
 /** Derived events that a channel keeps; the oldest go first, delivered or not. */
-const channelMax = 20_000
+export const channelMax = 20_000
 
 /** What a partition has said, by channel, and how far each sink has taken it. */
 export class Outbox {

@@ -5,6 +5,8 @@ import { Clock } from './clock.js'
 import type { ClockState } from './clock.js'
 import type { Entry } from './entries.js'
 import { derivedId } from './hash.js'
+import type { Stall } from './horizon.js'
+import { horizonOf, stallOf } from './horizon.js'
 import { Installed, Staged } from './installed.js'
 import type { InstalledState, StagedState } from './installed.js'
 import { Intake } from './intake.js'
@@ -14,6 +16,10 @@ import { Marks } from './marks.js'
 import type { Derived, DerivedEvent, OutboxState } from './outbox.js'
 import { Outbox } from './outbox.js'
 import type { Firing, Pipeline } from './pipeline.js'
+import type { Omitted } from './rereading.js'
+import { Omissions, runsOf } from './rereading.js'
+import type { SettingsChange, SettingsVersion } from './settings.js'
+import { SettingsHistory } from './settings.js'
 
 /** What became of a request with events. */
 export interface EventsAnswer {
@@ -39,12 +45,16 @@ export interface Definition {
 const answeredMax = 100
 /** Texts of former versions that are kept, so that their alerts can be explained. */
 const textsMax = 200
+/** Sources may be so far apart before their bundles are compared at all. */
+const allowanceMsMin = 30_000
 
 /** The state of one partition: a pure function of its log. */
 export class Partition {
   readonly name: string
   readonly intake = new Intake()
   readonly outbox = new Outbox()
+  readonly omissions = new Omissions()
+  readonly settings = new SettingsHistory()
   readonly active = new Map<string, Installed>()
   readonly staged = new Map<string, Staged>()
   /** Of all events, whichever bundle takes them: where a new bundle begins to read. */
@@ -53,6 +63,8 @@ export class Partition {
   appliedIndex = 0
   /** Hashes of the state at the entries that asked for them; not part of it. */
   readonly digests = new Map<number, string>()
+  /** How far the oldest event of the last entry with events was behind the watermark; not part of the state. */
+  latenessMs = 0
   /** The text of each version, by `name@version`. */
   #texts = new Map<string, string>()
   #derived: DerivedEvent[] = []
@@ -74,14 +86,31 @@ export class Partition {
     )
   }
 
+  /** No event up to this time changes a window any more; Infinity while no bundle has taken an event. */
+  get horizon(): number {
+    const frontiers = [...this.active.values()].map(({ pipeline: { clock, correctionMs } }) => ({
+      watermark: clock.watermarkAt(this.intake.leaderMs),
+      correctionMs,
+    }))
+    return horizonOf(frontiers.filter(({ watermark }) => watermark > -Infinity))
+  }
+
+  get stall(): Stall | null {
+    const allowances = [...this.active.values()].map(
+      ({ bundle: { time }, pipeline }) =>
+        Math.max(time.latenessMs, time.guardMs) + pipeline.correctionMs,
+    )
+    return stallOf(this.horizon, this.#clock.watermark, Math.max(allowanceMsMin, ...allowances))
+  }
+
   /** Applies an entry and answers whoever proposed it.
    *  @throws CeptraError for what is refused; the state is then as before. */
   apply(entry: Entry, index: number): unknown {
     const leaderMs = this.intake.clock(entry.leaderMs)
-    const live = [...this.staged.values()].filter((version) => version.live)
     this.appliedIndex = index
-    for (const version of live) version.apply(entry, index)
-    return this.#dispatch(entry, index, leaderMs)
+    if (entry.kind === 'events') return this.#events(entry, index)
+    this.#shadow(entry, index)
+    return this.#dispatch({ ...entry, kind: entry.kind, leaderMs }, index)
   }
 
   /** Lets a staged version read an entry that was applied before.
@@ -120,6 +149,8 @@ export class Partition {
       marks: this.marks.save(),
       intake: this.intake.save(),
       outbox: this.outbox.save(),
+      omitted: this.omissions.since(0),
+      settings: this.settings.versions,
       active: [...this.active.values()].map((installed) => installed.save()),
       staged: [...this.staged.values()].map((staged) => staged.save()),
     }
@@ -133,22 +164,32 @@ export class Partition {
     this.marks.load(state.marks)
     this.intake.load(intake)
     this.outbox.load(outbox)
+    Object.assign(this.omissions, state.omitted)
+    this.settings.versions = state.settings
+    this.intake.dedup.limits = this.settings.current.values
     this.active.clear()
     for (const saved of active) this.#install(saved.text).load(saved)
     this.staged.clear()
     for (const saved of staged) {
-      const version = new Staged(this.name, saved.installed.text, saved.from)
+      const version = new Staged(
+        this.name,
+        { text: saved.installed.text, from: saved.from },
+        this.omissions.since(saved.next),
+      )
       version.load(saved)
-      version.live = true
+
       this.staged.set(version.installed.bundle.name, version)
     }
   }
 
-  #dispatch(entry: Entry, index: number, leaderMs: number): unknown {
-    const { kind, body } = entry
+  /** Hands an entry to the staged versions that have read all before it. */
+  #shadow(entry: Entry, index: number): void {
+    for (const version of this.staged.values()) if (version.live) version.apply(entry, index)
+  }
+
+  #dispatch(entry: Entry & { kind: Exclude<Entry['kind'], 'events'> }, index: number): unknown {
+    const { kind, body, leaderMs } = entry
     switch (kind) {
-      case 'events':
-        return this.#events(entry, index)
       case 'tick':
         for (const { pipeline } of this.active.values()) pipeline.advance(leaderMs)
         this.#derived = []
@@ -159,8 +200,11 @@ export class Partition {
         return this.#activate(body)
       case 'abort':
         return this.staged.delete(body)
-      case 'settings':
-        return null
+      case 'settings': {
+        const version = this.settings.apply(JSON.parse(body) as SettingsChange, leaderMs)
+        this.intake.dedup.limits = version.values
+        return version
+      }
       case 'freeze':
       case 'thaw':
         this.intake.follow(entry, index)
@@ -177,30 +221,24 @@ export class Partition {
 
   #events(entry: Entry, index: number): EventsAnswer {
     const { events, duplicates, refused } = this.intake.take(entry, index)
+    const runs = runsOf(index, events, events.length + duplicates.length + refused.length)
+    this.omissions.note(runs)
+    for (const { reader } of this.staged.values()) reader.omit(runs)
+    this.#shadow(entry, index)
+    this.latenessMs = 0
     this.#derived = []
     this.#fired = 0
     const late = new Set<number>()
     for (const { time } of events) {
       this.marks.note(time, index, this.#clock)
       this.#clock.observe(time, this.intake.leaderMs)
+      this.latenessMs = Math.max(this.latenessMs, this.#clock.watermark - time)
     }
     for (const installed of this.active.values())
       installed.apply(events, this.intake.leaderMs, late)
-    this.#forget()
+    this.intake.dedup.expire(this.intake.leaderMs, this.horizon)
     const said = { derived: this.#derived, fired: this.#fired }
     return { accepted: events.length, duplicates, refused, late: [...late], ...said }
-  }
-
-  /** Ids whose events no query would count any more need not be known. */
-  #forget(): void {
-    let counted = Infinity
-    for (const { pipeline, bundle } of this.active.values()) {
-      // A bundle that has taken no event counts none of those that are known.
-      if (pipeline.clock.watermark === -Infinity) continue
-      const windows = bundle.queries.map(({ query }) => query.range.windowMs)
-      counted = Math.min(counted, pipeline.clock.watermark - Math.max(0, ...windows))
-    }
-    this.intake.dedup.expire(this.intake.leaderMs, counted)
   }
 
   #define({ text, from }: Definition, index: number): unknown {
@@ -209,7 +247,11 @@ export class Partition {
     const inForce = this.active.get(name)?.bundle.version ?? 0
     assertNewer(bundle, inForce)
     this.#remember(`${name}@${version}`, text)
-    const staged = new Staged(this.name, text, Math.min(from, index + 1))
+    const staged = new Staged(
+      this.name,
+      { text, from: Math.min(from, index + 1) },
+      this.omissions.since(from),
+    )
     staged.live = staged.from > index
     this.staged.set(name, staged)
     return null
@@ -233,6 +275,7 @@ export class Partition {
     if (!staged.live) throw new Error(`${name} is activated before it has read the log`)
     this.#derived = []
     const before = this.active.get(name)?.pipeline
+    this.#startSinks(staged.installed.bundle, before?.bundle.sinks ?? [])
     const installed = this.#install(staged.installed.bundle.text)
     installed.load(staged.installed.save())
     this.staged.delete(name)
@@ -241,6 +284,20 @@ export class Partition {
     for (const firing of now) if (!known.has(alertKey(firing))) this.#emit(installed.bundle, firing)
     if (before !== undefined) this.#endAlerts(before, new Set(now.map(alertKey)), installed.bundle)
     return null
+  }
+
+  /** A sink that is new, or renamed, begins where the former sinks of its channel are: old alerts must not page again. */
+  #startSinks({ name, sinks }: Bundle, former: readonly Sink[]): void {
+    const { outbox } = this
+    const starts = sinks.map((sink) => {
+      const alike = former.filter(({ channel }) => channel === sink.channel)
+      const same = alike.filter((each) => each.name === sink.name)
+      const cursors = (same.length > 0 ? same : alike).map((each) =>
+        outbox.cursor(`${name}/${each.name}`),
+      )
+      return [`${name}/${sink.name}`, Math.min(outbox.sequence, ...cursors)] as const
+    })
+    for (const [key, sequence] of starts) outbox.deliveredUpTo(key, sequence)
   }
 
   /** Ends the alerts of a version that its successor does not have, under the labels that they were told with. */
@@ -279,6 +336,8 @@ export interface PartitionState {
   readonly marks: readonly (readonly [number, Mark])[]
   readonly intake: IntakeState
   readonly outbox: OutboxState
+  readonly omitted: Omitted
+  readonly settings: readonly SettingsVersion[]
   readonly active: readonly InstalledState[]
   readonly staged: readonly StagedState[]
 }

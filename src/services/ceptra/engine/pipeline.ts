@@ -1,11 +1,12 @@
 import type { Bundle } from '../language/bundle.js'
 import type { Expression } from '../language/cel.js'
 import { toPlain } from '../language/cel.js'
-import type { Rule } from '../language/rules.js'
+import type { NamedQuery, Rule } from '../language/rules.js'
 import { Clock } from './clock.js'
 import type { ClockState } from './clock.js'
 import type { Event } from './event.js'
 import type { Lanes, LabelValues } from './lanes.js'
+import { LateSamples } from './late-samples.js'
 import type { QueryValues } from './query-values.js'
 import { shareLanes } from './query-values.js'
 import { RecentPanes } from './recent-panes.js'
@@ -25,10 +26,8 @@ export interface Trace {
   sample(query: number, event: Event, values: LabelValues, value: number): void
 }
 
-/** What was not counted or not understood, since the beginning. */
+/** What was not understood, since the beginning. */
 export interface PipelineCounts {
-  /** Samples that came when their window was over. */
-  late: number
   /** Expressions without a value, such as for a missing field. */
   errors: number
 }
@@ -45,10 +44,15 @@ export interface Judged {
 /** One bundle at work: events in, firings out. A pure function of its events and of the leader's time. */
 export class Pipeline {
   readonly bundle: Bundle
-  readonly clock = new Clock()
-  readonly counts: PipelineCounts = { late: 0, errors: 0 }
   readonly recentPanes = new RecentPanes()
   readonly queries: readonly QueryValues[]
+
+  readonly clock: Clock
+  /** An event so far behind the watermark changes no window and no deadline. */
+  readonly correctionMs: number
+  readonly late = new LateSamples()
+  readonly counts: PipelineCounts = { errors: 0 }
+
   /** Each once, however many queries share it. */
   readonly #lanes: readonly Lanes[]
   readonly #sources: readonly SourcePlan[]
@@ -64,13 +68,16 @@ export class Pipeline {
   constructor(partition: string, bundle: Bundle, emit: (firing: Firing) => void) {
     this.bundle = bundle
     this.#emit = emit
-    const queries = shareLanes(
-      bundle.queries.map(({ query }) => query),
-      bundle.labels,
-      bundle.laneDomains,
-    )
+
+    this.clock = new Clock(bundle.time)
+    const queries = shareLanes(bundle)
     this.queries = queries
     this.#lanes = [...new Set(queries.map(({ lanes }) => lanes))]
+    this.correctionMs = Math.max(
+      0,
+      ...this.#lanes.map(({ correctionMs, window }) => correctionMs + window.paneMs),
+      ...bundle.rules.map(({ unless }) => unless?.withinMs ?? 0),
+    )
     this.#sources = planSources(bundle, queries)
     const judgement = new Judgement(bundle.labels, bundle.version, queries)
     const surroundings = { partition, bundle, judgement, queries }
@@ -86,7 +93,7 @@ export class Pipeline {
   }
 
   get overflows(): number {
-    return this.#lanes.reduce((total, { overflows }) => total + overflows, 0)
+    return [...this.#lanes, ...this.#rules].reduce((total, { overflows }) => total + overflows, 0)
   }
 
   get alertCount(): number {
@@ -147,6 +154,7 @@ export class Pipeline {
     return {
       clock: this.clock.save(),
       counts: this.counts,
+      late: this.late,
       lanes: this.#lanes.map((lanes) => lanes.save()),
       rules: this.#rules.map((rule) => rule.save()),
     }
@@ -155,6 +163,7 @@ export class Pipeline {
   load(state: PipelineState): void {
     this.clock.load(state.clock)
     Object.assign(this.counts, state.counts)
+    Object.assign(this.late, state.late)
     for (const [position, lanes] of this.#lanes.entries())
       lanes.load(state.lanes[position] as never)
     for (const [position, rule] of this.#rules.entries()) rule.load(state.rules[position] as never)
@@ -200,8 +209,8 @@ export class Pipeline {
 
   #count(samplers: readonly Sampler[], event: Event, values: LabelValues, value: number): void {
     const { watermark } = this.clock
-    for (const { lanes, queries } of samplers) {
-      if (!lanes.accepts(event.time, watermark)) this.counts.late++
+    for (const { lanes, queries, first } of samplers) {
+      if (!lanes.accepts(event.time, watermark)) this.late.note(first, event, watermark)
       else if (lanes.add(values, event.time, value, watermark) && this.trace !== null) {
         for (const query of queries) this.trace.sample(query, event, values, value)
       }
@@ -262,14 +271,16 @@ function planSources(bundle: Bundle, queries: readonly QueryValues[]): SourcePla
 interface Sampler {
   readonly lanes: Lanes
   readonly queries: readonly number[]
+  readonly first: NamedQuery
 }
 
 function samplersOf({ queries }: Bundle, values: readonly QueryValues[]): Map<string, Sampler[]> {
   const samplers = new Map<string, Sampler[]>()
   for (const lanes of new Set(values.map((value) => value.lanes))) {
     const positions = values.flatMap((value, position) => (value.lanes === lanes ? [position] : []))
-    const metric = queries[positions[0] ?? 0]?.query.range.metric ?? ''
-    samplers.set(metric, [...(samplers.get(metric) ?? []), { lanes, queries: positions }])
+    const first = queries[positions[0] ?? 0] as NamedQuery
+    const { metric } = first.query.range
+    samplers.set(metric, [...(samplers.get(metric) ?? []), { lanes, queries: positions, first }])
   }
   return samplers
 }
@@ -277,6 +288,7 @@ function samplersOf({ queries }: Bundle, values: readonly QueryValues[]): Map<st
 interface PipelineState {
   readonly clock: ClockState
   readonly counts: PipelineCounts
+  readonly late: object
   readonly lanes: readonly unknown[]
   readonly rules: readonly unknown[]
 }

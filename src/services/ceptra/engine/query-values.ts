@@ -1,3 +1,4 @@
+import type { Bundle } from '../language/bundle.js'
 import type { Query } from '../language/promql.js'
 import type { LabelValues } from './lanes.js'
 import { Lanes, lanesSignature } from './lanes.js'
@@ -20,15 +21,11 @@ export class QueryValues {
 }
 
 /** Makes the samples for all queries of a bundle. */
-export function shareLanes(
-  queries: readonly Query[],
-  labels: readonly string[],
-  domains: ReadonlyMap<string, number>,
-): QueryValues[] {
+export function shareLanes(bundle: Bundle): QueryValues[] {
   const shared = new Map<string, Lanes>()
-  return queries.map((query) => {
+  return bundle.queries.map(({ query }) => {
     const signature = lanesSignature(query)
-    const lanes = shared.get(signature) ?? new Lanes(query, labels, domains)
+    const lanes = shared.get(signature) ?? new Lanes(query, bundle)
     shared.set(signature, lanes)
     return new QueryValues(query, lanes)
   })

@@ -69,6 +69,10 @@ export class RuleState {
     this.#deadlines = rule.unless === null ? null : new Deadlines(rule.unless.withinMs)
   }
 
+  get overflows(): number {
+    return this.#deadlines?.overflows ?? 0
+  }
+
   get alertCount(): number {
     return this.#alerts?.size ?? 0
   }
@@ -86,7 +90,7 @@ export class RuleState {
     this.#judgement.window = this.#window
     const { unless, when } = this.rule
     if (unless !== null && this.#holds(unless.when, counts)) {
-      this.#deadlines?.prevent(laneKey(values, this.#positions), at)
+      this.#deadlines?.prevent(laneKey(values, this.#positions), at, watermark)
     }
     if (!this.#holds(when, counts)) return null
     const lane = laneKey(values, this.#positions)

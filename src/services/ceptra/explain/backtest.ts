@@ -9,7 +9,7 @@ import type { Bundle } from '../language/bundle.js'
 
 const nothing: readonly DerivedEvent[] = []
 /** Ids are forgotten for want of memory alone, never for their age. */
-const timeless = { eventMs: 0, leaderMs: 0 }
+const timeless = { index: 0, fingerprint: 0, eventMs: 0, leaderMs: 0 }
 
 /** What a bundle would have said to a file of events. */
 export class Backtest {
@@ -34,7 +34,7 @@ export class Backtest {
 
   /** Samples that no query counted: too late for their window, or without a free lane. */
   get uncounted(): { readonly late: number; readonly overflows: number } {
-    return { late: this.#pipeline.counts.late, overflows: this.#pipeline.overflows }
+    return { late: this.#pipeline.late.total, overflows: this.#pipeline.overflows }
   }
 
   /** Judges a line of the file. @returns what the bundle says to it. */
@@ -52,10 +52,10 @@ export class Backtest {
     return this.#derived.length === 0 ? nothing : this.#derived.splice(0)
   }
 
-  #isNew({ source, id, index }: Event): boolean {
+  #isNew({ source, id }: Event): boolean {
     const key = this.#key.ofEvent(source, id)
     if (this.#seen.find(key) !== undefined) return false
-    this.#seen.add(key, index, timeless)
+    this.#seen.add(key, timeless)
     return true
   }
 }

@@ -1,9 +1,11 @@
 import type { WireEntry } from '../engine/entries.js'
 import { decodeEntry } from '../engine/entries.js'
-import { Intake } from '../engine/intake.js'
+
 import type { DerivedEvent } from '../engine/outbox.js'
 import { describe } from '../engine/partition.js'
 import { Pipeline } from '../engine/pipeline.js'
+import type { Omitted } from '../engine/rereading.js'
+import { Rereader } from '../engine/rereading.js'
 import type { Bundle } from '../language/bundle.js'
 import { compileBundle } from '../language/bundle.js'
 
@@ -71,13 +73,17 @@ class Version {
 /** Runs the version in force and a new one over the log. Their alerts are the same when they are for the same rule and lane, at a
  *  time that overlaps. */
 export class Comparison {
-  readonly #intake = new Intake()
+  readonly #reader: Rereader
   readonly #old: Version | null
   readonly #new: Version
   #events = 0
   #isCut = false
 
-  constructor(partition: string, { before, after }: { before: string | null; after: string }) {
+  constructor(
+    partition: string,
+    { before, after, omitted }: { before: string | null; after: string; omitted: Omitted },
+  ) {
+    this.#reader = new Rereader(omitted)
     this.#old = before === null ? null : new Version(partition, compileBundle(before))
     this.#new = new Version(partition, compileBundle(after))
   }
@@ -87,8 +93,8 @@ export class Comparison {
       this.#isCut = Math.max(this.#new.spans.length, this.#old?.spans.length ?? 0) > spansMax
       if (this.#isCut) return
       const entry = decodeEntry(payload)
-      const leaderMs = this.#intake.clock(entry.leaderMs)
-      const events = this.#intake.follow(entry, index)
+      const events = this.#reader.follow(entry, index)
+      const { leaderMs } = this.#reader
       this.#events += events.length
       for (const version of [this.#old, this.#new]) {
         if (entry.kind === 'tick') version?.pipeline.advance(leaderMs)

@@ -2,11 +2,13 @@ import type { ClockState } from '../engine/clock.js'
 import type { WireEntry } from '../engine/entries.js'
 import { decodeEntry } from '../engine/entries.js'
 import type { Event } from '../engine/event.js'
-import { Intake } from '../engine/intake.js'
+
 import { Lanes } from '../engine/lanes.js'
 import type { LabelValues } from '../engine/lanes.js'
 import { paneOf } from '../engine/panes.js'
 import { Pipeline } from '../engine/pipeline.js'
+import type { Omitted } from '../engine/rereading.js'
+import { Rereader } from '../engine/rereading.js'
 import { compileBundle } from '../language/bundle.js'
 import { toPlain } from '../language/cel.js'
 import type { Rule } from '../language/rules.js'
@@ -22,6 +24,7 @@ export interface Question {
   readonly rule: string
   /** The clock of the bundle where the reading begins. */
   readonly clock: ClockState
+  readonly omitted: Omitted
   /** The entry with the event, and its position there. */
   readonly entry: WireEntry
   readonly offset: number
@@ -76,7 +79,7 @@ const stepsMax = 60
 /** Reads a stretch of the log again, with the rules of then, and notes what each value is made of. */
 export class Evidence {
   readonly #question: Question
-  readonly #intake = new Intake()
+  readonly #reader: Rereader
   readonly #pipeline: Pipeline
   readonly #rule: Rule
   /** For each query, the contributions alone. */
@@ -93,11 +96,10 @@ export class Evidence {
     if (rule === undefined) throw new Error(`${bundle.name} has no rule ${question.rule}`)
     this.#question = question
     this.#rule = rule
+    this.#reader = new Rereader(question.omitted)
     this.#pipeline = new Pipeline(question.partition, bundle, () => undefined)
     this.#pipeline.clock.load(question.clock)
-    this.#lanes = bundle.queries.map(
-      ({ query }) => new Lanes(query, bundle.labels, bundle.laneDomains),
-    )
+    this.#lanes = bundle.queries.map(({ query }) => new Lanes(query, bundle))
     this.#aim()
   }
 
@@ -106,9 +108,10 @@ export class Evidence {
     for (const { index, payload } of entries) {
       if (this.#explanation !== null) break
       const entry = decodeEntry(payload)
-      const leaderMs = this.#intake.clock(entry.leaderMs)
+      const events = this.#reader.follow(entry, index)
+      const { leaderMs } = this.#reader
       if (entry.kind === 'tick') this.#pipeline.advance(leaderMs)
-      for (const event of this.#intake.follow(entry, index)) this.#apply(event, leaderMs)
+      for (const event of events) this.#apply(event, leaderMs)
     }
     return this.#explanation
   }
@@ -116,7 +119,10 @@ export class Evidence {
   /** Finds the event and its lanes first, so that only what belongs to them is noted on the way. */
   #aim(): void {
     const { entry, offset } = this.#question
-    const { events } = new Intake().take(decodeEntry(entry.payload), entry.index)
+    const events = new Rereader(this.#question.omitted).follow(
+      decodeEntry(entry.payload),
+      entry.index,
+    )
     const target = events.find((event) => event.offset === offset)
     if (target === undefined) throw new Error(`entry ${entry.index} has no event ${offset + 1}`)
     this.#target = target
@@ -159,11 +165,11 @@ export class Evidence {
 
   #apply(event: Event, leaderMs: number): void {
     if (this.#explanation !== null) return
-    const lateBefore = this.#pipeline.counts.late
+    const lateBefore = this.#pipeline.late.total
     const taken = this.#pipeline.apply(event, leaderMs)
     const { entry, offset } = this.#question
     if (event.index !== entry.index || event.offset !== offset) return
-    const late = this.#pipeline.counts.late > lateBefore
+    const late = this.#pipeline.late.total > lateBefore
     this.#explanation = { ...this.#explain(event, { taken, leaderMs }), late }
   }
 

@@ -1,10 +1,12 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { budgetsOf, warningsOf } from '../engine/budget.js'
 import { CeptraError, messageOf } from '../errors.js'
 import type { Bundle } from '../language/bundle.js'
 import { compileBundle } from '../language/bundle.js'
 import type { Services } from '../node/services.js'
 import { compareVersions } from '../partition/explainer.js'
 import { totalsOf } from '../partition/totals.js'
+import type { WithQuery } from './request.js'
 import { bodyOf, observer, operator } from './request.js'
 
 /** Bundles: define, look at, try, activate, give up. */
@@ -32,8 +34,16 @@ export function definitionRoutes(app: FastifyInstance, services: () => Services)
   )
 
   app.post('/v1/definitions/validate', observer, (request) => {
-    const { name, version, rules, queries, warnings } = bundleOf(request)
-    return { name, version, rules: rules.length, queries: queries.length, warnings }
+    const bundle = bundleOf(request)
+    const { name, version, rules, queries } = bundle
+    return {
+      name,
+      version,
+      rules: rules.length,
+      queries: queries.length,
+      warnings: warningsOf(bundle),
+      memory: budgetsOf(bundle),
+    }
   })
 
   // It reads the log of this very node: nobody else is disturbed.
@@ -45,9 +55,13 @@ export function definitionRoutes(app: FastifyInstance, services: () => Services)
   app.post('/v1/definitions', operator('define'), (request) =>
     services().versions.define(bundleOf(request)),
   )
-  app.post('/v1/activate', operator('activate'), (request) =>
-    services().versions.activate(bodyOf(request).trim()),
-  )
+  app.post<WithQuery>('/v1/activate', operator('activate'), (request) => {
+    const { versions, partitions } = services()
+    const overrides = [request.query['override'] ?? []]
+      .flat()
+      .map((name) => partitions.get(name).name)
+    return versions.activate(bodyOf(request).trim(), overrides)
+  })
   app.post('/v1/abort', operator('abort'), (request) =>
     services().versions.abort(bodyOf(request).trim()),
   )

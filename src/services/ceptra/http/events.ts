@@ -39,5 +39,10 @@ export function eventRoutes(app: FastifyInstance, services: () => Services): voi
     return explainEvent(await services().partitions.forReading(), rule, event)
   })
 
+  app.get('/v1/late', observer, async () => {
+    const all = await services().partitions.forReading()
+    return (await Promise.all(all.map((partition) => partition.ask('late', null)))).flat()
+  })
+
   app.get('/v1/state', observer, () => stateOf(services()))
 }

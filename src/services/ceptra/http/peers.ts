@@ -18,9 +18,10 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
     (request) => {
       const { name, kind } = request.params
       const partition = services().partitions.get(name)
-      if (['events', 'abort', 'thaw', 'digest'].includes(kind))
+      if (['events', 'activate', 'abort', 'thaw', 'digest'].includes(kind))
         return partition.propose(kind, bodyOf(request))
-      const fields = new Fields(request, ['text', 'from', 'epoch', 'routes'])
+      const fields = new Fields(request, ['text', 'from', 'epoch', 'routes', 'patch', 'rollback'])
+
       return partition.propose(kind, JSON.stringify(checked(kind, fields)))
     },
   )
@@ -29,6 +30,11 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
 /** An entry that the engine cannot read would stop every replica. */
 function checked(kind: EntryKind, fields: Fields): object {
   if (kind === 'define') return { text: fields.text('text') ?? '', from: fields.number('from') }
+  // The engine checks a patch itself.
+  if (kind === 'settings')
+    return fields.any('patch') === undefined
+      ? { rollback: fields.number('rollback') }
+      : { patch: fields.any('patch') }
   if (kind === 'freeze') return { epoch: fields.number('epoch'), routes: fields.urls('routes') }
   throw new CeptraError('ERR_PAYLOAD_INVALID', `nodes pass on no entries of the kind ${kind}`)
 }

@@ -81,6 +81,10 @@ export class Fields {
     this.#values = values as Record<string, unknown>
   }
 
+  any(name: string): unknown {
+    return this.#values[name]
+  }
+
   text(name: string): string | undefined {
     const value = this.#values[name]
     if (value === undefined || typeof value === 'string') return value

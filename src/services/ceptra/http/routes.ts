@@ -8,6 +8,7 @@ import { peerRoutes } from './peers.js'
 import { probeRoutes } from './probes.js'
 import { recoveryRoutes } from './recovery.js'
 import { sendError, takeText } from './request.js'
+import { settingsRoutes } from './settings.js'
 
 /** Everything that ceptra answers on the admin listener of its node, as one plugin.
  *  @param services throws while the node opens. */
@@ -24,6 +25,7 @@ export const routes =
       probeRoutes,
       peerRoutes,
       recoveryRoutes,
+      settingsRoutes,
     ]) {
       add(app, services)
     }

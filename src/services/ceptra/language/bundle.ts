@@ -9,6 +9,8 @@ import type { Query } from './promql.js'
 import { parseQuery } from './promql.js'
 import { readRules } from './rules.js'
 import type { NamedQuery, Rule } from './rules.js'
+import type { TimePolicy } from './time-policy.js'
+import { readTimePolicy } from './time-policy.js'
 
 /** Which events a bundle takes, and what it measures of them. */
 export interface Source {
@@ -33,6 +35,7 @@ export interface Bundle {
   readonly name: string
   readonly version: number
   readonly text: string
+  readonly time: TimePolicy
   /** The most values of a label in one partition. */
   readonly laneDomains: ReadonlyMap<string, number>
   /** All labels that sources declare, sorted. */
@@ -50,7 +53,7 @@ export interface Bundle {
 export function compileBundle(text: string): Bundle {
   const root = Field.parse(text).allow(['bundle', 'workflow'])
   const head = root.get('bundle')
-  head.allow(['name', 'def_version', 'policy_version', 'lane_domains'])
+  head.allow(['name', 'def_version', 'policy_version', 'lane_domains', 'time'])
   const phases = root.get('workflow').allow(['name', 'phases']).get('phases').items()
   const warnings: string[] = []
   const ofType = (type: RegExp): Field[] => phases.filter((phase) => type.test(typeOf(phase)))
@@ -84,6 +87,7 @@ export function compileBundle(text: string): Bundle {
     name: readBundleName(head.get('name')),
     version: head.get('def_version').present ? head.get('def_version').count() : 1,
     text,
+    time: readTimePolicy(head.get('time')),
     laneDomains: readLaneDomains(head.get('lane_domains'), declared),
     labels: declared.labels,
     sources,

@@ -15,7 +15,9 @@ import { Partitions } from '../partition/partitions.js'
 import { registerMetrics } from '../telemetry/registry.js'
 import type { SystemLog } from '../telemetry/system-log.js'
 import { Background } from '../waiting.js'
+import { BootSettings } from './boot-settings.js'
 import { ConsolePage } from './console-page.js'
+import { Maintenance } from './maintenance.js'
 import { healthOf, readinessOf } from './readiness.js'
 import type { Services } from './services.js'
 
@@ -38,10 +40,6 @@ export type Ending =
   | { readonly kind: 'left-behind'; readonly why: string }
   | { readonly kind: 'force-recovery' }
 
-/** Log that stays behind a snapshot, so that `ceptra why`, backtests and new versions can read it; the bytes are for all partitions. */
-const retainLogMs = 24 * 3_600_000
-const retainLogBytes = 8 * 1024 ** 3
-
 /** Busy engines leave the thread of Raft waiting for a core now and then, and alerts go out once a second anyway. */
 const elections = { electionTimeoutMsMin: 500, electionTimeoutMsMax: 1_000 }
 
@@ -60,11 +58,12 @@ export class Ceptra {
       throw new CeptraError('ERR_NO_LEADER', 'the node is starting')
     }
     const identity = options.node.tls === undefined ? null : new Identity(options.node.tls)
+    const bootSettings = await BootSettings.read(options.node.dataDir)
     const partitions = new Partitions(partitionCount, () => opening)
     const opening: Promise<Node> = Node.open({
       ...elections,
-      retainLogMs,
-      retainLogBytes: Math.floor(retainLogBytes / partitionCount),
+      retainLogMs: bootSettings.values.log_retention_ms,
+      retainLogBytes: Math.floor(bootSettings.values.log_retention_bytes / partitionCount),
       ...options.node,
       machines: { ceptra: partitions.makeMachine },
       partitions: partitions.names,
@@ -75,12 +74,12 @@ export class Ceptra {
       await partitions.close()
       throw error
     })
-    ceptra = new Ceptra({ node, partitions, identity }, options)
+    ceptra = new Ceptra({ node, partitions, identity, bootSettings }, options)
     return ceptra
   }
 
   private constructor(
-    parts: Pick<Services, 'node' | 'partitions' | 'identity'>,
+    parts: Pick<Services, 'node' | 'partitions' | 'identity' | 'bootSettings'>,
     options: CeptraOptions,
   ) {
     const { node, partitions, identity } = parts
@@ -100,6 +99,7 @@ export class Ceptra {
       dataDir: options.node.dataDir,
       peers,
       versions: new Versions({ node, partitions, peers }),
+      maintenance: new Maintenance({ node, partitions, backupTo: options.node.backupTo ?? null }),
       feeds: feeds === null ? [] : Feed.allOf(feeds, { systemLog, tls, onWrongSource }),
       systemLog,
       forceRecovery: () => end({ kind: 'force-recovery' }),
@@ -146,7 +146,7 @@ export class Ceptra {
   }
 
   #work(): void {
-    const { node, partitions, peers, feeds, url } = this.services
+    const { node, partitions, peers, feeds, url, maintenance, bootSettings } = this.services
     const background = this.#background
     const activations = new Activations(node, partitions)
     background.repeat('control', 100, async () => {
@@ -159,6 +159,8 @@ export class Ceptra {
       if (peers.urlOf(node.nodeId) !== url) await node.control.announce(url)
       await activations.tend()
     })
+    maintenance.start(background)
+    background.repeat('settings', 200, () => bootSettings.follow(partitions))
     for (const name of partitions.names) startDuties(name, this.services, background)
     for (const feed of feeds) background.repeat('feed', 500, () => feed.poll(background.signal))
   }

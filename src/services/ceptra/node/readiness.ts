@@ -1,10 +1,9 @@
 import type { Health } from 'clustor/admin'
 import type { Peers } from '../cluster/peers.js'
+import type { SettingValues } from '../engine/settings.js'
 import type { PartitionService } from '../partition/partition-service.js'
 import type { Services } from './services.js'
 
-/** Partitions that must be ready for the node to be. */
-const threshold = 0.99
 const applyLagMsMax = 2_000
 const replicationLagMsMax = 10_000
 const certificateMsMin = 3 * 86_400_000
@@ -25,7 +24,10 @@ export const reasonTable = {
     blocks: true,
     help: 'the engine is behind the log; `ceptra status` shows by how much',
   },
-  partitions_below_threshold: { blocks: true, help: 'fewer than 99 % of the partitions are ready' },
+  partitions_below_threshold: {
+    blocks: true,
+    help: 'the share of critical partitions that are ready is below ready_threshold',
+  },
   replication_lag_exceeded: { blocks: false, help: 'a follower is behind; is its node running?' },
   warmup_pending: {
     blocks: false,
@@ -33,11 +35,25 @@ export const reasonTable = {
   },
   certificate_expiring: { blocks: false, help: 'the certificate ends within three days; renew it' },
   delivery_backlog: { blocks: false, help: 'a sink does not take alerts; standard error says why' },
+  watermark_stall: {
+    blocks: false,
+    help: 'the events of one bundle lag behind the others; compare their watermarks in `ceptra status`',
+  },
+  backup_damaged: {
+    blocks: false,
+    help: 'the last check of the backup failed; `clustor backup verify` shows where',
+  },
+  restart_pending: {
+    blocks: false,
+    help: 'a changed setting takes effect when this node is restarted',
+  },
 } as const
 export type ReadinessReason = keyof typeof reasonTable
 
 /** One partition in the report. */
 export interface PartitionReadiness {
+  /** Whether it counts for the threshold. */
+  readonly critical: boolean
   readonly ready: boolean
   readonly reasons: readonly ReadinessReason[]
   readonly metrics: { readonly apply_lag_ms: number; readonly replication_lag_ms: number }
@@ -51,45 +67,67 @@ export interface Readiness {
   readonly partitions: Readonly<Record<string, PartitionReadiness>>
 }
 
-export function readinessOf({ partitions, feeds, identity, peers }: Services): Readiness {
+export function readinessOf(services: Services): Readiness {
+  const { partitions, peers } = services
   const reports = partitions.names.map((name) => {
     const partition = partitions.find(name)
     return [name, partition === undefined ? closed : judge(partition, peers)] as const
   })
-  const readyCount = reports.filter(([, { ready }]) => ready).length
-  const reasons = new Set(reports.flatMap(([, report]) => report.reasons))
-  if (!isEnough(readyCount, reports.length)) reasons.add('partitions_below_threshold')
-  if (feeds.some(({ name, isStale }) => name === 'placement' && isStale))
-    reasons.add('placement_feed_stale')
-  const expiresAtMs = identity?.expiresAtMs ?? Infinity
-  if (expiresAtMs - Date.now() < certificateMsMin) reasons.add('certificate_expiring')
-  return {
-    ready: [...reasons].every((reason) => !reasonTable[reason].blocks),
-    threshold,
-    reasons: [...reasons],
-    partitions: Object.fromEntries(reports),
-  }
+  return gate(reports, ownReasons(services), partitions.settings)
 }
 
-/** Whether so many ready partitions reach the threshold. */
-export const isEnough = (readyCount: number, count: number): boolean =>
-  readyCount / count >= threshold
+type Report = Omit<PartitionReadiness, 'critical'>
 
-const closed: PartitionReadiness = {
+/** A lagging engine takes traffic away through the threshold alone; a partition without a leader does so in any case. */
+export function gate(
+  reports: readonly (readonly [string, Report])[],
+  own: readonly ReadinessReason[],
+  settings: SettingValues,
+): Readiness {
+  const { ready_threshold: threshold, noncritical_partitions: spared } = settings
+  const partitions = Object.fromEntries(
+    reports.map(([name, report]) => [name, { ...report, critical: !spared.includes(name) }]),
+  )
+  const reasons = [...new Set(reports.flatMap(([, report]) => report.reasons)), ...own]
+  if (readyRatio(partitions) < threshold) reasons.push('partitions_below_threshold')
+  const ready = reasons.every(
+    (reason) => reason === 'apply_lag_exceeded' || !reasonTable[reason].blocks,
+  )
+  return { ready, threshold, reasons, partitions }
+}
+
+/** The share of the critical partitions that are ready. */
+export function readyRatio(partitions: Readiness['partitions']): number {
+  const counted = Object.values(partitions).filter(({ critical }) => critical)
+  return counted.length === 0 ? 1 : counted.filter(({ ready }) => ready).length / counted.length
+}
+
+const holding = (found: Partial<Record<ReadinessReason, boolean>>): ReadinessReason[] =>
+  (Object.keys(found) as ReadinessReason[]).filter((reason) => found[reason])
+
+const ownReasons = ({ feeds, identity, maintenance, bootSettings }: Services): ReadinessReason[] =>
+  holding({
+    placement_feed_stale: feeds.some(({ name, isStale }) => name === 'placement' && isStale),
+    certificate_expiring: (identity?.expiresAtMs ?? Infinity) - Date.now() < certificateMsMin,
+    backup_damaged: maintenance.backupProblem !== null,
+    restart_pending: bootSettings.pending.length > 0,
+  })
+
+const closed: Report = {
   ready: false,
   reasons: ['leader_unknown'],
   metrics: { apply_lag_ms: 0, replication_lag_ms: 0 },
 }
 
-function judge({ status, view, lagMs, leads }: PartitionService, peers: Peers): PartitionReadiness {
-  const found: Partial<Record<ReadinessReason, boolean>> = {
+function judge({ status, view, lagMs, leads }: PartitionService, peers: Peers): Report {
+  const reasons = holding({
     leader_unknown: !leads && peers.urlOf(status.leader) === null,
     apply_lag_exceeded: lagMs.apply > applyLagMsMax,
     replication_lag_exceeded: lagMs.replication > replicationLagMsMax,
     warmup_pending: view.staged.some(({ live }) => !live),
     delivery_backlog: view.backlog > backlogMax,
-  }
-  const reasons = (Object.keys(found) as ReadinessReason[]).filter((reason) => found[reason])
+    watermark_stall: view.stall !== null,
+  })
   return {
     ready: reasons.every((reason) => !reasonTable[reason].blocks),
     reasons,

@@ -5,6 +5,8 @@ import type { Peers } from '../cluster/peers.js'
 import type { Versions } from '../cluster/versions.js'
 import type { Partitions } from '../partition/partitions.js'
 import type { SystemLog } from '../telemetry/system-log.js'
+import type { BootSettings } from './boot-settings.js'
+import type { Maintenance } from './maintenance.js'
 
 /** The parts of a running node, as routes, probes and metrics use them. */
 export interface Services {
@@ -15,6 +17,8 @@ export interface Services {
   readonly partitions: Partitions
   readonly peers: Peers
   readonly versions: Versions
+  readonly bootSettings: BootSettings
+  readonly maintenance: Maintenance
   /** None on a node that is its own control plane. */
   readonly feeds: readonly Feed[]
   /** Null without certificates. */

@@ -1,6 +1,7 @@
 import type { Cutover } from 'clustor/control'
 import { controlPartition, reachesMajority } from '../cluster/recovery.js'
 import type { PartitionView } from '../partition/queries.js'
+import type { Plan } from './maintenance.js'
 import { readinessOf } from './readiness.js'
 import type { Services } from './services.js'
 
@@ -14,6 +15,8 @@ export interface NodeState {
   /** Where the nodes of the cluster answer HTTP. */
   readonly nodes: Readonly<Record<string, string>>
   readonly control: ControlState
+  /** When each job is looked at next. */
+  readonly maintenance: Plan
   /** Those that are open here. */
   readonly partitions: readonly PartitionState[]
 }
@@ -33,6 +36,7 @@ interface PartitionState extends PartitionView {
   readonly leaderUrl: string | null
   readonly voters: readonly string[]
   readonly term: number
+  readonly eventsPerSecond: number
   readonly commitIndex: number
   readonly why: readonly string[]
 }
@@ -43,7 +47,7 @@ export async function stateOf(services: Services): Promise<NodeState> {
   const members = await node.cluster.nodes()
   const namesOf = (replicas: readonly number[] = []): string[] =>
     members.filter(({ replica }) => replicas.includes(replica)).map((member) => member.node)
-  const partitions = open.map(({ name, status, view }) => {
+  const partitions = open.map(({ name, status, view, rate }) => {
     const { role, leader, term, commitIndex, why } = status
     const voters = namesOf(status.voters)
     return {
@@ -55,6 +59,7 @@ export async function stateOf(services: Services): Promise<NodeState> {
       term,
       commitIndex,
       why,
+      eventsPerSecond: rate.perSecond,
       ...view,
     }
   })
@@ -68,5 +73,13 @@ export async function stateOf(services: Services): Promise<NodeState> {
   }
   const { ready, reasons } = readinessOf(services)
   const names = { cluster: node.status().cluster, node: node.nodeId, url }
-  return { ...names, ready, reasons, nodes: node.control.urls(), control, partitions }
+  return {
+    ...names,
+    ready,
+    reasons,
+    nodes: node.control.urls(),
+    control,
+    maintenance: services.maintenance.plan,
+    partitions,
+  }
 }

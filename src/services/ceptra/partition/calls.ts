@@ -1,4 +1,5 @@
 import type { WireEntry } from '../engine/entries.js'
+import type { Omitted } from '../engine/rereading.js'
 import type { CeptraErrorCode } from '../errors.js'
 import type { ComparisonResult } from '../explain/comparison.js'
 import type { Explanation, Question } from '../explain/evidence.js'
@@ -28,6 +29,7 @@ export interface Calls {
     readonly partition: string
     readonly before: string | null
     readonly after: string
+    readonly omitted: Omitted
   }): null
   compareWith(entries: readonly WireEntry[]): null
   comparison(argument: null): ComparisonResult | null

@@ -1,4 +1,5 @@
 import type { Node } from 'clustor'
+import { differences } from '../engine/settings.js'
 import { hasCode } from '../errors.js'
 import type { SystemLog } from '../telemetry/system-log.js'
 import type { Background } from '../waiting.js'
@@ -27,12 +28,24 @@ export function startDuties(name: string, ports: DutyPorts, background: Backgrou
   }
   const deliveries = new Deliveries({ ...ports, signal: background.signal })
   repeat('warmup', 100, (partition) => warmUp(partition, ports))
+  repeat('settings', 1_000, (partition) => copySettings(partition, ports.partitions))
   repeat('duties', 1_000, async (partition) => {
     await partition.look()
+    partition.rate.note(partition.view.taken, performance.now())
     if (!partition.leads) return
     if (partition.view.waiting) await partition.propose('tick', '')
     await deliveries.start(partition)
   })
+}
+
+/** A setting that changes what the engine does must stand in the partition's own log. */
+async function copySettings(partition: PartitionService, partitions: Partitions): Promise<void> {
+  const differs = (): boolean =>
+    differences(partition.view.settings.values, partitions.settings, 'Reconfigure').length > 0
+  if (!partition.leads || !differs()) return
+  // An old copy of `p0` would take a change back.
+  await partitions.get('p0').catchUp()
+  if (differs()) await partition.propose('settings', JSON.stringify({ patch: partitions.settings }))
 }
 
 /** A replica that was away when a version was defined may lack the entries that it begins with; the others have what it made of them. */

@@ -1,5 +1,5 @@
 import type { WireEntry } from '../engine/entries.js'
-import { decodeEntry } from '../engine/entries.js'
+import { decodeEntry, splitEvents } from '../engine/entries.js'
 import { readEvent } from '../engine/event.js'
 import type { Mark } from '../engine/marks.js'
 import type { Derived } from '../engine/outbox.js'
@@ -83,7 +83,8 @@ export function compareVersions(
       const { view, status } = partition
       const isInForce = view.bundles.some((bundle) => bundle.name === name)
       const before = isInForce ? await partition.ask('definition', name) : null
-      await thread.call('compare', { partition: partition.name, before, after })
+      const omitted = await partition.ask('omitted', status.firstIndex)
+      await thread.call('compare', { partition: partition.name, before, after, omitted })
       for await (const page of partition.pages(status.firstIndex, view.appliedIndex)) {
         await thread.call('compareWith', page)
       }
@@ -102,12 +103,13 @@ export function compareVersions(
 
 function explain(
   partition: PartitionService,
-  place: Omit<Question, 'partition' | 'clock'>,
+  place: Omit<Question, 'partition' | 'clock' | 'omitted'>,
   start: Mark,
 ): Promise<Explanation> {
   assertKept(partition, start.index)
   return withReader(async (thread) => {
-    await thread.call('ask', { ...place, partition: partition.name, clock: start.clock })
+    const omitted = await partition.ask('omitted', start.index)
+    await thread.call('ask', { ...place, omitted, partition: partition.name, clock: start.clock })
     for await (const page of partition.pages(start.index, place.entry.index)) {
       const explanation = await thread.call('explain', page)
       if (explanation !== null) return explanation
@@ -151,7 +153,7 @@ function assertKept({ status }: PartitionService, index: number): void {
 
 function findEvent({ index, payload }: WireEntry, id: string): { offset: number; time: number } {
   const { body, leaderMs } = decodeEntry(payload)
-  for (const [offset, line] of body.split('\n').slice(1).entries()) {
+  for (const [offset, line] of splitEvents(body).lines.entries()) {
     const event = readEvent(line, { index, offset, leaderMs })
     if (typeof event !== 'string' && event.id === id) return event
   }

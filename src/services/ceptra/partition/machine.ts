@@ -21,6 +21,7 @@ export class EngineMachine implements StateMachine {
   view: PartitionView
   /** Whether a staged version has read the log since somebody took this back. */
   hasReplayed = false
+  applyMs = 0
   /** The last entry of the batches that are over: so far the log can be read again. */
   #logged = 0
   /** The entries behind it that were sent to the engine. */
@@ -111,7 +112,9 @@ export class EngineMachine implements StateMachine {
     if (run.length === 0) return []
     const entries = run.map(copied)
     this.#unlogged = this.#unlogged.concat(entries)
+    const startedAtMs = performance.now()
     const answers = await this.#engine.call('apply', entries)
+    this.applyMs = Math.round(performance.now() - startedAtMs)
     if (run.some(({ payload }) => !routine.has(payload[0]))) await this.look()
     return answers
   }

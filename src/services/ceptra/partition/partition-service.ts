@@ -6,6 +6,7 @@ import { pagesOf } from './history.js'
 import { Lag } from './lag.js'
 import type { EngineMachine } from './machine.js'
 import type { PartitionView } from './queries.js'
+import { Rate } from './rate.js'
 
 /** What an entry was answered with, and where it stands. */
 export interface Answered<Answer> {
@@ -18,6 +19,8 @@ export class PartitionService {
   readonly name: string
   /** Asks the engine of this node. */
   readonly ask: EngineMachine['ask']
+  /** Of the events that this replica judges. */
+  readonly rate = new Rate()
   readonly #partition: Partition
   readonly #machine: EngineMachine
   readonly #apply = new Lag()
@@ -46,6 +49,11 @@ export class PartitionService {
   /** For how long committed entries have waited for the engine, and the slowest follower for entries. */
   get lagMs(): { readonly apply: number; readonly replication: number } {
     return { apply: this.#apply.lagMs, replication: this.#replication.lagMs }
+  }
+
+  /** How long the engine took for its last batch. */
+  get applyMs(): number {
+    return this.#machine.applyMs
   }
 
   /** Puts an entry into the log and resolves with the state's answer.

@@ -1,4 +1,6 @@
 import type { Change, MachineContext, Node, Partition } from 'clustor'
+import type { SettingValues } from '../engine/settings.js'
+import { defaultSettings } from '../engine/settings.js'
 import { CeptraError } from '../errors.js'
 import { EngineMachine } from './machine.js'
 import { PartitionService } from './partition-service.js'
@@ -37,6 +39,11 @@ export class Partitions {
   /** Those that are open now. */
   get open(): PartitionService[] {
     return this.names.flatMap((name) => this.find(name) ?? [])
+  }
+
+  /** Those of the cluster, as far as this node has heard. */
+  get settings(): SettingValues {
+    return this.find('p0')?.view.settings.values ?? defaultSettings
   }
 
   find(name: string): PartitionService | undefined {

@@ -27,14 +27,21 @@ export const queries = {
     waiting: partition.waiting,
     frozen: partition.intake.frozen,
     lastEventIndex: partition.intake.lastIndex,
-    taken: partition.intake.taken,
-    repeated: partition.intake.repeated,
+    ...partition.intake.counts,
+    settings: partition.settings.current,
+    horizon: Number.isFinite(partition.horizon) ? partition.horizon : null,
+    stall: partition.stall,
+    latenessMs: partition.latenessMs,
+    backlogLongest: Math.max(0, ...sinksOf(partition).map(({ backlog }) => backlog)),
     dedupSize: partition.intake.dedup.size,
     dedupWindowMs: partition.intake.dedup.windowMs(partition.intake.leaderMs),
     derived: partition.outbox.sequence,
     dropped: partition.outbox.dropped,
     backlog: sinksOf(partition).reduce((total, { backlog }) => total + backlog, 0),
-    bundles: [...partition.active.values()].map(({ pipeline }) => statusOf(pipeline)),
+    bundles: [...partition.active.values()].map(({ pipeline }) => ({
+      ...statusOf(pipeline),
+      lateByReason: pipeline.late.counts,
+    })),
     staged: [...partition.staged.values()].map(({ installed, live, next, from }) => ({
       ...statusOf(installed.pipeline),
       live,
@@ -78,6 +85,15 @@ export const queries = {
     return { derived, text, start: startOf(partition, { bundle, at, index }, text) }
   },
 
+  omitted: (partition: Partition, first: number) => partition.omissions.since(first),
+
+  settings: (partition: Partition, _: null) => partition.settings.versions,
+
+  late: ({ name: partition, active }: Partition, _: null) =>
+    [...active].flatMap(([bundle, { pipeline }]) =>
+      pipeline.late.latest.map((sample) => ({ partition, bundle, ...sample })),
+    ),
+
   digestAt: (partition: Partition, index: number) => partition.digests.get(index) ?? null,
 
   /** Where an event of that id stands; null when it is not known (any more). */
@@ -117,7 +133,7 @@ function statusOf(pipeline: Pipeline): BundleStatus {
     rules: bundle.rules.length,
     lanes: pipeline.laneCount,
     alerts: pipeline.alertCount,
-    late: counts.late,
+    late: pipeline.late.total,
     errors: counts.errors,
     overflows: pipeline.overflows,
     watermark: clock.save().watermark,

@@ -9,11 +9,19 @@ export interface CatalogEntry {
   readonly alias_for?: string
 }
 
+const units: Readonly<Record<string, string>> = {
+  ms: 'ms',
+  bytes: 'bytes',
+  ratio: 'ratio',
+  utilization: 'ratio',
+  rate: 'per_second',
+}
+
 /** The catalog of what is exported. */
 export const buildCatalog = (): readonly CatalogEntry[] =>
   Object.keys(metricTable).map((name) => ({
     name,
-    unit: name.endsWith('_ms') ? 'ms' : name.endsWith('_ratio') ? 'ratio' : 'count',
+    unit: units[name.slice(name.lastIndexOf('_') + 1)] ?? 'count',
     encoding: 'wide_int',
     read_only: false,
   }))

@@ -23,7 +23,7 @@ export const metricTable = {
   clustor_feed_staleness_ms: gauge('Time since a feed of the control plane was read last.', 'feed'),
   clustor_feed_latency_ms: gauge('How long the last read of a feed took.', 'feed'),
   clustor_system_logs_total: counter('Events of the system log, which stderr has too.', 'kind'),
-  ceptra_ready_partitions_ratio: gauge('Partitions that are ready, from 0 to 1.'),
+  ceptra_ready_partitions_ratio: gauge('Critical partitions that are ready, from 0 to 1.'),
   ceptra_partition_ready: gauge('1 while a partition is ready.', 'partition_id'),
   ceptra_partitions_total: gauge('Partitions of this node.'),
   ceptra_partition_committed_index: gauge('Index of the last committed entry.', 'partition_id'),
@@ -61,13 +61,14 @@ export const metricTable = {
   ),
   ceptra_ap_watermark_ts_ms: gauge('Up to when windows are complete.', 'partition_id', 'bundle'),
   ceptra_ap_late_events_total: counter(
-    'Samples that came when their window was over.',
+    "Samples dropped as late, and events far from the leader's clock.",
     'partition_id',
     'bundle',
+    'reason',
   ),
   ceptra_rule_errors_total: counter('Expressions without a value.', 'partition_id', 'bundle'),
   ceptra_definition_lane_overflow_total: counter(
-    'Samples without a free lane.',
+    'Samples without a free lane, and deadlines beyond 1,000 in a lane.',
     'partition_id',
     'bundle',
   ),
@@ -76,6 +77,44 @@ export const metricTable = {
     'partition_id',
     'bundle',
   ),
+  ceptra_apply_dedup_divergent_total: counter(
+    'Duplicates that differ from the first event.',
+    'partition_id',
+  ),
+  ceptra_ingest_rate: gauge('Events judged per second, as a moving average.', 'partition_id'),
+  ceptra_ap_apply_latency_ms: gauge('How long the engine took for its last batch.', 'partition_id'),
+  ceptra_ap_event_lateness_ms: gauge(
+    'How far the oldest event of the last request was behind the watermark.',
+    'partition_id',
+  ),
+  ceptra_finalized_horizon_ms: gauge(
+    'Event time up to which all windows are final.',
+    'partition_id',
+  ),
+  ceptra_finalized_horizon_stall: gauge(
+    '1 while one bundle holds the horizon back.',
+    'partition_id',
+  ),
+  ceptra_partitions_throttled: gauge('Partitions that have no credit for more requests.'),
+  leader_credit_window_hint_bytes: gauge(
+    'Bytes that the leader accepts before it throttles.',
+    'partition_id',
+  ),
+  wal_durability_fence_active: gauge(
+    '1 while the log cannot be written: stopped, or the disk is full.',
+    'partition_id',
+  ),
+  queue_depth: gauge(
+    'Entries waiting for the engine, and alerts waiting for sinks.',
+    'partition_id',
+    'type',
+  ),
+  ap_emit_queue_utilization: gauge(
+    'Backlog of the slowest sink, from 0 to 1; at 1 alerts are dropped.',
+    'partition_id',
+  ),
+  ceptra_backup_damaged: gauge('1 when the last check of the backup failed.'),
+  config_version_current: gauge('Version of the settings.'),
   ceptra_security_cert_expiry_ms: gauge('Time until the certificate of this node ends.'),
 } as const satisfies Record<string, MetricRow>
 

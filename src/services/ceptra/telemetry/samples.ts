@@ -1,8 +1,9 @@
 import { feedNames } from '../cluster/feed-schemas.js'
-import { readinessOf } from '../node/readiness.js'
+import { channelMax } from '../engine/outbox.js'
+import { readinessOf, readyRatio } from '../node/readiness.js'
 import type { Services } from '../node/services.js'
 import type { PartitionService } from '../partition/partition-service.js'
-import type { BundleStatus } from '../partition/queries.js'
+import type { PartitionView } from '../partition/queries.js'
 import type { MetricName, Sample } from './metrics.js'
 
 type Samples = Partial<Record<MetricName, Sample[]>>
@@ -23,24 +24,32 @@ export function takeSamples(services: Services): Samples {
   }
   if (identity !== null)
     add('ceptra_security_cert_expiry_ms', identity.expiresAtMs - Date.now(), {})
-  for (const [name, { ready }] of Object.entries(readinessOf(services).partitions)) {
+  const reports = readinessOf(services).partitions
+  for (const [name, { ready }] of Object.entries(reports)) {
     add('ceptra_partition_ready', Number(ready), { partition_id: name })
   }
-  for (const partition of partitions.open) addPartition(partition, node.nodeId, add)
-  add('ceptra_partitions_total', partitions.names.length, {})
+  for (const partition of partitions.open) {
+    addLog(partition, node.nodeId, add)
+    addEngine(partition, add)
+  }
+  const flows = partitions.open.flatMap(({ status }) => status.flow ?? [])
   add(
-    'ceptra_ready_partitions_ratio',
-    sumOf('ceptra_partition_ready') / partitions.names.length,
+    'ceptra_partitions_throttled',
+    flows.filter((flow) => Math.min(flow.entryCredits, flow.byteCredits) <= 0).length,
     {},
   )
+  add('ceptra_backup_damaged', Number(services.maintenance.backupProblem !== null), {})
+  add('config_version_current', partitions.find('p0')?.view.settings.version ?? 0, {})
+  add('ceptra_partitions_total', partitions.names.length, {})
+  add('ceptra_ready_partitions_ratio', readyRatio(reports), {})
   add('ceptra_pending_entries_total', sumOf('ceptra_partition_pending_entries'), {})
   return samples
 }
 
 type Add = (name: MetricName, value: number, labels: Sample['labels']) => void
 
-function addPartition(partition: PartitionService, nodeId: string, add: Add): void {
-  const { status, view, lagMs } = partition
+function addLog(partition: PartitionService, nodeId: string, add: Add): void {
+  const { status, lagMs } = partition
   const labels = { partition_id: partition.name }
   const { waitingProposals, inFlightProposals } = status.pending
   const behind = status.commitIndex - status.appliedIndex
@@ -70,6 +79,27 @@ function addPartition(partition: PartitionService, nodeId: string, add: Add): vo
   })
   add('ceptra_apply_lag_ms', lagMs.apply, labels)
   add('ceptra_replication_lag_ms', lagMs.replication, labels)
+  add('queue_depth', behind, { ...labels, type: 'commit_apply' })
+  add(
+    'wal_durability_fence_active',
+    Number(status.role === 'stopped' || status.diskFull !== null),
+    labels,
+  )
+  if (status.flow !== null) add('leader_credit_window_hint_bytes', status.flow.byteCredits, labels)
+}
+
+function addEngine({ name: partition, view, rate, applyMs }: PartitionService, add: Add): void {
+  const labels = { partition_id: partition }
+  add('ceptra_ingest_rate', rate.perSecond, labels)
+  add('ceptra_ap_apply_latency_ms', applyMs, labels)
+  add('ceptra_ap_event_lateness_ms', view.latenessMs, labels)
+  add('ceptra_ap_late_events_total', view.futureSkew, { ...labels, reason: 'FUTURE_SKEW' })
+  add('ceptra_ap_late_events_total', view.pastSkew, { ...labels, reason: 'PAST_SKEW' })
+  if (view.horizon !== null) add('ceptra_finalized_horizon_ms', view.horizon, labels)
+  add('ceptra_finalized_horizon_stall', Number(view.stall !== null), labels)
+  add('queue_depth', view.backlog, { ...labels, type: 'emission' })
+  add('ap_emit_queue_utilization', view.backlogLongest / channelMax, labels)
+  add('ceptra_apply_dedup_divergent_total', view.divergent, labels)
   add('ceptra_applied_events_total', view.taken, labels)
   add('ceptra_apply_dedup_skipped_total', view.repeated, labels)
   add('ceptra_dedup_window_ms', view.dedupWindowMs, labels)
@@ -81,9 +111,15 @@ function addPartition(partition: PartitionService, nodeId: string, add: Add): vo
   }
 }
 
-function addBundle(bundle: BundleStatus, labels: Sample['labels'], add: Add): void {
+function addBundle(
+  bundle: PartitionView['bundles'][number],
+  labels: Sample['labels'],
+  add: Add,
+): void {
   if (bundle.watermark !== null) add('ceptra_ap_watermark_ts_ms', bundle.watermark, labels)
-  add('ceptra_ap_late_events_total', bundle.late, labels)
+  for (const [reason, count] of Object.entries(bundle.lateByReason)) {
+    add('ceptra_ap_late_events_total', count, { ...labels, reason })
+  }
   add('ceptra_rule_errors_total', bundle.errors, labels)
   add('ceptra_definition_lane_overflow_total', bundle.overflows, labels)
 }

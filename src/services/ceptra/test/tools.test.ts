@@ -1,5 +1,5 @@
 import test from 'ava'
-import { isEnough } from '../node/readiness.js'
+
 import { checkCatalog } from '../telemetry/catalog.js'
 import { guardMetrics } from '../telemetry/guard.js'
 import { readPlan, validatePlan } from '../tools/dr-plan.js'
@@ -101,13 +101,38 @@ test('an export with a name in _seconds fails, and a catalog has such names as a
   t.notThrows(() => {
     checkCatalog([milliseconds, alias])
   })
-  for (const wrong of [{ read_only: false }, { alias_for: 'lag' }, { alias_for: 'gone_ms' }]) {
+  t.throws(() => checkCatalog([{ ...milliseconds, encoding: 'float' }]), { message: /wide_int/ })
+  for (const wrong of [
+    { alias_for: undefined },
+    { read_only: false },
+    { alias_for: 'lag' },
+    { alias_for: 'gone_ms' },
+  ]) {
     t.throws(() => {
       checkCatalog([milliseconds, { ...alias, ...wrong }])
     })
   }
 })
 
-test('99 ready partitions of 100 reach the threshold, and 98 do not', (t) => {
-  t.deepEqual([isEnough(98, 100), isEnough(99, 100)], [false, true])
+test('of several mistakes in a plan the first is told: freeze, shipment, routes, epoch', (t) => {
+  const wanted = ['a group that is not frozen', 'no shipment', 'no routes', 'the same epoch']
+  const ordered = wrongPlans.filter(([name]) => wanted.includes(name))
+  t.plan(wanted.length)
+
+  for (const [at, [, , message]] of ordered.entries()) {
+    const wrong = ordered.slice(at).reduce((all, [, change]) => ({ ...all, ...change }), plan)
+    t.throws(() => validatePlan(wrong), { message })
+  }
+})
+
+test('a plan needs every key, and may have shipments of other groups', (t) => {
+  const extra = { group_id: 'p9', verified: true, last_applied_offset: 1 }
+
+  for (const key of Object.keys(plan))
+    t.throws(() => readPlan({ ...plan, [key]: undefined }), {
+      message: new RegExp(`${key}.*missing`),
+    })
+  t.like(validatePlan({ ...plan, wal_shipments: [...plan.wal_shipments, extra] }), {
+    verified_shipments: ['p0', 'p9'],
+  })
 })

@@ -1,39 +1,12 @@
 import test from 'ava'
-import { decodeState, encodeState } from '../engine/codec.js'
+
 import { CounterSeries } from '../engine/counter.js'
 import type { Series } from '../engine/panes.js'
 import { NumberSeries, paneOf } from '../engine/panes.js'
 import { DistinctSeries, QuantileSeries } from '../engine/sketches.js'
 import type { RangeFunction } from '../language/promql.js'
-import { TestEngine } from './support/engine.js'
+
 import { randomNumbers } from './support/random.js'
-
-test('a window of 200 ms in panes of 100 ms sums what is in it', (t) => {
-  const series = new NumberSeries({ paneMs: 100, count: 2 })
-  const sumAfter = (value: number, timeMs: number): number => {
-    series.add(paneOf(timeMs, 100), timeMs, value)
-    return series.value(paneOf(timeMs, 100), 'sum_over_time')
-  }
-
-  t.deepEqual([sumAfter(5, 100), sumAfter(3, 150), sumAfter(7, 450)], [5, 8, 7])
-})
-
-test('distinct values survive a snapshot', (t) => {
-  const engine = new TestEngine('sum(distinct_over_time(user, amount[1m]))')
-  engine.send(['a', 'b', 'a'].map((user, id) => ({ id: `e${id}`, user, amount: 1 })))
-
-  decodeState(engine.partition, encodeState(engine.partition))
-
-  t.is(engine.valueAfter({ id: 'c', user: 'c', amount: 1 }), 3)
-})
-
-test('a quantile does not count what comes when its window is over, and the answer says so', (t) => {
-  const engine = new TestEngine('quantile_over_time(0, amount[1s])')
-  engine.send([{ id: 'a', amount: 5 }])
-
-  t.like(engine.send([{ id: 'b', amount: 1, time: engine.leaderMs - 4_000 }]), { late: [0] })
-  t.is(engine.valueAfter({ id: 'c', amount: 7 }), 5)
-})
 
 const window = { paneMs: 1_000, count: 10 }
 const numberFunctions = ['count', 'sum', 'avg', 'min', 'max', 'last'] as const

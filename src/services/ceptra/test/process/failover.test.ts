@@ -47,3 +47,21 @@ for (const partitions of ['1', '2']) {
     t.log(`${acknowledged} events, ${receiver.events.length} pages`)
   })
 }
+
+test('without its leader a partition promotes a survivor; without two of three it acknowledges nothing until one is back', async (t) => {
+  const cluster = await Cluster.start(t)
+  const client = cluster.client('n3')
+  await client.post('/admin/transfer-leader', { partition: 'p0', target_replica_id: 'n1' })
+
+  await cluster.kill('n1')
+  t.like(await client.append(failures(1)), { accepted: 4 })
+  t.regex(await cluster.leader(), /^n[23]$/)
+
+  await cluster.kill('n2')
+  await eventually(async () => (await client.state()).reasons.includes('leader_unknown'))
+  const answer = await fetch(`${cluster.url('n3')}/append`, { method: 'POST', body: '{"id":"x"}' })
+  t.is(answer.status, 503)
+  t.like(await answer.json(), { code: 'ERR_NO_LEADER', reason: 'TRANSIENT_REDIRECT' })
+  await cluster.startNodes(['n1'])
+  t.like(await client.append(['{"id":"x"}']), { accepted: 1 })
+})

@@ -1,12 +1,17 @@
 import { existsSync } from 'node:fs'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import test from 'ava'
 import { startPrometheus } from '../../bench/prometheus.js'
 import type { LabelValues } from '../../engine/lanes.js'
 import { Lanes } from '../../engine/lanes.js'
+import type { DerivedEvent } from '../../engine/outbox.js'
 import { paneEnd, paneOf } from '../../engine/panes.js'
 import type { Query } from '../../language/promql.js'
 import { parseQuery } from '../../language/promql.js'
+import { defaultTimePolicy } from '../../language/time-policy.js'
 import { randomNumbers } from '../support/random.js'
+import { run } from '../support/run.js'
 
 interface Sample {
   readonly metric: 'logins' | 'bytes'
@@ -76,7 +81,7 @@ ifInstalled(
     let compared = 0
     for (const text of queries) {
       const query = parseQuery(text)
-      const lanes = new Lanes(query, labels, new Map())
+      const lanes = new Lanes(query, { labels, laneDomains: new Map(), time: defaultTimePolicy })
       for (const { metric, values, timeMs, value } of samples) {
         if (metric === query.range.metric) lanes.add(values, timeMs, value, -Infinity)
       }
@@ -100,6 +105,115 @@ ifInstalled(
     }
     t.log(`${compared} values of ${queries.length} queries`)
     t.true(compared > 500, `${compared} values were compared`)
+  },
+)
+
+const oddQueries = [
+  ...queries.filter((text) => !text.startsWith('topk') && !text.startsWith('quantile')),
+  'quantile_over_time(1e-1, bytes[5m])',
+  'sum(count_over_time(logins{entity=~`\\w+`}[90s])) by (outcome)',
+  String.raw`sum(count_over_time(logins{entity="\u00e9\x22\\"}[5m]))`,
+  `sum(count_over_time(logins{entity=~'.+', outcome=""}[5m]))`,
+  'sum(count_over_time(logins{entity!~"(?i)É.*|",}[1m30s]))',
+  'increase(logins[5m])',
+]
+
+/** Labels that need escapes or mean something to JavaScript, values of any sign and size, pauses longer than a window. */
+function oddSamples(): Sample[] {
+  const random = randomNumbers(7)
+  const pick = <Item>(items: readonly Item[]): Item =>
+    items[Math.floor(random() * items.length)] as Item
+  let timeMs = startMs
+  return Array.from({ length: 400 }, (): Sample => {
+    // Each has a pane of its own: Prometheus would also see what comes later in the pane.
+    timeMs += pick([15_000, 15_000, 15_000, 30_000]) + (random() < 0.02 ? 900_000 : 0)
+    const values = [pick(['', 'é"\\', 'a\nb', '__proto__']), pick(['OK', ''])]
+    const metric = pick(['logins', 'bytes'] as const)
+    const value =
+      metric === 'bytes' ? Math.floor(random() * 256) : pick([0, -1, 1e-200, 1, 1e200]) * random()
+    return { metric, values, timeMs: timeMs + pick([0, 1, 248]), value }
+  })
+}
+
+const oddBundle = {
+  bundle: { name: 'odd' },
+  workflow: {
+    phases: [
+      {
+        name: 'feed',
+        type: 'source.events',
+        options: {
+          labels: { entity: 'payload.values[0]', outcome: 'payload.values[1]' },
+          samples: { logins: 'payload.logins', bytes: 'payload.bytes' },
+        },
+      },
+      {
+        name: 'w',
+        type: 'aggregate.promql',
+        options: {
+          queries: Object.fromEntries(oddQueries.map((expression, at) => [at, { expression }])),
+        },
+      },
+      {
+        name: 'judge',
+        type: 'classify.cel',
+        options: {
+          bindings: { w: 'phase.w.metrics' },
+          rules: oddQueries.map((name, at) => ({
+            name,
+            when: 'payload.number % 10 == 0',
+            emit: { payload: { value: `w["${at}"].value`, values: 'payload.values' } },
+          })),
+        },
+      },
+    ],
+  },
+}
+
+ifInstalled(
+  'a backtest of odd, repeated and broken lines prints what Prometheus says at each windowend (needs prometheus)',
+  async (t) => {
+    const samples = oddSamples()
+    const cwd = await mkdtemp(`${tmpdir()}/ceptra-odd-`)
+    const prometheus = await startPrometheus(openMetrics(samples))
+    t.teardown(async () => {
+      await Promise.all([prometheus.close(), rm(cwd, { recursive: true })])
+    })
+    const lines = samples.map(({ metric, values, timeMs, value }, number) =>
+      JSON.stringify({
+        id: `e${number}`,
+        time: timeMs,
+        number,
+        values,
+        [metric]: value,
+        constructor: 1,
+      }),
+    )
+    await writeFile(`${cwd}/odd.yaml`, JSON.stringify(oddBundle))
+    await writeFile(
+      `${cwd}/odd.ndjson`,
+      lines.flatMap((line, at) => [line, lines[at >> 1], line.slice(1), 'null']).join('\r\n'),
+    )
+
+    const { stdout, stderr } = await run('ceptra backtest odd.yaml --events odd.ndjson --json', {
+      cwd,
+    })
+
+    const printed = stdout.trim().split('\n')
+    t.is(printed.length, 40 * oddQueries.length, stderr)
+    for (const line of printed) {
+      const { rule, windowend, data } = JSON.parse(line) as DerivedEvent & { data: Partial<Found> }
+      const positions = (parseQuery(rule).by ?? labels).map((label) => labels.indexOf(label))
+      const all = await ask(prometheus.server, rule, windowend)
+      const wanted = all.find(({ values }) =>
+        positions.every((at) => values[at] === data.values?.[at]),
+      )?.value
+      const isClose = Math.abs(Number(data.value) / Number(wanted) - 1) < 1e-12
+      t.true(data.value === wanted || isClose, `${line}: Prometheus has ${String(wanted)}`)
+    }
+    t.log(
+      `${printed.length} answers, ${printed.filter((line) => line.includes('"value":')).length} with a value`,
+    )
   },
 )
 
@@ -143,7 +257,9 @@ function openMetrics(samples: readonly Sample[]): string {
     const lines = samples
       .filter(({ metric }) => metric === name)
       .map(({ values, timeMs, value }) => {
-        const pairs = labels.map((label, position) => `${label}="${values[position] ?? ''}"`)
+        const pairs = labels.map(
+          (label, position) => `${label}=${JSON.stringify(values[position])}`,
+        )
         return `${name}{${pairs.join(',')}} ${value} ${(timeMs / 1000).toFixed(3)}\n`
       })
     return `# TYPE ${name} gauge\n${lines.join('')}`

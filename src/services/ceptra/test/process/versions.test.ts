@@ -145,3 +145,32 @@ test('a replica whose log begins too late for a new version takes a copy from th
   const digestOf = ({ services }: LocalNode) => services.partitions.get('p0').digestAt(indexes.p0)
   t.is(await digestOf(short), await digestOf(first))
 })
+
+test('an override activates a version whose barrier does not open', async (t) => {
+  const { client, services } = await LocalNode.start(t)
+  const { control } = services.node
+  await client.define(quakes)
+  await client.append(events)
+  // The node's reports do not arrive.
+  control.warmup = () => Promise.resolve()
+  await client.define(version(2, 2))
+  t.like(control.barriers(), [{ state: 'Pending' }])
+
+  await t.throwsAsync(client.activate('quakes', ['p7']), { code: 'ERR_PARTITION_UNKNOWN' })
+  t.like(await client.activate('quakes', ['p0']), { version: 2 })
+
+  t.like((await client.state()).partitions, [{ bundles: [{ version: 2 }] }])
+  t.deepEqual(control.barriers(), [])
+})
+
+test('why does not count a repetition of an event that came before the window', async (t) => {
+  const { client } = await LocalNode.start(t)
+  const login = (id: string, time: number) =>
+    JSON.stringify({ id, time, user: 'eve', failed: true })
+  await client.define(watchBundle({ least: 2 }))
+  await client.append([login('old', Date.now() - 3 * 3_600_000)])
+
+  const { derived } = await client.append(['a', 'old', 'b'].map((id) => login(id, Date.now())))
+
+  t.like(await client.why(derived[0]?.id ?? ''), { confirmed: true, contributionCount: 2 })
+})

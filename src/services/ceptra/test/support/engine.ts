@@ -1,16 +1,21 @@
-import type { EntryKind } from '../../engine/entries.js'
+import type { Entry, EntryKind } from '../../engine/entries.js'
 import type { EventsAnswer } from '../../engine/partition.js'
 import { Partition } from '../../engine/partition.js'
+import { compileBundle } from '../../language/bundle.js'
+import type { PartitionView } from '../../partition/queries.js'
+import { queries } from '../../partition/queries.js'
 
 /** A partition without a log, whose leader's clock a test sets. */
 export class TestEngine {
   readonly partition = new Partition('p0')
+  readonly text: string
+  readonly log: Entry[] = []
   leaderMs = Date.UTC(2024, 0, 1)
 
   /** Its rule fires for every event, with the value of the query as `value` and the event's `user`. */
-  constructor(query = 'sum(sum_over_time(amount[1m]))') {
-    const text = `
-bundle: {name: echo, def_version: 1}
+  constructor(query = 'sum(sum_over_time(amount[1m]))', time = '{}') {
+    this.text = `
+bundle: {name: echo, def_version: 1, time: ${time}}
 workflow:
   name: echo
   phases:
@@ -22,12 +27,23 @@ workflow:
         bindings: {w: phase.w.metrics}
         rules: [{name: echo, when: "true", emit: {payload: {value: 'w["q"].value', user: payload.user}}}]
 `
-    this.apply('define', JSON.stringify({ text, from: 2 }), 0)
+    this.apply('define', JSON.stringify({ text: this.text, from: 2 }), 0)
     this.apply('activate', 'echo', 0)
   }
 
   apply(kind: EntryKind, body: string, leaderMs = this.leaderMs): unknown {
-    return this.partition.apply({ kind, leaderMs, body }, this.partition.appliedIndex + 1)
+    const entry = { kind, leaderMs, body }
+    return this.partition.apply(entry, this.log.push(entry))
+  }
+
+  get view(): PartitionView {
+    return queries.status(this.partition, null)
+  }
+
+  /** Stages a text that begins with the next entry, and activates it. */
+  install(text: string): void {
+    this.apply('define', JSON.stringify({ text, from: this.log.length + 2 }))
+    this.apply('activate', compileBundle(text).name)
   }
 
   send(events: readonly (object | string)[], key = ''): EventsAnswer {

@@ -1,0 +1,76 @@
+import { Command, InvalidArgumentError } from 'commander'
+import { parseLine } from '../engine/event.js'
+import type { SettingsVersion } from '../engine/settings.js'
+import { impacts, settingNames, settingTable } from '../engine/settings.js'
+import { countUpTo } from './arguments.js'
+import { moment } from './describe.js'
+import type { ServerOptions } from './server.js'
+import { clientOf, withServer } from './server.js'
+
+type ReadOptions = ServerOptions & { readonly json?: true }
+
+/** `settings`: show, change, list and take back. */
+export function settingsCommand(): Command {
+  const settings = new Command('settings').description(
+    'show and change the settings of the cluster',
+  )
+  withServer(settings.command('show', { isDefault: true }))
+    .description('show each setting, and when a change of it takes effect')
+    .option('--json', 'as JSON')
+    .action(show)
+  withServer(settings.command('set'))
+    .description('change some settings together, as one new version')
+    .argument('<name=value...>', 'a value is JSON, or the word default', addAssignment)
+    .action(async (patch: object, options: ServerOptions) => {
+      tell(await clientOf(options).post('/v1/settings', patch))
+    })
+  withServer(settings.command('history'))
+    .description('list the last 100 versions')
+    .option('--json', 'as lines of JSON')
+    .action(history)
+  withServer(settings.command('rollback'))
+    .description('make a new version with the values of an earlier one')
+    .argument('<version>', 'as `ceptra settings history` lists it', countUpTo(2 ** 31))
+    .action(async (version: number, options: ServerOptions) => {
+      tell(await clientOf(options).post(`/v1/settings/rollback?to=${version}`))
+    })
+  return settings
+}
+
+function addAssignment(text: string, patch: object = {}): object {
+  const [, name, value = ''] = /^([^=]+)=(.+)$/.exec(text) ?? []
+  if (name === undefined) throw new InvalidArgumentError('Write it as in ready_threshold=0.5.')
+  return { ...patch, [name]: value === 'default' ? null : (parseLine(value) ?? value) }
+}
+
+async function show(options: ReadOptions): Promise<void> {
+  const current = await clientOf(options).get<SettingsVersion>('/v1/settings')
+  const rows = settingNames.map(
+    (name) =>
+      `  ${name.padEnd(32)} ${JSON.stringify(current.values[name]).padEnd(12)} ${settingTable[name].impact}`,
+  )
+  console.log(
+    options.json
+      ? JSON.stringify(current, null, 2)
+      : [`version ${current.version}`, ...rows].join('\n'),
+  )
+}
+
+async function history(options: ReadOptions): Promise<void> {
+  for (const each of await clientOf(options).get<SettingsVersion[]>('/v1/settings/history')) {
+    const what = each.version === 1 ? 'the defaults' : `${moment(each.at_ms)}  ${changesOf(each)}`
+    console.log(options.json ? JSON.stringify(each) : `${each.version}  ${what}`)
+  }
+}
+
+function tell(made: SettingsVersion): void {
+  const { version, impact, changed_keys: changed } = made
+  console.log(
+    changed.length === 0
+      ? `version ${version} has these values already`
+      : `version ${version}: ${changesOf(made)} (${impact}: ${impacts[impact]})`,
+  )
+}
+
+const changesOf = ({ changed_keys: changed, values }: SettingsVersion): string =>
+  changed.map((name) => `${name}=${JSON.stringify(values[name])}`).join(' ')

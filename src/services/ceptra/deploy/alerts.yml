@@ -1,0 +1,79 @@
+# Prometheus alerting rules for ceptra itself. clustor's deploy/prometheus/alerts.yml covers disks, elections and nodes that are down.
+groups:
+  - name: ceptra
+    rules:
+      - alert: CeptraApplyLag
+        expr: ceptra_apply_lag_ms > 200
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The engine is behind the log. Simplify the rules, or send fewer events.
+      - alert: CeptraReplicationLag
+        expr: ceptra_replication_lag_ms > 250
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A follower is behind. Check that its node is running.
+      - alert: CeptraEventsLate
+        expr: quantile_over_time(0.95, ceptra_ap_event_lateness_ms[5m]) > 5000
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Events arrive more than 5 s behind the watermark. `ceptra late` lists those that were dropped.
+      - alert: CeptraFsyncSlow
+        expr: histogram_quantile(0.99, rate(clustor_wal_fsync_latency_ms_bucket[5m])) > 10
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The disk of the log is slow.
+      - alert: CeptraCertificateExpiring
+        expr: ceptra_security_cert_expiry_ms < 259200000
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate expires within three days. Renew it.
+      - alert: CeptraDurabilityFence
+        expr: wal_durability_fence_active > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: The log cannot be written. `clustor why` gives the cause.
+      - alert: CeptraHorizonStall
+        expr: ceptra_finalized_horizon_stall > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The events of one bundle lag behind. Compare the watermarks in `ceptra status`.
+      - alert: CeptraPartitionsNotReady
+        expr: ceptra_ready_partitions_ratio < 0.99
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Some partitions are not ready. /readyz gives the reasons.
+      - alert: CeptraPlacementFeedStale
+        expr: clustor_feed_staleness_ms{feed="placement"} > 30000
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: CEPTRA_CONTROL_PLANE_URL does not answer.
+      - alert: CeptraLeaderUnknown
+        expr: ceptra_partition_leader_known == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A partition has no leader. Start a majority of its nodes.
+      - alert: CeptraCommitStuck
+        expr: ceptra_partition_committed_index < ignoring (kind) ceptra_partition_last_index{kind="log"} offset 1m
+        labels: { severity: critical }
+        annotations:
+          summary: An entry written a minute ago is not committed.
+      - alert: CeptraSinkBacklog
+        expr: ap_emit_queue_utilization > 0.5
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A sink does not accept alerts, and the oldest will be dropped.
+      - alert: CeptraBackupDamaged
+        expr: ceptra_backup_damaged > 0
+        labels: { severity: critical }
+        annotations:
+          summary: The backup failed its check. Run `clustor backup verify`.
