@@ -21,7 +21,7 @@ export function feedRoutes(subject: AdminSubject): readonly Route[] {
     path,
     role: 'observer',
     summary,
-    handle: (request, reply) => answer(subject.feeds, read, request, reply),
+    handle: (request, reply) => answer(subject, read, request, reply),
   })
   return [
     feed('/routing', routing, 'The feed of partitions, with their members and routing epochs.'),
@@ -37,11 +37,12 @@ export function feedRoutes(subject: AdminSubject): readonly Route[] {
 
 /** A caller who has the present answer gets 304, with `?wait` only after so many seconds without a change. */
 async function answer(
-  feeds: FeedViews,
+  subject: AdminSubject,
   read: Read,
   request: AdminRequest,
   reply: AdminReply,
 ): Promise<unknown> {
+  const { feeds } = subject
   if (!feeds.hasBegun) {
     const message =
       'this node has no copy of `_control`: it waits for its cluster, or was opened without `machines`'
@@ -53,7 +54,10 @@ async function answer(
     const body = read(feeds, query)
     const tag = tagOf(body)
     reply.header('etag', tag)
-    if (tag !== request.headers['if-none-match']) return body ?? reply.code(204).send()
+    if (tag !== request.headers['if-none-match']) {
+      if (body === null) return reply.code(204).send()
+      return read === features ? subject.signed(body) : body
+    }
     if (performance.now() >= endMs || request.raw.socket.destroyed) return reply.code(304).send()
     await pause(lookMs)
   }
@@ -89,8 +93,6 @@ const features: Read = (feeds) => ({
     gate,
     gate_state: isEnabled ? 'Enabled' : 'Disabled',
   })),
-  // Readers of this schema expect the field. TLS says who answers, so nothing is signed.
-  signature: '',
 })
 
 const warmups: Read = (feeds) =>

@@ -31,6 +31,8 @@ export interface AdminSubject {
   /** Moves, adds and removes nodes and partitions. */
   readonly administration: ClusterAdministration
   readonly feeds: FeedViews
+  /** The document with a `signature` by this node, which is empty when it has no certificate. */
+  signed(document: object): object
   /** Who may change what. */
   readonly guard: CallGuard
   /** The option of that name. */

@@ -290,6 +290,7 @@ export class Administration {
       past: () => this.watch.past,
       administration: this.#view.administration(),
       feeds: this.#view.feeds,
+      signed: (document) => this.#credentials?.signed(document) ?? { ...document, signature: '' },
       guard: this.#view.guard,
       durability: this.#view.options.durability,
       auditFile: auditFileIn(this.#view.dataDir),

@@ -1,4 +1,4 @@
-import { X509Certificate } from 'node:crypto'
+import { sign, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import tls from 'node:tls'
@@ -90,6 +90,22 @@ export class Credentials {
 
   get expiresAtMs(): number {
     return Date.parse(this.certificate.validTo)
+  }
+
+  /** Adds this node's certificates to a document, and a signature in hex over the JSON of both. */
+  signed(document: object): object {
+    const { cert, key, certificate } = this.#material
+    // The file may hold the private key, too.
+    const certificates = cert
+      .toString()
+      .match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g)
+    const whole = { ...document, certificates }
+    const hash =
+      certificate.publicKey.asymmetricKeyType?.startsWith('ed') === true ? null : 'sha256'
+    return {
+      ...whole,
+      signature: sign(hash, Buffer.from(JSON.stringify(whole)), key).toString('hex'),
+    }
   }
 
   /** Takes what the cluster has decided: roles by name, and revoked certificates by serial number. */

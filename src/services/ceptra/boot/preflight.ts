@@ -4,7 +4,7 @@ import { access, mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import path from 'node:path'
 import { bareHost, whyTaken } from '../address.js'
-import { nodeOf, spiffeOf } from '../cluster/identity.js'
+import { certificatesIn, nodeOf, spiffeOf } from '../cluster/identity.js'
 import { CeptraError, messageOf } from '../errors.js'
 import type { Settings, VariableName } from './environment.js'
 import { clientAddressOf } from './environment.js'
@@ -112,11 +112,6 @@ async function checkIdentity({ tls, spiffe, advertiseHost }: Settings): Promise<
     throw refusal('CEPTRA_TLS_IDENTITY_CERT', tls.certFile, message)
   }
   return spiffeOf(certificate)
-}
-
-function certificatesIn(pem: Buffer): X509Certificate[] {
-  const blocks = pem.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g)
-  return (blocks ?? [pem]).map((block) => new X509Certificate(block))
 }
 
 const isFor = (certificate: X509Certificate, host: string): boolean =>

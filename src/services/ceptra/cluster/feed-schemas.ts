@@ -1,4 +1,7 @@
+import type { X509Certificate } from 'node:crypto'
 import { CeptraError } from '../errors.js'
+import type { HttpAnswer } from '../http-request.js'
+import { signatureProblem } from './manifest-signature.js'
 
 /** The feeds of the control plane, under the names that metrics and logs have for them. */
 export const feedNames = ['placement', 'feature_manifest', 'warmup', 'activation_barrier'] as const
@@ -23,7 +26,12 @@ const schemas: Readonly<
 
 /** Accepts the answer of a feed; that of the activation barrier may be empty, for there is none most of the time.
  *  @throws ERR_SETTING naming the address and what is missing. */
-export function checkFeed(name: FeedName, url: string, status: number, text: string): void {
+export function checkFeed(
+  name: FeedName,
+  url: string,
+  { status, body: text }: HttpAnswer,
+  authorities: readonly X509Certificate[],
+): void {
   const refuse = (what: string): never => {
     throw new CeptraError(
       'ERR_SETTING',
@@ -41,6 +49,9 @@ export function checkFeed(name: FeedName, url: string, status: number, text: str
     const missing = fields.find((field) => !isObject(item) || !(field in item))
     if (missing !== undefined) refuse(`${missing} is missing`)
   }
+  const problem =
+    name === 'feature_manifest' ? signatureProblem(value as object, authorities) : null
+  if (problem !== null) refuse(problem)
 }
 
 function parse(text: string): unknown {

@@ -12,6 +12,7 @@ type TlsFiles = NonNullable<NodeOptions['tls']>
 interface Material {
   readonly tls: ConnectionOptions
   readonly certificate: X509Certificate
+  readonly authorities: readonly X509Certificate[]
 }
 
 /** The SPIFFE name in a certificate; null when it has none. */
@@ -37,6 +38,10 @@ export class Identity {
 
   get tls(): ConnectionOptions {
     return this.#material.tls
+  }
+
+  get authorities(): readonly X509Certificate[] {
+    return this.#material.authorities
   }
 
   get spiffe(): string | null {
@@ -106,5 +111,10 @@ function readMaterial({ certFile, keyFile, caFile }: TlsFiles): Material {
   const tls = { cert: readFileSync(certFile), key: readFileSync(keyFile), ca: readFileSync(caFile) }
   // This refuses a key that is not the certificate's, as while the files are being replaced.
   createSecureContext(tls)
-  return { tls, certificate: new X509Certificate(tls.cert) }
+  return { tls, certificate: new X509Certificate(tls.cert), authorities: certificatesIn(tls.ca) }
+}
+
+export function certificatesIn(pem: Buffer): X509Certificate[] {
+  const blocks = pem.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g)
+  return (blocks ?? [pem]).map((block) => new X509Certificate(block))
 }

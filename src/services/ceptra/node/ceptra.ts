@@ -100,7 +100,7 @@ export class Ceptra {
       peers,
       versions: new Versions({ node, partitions, peers }),
       maintenance: new Maintenance({ node, partitions, backupTo: options.node.backupTo ?? null }),
-      feeds: feeds === null ? [] : Feed.allOf(feeds, { systemLog, tls, onWrongSource }),
+      feeds: feeds === null ? [] : Feed.allOf(feeds, { systemLog, identity, onWrongSource }),
       systemLog,
       forceRecovery: () => end({ kind: 'force-recovery' }),
     }

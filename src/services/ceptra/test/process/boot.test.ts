@@ -1,8 +1,10 @@
 import { once } from 'node:events'
-import { readdir } from 'node:fs/promises'
+import { readdir, readFile } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import test from 'ava'
 import { portOf } from '../../address.js'
+import { certificatesIn } from '../../cluster/identity.js'
+import { signatureProblem } from '../../cluster/manifest-signature.js'
 import { Cluster } from '../support/cluster.js'
 import { eventually } from '../support/run.js'
 
@@ -79,4 +81,20 @@ test('a node that waits for its peers says so, and ends at a signal', async (t) 
 
   t.is((await fetch(`${cluster.url()}/readyz`)).status, 503)
   t.is(await cluster.kill('n1', 'SIGINT'), 0)
+})
+
+test('the manifest of features is signed, and one from another authority ends the boot', async (t) => {
+  const cluster = await Cluster.start(t, { count: 1 })
+  const stranger = await Cluster.prepare(t, { count: 1 })
+  const authorities = certificatesIn(await readFile(cluster.env()['CEPTRA_TLS_TRUST_BUNDLE'] ?? ''))
+
+  const manifest = await cluster.client().get<object>('/features')
+
+  t.is(signatureProblem(manifest, authorities), null)
+  t.is(signatureProblem({ ...manifest, features: [] }, authorities), 'its signature is wrong')
+  const { stderr } = await stranger.run(
+    'n1',
+    `CEPTRA_CONTROL_PLANE_URL=${cluster.url()} ceptra start`,
+  )
+  t.regex(stderr, /its signer is not from CEPTRA_TLS_TRUST_BUNDLE/)
 })
