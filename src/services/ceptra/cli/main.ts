@@ -5,6 +5,7 @@ import { backtestCommand } from './backtest.js'
 import { devCommand, devNodeCommand } from './dev.js'
 import { eventCommands } from './events.js'
 import { definitionCommands } from './definitions.js'
+import { finishHelp } from './help.js'
 import { operatorCommands } from './operator.js'
 import { settingsCommand } from './settings.js'
 import { startCommand } from './start.js'
@@ -38,6 +39,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 // Nor is a node to end because nobody reads its messages.
 process.stderr.on('error', () => undefined)
 
+finishHelp(program)
 program.addCommand(devNodeCommand(), { hidden: true })
 
 try {

@@ -1,9 +1,11 @@
 import { readFileSync } from 'node:fs'
 import type { Command } from 'commander'
+import { finishHelp } from '../cli/help.js'
 import { messageOf } from '../errors.js'
 
 /** Runs a tool: wrong usage ends with 2, anything that goes wrong with 1 and a sentence. */
 export async function runTool(program: Command): Promise<void> {
+  finishHelp(program)
   program.exitOverride().showHelpAfterError()
   for (const command of program.commands) command.exitOverride().showHelpAfterError()
   try {

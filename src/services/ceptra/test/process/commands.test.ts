@@ -58,6 +58,11 @@ const mistakes = [
   ['ceptra load .', 1, /\. is a folder/],
   ['ceptra dev --partitions many', 1, /whole number from 1 to 64/],
   ['dr_cutover', 2, /Usage/],
+  ['dr_cutover move', 2, /Usage/],
+  ['dr_cutover validate none.json', 1, /^error: none.json/],
+  ['bootstrapper pre-stop spec.json n1', 1, /SPEC POD LEADER EPOCH/],
+  ['telemetry_guard', 2, /--catalog/],
+  ['telemetry_guard --catalog none.json', 1, /none.json/],
   ['dr_cutover run watch.yaml', 1, /^error: watch.yaml cannot be read as JSON/],
   ['bootstrapper pre-stop spec.json n1 n1 soon', 1, /the epoch a whole number/],
 ] as const

@@ -1,36 +1,44 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import test from 'ava'
-import { run as shell, startDev } from '../support/run.js'
+import { blocksIn, readPage } from '../support/pages.js'
+import { run, startDev } from '../support/run.js'
 
-interface Explained {
-  readonly confirmed: boolean
-  readonly contributions: readonly { readonly id: string }[]
-}
+/** The id of an alert depends on its place in the log. */
+const alertId = /\b[0-9a-f]{16}\b/g
 
-test('the first five minutes: one alert for a week of earthquakes, and the three events behind it', async (t) => {
+test('the README, as it is typed: one alert for a week of earthquakes, and the three events behind it', async (t) => {
+  const page = readPage('README.md')
+  const [first = '', ...blocks] = blocksIn(page)
+  t.regex(first, /^npx ceptra dev +#/)
   const { server, child } = await startDev()
-  t.teardown(() => child.kill('SIGTERM'))
-  const run = async (...flags: string[]): Promise<string> => {
-    const { code, stdout, stderr } = await shell(`ceptra ${flags.join(' ')} --server ${server}`)
+  const cwd = await mkdtemp(`${tmpdir()}/ceptra-readme-`)
+  t.teardown(async () => {
+    await Promise.all([child.kill('SIGTERM'), rm(cwd, { recursive: true })])
+  })
+
+  let printed = ''
+  for (const block of blocks) {
+    const script = block
+      .replaceAll('npx ', '')
+      .replaceAll('http://127.0.0.1:26020', server)
+      .replace(alertId, printed.match(alertId)?.[0] ?? '')
+    const { code, stdout, stderr } = await run(script, {
+      cwd,
+      env: { CEPTRA_CONTROL_PLANE_URL: server },
+    })
     t.is(code, 0, stderr)
-    return stdout
+    printed += stdout
   }
 
-  t.regex(await run('define', 'examples/quakes.yaml'), /version 1 is in force/)
-  t.regex(await run('load', 'data/earthquakes.ndjson'), /1707 events taken.*; 1 alert\n/)
-  t.regex(await run('load', 'data/earthquakes.ndjson'), /0 events taken, 1707 known already/)
-  const [first = ''] = (await run('events', '--json')).split('\n')
-  const alert = JSON.parse(first) as { id: string; time: string; data: unknown }
-
-  t.is(alert.time, '2018-02-04T14:10:51.660Z')
-  t.deepEqual(alert.data, { region: 'Taiwan', quakes: 3, strongest: 6.1 })
-  const why = JSON.parse(await run('why', alert.id, '--json')) as Explained
-  t.true(why.confirmed)
+  const shown = blocksIn(page, '').join('').replace(alertId, '').replaceAll('…', '').split('\n')
   t.deepEqual(
-    why.contributions.map(({ id }) => id),
-    ['us1000cfmu', 'us1000cfn6', 'us1000cfns'],
+    shown.filter((line) => !printed.includes(line)),
+    [],
+    printed,
   )
   t.regex(
-    await run('why', '--rule', 'earthquake_cluster', '--event', 'us2000crkq'),
-    /did not match/,
+    printed,
+    /did not match[^]*1 alerts stay, 0 go, [1-9][^]*1707 events, 0 repeated[^]*"accepted":1/,
   )
 })
