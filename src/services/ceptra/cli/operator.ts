@@ -37,7 +37,7 @@ function printPartition(partition: NodeState['partitions'][number]): void {
     `  ${name}: ${role}, led by ${leader ?? 'nobody'}, entry ${appliedIndex} of ${commitIndex}, ${partition.eventsPerSecond.toFixed(1)} events/s${frozen === null ? '' : ', frozen'}`,
   )
   const held =
-    stall === null ? '' : `, stalled ${Math.round(stall.lagMs / 1_000)} s behind the events`
+    stall === null ? '' : `, stalled ${Math.round(stall.lagMs / 1_000)} s behind another bundle`
   if (horizon !== null) console.log(`    windows are final up to ${moment(horizon)}${held}`)
   for (const { name: bundle, version, alerts, lanes, watermark } of partition.bundles) {
     console.log(

@@ -14,7 +14,7 @@ export function settingsCommand(): Command {
   const settings = new Command('settings').description(
     'show and change the settings of the cluster',
   )
-  withServer(settings.command('show', { isDefault: true }))
+  withServer(settings.command('show'))
     .description('show each setting, and when a change of it takes effect')
     .option('--json', 'as JSON')
     .action(show)

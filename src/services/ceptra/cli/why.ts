@@ -60,10 +60,11 @@ function printAlert({ derived, confirmed }: DerivedExplanation): void {
   )
 }
 
-function printEvent({ event, taken, late, matched }: Explanation): void {
+function printEvent({ event, taken, late, matched, provisos }: Explanation): void {
   console.log(`${event.id} of ${event.time}`)
   if (!taken) console.log('no source of the bundle takes this event')
   else console.log(matched ? 'the rule matched' : 'the rule did not match')
+  if (matched) for (const proviso of provisos) console.log(proviso)
   if (late) console.log('it came when its window was over, so that some query does not count it')
 }
 

@@ -4,7 +4,7 @@ export interface Frontier {
   readonly correctionMs: number
 }
 
-/** By how much the horizon is behind the partition, and how much would be in order. */
+/** By how much the horizon is behind the most advanced bundle, and how much would be in order. */
 export interface Stall {
   readonly lagMs: number
   readonly thresholdMs: number

@@ -100,7 +100,10 @@ export class Partition {
       ({ bundle: { time }, pipeline }) =>
         Math.max(time.latenessMs, time.guardMs) + pipeline.correctionMs,
     )
-    return stallOf(this.horizon, this.#clock.watermark, Math.max(allowanceMsMin, ...allowances))
+    const reached = [...this.active.values()].map(({ pipeline }) =>
+      pipeline.clock.watermarkAt(this.intake.leaderMs),
+    )
+    return stallOf(this.horizon, Math.max(...reached), Math.max(allowanceMsMin, ...allowances))
   }
 
   /** Applies an entry and answers whoever proposed it.

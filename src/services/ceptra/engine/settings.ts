@@ -151,7 +151,7 @@ export function patched(values: SettingValues, patch: unknown): SettingValues {
 
 function problemOf(name: SettingName, value: unknown): string | null {
   if (!settingNames.includes(name)) {
-    return `there is no setting ${name}: ${elsewhere.get(name) ?? '`ceptra settings` lists them'}`
+    return `there is no setting ${name}: ${elsewhere.get(name) ?? '`ceptra settings show` lists them'}`
   }
   const { accepts, wanted } = settingTable[name]
   return value === null || accepts(value) ? null : `${name} must be ${wanted}`

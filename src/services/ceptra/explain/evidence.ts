@@ -50,6 +50,8 @@ export interface Explanation {
   /** Whether it came when its window was over, so that some query does not count it. */
   readonly late: boolean
   readonly matched: boolean
+  /** What else decides whether a match makes an alert, as sentences. */
+  readonly provisos: readonly string[]
   readonly labels: Readonly<Record<string, string>>
   /** The conditions of the rule, each with what it came to. */
   readonly parts: readonly Part[]
@@ -182,6 +184,7 @@ export class Evidence {
       event: told(event),
       taken,
       matched: taken && judged.matched,
+      provisos: provisosOf(this.#rule),
       labels: judged.labels,
       parts: partsOf(this.#rule, judged.variables),
       readings: judged.readings,
@@ -220,6 +223,19 @@ export class Evidence {
     }
   }
 }
+
+const provisosOf = ({ holdMs, unless }: Rule): string[] => [
+  ...(unless === null
+    ? []
+    : [
+        `it fires only if no event of its lane with \`${unless.when.source}\` follows within ${unless.withinMs / 1_000} s`,
+      ]),
+  ...(holdMs === null
+    ? []
+    : [
+        `if an alert of its lane was firing, the match extends that one (hold: ${holdMs / 1_000} s) and makes no other`,
+      ]),
+]
 
 const told = ({ id, source, time }: Event): Explanation['event'] => ({
   id,

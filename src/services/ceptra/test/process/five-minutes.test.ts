@@ -31,6 +31,7 @@ test('the README, as it is typed: one alert for a week of earthquakes, and the t
     printed += stdout
   }
 
+  t.notRegex(await (await fetch(`${server}/readyz`)).text(), /watermark_stall/)
   const shown = blocksIn(page, '').join('').replace(alertId, '').replaceAll('…', '').split('\n')
   t.deepEqual(
     shown.filter((line) => !printed.includes(line)),

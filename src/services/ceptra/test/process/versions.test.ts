@@ -173,4 +173,8 @@ test('why does not count a repetition of an event that came before the window', 
   const { derived } = await client.append(['a', 'old', 'b'].map((id) => login(id, Date.now())))
 
   t.like(await client.why(derived[0]?.id ?? ''), { confirmed: true, contributionCount: 2 })
+  t.regex(
+    (await client.whyNot('many_failures', 'b')).provisos.join(),
+    /extends that one \(hold: 3600 s/,
+  )
 })
