@@ -177,11 +177,12 @@ export class NodeConnection {
     }
   }
 
-  /** Refusals for overload come by the thousand, all alike. */
+  /** Refusals for overload, and those of a follower, come by the thousand, all alike. */
   #readError(bytes: Buffer): ClustorError {
     if (this.#lastError?.bytes.equals(bytes) === true) return this.#lastError.error
     const error = decodeError(bytes, 0)
-    if (error.code === 'ERR_BUSY') this.#lastError = { bytes: Buffer.from(bytes), error }
+    if (error.code === 'ERR_BUSY' || error.code === 'ERR_NOT_LEADER')
+      this.#lastError = { bytes: Buffer.from(bytes), error }
     return error
   }
 

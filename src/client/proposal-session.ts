@@ -121,6 +121,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
       return
     }
     this.#lastError = error
+    if (error.code === 'ERR_BUSY') this.#window.refused(this.#next - this.#head)
     const retryAfterMs = retryAfterMsOf(error)
     // The next number of the session will never be applied.
     if (error.effect === 'refused') this.#abandonSession(proposal, error)
@@ -251,7 +252,6 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
 
   /** A leader with too much to do refuses this proposal and those behind it. Those before it are still under way. */
   #comeBack(proposal: Proposal, retryAfterMs: number): void {
-    this.#window.refused(this.#next - this.#head)
     this.#rewindTo(this.#queue.indexOf(proposal, this.#head))
     this.#pauseFor(spread(retryAfterMs, this.#context.random))
   }

@@ -1,5 +1,6 @@
 import { ClustorError, effects } from '../base/errors.js'
 import type { Outcome } from '../base/errors.js'
+import { Fifo } from '../base/fifo.js'
 import type { LogIndex } from '../base/ids.js'
 import { Backoff } from '../transport/backoff.js'
 import type { CallOptions } from '../transport/call-options.js'
@@ -11,6 +12,7 @@ import type { ClientContext } from './context.js'
 import type { DeadlineHolder, Deadlines } from './deadlines.js'
 import type { NodeConnection, PendingRequest } from './node-connection.js'
 import type { Route, RouteUser } from './route.js'
+import { SendWindow } from './send-window.js'
 
 /** What an idempotent request gives. */
 export interface Answered {
@@ -38,7 +40,9 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
   readonly #deadlines: Deadlines
   readonly #backoff: Backoff
   readonly #requests = new Set<Request>()
-  readonly #unsent: Request[] = []
+  readonly #unsent = new Fifo<Request>()
+  readonly #inFlight = new Set<Request>()
+  readonly #window: SendWindow
   #pause: Timer | null = null
   #earliestDeadlineMs = Infinity
   #closed = false
@@ -49,6 +53,7 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
     this.#deadlines = deadlines
     const { retryMsMin, retryMsMax } = context.options
     this.#backoff = new Backoff({ msMin: retryMsMin, msMax: retryMsMax }, context.random)
+    this.#window = new SendWindow(context.options.inflightRequestsMax)
     route.addUser(this)
     deadlines.add(this)
   }
@@ -91,9 +96,13 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
   /** A request is over. */
   finished(request: Request): void {
     this.#requests.delete(request)
+    this.#inFlight.delete(request)
+    // Later, since the requests behind it may be about to end for the same reason.
+    if (this.#unsent.length > 0) queueMicrotask(() => this.#pump())
   }
 
   answered(): void {
+    this.#window.answered()
     this.#route.confirm()
     this.#backoff.reset()
   }
@@ -115,6 +124,8 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
       request.end(error)
       return
     }
+    if (error.code === 'ERR_BUSY' && this.#pause === null) this.#window.refused(this.#inFlight.size)
+    this.#inFlight.delete(request)
     this.#unsent.push(request)
     if (next === 'elsewhere') {
       this.#route.leave(connection, error)
@@ -147,16 +158,17 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
   }
 
   #pump(): void {
+    while (this.#unsent.peek()?.isOver === true) this.#unsent.shift()
     if (this.#unsent.length === 0 || this.#pause !== null || this.#closed) return
     const connection = this.#route.connection
     if (connection === null) return
-    let sent = 0
-    for (const request of this.#unsent) {
-      if (connection.clogged) break
-      sent += 1
-      if (!request.isOver) request.sendOver(connection)
+    while (this.#inFlight.size < this.#window.size && !connection.clogged) {
+      const request = this.#unsent.shift()
+      if (request === undefined) return
+      if (request.isOver) continue
+      this.#inFlight.add(request)
+      request.sendOver(connection)
     }
-    this.#unsent.splice(0, sent)
   }
 }
 

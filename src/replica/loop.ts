@@ -79,7 +79,7 @@ export class ReplicaLoop {
     this.#times = new ProposalTimes(parts.observer, ticks)
     this.admission = new ProposalAdmission({ ...parts, queue: this.proposals, times: this.#times })
     this.leaderless = new Leaderless(ticks)
-    this.reads = new ReadQueue(settings.proposalQueueMax)
+    this.reads = new ReadQueue(settings.proposalQueueMax, ports)
     this.#intake = new ProposalIntake({
       core: this.#core,
       queue: this.proposals,

@@ -54,7 +54,7 @@ export class ProposalAdmission {
     if (stamp !== null && refused !== undefined && stamp.sequence > refused.sequence) {
       return refused.error
     }
-    const error = this.#throttle(tenant)
+    const error = this.#throttle(stamp, tenant)
     if (error === null) {
       if (stamp !== null && refused !== undefined) this.#sessions.delete(stamp.session)
       return null
@@ -97,7 +97,7 @@ export class ProposalAdmission {
   }
 
   /** What holds a proposal back; null for nothing. */
-  #throttle(tenant: string | null): ClustorError | null {
+  #throttle(stamp: SessionStamp | null, tenant: string | null): ClustorError | null {
     const { queue, times, ticks } = this.#parts
     const { backlog } = queue
     const nowMs = ticks.nowMs()
@@ -105,6 +105,8 @@ export class ProposalAdmission {
     if (quotaMs > 0) return busy(this.#describe('TenantQuota', quotaMs, tenant))
     if (!queue.isFull) {
       if (this.#control.admits(backlog, nowMs)) return null
+      // The oldest proposal of a session would only be sent again. Taking it lets every session advance, however large its payloads.
+      if (stamp !== null && stamp.sequence === stamp.acknowledgedSequence + 1) return null
       if (this.#tenants.hasShare(tenant, backlog, this.#control.room)) return null
     }
     const describe = (): Throttle =>

@@ -61,22 +61,36 @@ interface IndexedRead {
  *  the latency of a slow one; a round costs a heartbeat to each follower. */
 const roundsInFlightMax = 4
 
+/** Reads are served for this long, and the rest in later turns of the event loop: heartbeats and writes must get through. */
+const sliceMs = 5
+
+interface ReadPorts {
+  nowMs(): number
+  /** Has `serve` called again in a later turn of the event loop. */
+  again(): void
+}
+
 /** The reads of one partition that wait. Linearizable ones (Raft dissertation §6.4) share one round a turn, and each is
  *  served when the state machine has applied the commit index of the moment at which the round began. Others name the index
  *  that they need. */
 export class ReadQueue {
   readonly #countMax: number
+  readonly #ports: ReadPorts
   #waiting: PendingRead[] = []
   readonly #rounds = new Map<number, readonly PendingRead[]>()
   /** Their indexes never fall: the commit index does not. */
   readonly #confirmed = new Fifo<ConfirmedRound>()
   /** Reads that name the index which they need, in no order. */
   #indexed: IndexedRead[] = []
+  /** The state is new enough for these; so is every later one. */
+  readonly #due = new Fifo<PendingRead>()
+  #isResting = false
   #firstIndexed = Infinity
   #lastContext = 0
   #pendingCount = 0
 
-  constructor(countMax: number) {
+  constructor(countMax: number, ports: ReadPorts) {
+    this.#ports = ports
     this.#countMax = countMax
   }
 
@@ -105,7 +119,7 @@ export class ReadQueue {
     const refused = this.#waiting.filter(({ anywhere }) => !anywhere)
     if (refused.length === 0) return false
     this.#waiting = this.#waiting.filter(({ anywhere }) => anywhere)
-    for (const read of refused) this.#reject(read, error())
+    this.#rejectAll(refused, error)
     return true
   }
 
@@ -130,44 +144,60 @@ export class ReadQueue {
   dropped(context: number, error: () => ClustorError): void {
     const reads = this.#rounds.get(context) ?? []
     this.#rounds.delete(context)
-    for (const read of reads) this.#reject(read, error())
+    this.#rejectAll(reads, error)
   }
 
   /** Serves what the applied state is good enough for. Call it between batches only. */
   serve(appliedIndex: LogIndex): void {
-    this.#serveIndexed(appliedIndex)
+    this.#takeIndexed(appliedIndex)
+    this.#takeConfirmed(appliedIndex)
+    if (this.#isResting || this.#due.length === 0) return
+    const endMs = this.#ports.nowMs() + sliceMs
+    for (let read = this.#due.shift(); read !== undefined; read = this.#due.shift()) {
+      this.#finish(read)?.serve(appliedIndex)
+      if (this.#ports.nowMs() >= endMs) break
+    }
+    if (this.#due.length > 0) this.#rest()
+  }
+
+  #rest(): void {
+    this.#isResting = true
+    setImmediate(() => (this.#isResting = false))
+    this.#ports.again()
+  }
+
+  #takeConfirmed(appliedIndex: LogIndex): void {
     for (let next = this.#confirmed.peek(); next !== undefined; next = this.#confirmed.peek()) {
       if (next.index > appliedIndex) return
       this.#confirmed.shift()
-      for (const read of next.reads) this.#finish(read)?.serve(appliedIndex)
+      for (const read of next.reads) this.#due.push(read)
     }
   }
 
-  #serveIndexed(appliedIndex: LogIndex): void {
+  #takeIndexed(appliedIndex: LogIndex): void {
     if (appliedIndex < this.#firstIndexed) return
     const due = this.#indexed.filter(({ index }) => index <= appliedIndex)
     this.#indexed = this.#indexed.filter(({ index }) => index > appliedIndex)
     this.#firstIndexed = Math.min(...this.#indexed.map(({ index }) => index))
-    for (const { read } of due) this.#finish(read)?.serve(appliedIndex)
+    for (const { read } of due) this.#due.push(read)
   }
 
   /** Fails what is past its deadline. */
   expire(nowMs: number): void {
     if (this.#pendingCount === 0) return
-    for (const read of this.#all()) {
-      if (!read.isOpen || read.deadlineMs > nowMs) continue
-      const message = 'the read was not served before its deadline'
-      this.#reject(read, new ClustorError('ERR_TIMEOUT', message))
-    }
+    const late = [...this.#all()].filter(({ deadlineMs }) => deadlineMs <= nowMs)
+    this.#rejectAll(
+      late,
+      () => new ClustorError('ERR_TIMEOUT', 'the read was not served before its deadline'),
+    )
     this.#waiting = this.#waiting.filter(({ isOpen }) => isOpen)
     this.#indexed = this.#indexed.filter(({ read }) => read.isOpen)
   }
 
   /** Fails everything. */
   failAll(error: () => ClustorError): void {
-    for (const read of this.#all()) {
-      if (read.isOpen) this.#reject(read, error())
-    }
+    this.#rejectAll(this.#all(), error)
+    this.#due.clear()
     this.#waiting = []
     this.#rounds.clear()
     this.#confirmed.clear()
@@ -192,10 +222,17 @@ export class ReadQueue {
   }
 
   *#all(): Iterable<PendingRead> {
+    yield* this.#due
     yield* this.#waiting
     for (const reads of this.#rounds.values()) yield* reads
     for (const { reads } of this.#confirmed) yield* reads
     for (const { read } of this.#indexed) yield read
+  }
+
+  /** They share one error: making one costs more than a read. */
+  #rejectAll(reads: Iterable<PendingRead>, error: () => ClustorError): void {
+    let shared: ClustorError | undefined
+    for (const read of reads) this.#finish(read)?.reject((shared ??= error()))
   }
 
   #reject(read: PendingRead, error: ClustorError): void {

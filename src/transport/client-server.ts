@@ -12,6 +12,7 @@ import { FramedSocket } from './framed-socket.js'
 import { assertCluster, chosenVersion, encodeGreeting, readHello } from './handshake.js'
 import { ServerConnection } from './server-connection.js'
 import { closeServer, listeningAddress, listenOn, parsePlace } from './sockets.js'
+import { TimeSlice } from './time-slice.js'
 import { systemTimers } from './timers.js'
 import type { Timers } from '../base/timers.js'
 
@@ -42,6 +43,7 @@ export class ClientServer {
   /** With what serves each; null before its hello. */
   readonly #sockets = new Map<FramedSocket, ServerConnection | null>()
   readonly #credentials: Credentials | undefined
+  readonly #slice = new TimeSlice(() => this.#timers.now())
   readonly #server: net.Server
   #closed: Promise<void> | null = null
 
@@ -144,7 +146,7 @@ export class ClientServer {
     socket.writer.frame(encodeGreeting('welcome', welcome))
     const onClose = (error: ClustorError): void => this.#ended(socket, error)
     const now = (): number => this.#timers.now()
-    const ends = { now, onClose }
+    const ends = { now, slice: this.#slice, onClose }
     this.#sockets.set(
       socket,
       ServerConnection.serve(socket, restrictTo(caller, this.#service), this.#options, ends),

@@ -15,6 +15,8 @@ export type Consistency = 'linearizable' | 'local'
 
 /** Takes the answer of one request. Exactly one of the two is called, once, at any time; what comes later is ignored. */
 export interface Reply {
+  /** Whether the client is gone or far behind with reading: a read is better refused than answered then. */
+  readonly isClogged?: boolean
   /** @param index the entry's index for a proposal, the session id for open-session, the applied index for a query. */
   answer(index: LogIndex, payload: Uint8Array): void
   /** The code, message, outcome and plain fields (leaderHint: the client address of the leader) of a ClustorError travel to the client;

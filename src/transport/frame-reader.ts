@@ -46,6 +46,10 @@ export class FrameReader {
     this.#consume(chunk)
   }
 
+  get isPaused(): boolean {
+    return this.#paused
+  }
+
   /** Hands out no more bodies, not even of the chunk at hand, until `resume`. */
   pause(): void {
     this.#paused = true

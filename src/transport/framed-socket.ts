@@ -5,10 +5,12 @@ import { decodeError, encodeError } from './control-codec.js'
 import { bodyBytesMax, controlBytesMax, frameTypes } from './frame-types.js'
 import { FrameReader } from './frame-reader.js'
 import { FrameWriter } from './frame-writer.js'
-import type { Timers } from '../base/timers.js'
+import type { Timer, Timers } from '../base/timers.js'
 
 /** How long a refused peer may take to read why, before its connection is cut. */
 const lingerMs = 1_000
+/** A quarter of the silence that a client bears. */
+const lifeSignMs = 150
 /** A silent connection is looked at this many times before it counts as lost; from half of them on it is asked. */
 export const silentChecksMax = 4
 
@@ -16,6 +18,8 @@ export const silentChecksMax = 4
 export interface FramedSocketUser {
   /** Gets every body but pings, pongs and refusals. What it throws ends the connection with a refusal of that code. */
   onBody(body: Buffer): void
+  /** Bytes were read, whether or not they completed a body. */
+  onRead?(): void
   /** The connection is over; nothing follows. */
   onClose(error: ClustorError): void
 }
@@ -29,6 +33,7 @@ export class FramedSocket {
   readonly #timers: Timers
   readonly #reader: FrameReader
   #user: FramedSocketUser
+  #lifeSign: Timer | null = null
   #closed = false
   #heard = false
   #silentChecks = 0
@@ -80,11 +85,13 @@ export class FramedSocket {
   pauseReading(): void {
     this.#socket.pause()
     this.#reader.pause()
+    this.#showLife()
   }
 
   resumeReading(): void {
     this.#guard(() => this.#reader.resume())
-    this.#socket.resume()
+    // What was held may have been enough for another pause.
+    if (!this.#reader.isPaused) this.#socket.resume()
   }
 
   /** Runs a function each time that the system has taken everything it was slow to take. */
@@ -120,7 +127,18 @@ export class FramedSocket {
     this.#socket.destroy()
   }
 
+  /** Pings are not read during a pause, so they are answered unasked: else the other side would give up, and send everything again. */
+  #showLife(): void {
+    if (this.#closed) return
+    this.#lifeSign ??= this.#timers.after(lifeSignMs, () => {
+      this.#lifeSign = null
+      if (this.writer.queuedBytes === 0) this.writer.frame(pong)
+      if (this.#reader.isPaused) this.#showLife()
+    })
+  }
+
   #finish(error: ClustorError): void {
+    this.#lifeSign?.cancel()
     this.#closed = true
     this.#reader.stop()
     this.writer.end()
@@ -131,6 +149,7 @@ export class FramedSocket {
     this.#heard = true
     this.#receivedBytes += chunk.length
     this.#guard(() => this.#reader.push(chunk))
+    if (!this.#closed) this.#user.onRead?.()
   }
 
   #guard(run: () => void): void {

@@ -20,6 +20,7 @@ import type { FramedSocket } from './framed-socket.js'
 import { bodyBytesMax, describeType, frameHeadBytes, frameTypes } from './frame-types.js'
 import type { RestrictedService } from './restricted-service.js'
 import { ServerSubscription } from './server-subscription.js'
+import type { TimeSlice } from './time-slice.js'
 
 /** Subscriptions of one connection: each holds a page of entries in memory. */
 const subscriptionsMax = 256
@@ -37,6 +38,16 @@ interface Channel {
   readonly routingEpoch: number | null
 }
 
+/** What a connection has from its server. */
+interface ServerPorts {
+  readonly now: () => number
+  readonly slice: TimeSlice
+  readonly onClose: (error: ClustorError) => void
+}
+
+/** Reads that were taken in before the connection was paused are answered up to this multiple of connectionBacklogBytesMax. */
+const backlogFactorMax = 4
+
 /** One client after its handshake: hands its requests to the service and sends the answers.
  *  What a client may have under way is bounded; beyond it the connection is not read. */
 export class ServerConnection {
@@ -46,18 +57,22 @@ export class ServerConnection {
   readonly #channels = new Map<number, Channel>()
   readonly #subscriptions = new Map<number, ServerSubscription>()
   readonly #now: () => number
+  readonly #slice: TimeSlice
   #requestCount = 0
   #idleSinceMs: number
   #requestBytes = 0
   #paused = false
+  /** The share of the limits below which a pause ends. */
+  #resumeShare = 1
   #checkScheduled = false
 
   private constructor(
     socket: FramedSocket,
     service: RestrictedService,
     options: OptionsOf<'transport'>,
-    now: () => number,
+    { now, slice }: ServerPorts,
   ) {
+    this.#slice = slice
     this.#now = now
     this.#idleSinceMs = now()
     this.#socket = socket
@@ -70,15 +85,16 @@ export class ServerConnection {
     socket: FramedSocket,
     service: RestrictedService,
     options: OptionsOf<'transport'>,
-    { now, onClose }: { now: () => number; onClose: (error: ClustorError) => void },
+    ports: ServerPorts,
   ): ServerConnection {
-    const connection = new ServerConnection(socket, service, options, now)
+    const connection = new ServerConnection(socket, service, options, ports)
     socket.onDrain(() => connection.#onDrain())
     socket.open({
       onBody: (body) => connection.#onBody(body),
+      onRead: () => connection.#pauseIfDue(),
       onClose: (error) => {
         for (const subscription of connection.#subscriptions.values()) subscription.cancel()
-        onClose(error)
+        ports.onClose(error)
       },
     })
     return connection
@@ -87,6 +103,12 @@ export class ServerConnection {
   /** Since when nothing has been under way; Infinity while something is. */
   get idleSinceMs(): number {
     return this.#requestCount === 0 ? this.#idleSinceMs : Infinity
+  }
+
+  /** Whether an answer would only fill memory: the client is gone, or far behind with reading. */
+  get isClogged(): boolean {
+    const bytesMax = backlogFactorMax * this.#options.connectionBacklogBytesMax
+    return this.#socket.closed || this.#socket.writer.queuedBytes >= bytesMax
   }
 
   /** A request is over. */
@@ -120,7 +142,7 @@ export class ServerConnection {
       default:
         this.#onSubscriptionRequest(body)
     }
-    if (!this.#paused && this.#isOverLimit(1)) this.#pause()
+    this.#pauseIfDue()
   }
 
   #onPropose(body: Buffer): void {
@@ -259,9 +281,14 @@ export class ServerConnection {
     )
   }
 
-  #pause(): void {
+  #pauseIfDue(): void {
+    if (this.#paused || this.#socket.closed) return
+    if (!this.#slice.isOver() && !this.#isOverLimit(1)) return
     this.#paused = true
+    // Half, so that a connection at its limit is not stopped and started for every request.
+    this.#resumeShare = this.#isOverLimit(1) ? 0.5 : 1
     this.#socket.pauseReading()
+    this.#scheduleCheck()
   }
 
   #onDrain(): void {
@@ -273,10 +300,9 @@ export class ServerConnection {
   #scheduleCheck(): void {
     if (this.#checkScheduled) return
     this.#checkScheduled = true
-    setImmediate(() => {
+    this.#slice.later(() => {
       this.#checkScheduled = false
-      // Half, so that a connection at its limit is not stopped and started for every request.
-      if (this.#socket.closed || this.#isOverLimit(0.5)) return
+      if (this.#socket.closed || this.#isOverLimit(this.#resumeShare)) return
       this.#paused = false
       this.#socket.resumeReading()
     })
@@ -301,6 +327,10 @@ class PendingReply implements Reply {
     this.#socket = socket
     this.#request = request
     this.#requestBytes = requestBytes
+  }
+
+  get isClogged(): boolean {
+    return this.#connection.isClogged
   }
 
   answer(index: LogIndex, payload: Uint8Array): void {

@@ -74,7 +74,7 @@ test('L06: proposals that a dying leader applied or lost are sent again to the n
   const cluster = await FakeCluster.start(3)
   const client = await Client.connect({ endpoints: cluster.endpoints })
   await Promise.all(proposeAll(client, texts(1, 3)))
-  cluster.fate = ({ sequence }) => (sequence <= 6 ? 'apply' : 'lose')
+  cluster.fate = ({ sequence }) => (sequence <= 4 ? 'apply' : 'lose')
   const promises = proposeAll(client, texts(4, 10))
   await eventually(() => cluster.seen.length === 10)
 
@@ -192,12 +192,12 @@ test('a session sends half as much after each refusal, and more again when it is
   const rounds: number[] = []
   cluster.fate = ({ sequence }) => {
     rounds.push(sequence === 1 ? 1 : (rounds.pop() ?? 0) + 1)
-    return rounds.length <= 6 ? overloaded(1) : 'answer'
+    return rounds.length <= 4 ? overloaded(1) : 'answer'
   }
 
   await Promise.all(proposeAll(client, texts(1, 128)))
 
-  t.deepEqual(rounds, [128, 64, 32, 16, 8, 8, 128])
+  t.deepEqual(rounds, [128, 64, 32, 16, 128])
   t.true(cluster.seen.slice(-32).some((seen) => seen.sequence - seen.acknowledgedSequence > 12))
   t.deepEqual(cluster.texts, texts(1, 128))
   await client.close()

@@ -93,6 +93,8 @@ test('R15: a leader with more to do than it can refuses what would be late, and 
     { options: { admissionMs: 100 } },
   )
   await cluster.elect(1)
+  const opened = attemptOf(cluster.replica(1).openSession())
+  await cluster.until('a session', () => opened.result !== undefined)
   const waited: number[] = []
   const refusals: ClustorError[] = []
   for (let step = 0; step < 600; step++) {
@@ -107,6 +109,7 @@ test('R15: a leader with more to do than it can refuses what would be late, and 
     if (step === 300) cluster.node(1).machine.hold()
     if (step === 302) t.true(cluster.status(1).pending.inFlightProposals > 0)
   }
+  const [oldest, next] = ['a', 'b'].map((text) => cluster.propose(1, text, opened.result!.next()))
   cluster.node(1).machine.release()
   await cluster.steps(10)
 
@@ -117,6 +120,9 @@ test('R15: a leader with more to do than it can refuses what would be late, and 
   t.true(Number(first?.fields['retryAfterMs']) >= 1)
   t.is(waited.length + refusals.length, 600 * 20)
   t.true(refusals.length > 4_000 && refusals.length <= 300 * 20)
+  // A session advances nevertheless, one proposal at a time.
+  t.truthy(oldest?.result)
+  t.is(next?.error?.code, 'ERR_BUSY')
   await cluster.closeAll()
 })
 

@@ -11,7 +11,7 @@ class Bench {
   readonly queue: ReadQueue
 
   constructor(countMax = 100) {
-    this.queue = new ReadQueue(countMax)
+    this.queue = new ReadQueue(countMax, { nowMs: () => 0, again: () => undefined })
   }
 
   add(

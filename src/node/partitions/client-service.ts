@@ -92,6 +92,7 @@ export class ReplicaService implements PartitionService {
   #queryLinearizable(ask: Ask, reply: Reply): void {
     let appliedIndex = asIndex(0)
     const read = this.#replica.read((machine, index) => {
+      if (reply.isClogged === true) throw clogged
       appliedIndex = index
       return ask(machine)
     })
@@ -166,3 +167,9 @@ const cannotTravel = (index: LogIndex): ClustorError =>
     `the proposal was applied at index ${index}, but its result is neither bytes nor anything that JSON can hold, so it cannot travel`,
     { outcome: 'unknown', fields: { appliedIndex: index } },
   )
+
+/** One for all: such refusals come by the thousand. */
+const clogged = new ClustorError(
+  'ERR_BUSY',
+  'too many answers wait for this client to read them; send fewer reads at a time',
+)

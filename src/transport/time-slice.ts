@@ -1,0 +1,41 @@
+import { Fifo } from '../base/fifo.js'
+
+/** What is taken in costs a few times as much again before the turn ends; all of it must stay well below a heartbeat. */
+const sliceMs = 5
+
+/** The part of each turn of the event loop in which requests of clients are taken in.
+ *
+ *  Heartbeats share the loop with them. A node that took in whatever has arrived would be silent for seconds and lose its leadership,
+ *  and the clients would take the same flood to its successor. */
+export class TimeSlice {
+  readonly #now: () => number
+  readonly #waiting = new Fifo<() => void>()
+  /** Null until somebody works in this turn. */
+  #endMs: number | null = null
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  /** The first call of a turn begins its slice. */
+  isOver(): boolean {
+    const nowMs = this.#now()
+    if (this.#endMs !== null) return nowMs >= this.#endMs
+    this.#endMs = nowMs + sliceMs
+    setImmediate(this.#nextTurn)
+    return false
+  }
+
+  /** Runs something in a later slice; first come, first served. */
+  later(run: () => void): void {
+    this.#waiting.push(run)
+    this.isOver()
+  }
+
+  readonly #nextTurn = (): void => {
+    this.#endMs = null
+    for (let count = this.#waiting.length; count > 0 && !this.isOver(); count--) {
+      this.#waiting.shift()?.()
+    }
+  }
+}
