@@ -73,8 +73,8 @@ export function parseQuery(text: string): Query {
 }
 
 function readQuery(tokens: Tokens): Query {
-  const name = tokens.peek()
-  if (!isAggregation(name)) return { range: readRange(tokens), aggregation: null, k: 0, by: null }
+  const name = tokens.among(aggregations)
+  if (name === undefined) return { range: readRange(tokens), aggregation: null, k: 0, by: null }
   tokens.next()
   const before = readBy(tokens)
   tokens.take('(')
@@ -110,9 +110,9 @@ function readK(tokens: Tokens): number {
 }
 
 function readRange(tokens: Tokens): RangeQuery {
-  const fn = tokens.peek()
-  if (!isRangeFunction(fn)) {
-    tokens.fail(`expected one of ${rangeFunctions.join(', ')}, found ${shown(fn)}`)
+  const fn = tokens.among(rangeFunctions)
+  if (fn === undefined) {
+    tokens.fail(`expected one of ${rangeFunctions.join(', ')}, found ${shown(tokens.peek())}`)
   }
   tokens.next()
   tokens.take('(')
@@ -162,10 +162,6 @@ function readWindow(tokens: Tokens): number {
   return windowMs
 }
 
-const isAggregation = (name: string): name is Aggregation =>
-  (aggregations as readonly string[]).includes(name)
-const isRangeFunction = (name: string): name is RangeFunction =>
-  (rangeFunctions as readonly string[]).includes(name)
 const isOperator = (name: string): name is MatchOperator => ['=', '!=', '=~', '!~'].includes(name)
 const shown = (token: string): string => (token === '' ? 'the end' : `"${token}"`)
 
@@ -187,6 +183,11 @@ class Tokens {
 
   peek(): string {
     return this.#tokens[this.#position]?.text ?? ''
+  }
+
+  /** The word of the list, not the slice of the source: the engine compares it for each event, and a slice is compared letter by letter. */
+  among<Word extends string>(words: readonly Word[]): Word | undefined {
+    return words.find((word) => word === this.peek())
   }
 
   next(): string {
