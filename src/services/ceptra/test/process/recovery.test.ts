@@ -17,6 +17,7 @@ function blocksOf(heading: string): string[] {
 }
 
 const [spec = '', plan = ''] = blocksOf('Files')
+const ownNode = '--endpoints unix:$CEPTRA_DATA_DIR/admin.sock'
 const twoPartitions = { CEPTRA_PARTITIONS: '2' }
 
 /** The cluster `berlin` with a rule and nine failures of each of four users: the tenth makes an alert. */
@@ -66,11 +67,17 @@ test('cold start: a standalone node grows to three voters with its events, and i
 
 test('a lost volume, then a damaged log: the node gets everything back', async (t) => {
   const cluster = await loaded(t, 3)
-  const [freeze = '', resume = ''] = blocksOf('PVC loss')
+  const [freeze = '', reseed = '', resume = ''] = blocksOf('PVC loss')
 
+  for (const name of ['n1', 'n2'])
+    await cluster.must(
+      name,
+      `for p in p0 p1; do clustor snapshot create --partition $p ${ownNode}; done`,
+    )
   await cluster.kill('n3')
   await rm(`${cluster.folder}/n3`, { recursive: true })
   await cluster.must('n1', freeze)
+  await cluster.must('n3', reseed)
   await cluster.startNodes(['n3'])
   t.regex(await cluster.must('n1', resume), /the plan is valid \(as is seen/)
   await eventually(async () =>
@@ -127,6 +134,7 @@ test('a lost majority: the survivor is forced, stale senders are fenced, and an 
   await cluster.startNodes(['n1'])
   t.regex(cluster.said['n1'] ?? '', /joins anew/)
   await eventually(async () => (await cluster.taken('n1')) === 40)
+  await cluster.must('n3', `clustor nodes remove n2 ${ownNode}`)
 })
 
 test('another region takes over from what was shipped, and a damaged shipment is none', async (t) => {
