@@ -3,6 +3,7 @@ import type { Operation } from '../client.js'
 import type { CommandContext } from './context.js'
 import { exitCodes } from './exit-codes.js'
 import type { ClientFlags } from './flags.js'
+import { withoutGuesses } from './member-endpoints.js'
 import { formatTable } from './tables.js'
 
 /** What a node answered to an operator, or why it did not. */
@@ -19,8 +20,10 @@ export async function askEachNode<Answer>(
   flags: EachNodeFlags,
   context: CommandContext,
 ): Promise<readonly NodeAnswer<Answer>[]> {
+  const { endpoints, identity, cluster } = flags
+  const asked = await withoutGuesses({ endpoints, identity, cluster, signal: context.signal })
   const all = await Promise.all(
-    flags.endpoints.map((endpoint) => askNode<Answer>(endpoint, operation, flags, context)),
+    asked.map((endpoint) => askNode<Answer>(endpoint, operation, flags, context)),
   )
   // A partition need not be on every node.
   const holders = all.filter(

@@ -1,13 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { Client } from '../../client.js'
-import type { ClientOptions, NodeRow } from '../../client.js'
+import type { NodeRow } from '../../client.js'
 import type { NodeView, UnreachedNode } from '../cluster-view.js'
 import { leaderOf, viewCluster } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags, readDuration } from '../flags.js'
+import { nodesAt, withoutGuesses } from '../member-endpoints.js'
 import type { Output } from '../output.js'
 import { formatAge } from '../quantities.js'
 import { snapshotRemarks } from '../snapshot-work.js'
@@ -52,21 +52,21 @@ async function viewWithLeader(
   { endpoints, partition, identity }: ClientFlags,
   signal: AbortSignal,
 ): Promise<NodeView[]> {
-  const views = await viewCluster(endpoints, partition, signal, identity)
+  const views = await viewCluster(
+    await withoutGuesses({ endpoints, identity, signal }),
+    partition,
+    signal,
+    identity,
+  )
   const guide = views.find((view) =>
     view.reachable ? view.leader !== null : view.code === 'ERR_PARTITION_UNKNOWN',
   )
   if (guide === undefined || leaderOf(views) !== null) return views
   const isAsked = ({ node, clientListen }: NodeRow): boolean =>
     views.some((view) => view.endpoint === clientListen || (view.reachable && view.nodeId === node))
-  const rows = await nodesAt({ endpoints: [guide.endpoint], identity, signal }).catch(() => [])
+  const rows = await nodesAt({ endpoints: [guide.endpoint], identity, signal })
   const others = rows.filter((row) => !isAsked(row)).map(({ clientListen }) => clientListen)
   return [...views, ...(await viewCluster(others, partition, signal, identity))]
-}
-
-async function nodesAt(options: ClientOptions): Promise<readonly NodeRow[]> {
-  await using client = await Client.connect({ ...options, requestTimeoutMs: watchMsDefault })
-  return (await client.operate(null, { operation: 'nodes' })) as readonly NodeRow[]
 }
 
 function show(nodes: readonly NodeView[], flags: StatusFlags, output: Output): void {
