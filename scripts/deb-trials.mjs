@@ -1,40 +1,22 @@
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { packageRoot } from './steps.mjs'
 
 const clustor = path.join(packageRoot, 'dist/src/cli/main.js')
-const endpoint = ['--endpoints', '127.0.0.1:28431']
-const cratonEvents = 'http://127.0.0.1:28440/v1/tenants/1/events'
-const ceptra = 'http://127.0.0.1:28450'
-const caxton = ['--server', 'http://127.0.0.1:28460']
+const cratonEvents = 'http://127.0.0.1:7000/v1/tenants/1/events'
+const ceptra = 'http://127.0.0.1:26020'
 
-/**
- * How each service is tried: `settings` are added to its configuration, `words` are what its unit runs, `write` leaves something that `isThere`
- * finds again. The ports are their own, so that a cluster of this machine is not in the way.
- */
+/** How each service is tried, with the configuration that it ships: `prepare` does what docs/guide/deploy.md asks for before the first
+ *  start, and `write` leaves something that `isThere` finds again. */
 export const trials = {
   clustor: {
-    settings: '# ours\n',
-    words: [
-      ...['clustor', 'start', '--config', '/etc/clustor/clustor.toml'],
-      ...['--members', 'n1=127.0.0.1:28430/127.0.0.1:28431', '--admin-listen', '127.0.0.1:28432'],
-    ],
-    ready: 'http://127.0.0.1:28432/readyz',
-    write: (run) => run('clustor', 'put', 'greeting', 'hello', ...endpoint),
-    isThere: (run) => run('clustor', 'get', 'greeting', ...endpoint) === 'hello',
+    ready: 'http://127.0.0.1:26020/readyz',
+    write: (run) => run('clustor', 'put', 'greeting', 'hello'),
+    isThere: (run) => run('clustor', 'get', 'greeting') === 'hello',
   },
   craton: {
-    settings: `
-[server]
-bind_address = "127.0.0.1:28440"
-http_address = "127.0.0.1:28441"
-cluster_address = "127.0.0.1:28443"
-[telemetry]
-metrics_address = "127.0.0.1:28442"
-`,
-    words: ['craton-server', '--config', '/etc/craton/config.toml'],
-    ready: 'http://127.0.0.1:28441/ready',
+    ready: 'http://127.0.0.1:5432/ready',
     write: async () => {
       const body = JSON.stringify({ events: [{ subject: 'cart-7', type: 'Added', data: 1 }] })
       const answer = await fetch(cratonEvents, { method: 'POST', body })
@@ -43,7 +25,6 @@ metrics_address = "127.0.0.1:28442"
     isThere: async () => (await (await fetch(cratonEvents)).text()).includes('cart-7'),
   },
   ceptra: {
-    settings: 'CEPTRA_ADMIN_BIND=127.0.0.1:28450\nCEPTRA_RAFT_BIND=127.0.0.1:28451\n',
     prepare: () => {
       const [ca, pki] = ['/etc/ceptra/ca', '/etc/ceptra/pki']
       const make = (...words) => execFileSync(process.execPath, [clustor, 'security', ...words])
@@ -51,29 +32,18 @@ metrics_address = "127.0.0.1:28442"
       make('issue', '--ca', ca, '--as', 'node/n1', '--host', '127.0.0.1', '--out', pki)
       execFileSync('chown', ['-R', 'ceptra', pki])
     },
-    words: ['ceptra', 'start', '--role=standalone'],
     ready: `${ceptra}/readyz`,
-    write: (run) =>
-      run('ceptra', 'define', '/usr/lib/ceptra/examples/quakes.yaml', '--server', ceptra),
+    write: (run) => run('ceptra', 'define', '/usr/lib/ceptra/examples/quakes.yaml'),
     isThere: async () => (await (await fetch(`${ceptra}/v1/state`)).text()).includes('quakes'),
   },
   caxton: {
-    settings: `api:
-  listen: 127.0.0.1:28460
-metrics:
-  listen: 127.0.0.1:28461
-coordination:
-  cluster:
-    bind_addr: 127.0.0.1:28462
-`,
-    words: ['caxton', 'server', 'start', '--config', '/etc/caxton/config.yaml', '--bootstrap'],
-    ready: 'http://127.0.0.1:28460/readyz',
+    prepare: () => writeFileSync('/etc/default/caxton', 'CAXTON_START=--bootstrap\n'),
+    ready: 'http://127.0.0.1:8080/readyz',
     write: (run) => {
-      mkdirSync('/var/lib/caxton', { recursive: true })
       const agent = '/etc/caxton/echo.js'
       writeFileSync(agent, 'export default (message) => message.content\n')
-      return run('caxton', 'agent', 'deploy', agent, ...caxton)
+      return run('caxton', 'agent', 'deploy', agent)
     },
-    isThere: (run) => run('caxton', 'ask', 'echo', 'hello', ...caxton).includes('hello'),
+    isThere: (run) => run('caxton', 'ask', 'echo', 'hello').includes('hello'),
   },
 }

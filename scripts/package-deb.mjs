@@ -64,10 +64,12 @@ function stageFiles(stage, { service, name, source, unit, config, parts, manifes
   copy(process.execPath, path.join(target, 'node'))
   const place = isEngine ? `${home}/node_modules/clustor` : home
   for (const [command, file] of Object.entries(manifest.bin)) {
+    // Some commands are shell scripts, which find the package's Node.js on the PATH as the others do.
+    chmodSync(path.join(own, file), 0o755)
     write(
       stage,
       `/usr/bin/${command}`,
-      `#!/bin/sh\nexec ${home}/node ${place}/${file} "$@"\n`,
+      `#!/bin/sh\nPATH=${home}:$PATH exec ${place}/${file} "$@"\n`,
       0o755,
     )
   }
