@@ -5,6 +5,7 @@ import { CommandContext } from '../../src/cli/context.js'
 import { createProgram } from '../../src/cli/program.js'
 import { run } from '../../src/cli/run.js'
 import { projectFiles, readProjectFile } from '../house/project.js'
+import { blocksOf, isOutput, pages } from './blocks.js'
 
 const program = createProgram(CommandContext.of(process), run, [addBench])
 
@@ -22,10 +23,10 @@ function unknownWords(command: Command, words: readonly string[]): string[] {
 }
 
 test('every command and flag that the prose of a page names exists', (t) => {
-  const pages = ['README.md', ...projectFiles(['docs', 'deploy'], ['.md', '.yml', '.toml'])]
+  const files = [...pages, ...projectFiles(['deploy'], ['.yml', '.toml'])]
 
   // What ends with v1 is a label that keys are derived with.
-  const wrong = pages.flatMap((page) =>
+  const wrong = files.flatMap((page) =>
     [...readProjectFile(page).matchAll(/`(?:npx )?clustor ([^`\n]+)(?<! v1)`/g)].flatMap(
       ([whole, line = '']) =>
         unknownWords(program, line.split(' ')).map((word) => `${page}: ${word} in ${whole}`),
@@ -45,4 +46,24 @@ test('the help of every command, and of every group of them, ends with examples'
   }
 
   check(program)
+})
+
+test('every npm script that a page names exists', (t) => {
+  const { scripts } = JSON.parse(readProjectFile('package.json')) as { scripts: object }
+
+  for (const page of pages) {
+    for (const [whole, name = ''] of readProjectFile(page).matchAll(
+      /npm run (\w[\w:-]*)(?![\w:-]| -w)/g,
+    )) {
+      t.true(name in scripts, `${page}: ${whole}`)
+    }
+  }
+})
+
+test('no command stands in a block of output, where no test would type it', (t) => {
+  const command = /^\s*(\$|clustor|craton-\w+|npm|npx|curl|sudo|import|const|await) /m
+
+  for (const page of pages) {
+    for (const { text } of blocksOf(page).filter(isOutput)) t.notRegex(text, command, page)
+  }
 })

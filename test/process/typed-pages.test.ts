@@ -1,43 +1,81 @@
+// Every block of every page is typed as it stands, unless it shows output. test/docs/typed has what happens between the blocks.
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
+import type { ExecutionContext } from 'ava'
 
 import { ended } from '../cluster/command.js'
-import { packageRoot, projectFiles, readProjectFile } from '../house/project.js'
+import type { Ended } from '../cluster/command.js'
+import { blocksOf, isOutput, pages } from '../docs/blocks.js'
+import type { Block } from '../docs/blocks.js'
+import { packageRoot } from '../house/project.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
-// Every `sh` block of these pages is run as it stands; test/docs/typed has what happens between the blocks.
-const pages = ['README.md', ...projectFiles(['docs/guide', 'docs/reference'], ['.md'])]
-const scripts = path.join(packageRoot, 'test', 'docs', 'typed')
-const isolation = ['--map-root-user', '--net', '--pid', '--mount-proc', '--kill-child']
-const canIsolate = spawnSync('unshare', [...isolation, 'ip', 'link']).status === 0
-const withNamespaces = canIsolate ? test : test.skip
+/** The languages that another test reads from a page, because the commands go to several machines. */
+const typedElsewhere: Partial<Record<string, readonly string[]>> = {
+  // procedures.test.ts
+  'docs/specification.md': ['sh'],
+  // guide.test.ts of craton
+  'src/services/craton/docs/walkthrough.md': ['bash', 'toml', 'yaml'],
+}
+
+const asUser = ['unshare', '--map-root-user', '--net', '--pid', '--mount-proc', '--kill-child']
+const asRoot = ['bash', path.join(packageRoot, 'scripts', 'private-system.sh'), 'system']
+const canIsolate = spawnSync('env', [...asUser, 'ip', 'link']).status === 0
 const limit = { timeout: 5 * 60_000, killSignal: 'SIGKILL' } as const
+const needsRoot = (blocks: readonly Block[]): boolean =>
+  blocks.some(({ text }) => /^sudo /m.test(text))
 
 for (const page of pages) {
-  const blocks = [...readProjectFile(page).matchAll(/^```sh\n([\s\S]*?)^```/gm)]
-  const title = `what ${page} says to type works`
-  if (blocks.length === 0) continue
-  withNamespaces(
-    canIsolate ? title : `${title} (needs user namespaces and iproute2)`,
-    async (t) => {
-      const cwd = temporaryDirectory(t)
-      mkdirSync(path.join(cwd, 'blocks'))
-      for (const [at, [, text = '']] of blocks.entries()) {
-        writeFileSync(path.join(cwd, 'blocks', String(at).padStart(2, '0')), text)
-      }
-      const files = ['prelude', path.basename(page, '.md')].map((name) =>
-        path.join(scripts, `${name}.sh`),
-      )
-      const env = { PATH: process.env['PATH'], ROOT: packageRoot }
-
-      const { code, stdout, stderr } = await ended(
-        spawn('unshare', [...isolation, 'bash', ...files], { cwd, env, ...limit }),
-      )
-
-      for (const [line] of stdout.matchAll(/^not typed: .*/gm)) t.log(line)
-      t.is(code, 0, `${stdout.slice(-1_500)}\n${stderr.slice(-1_500)}`)
-    },
+  const blocks = blocksOf(page).filter(
+    (block) => !isOutput(block) && !typedElsewhere[page]?.includes(block.language),
   )
+  const [, product] = /^(?:src\/services|examples)\/(\w+)/.exec(page) ?? []
+  const script = [product ?? [], path.basename(page, '.md')].flat().join('-')
+  if (blocks.length > 0) typingTest(`what ${page} says to type works`, script, blocks)
+}
+typingTest("the examples in craton's help work", 'craton-help', [])
+
+for (const block of [
+  { language: 'sh', text: 'clustor lost\ntrue' },
+  { language: 'js', text: "import { Lost } from 'clustor/log'" },
+  { language: 'python', text: 'print(1)' },
+]) {
+  typingTest(`a block of ${block.language} that cannot be typed fails`, 'seed', [block], 'fails')
+}
+
+function typingTest(
+  title: string,
+  script: string,
+  blocks: readonly Block[],
+  expected = 'works',
+): void {
+  const isPossible = canIsolate && (!needsRoot(blocks) || process.getuid?.() === 0)
+  const needs = needsRoot(blocks) ? 'root' : 'user namespaces'
+  const wherePossible = isPossible ? test : test.skip
+  wherePossible(isPossible ? title : `${title} (needs ${needs} and iproute2)`, async (t) => {
+    const { code, stdout, stderr } = await type(t, script, blocks)
+
+    for (const [line] of stdout.matchAll(/^not typed: .*/gm)) t.log(line)
+    t.is(
+      code === 0 ? 'works' : 'fails',
+      expected,
+      `${stdout.slice(-1_500)}\n${stderr.slice(-1_500)}`,
+    )
+  })
+}
+
+function type(t: ExecutionContext, script: string, blocks: readonly Block[]): Promise<Ended> {
+  const cwd = temporaryDirectory(t)
+  mkdirSync(path.join(cwd, 'blocks'))
+  for (const [at, { language, text }] of blocks.entries()) {
+    writeFileSync(path.join(cwd, 'blocks', `${String(at).padStart(2, '0')}.${language}`), text)
+  }
+  const files = ['prelude', script].map((name) =>
+    path.join(packageRoot, 'test/docs/typed', `${name}.sh`),
+  )
+  const env = { PATH: process.env['PATH'], ROOT: packageRoot }
+  const isolation = needsRoot(blocks) ? asRoot : asUser
+  return ended(spawn('env', [...isolation, 'bash', ...files], { cwd, env, ...limit }))
 }

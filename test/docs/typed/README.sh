@@ -1,4 +1,9 @@
-leave_out 'npm install' 'it builds this checkout and runs these tests'
-mkdir data
-cp "$ROOT/data/earthquakes.ndjson" data
-clustor dev
+copy_data
+type_until 'class Counter'
+stop_nodes
+prints 'made the total 5; read: 5' type_next
+npm start
+prints 'hello again' type_next
+prints '3 c' type_next
+clustor keys create keys.json
+prints true type_next

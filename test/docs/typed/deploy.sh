@@ -1,5 +1,13 @@
-leave_out 'apt install' 'it changes the machine; npm run test:deb installs the package'
-leave_out 'sudo install' 'it changes the machine'
+ln -s "$ROOT/deploy" deploy
+sudoedit() { [[ -w $1 ]]; }
+type_yaml() {
+  cp "$1" prometheus.yml
+  if hash promtool; then promtool check config prometheus.yml; else echo 'not typed: rule_files: it needs promtool on the PATH'; fi
+}
+type_until 'docker build'
+/usr/bin/clustor put greeting hello
+runuser -u clustor -- /usr/bin/clustor security status /etc/clustor/identity
+stop_nodes
 leave_out 'docker build' 'it needs a container engine and a registry'
 if ! hash kube-apiserver kubectl etcd; then
   leave_out 'kubectl apply' 'it needs kube-apiserver, kubectl and etcd on the PATH'
@@ -8,7 +16,6 @@ fi
 
 # A real API server validates the manifests. Its warnings, such as those of the strictest pod security level, count as errors.
 rm -r ca
-ln -s "$ROOT/deploy" deploy
 openssl genrsa -out accounts.key 2048
 echo 'token,admin,admin,system:masters' >tokens.csv
 etcd --data-dir etcd &>etcd.log &

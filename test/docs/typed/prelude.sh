@@ -1,4 +1,4 @@
-# Types the shell blocks of a page, which lie in blocks/ in their order. The script of the page ($1) does what the prose between the blocks
+# Types the blocks of a page, which lie in blocks/ in their order. The script of the page ($1) does what the prose between the blocks
 # says. Network, mounts and processes are this shell's own, so the pages' ports and paths are free and nothing is left behind.
 set -eu -o pipefail
 shopt -s nullglob
@@ -7,17 +7,26 @@ export HOME=$PWD TMPDIR=$PWD CLUSTOR_SEGMENT_BYTES=1MiB
 main=$ROOT/dist/src/cli/main.js
 blocks=("$PWD"/blocks/*)
 nodes=()
+PATH=$PATH:$ROOT/node_modules/.bin
+mkdir node_modules
+ln -s "$ROOT" node_modules/clustor
+ln -s "$ROOT/node_modules/@clustor" node_modules/
+echo '{ "type": "module" }' >package.json
 
-# A command that would keep its terminal runs in the background, and returns once it says that it is ready.
 clustor() {
   if [[ $1 != start && $1 != dev || $* == *--validate* ]]; then
     # Exit code 3 of these two is a report, such as of a slow write on a busy machine.
     node "$main" "$@" || [[ $? == 3 && $1 =~ ^(why|status)$ ]]
     return
   fi
+  keep_running node "$main" "$@" --json
+}
+
+# A command that would keep its terminal runs in the background, and returns once it says that it is ready.
+keep_running() {
   local said
   said=$(mktemp)
-  node "$main" "$@" --json >"$said" &
+  "$@" >"$said" &
   nodes+=($!)
   until [[ -s $said ]]; do
     kill -0 $!
@@ -26,6 +35,22 @@ clustor() {
 }
 
 npx() { "$@"; }
+sudo() { "$@"; }
+systemctl() { keep_running bash "$ROOT/scripts/run-unit.sh" "${@: -1}"; }
+
+npm() {
+  case $* in
+    start) clustor dev ;;
+    'run package:deb'*) node "$ROOT/scripts/package-deb.mjs" "${@:4}" --out "$PWD/artifacts" ;;
+    install | test | 'run build') echo "not typed: npm $*: it is what builds and runs these tests" ;;
+    *) command npm --prefix "$ROOT" "$@" ;;
+  esac
+}
+
+copy_data() {
+  mkdir data
+  cp "$ROOT/data/earthquakes.ndjson" data
+}
 
 # start_node NUMBER [FLAG…]
 start_node() {
@@ -39,9 +64,27 @@ stop_nodes() {
   nodes=()
 }
 
+type_sh() { source "$1"; }
+
+# A block whose first line names a file is saved as that file, for a later block to import. Any other is run.
+type_js() {
+  local file
+  file=$(sed -n '1s|^// \([a-z-]*\.js\)$|\1|p' "$1")
+  cp "$1" "${file:-main.js}"
+  if [[ -z $file ]]; then node main.js; fi
+}
+
+# Runs a command, and fails unless it prints a text.
+prints() {
+  "${@:2}" >~/printed
+  cat ~/printed
+  grep -qF -- "$1" ~/printed
+}
+
+# For any other language the script of the page defines type_LANGUAGE; without one the block fails.
 type_next() {
-  sed 's/^/$ /' "${blocks[0]}"
-  source "${blocks[0]}"
+  sed 's/^/$ /' "${blocks[0]}" >&2
+  "type_${blocks[0]##*.}" "${blocks[0]}"
   blocks=("${blocks[@]:1}")
 }
 

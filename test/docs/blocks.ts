@@ -1,0 +1,20 @@
+import { projectFiles, readProjectFile } from '../house/project.js'
+
+export interface Block {
+  readonly language: string
+  readonly text: string
+}
+
+/** ceptra and caxton test their own pages. */
+export const pages = [
+  'README.md',
+  ...projectFiles(['docs', 'examples', 'src/services/craton'], ['.md']),
+]
+
+/** Blocks in these languages show what a program prints or stores. */
+export const isOutput = ({ language }: Block): boolean => ['', 'text', 'json'].includes(language)
+
+export const blocksOf = (page: string): Block[] =>
+  [...readProjectFile(page).matchAll(/^ *```(.*)\n([^]*?)^ *```/gm)].map(
+    ([, language = '', text = '']) => ({ language, text }),
+  )

@@ -1,0 +1,4 @@
+clustor dev
+type_until 'usesGate'
+stop_nodes
+prints EUR type_next
