@@ -34,7 +34,7 @@ export function packageDeb(service, { version, out = 'artifacts' } = {}) {
     chmodSync(stage, 0o755)
     const manifest = readManifest(path.join(packageRoot, deb.source))
     const names = { service, package: deb.name, version: version ?? manifest.version }
-    stageFiles(stage, { ...deb, service, manifest })
+    stageFiles(stage, { ...deb, service, manifest: { ...manifest, version: names.version } })
     stageControl(stage, { ...names, description: manifest.description, config: deb.config[1] })
     const folder = path.resolve(packageRoot, out)
     mkdirSync(folder, { recursive: true })
@@ -60,6 +60,8 @@ function stageFiles(stage, { service, name, source, unit, config, parts, manifes
   for (const part of enginePart) copy(path.join(packageRoot, part), path.join(engine, part))
   const own = isEngine ? engine : target
   for (const part of ['package.json', ...parts]) copy(path.join(from, part), path.join(own, part))
+  // A rolling upgrade compares the version that a node reports with the one that apt was asked for.
+  write(own, 'package.json', JSON.stringify(manifest, null, 2))
   rmSync(path.join(own, 'dist/test'), { recursive: true, force: true })
   copy(process.execPath, path.join(target, 'node'))
   const place = isEngine ? `${home}/node_modules/clustor` : home

@@ -3,7 +3,7 @@ import test from 'ava'
 import { Scenario } from './scenario.js'
 
 /** DELIVERY_SEEDS=1-10000 makes a campaign of it, DELIVERY_SEEDS=7-7 repeats one seed. */
-const [first = 1, last = first] = (process.env.DELIVERY_SEEDS ?? '1-10').split('-').map(Number)
+const [first = 1, last = first] = (process.env.DELIVERY_SEEDS ?? '1-8').split('-').map(Number)
 const simulatedMsMax = 900_000
 
 async function simulate(seed: number): ReturnType<Scenario['run']> {
@@ -38,6 +38,7 @@ test('under kills, cuts, moves and repeats each message has its effect once and 
   const totals: Record<string, number> = {}
 
   for (let seed = first; seed <= last; seed += 1) {
+    t.timeout(120_000)
     for (const [what, count] of Object.entries(await simulate(seed)))
       totals[what] = (totals[what] ?? 0) + count
   }

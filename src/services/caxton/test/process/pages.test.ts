@@ -1,0 +1,109 @@
+import { once } from 'node:events'
+import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import test from 'ava'
+import { TestProcess } from 'clustor/testing'
+import { attempt, inPackage, run, until } from '../support/commands.js'
+import { blocksOf } from '../support/pages.js'
+
+// A new user's project, with the tarballs in place of the registry's packages.
+const folder = await mkdtemp(path.join(tmpdir(), 'caxton pages '))
+const root = inPackage('../../..')
+const env: NodeJS.ProcessEnv = {
+  ...process.env,
+  PATH: `${folder}/node_modules/.bin:${process.env.PATH}`,
+}
+const inFolder = (line: string): string[] => ['bash', '-ec', `cd "$0"\n${line}`, folder]
+let dev: TestProcess | undefined
+
+test.after.always(async () => {
+  await dev?.kill('SIGINT')
+  await rm(folder, { recursive: true, force: true })
+})
+
+async function install(): Promise<void> {
+  await run([process.execPath, path.join(root, 'scripts/pack-product.mjs'), 'caxton', folder])
+  await run(
+    inFolder(
+      `npm pack --ignore-scripts --silent '${root}'; echo {} >package.json; npm install --ignore-scripts --no-audit --prefer-offline ./*.tgz`,
+    ),
+  )
+  // The engine's own tests cover its prebuilt binaries, which take minutes to make.
+  const addon = 'build/Release/clustor.node'
+  await cp(path.join(root, addon), path.join(folder, 'node_modules/clustor', addon))
+}
+
+async function startDev(): Promise<void> {
+  dev = TestProcess.start(inFolder('exec caxton dev'), { env })
+  await dev.printed(/Ctrl-C/)
+  env.CAXTON_SERVER = dev.stdout.match(/(?<=pid \d+ +)http\S+/g)?.join(',')
+}
+
+/** Types a line. `# → text` is what it prints. */
+async function type(line: string): Promise<void> {
+  if (line.startsWith('npm install')) return install()
+  if (line.startsWith('npx caxton dev')) return startDev()
+  const typed = line.replace('http://127.0.0.1:8080', env.CAXTON_SERVER?.split(',')[0] ?? '')
+  const { code, output } = await attempt(inFolder(typed), env)
+  const [, wanted = ''] = line.split('# → ')
+  // A replay that finds a difference ends with 1.
+  if (code !== (line.includes('→ 0 of') ? 1 : 0) || !output.includes(wanted))
+    throw new Error(`${line} ended with ${code}: ${output}`)
+  // People type more slowly than agents work.
+  if (line.includes('caxton send'))
+    await until(() => run(inFolder('caxton agent list --json'), env), /^(?!.*"waiting": [1-9])\{/s)
+}
+
+for (const page of [
+  'README.md',
+  'docs/agents.md',
+  'docs/api.md',
+  'docs/mcp.md',
+  'docs/performance.md',
+]) {
+  test(`${page} works as written, with the packed package`, async (t) => {
+    for (const { language, text } of blocksOf(page)) {
+      const [, file] = /^(?:\/\/|#) (\S+\.\w+)\n/.exec(text) ?? []
+      if (file !== undefined) {
+        await mkdir(path.dirname(path.join(folder, file)), { recursive: true })
+        await writeFile(path.join(folder, file), text)
+      } else if (language === 'sh') {
+        for (const line of text.trim().split('\n')) await t.notThrowsAsync(type(line))
+      }
+    }
+  })
+}
+
+test('bash completes commands and flags', async (t) => {
+  const complete =
+    'source <(caxton completion bash); set +e; COMP_WORDS=(caxton cluster upgrade start --can); COMP_CWORD=4; _caxton; echo $COMPREPLY'
+
+  t.is(await run(inFolder(complete), env), '--canary-duration')
+})
+
+test('the desk follows a log that stays open, asks a model and calls a webhook', async (t) => {
+  const calls: string[] = []
+  const server = createServer(({ url, headers }, response) => {
+    calls.push(`${url} ${headers.authorization}`)
+    response.end(JSON.stringify({ choices: [{ message: { content: 'buy a larger disk' } }] }))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close())
+  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  await type('caxton ask desk "resolve all"')
+  await type(
+    `DESK_MODEL_URL=${origin}/model DESK_MODEL_KEY=sesame DESK_WEBHOOK_URL=${origin}/hook caxton agent deploy node_modules/@clustor/caxton/examples/incident-desk`,
+  )
+  const sender = TestProcess.start(inFolder('exec caxton send intake -'), { env })
+  t.teardown(async () => {
+    await sender.finish()
+  })
+
+  sender.child.stdin?.write('\uFEFFPANIC: No space left on device\r\n')
+
+  await until(() => calls, /model Bearer sesame.*hook/)
+  await t.notThrowsAsync(type('caxton ask desk status # → buy a larger disk'))
+})
