@@ -5,6 +5,7 @@ import { comparePartition, detectPartition } from '../control/partition.js'
 import { performanceRows } from '../control/performance.js'
 import { verifyCluster } from '../control/verify.js'
 import type { Notice } from '../observe/event-board.js'
+import { assertKnown } from '../control/nodes.js'
 
 /** The cluster as this node sees it. */
 export function clusterRoutes(host: Host, app: FastifyInstance): void {
@@ -14,9 +15,10 @@ export function clusterRoutes(host: Host, app: FastifyInstance): void {
     stream(host, Number(query.after ?? 0), reply)
   })
   app.post<{ Body: { node: string } }>('/v1/cluster/ping', ({ body }) => ping(host, body.node))
-  app.post<{ Body: { deep?: boolean; node?: string } }>('/v1/cluster/verify', ({ body }) =>
-    verifyCluster(host, body),
-  )
+  app.post<{ Body: { deep?: boolean; node?: string } }>('/v1/cluster/verify', ({ body }) => {
+    if (body.node !== undefined) assertKnown(host, body.node)
+    return verifyCluster(host, body)
+  })
   app.get('/v1/performance', () => performanceRows(host))
   app.get('/v1/partition', () => detectPartition(host))
   app.get('/v1/partition/compare', () => comparePartition(host))

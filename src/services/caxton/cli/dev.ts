@@ -6,12 +6,13 @@ import type { Command } from 'commander'
 import { ApiClient } from './api-client.js'
 import { readApp } from './app-files.js'
 import { LocalCluster } from './local-cluster.js'
+import { readPort } from './flags.js'
 
 const sample = fileURLToPath(new URL('../../examples/incident-desk', import.meta.url))
 
 interface DevFlags {
   readonly dataDir?: string
-  readonly apiPort: string
+  readonly apiPort: number
   readonly sample: boolean
 }
 
@@ -20,14 +21,14 @@ export function devCommand(program: Command): void {
     .command('dev')
     .description('run three nodes on this machine, with a sample application')
     .option('--data-dir <folder>', 'keep the data here; default: a folder that goes with them')
-    .option('--api-port <port>', 'port of the first node, the others follow', '8080')
+    .option('--api-port <port>', 'port of the first node, the others follow', readPort, 8080)
     .option('--no-sample', 'deploy nothing')
     .action(dev)
 }
 
 async function dev(flags: DevFlags): Promise<void> {
   const directory = flags.dataDir ?? (await mkdtemp(path.join(tmpdir(), 'caxton-')))
-  const cluster = await LocalCluster.plan(directory, Number(flags.apiPort))
+  const cluster = await LocalCluster.plan(directory, flags.apiPort)
   const ended = new Promise<void>((resolve) => {
     process.once('SIGINT', resolve)
     process.once('SIGTERM', resolve)

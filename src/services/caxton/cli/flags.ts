@@ -20,3 +20,9 @@ export function readDurationMs(text: string): number {
   if (ms !== null) return ms
   throw new InvalidArgumentError('It must be a duration such as 30s or 10m.')
 }
+
+/** The first of three ports in a row. */
+export function readPort(text: string): number {
+  if (/^\d+$/.test(text) && Number(text) <= 65_533) return Number(text)
+  throw new InvalidArgumentError('It must be a port, or 0 for any free one.')
+}

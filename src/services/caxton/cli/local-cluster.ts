@@ -8,6 +8,7 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { stringify } from 'yaml'
+import { CaxtonError } from '../base/errors.js'
 
 interface Member {
   readonly name: string
@@ -94,7 +95,12 @@ export class LocalCluster {
     })
     while (!(await isReady(member.api))) {
       if (hasEnded(child))
-        throw new Error(`${name} ended with ${child.exitCode ?? child.signalCode}`)
+        throw new CaxtonError(
+          'ERR_NOT_STARTED',
+          500,
+          `${name} ended with ${child.exitCode ?? child.signalCode}`,
+          { help: 'see its message above' },
+        )
       await new Promise((resolve) => setTimeout(resolve, 50))
     }
   }

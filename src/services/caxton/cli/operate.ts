@@ -67,11 +67,17 @@ function queueCommands(program: Command): void {
         command: Command,
       ) => {
         const { conversation: conversation_id, ...rest } = flags
-        const answer = await ApiClient.of(command).post('/v1/queues/replay', {
+        const answer = await ApiClient.of(command).post<
+          { replayed: number } | Gathered<{ replayed: number }>
+        >('/v1/queues/replay', {
           ...rest,
           conversation_id,
         })
-        print(command, answer, () => console.log(JSON.stringify(answer)))
+        print(command, answer, () => {
+          const { rows, silent } = 'rows' in answer ? answer : { rows: [answer], silent: [] }
+          console.log(`replayed: ${rows.reduce((sum, { replayed }) => sum + replayed, 0)}`)
+          printSilent(silent)
+        })
       },
     )
 }

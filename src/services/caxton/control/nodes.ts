@@ -19,7 +19,7 @@ async function fence(host: Host, node: string, to: NodeRecord['fence']): Promise
 }
 
 /** @throws when the cluster does not know the node. */
-function assertKnown(host: Host, node: string): void {
+export function assertKnown(host: Host, node: string): void {
   const known = host.nodes().map(({ id }) => id)
   if (known.includes(node)) return
   throw new CaxtonError(

@@ -87,7 +87,9 @@ export class JavaScriptSandbox implements Sandbox {
   #load({ name, code, env, state }: SandboxPlan): QuickJSHandle {
     const vm = this.#vm
     const source = Buffer.from(code).toString()
-    const agent = vm.unwrapResult(vm.evalCode(source, `${name}.js`, { type: 'module' }))
+    const agent = this.#exportsOf(
+      vm.unwrapResult(vm.evalCode(source, `${name}.js`, { type: 'module' })),
+    )
     const make = vm.unwrapResult(vm.evalCode(guestSource, 'caxton.js'))
     const given = [JSON.stringify(env), JSON.stringify(state)].map((text) => vm.newString(text))
     try {
@@ -95,6 +97,16 @@ export class JavaScriptSandbox implements Sandbox {
     } finally {
       for (const handle of [agent, make, ...given]) handle.dispose()
     }
+  }
+
+  /** A module with a top-level `await` evaluates to a promise of its exports. */
+  #exportsOf(evaluated: QuickJSHandle): QuickJSHandle {
+    this.#vm.unwrapResult(this.#runtime.executePendingJobs())
+    const state = this.#vm.getPromiseState(evaluated)
+    if (state.type === 'pending') throw new Error('its top-level await stays pending for ever')
+    const exports = this.#vm.unwrapResult(state)
+    if (exports !== evaluated) evaluated.dispose()
+    return exports
   }
 
   #runJobs(): Progress {

@@ -233,3 +233,8 @@ test('a granted name opens neither other ports nor plain HTTP', async (t) => {
     })
   }
 })
+
+test('a script may await at its top level', async (t) => {
+  t.is(done(await run('const seven = await 7; export default () => seven')).sends[0]?.content, 7)
+  t.regex(errorOf(await run('await new Promise(() => {})')), /pending/)
+})

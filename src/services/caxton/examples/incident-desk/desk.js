@@ -5,7 +5,7 @@ const severities = ['critical', 'error', 'warning', 'info']
 
 /** One incident per cause: findings that share it only add to it. */
 export default async (message, ctx) => {
-  if (typeof message.content === 'string') return answer(message.content, ctx)
+  if (message.sender !== 'detect') return answer(JSON.stringify(message.content), ctx)
   const { lines, findings } = message.content
   ctx.state.set('lines', (ctx.state.get('lines') ?? 0) + lines)
   for (const finding of findings) {

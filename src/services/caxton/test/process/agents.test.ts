@@ -201,9 +201,15 @@ test('a turn that fails after its question does not ask again when it is retried
     [await api('/v1/agents/shop'), await api('/v1/agents/bank')],
     [{ failures: 4 }, { messages: 1 }],
   )
+  t.regex(await caxton('queue', 'replay'), /^replayed: [1-9]/)
+  await until(() => api('/v1/agents/shop'), /"failures":5/)
+  t.like(await api('/v1/agents/bank'), { messages: 1 })
 })
 
-test('a replay of nothing is refused', async (t) => {
+test('a replay or a verification of nothing is refused', async (t) => {
+  await t.throwsAsync(caxton('cluster', 'verify', '--node', 'nobody'), {
+    message: /no node nobody/,
+  })
   await t.throwsAsync(caxton('replay', 'unheard-of'), { message: /has no turn/ })
 })
 
