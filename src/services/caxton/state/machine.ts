@@ -64,7 +64,7 @@ export class AgentMachine implements StateMachine {
 
   /** All records are written before the first chunk is taken; code never changes and is read as the stream goes on. */
   async *snapshot(): AsyncGenerator<Uint8Array> {
-    const records = this.#records().map((record) => writeRecord('json', Buffer.from(record)))
+    const records = this.#records().map((record) => writeRecord('json', record))
     const parts = this.codes.parts()
     yield await Promise.resolve(Buffer.concat(records))
     for (const { bytes } of parts) yield writeRecord('code', bytes)
@@ -122,7 +122,7 @@ export class AgentMachine implements StateMachine {
     return this.residents.size
   }
 
-  #records(): string[] {
+  #records(): Buffer[] {
     const saved: SavedRecord[] = [
       {
         nodes: [...this.nodes],
@@ -135,10 +135,17 @@ export class AgentMachine implements StateMachine {
       },
       ...[...this.residents.values()].map(savedResident),
     ]
-    return saved.map((record) => JSON.stringify(record))
+    return [
+      ...saved.map((record) => Buffer.from(JSON.stringify(record))),
+      ...this.post.known.saveSealed(),
+    ]
   }
 
   #load(record: SavedRecord): void {
+    if (Array.isArray(record)) {
+      this.post.known.loadSealed(record)
+      return
+    }
     if ('agent' in record) {
       const mailboxBytes = record.mailbox.reduce(
         (sum, { message }) => sum + weightOf(message.content),
@@ -378,6 +385,7 @@ type SavedResident = Omit<Resident, 'state' | 'mailboxBytes'> & {
 }
 
 type SavedRecord =
+  | string[]
   | SavedResident
   | {
       readonly nodes: [string, NodeRecord][]

@@ -24,7 +24,7 @@ export class Post {
     bytesOf: ({ content }) => weightOf(content),
   })
   readonly #asked = new Shelf<Asked>({ countMax: knownIdsMin, bytesMax: 0, bytesOf: () => 0 })
-  readonly #known = new KnownIds(knownIdsMin)
+  readonly known = new KnownIds(knownIdsMin)
   readonly #residents: ReadonlyMap<string, Resident>
   readonly #settings: ReadonlyMap<string, unknown>
   readonly #tell: (event: Happened) => void
@@ -43,7 +43,7 @@ export class Post {
    *  @returns for each message why it was not taken, or null. */
   accept(messages: readonly Message[], at: number): (Refusal | null)[] {
     return messages.map((message) => {
-      if (this.#known.has(message.message_id)) return 'duplicate'
+      if (this.known.has(message.message_id)) return 'duplicate'
       const resident = this.#receiverOf(message)
       if (resident === undefined) return 'agent-not-found'
       // The question of an agent belongs to work that was accepted before, which no brake refuses.
@@ -51,7 +51,7 @@ export class Post {
       const refusal = isInternal ? null : refusalOf(this.#settings, message, at)
       if (refusal !== null) return refusal
       if (fillOf(resident) >= (isInternal ? agentsFill : 1)) return 'queue-full'
-      this.#known.add(message.message_id)
+      this.known.add(message.message_id)
       this.deliver(message, at)
       return null
     })
@@ -61,8 +61,8 @@ export class Post {
   replay(messages: readonly Message[], at: number): number {
     let buried = 0
     for (const message of messages) {
-      if (this.#known.has(message.message_id)) continue
-      this.#known.add(message.message_id)
+      if (this.known.has(message.message_id)) continue
+      this.known.add(message.message_id)
       if (this.#receiverOf(message) === undefined) buried += 1
       this.deliver(message, at)
     }
@@ -132,7 +132,7 @@ export class Post {
 
   save(): unknown[] {
     const { answers, deadLetters } = this
-    return [answers.save(), deadLetters.save(), this.#asked.save(), this.#known.save()]
+    return [answers.save(), deadLetters.save(), this.#asked.save(), this.known.save()]
   }
 
   load(saved: unknown[]): void {
@@ -145,7 +145,7 @@ export class Post {
     this.answers.load(answers)
     this.deadLetters.load(deadLetters)
     this.#asked.load(asked)
-    this.#known.load(known)
+    this.known.load(known)
   }
 
   #expectAnswer({ message_id: id, sender: by, during }: Message, of: string): void {

@@ -70,8 +70,9 @@ export class Shelf<Value> {
 export class KnownIds {
   readonly #countMin: number
   #ids = new Set<string>()
-  /** The newest first. */
-  #generations: string[][] = [[]]
+  #open: string[] = []
+  /** Full generations, the newest first. They are serialized once: a million ids in every snapshot would stall Raft. */
+  #sealed: { readonly count: number; readonly json: Buffer }[] = []
 
   constructor(countMin: number) {
     this.#countMin = countMin
@@ -83,18 +84,36 @@ export class KnownIds {
 
   add(id: string): void {
     this.#ids.add(id)
-    if ((this.#generations[0]?.push(id) ?? 0) < this.#countMin / 100) return
-    this.#generations.unshift([])
-    if (this.#ids.size - (this.#generations.at(-1)?.length ?? 0) < this.#countMin) return
-    for (const old of this.#generations.pop() ?? []) this.#ids.delete(old)
+    if (this.#open.push(id) < this.#countMin / 100) return
+    this.#sealed.unshift(seal(this.#open.splice(0)))
+    if (this.#ids.size - (this.#sealed.at(-1)?.count ?? 0) < this.#countMin) return
+    for (const old of JSON.parse(String(this.#sealed.pop()?.json)) as string[])
+      this.#ids.delete(old)
   }
 
   save(): string[][] {
-    return this.#generations
+    return [this.#open]
   }
 
-  load(generations: string[][]): void {
-    this.#generations = generations
-    this.#ids = new Set(generations.flat())
+  /** Lists in JSON, for `loadSealed`. */
+  saveSealed(): Buffer[] {
+    return this.#sealed.map(({ json }) => json)
+  }
+
+  load([open = [], ...older]: string[][]): void {
+    this.#open = open
+    this.#sealed = []
+    this.#ids = new Set(open)
+    for (const ids of older) this.loadSealed(ids)
+  }
+
+  loadSealed(ids: readonly string[]): void {
+    this.#sealed.push(seal(ids))
+    for (const id of ids) this.#ids.add(id)
   }
 }
+
+const seal = (ids: readonly string[]) => ({
+  count: ids.length,
+  json: Buffer.from(JSON.stringify(ids)),
+})

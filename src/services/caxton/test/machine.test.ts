@@ -301,6 +301,16 @@ test('commands with keys, alone or in a list, are still read', (t) => {
   t.like(replica.applyBytes(Buffer.from(JSON.stringify([turn(1, '1')]))), { verdict: 'committed' })
 })
 
+test('a snapshot knows the ids of all generations', async (t) => {
+  const [{ machine }, restored] = [deployed(), new Replica()]
+  for (let id = 0; id <= 20_000; id += 1) machine.post.known.add(String(id))
+
+  await restored.machine.restore(machine.snapshot())
+
+  t.is(restored.machine.digest(), machine.digest())
+  t.like(send(restored, message('0'), message('20000')), { refused: ['duplicate', 'duplicate'] })
+})
+
 test('the latest ids are always known, and older ones are forgotten', (t) => {
   const ids = new KnownIds(200)
 
