@@ -1,22 +1,18 @@
 import path from 'node:path'
-import test from 'ava'
 
 import { Client } from '../../src/client.js'
 import { SmallDisk } from '../cluster/small-disk.js'
+import { mountingTest } from '../support/mounting.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
-test('a leader whose disk is full hands over, and writes go on', async (t) => {
+mountingTest('a  leader whose disk is full hands over, and writes go on', async (t) => {
   const directory = temporaryDirectory(t)
   const disks = new Map<string, SmallDisk>()
   t.teardown(() => disks.forEach((disk) => disk.unmount()))
   for (const name of ['n1', 'n2', 'n3']) {
     const disk = SmallDisk.mount(path.join(directory, name))
-    if (disk === null) {
-      t.log('mounting is not possible here; test/replica/failures.test.ts fills a simulated disk')
-      t.pass()
-      return
-    }
+    if (disk === null) throw new Error('the disk was not mounted')
     disks.set(name, disk)
   }
   const options = { segmentBytes: 2 * 1024 * 1024, unsafeFileSystem: true }

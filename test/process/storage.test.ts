@@ -8,6 +8,7 @@ import type { Client } from '../../src/client.js'
 import { clustor } from '../cluster/command.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { mountingTest } from '../support/mounting.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const names = ['n1', 'n2', 'n3'] as const
@@ -34,15 +35,12 @@ const overwrite = (mebibytes: number) => async (client: Client) => {
 }
 
 for (const when of ['runs', 'is down']) {
-  test.serial(
+  mountingTest(
     `a disk that is filled to the last byte while its node ${when} takes writes again by itself`,
     async (t) => {
       const nodes = await StartedNodes.create(t, ['--unsafe-file-system=true'])
       const disk = mount(t, nodes.dataDir('n1'))
-      if (disk === null) {
-        t.pass()
-        return
-      }
+      if (disk === null) throw new Error('the disk was not mounted')
       await nodes.start('n1', ['n1'])
       await nodes.ask(['n1'], writeRows)
       await nodes.ask(['n1'], overwrite(20))

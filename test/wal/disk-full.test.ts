@@ -7,6 +7,7 @@ import type { ClustorError } from '../../src/log.js'
 import { DurableLog } from '../../src/log.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
 import { openReplicaLog } from '../../src/wal/native-replica-log.js'
+import { mountingTest } from '../support/mounting.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const options = {
@@ -16,16 +17,12 @@ const options = {
   unsafeFileSystem: true,
 } as const
 
-/** A file system of 2 MiB of its own, or null where it cannot be mounted; native/test fills a disk everywhere. */
-function smallDisk(t: ExecutionContext): string | null {
+/** A file system of 2 MiB of its own; native/test fills a disk everywhere. */
+function smallDisk(t: ExecutionContext): string {
   const directory = join(temporaryDirectory(t), 'disk')
   mkdirSync(directory)
   const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', directory])
-  if (mounted.status !== 0) {
-    t.log('mounting is not possible here; the fault-injecting Env of native/test covers W13')
-    t.pass()
-    return null
-  }
+  t.is(mounted.status, 0)
   t.teardown(() => {
     spawnSync('umount', ['--lazy', directory])
   })
@@ -38,43 +35,44 @@ async function texts(log: DurableLog): Promise<string[]> {
   return found
 }
 
-test('W13: a full disk refuses appends by code, and they go on when space returns', async (t) => {
-  const disk = smallDisk(t)
-  if (disk === null) return
-  writeFileSync(join(disk, 'filler'), Buffer.alloc(1024 * 1024))
-  const { log } = await DurableLog.open({ directory: join(disk, 'log'), ...options })
-  t.teardown(() => log.close())
-  const payload = (text: string): Buffer => Buffer.alloc(20_000, text.padEnd(16))
-  const stored: string[] = []
-  let failure: ClustorError | null = null
+mountingTest(
+  'W13: a full disk refuses appends by code, and they go on when space returns',
+  async (t) => {
+    const disk = smallDisk(t)
+    writeFileSync(join(disk, 'filler'), Buffer.alloc(1024 * 1024))
+    const { log } = await DurableLog.open({ directory: join(disk, 'log'), ...options })
+    t.teardown(() => log.close())
+    const payload = (text: string): Buffer => Buffer.alloc(20_000, text.padEnd(16))
+    const stored: string[] = []
+    let failure: ClustorError | null = null
 
-  for (let round = 0; failure === null && round < 100; round++) {
-    const burst = Array.from({ length: 4 }, (_, position) => `${round}/${position}`)
-    const outcomes = await Promise.allSettled(burst.map((text) => log.append(payload(text))))
-    for (const [position, outcome] of outcomes.entries()) {
-      if (outcome.status === 'fulfilled') stored.push(burst[position] ?? '')
-      else failure = outcome.reason as ClustorError
+    for (let round = 0; failure === null && round < 100; round++) {
+      const burst = Array.from({ length: 4 }, (_, position) => `${round}/${position}`)
+      const outcomes = await Promise.allSettled(burst.map((text) => log.append(payload(text))))
+      for (const [position, outcome] of outcomes.entries()) {
+        if (outcome.status === 'fulfilled') stored.push(burst[position] ?? '')
+        else failure = outcome.reason as ClustorError
+      }
     }
-  }
-  const readable = await texts(log)
-  rmSync(join(disk, 'filler'))
-  const { index } = await log.append(payload('after'))
+    const readable = await texts(log)
+    rmSync(join(disk, 'filler'))
+    const { index } = await log.append(payload('after'))
 
-  t.like(failure, { code: 'ERR_DISK_FULL', retryable: true, outcome: 'not-applied' })
-  t.is(readable.length, stored.length)
-  t.is(index, stored.length + 1)
-  t.true(log.stats().shortages > 0)
-  t.is(log.stats().poisoned, null)
-  await log.close()
-  const { log: reopened } = await DurableLog.open({ directory: join(disk, 'log'), ...options })
-  t.teardown(() => reopened.close())
-  const found = (await texts(reopened)).map((text) => text.slice(0, 16).trim())
-  t.deepEqual(found, [...stored, 'after'])
-})
+    t.like(failure, { code: 'ERR_DISK_FULL', retryable: true, outcome: 'not-applied' })
+    t.is(readable.length, stored.length)
+    t.is(index, stored.length + 1)
+    t.true(log.stats().shortages > 0)
+    t.is(log.stats().poisoned, null)
+    await log.close()
+    const { log: reopened } = await DurableLog.open({ directory: join(disk, 'log'), ...options })
+    t.teardown(() => reopened.close())
+    const found = (await texts(reopened)).map((text) => text.slice(0, 16).trim())
+    t.deepEqual(found, [...stored, 'after'])
+  },
+)
 
-test('W13: after a full disk the log of a replica ends where it is durable', async (t) => {
+mountingTest('W13: after a full disk the log of a replica ends where it is durable', async (t) => {
   const disk = smallDisk(t)
-  if (disk === null) return
   writeFileSync(join(disk, 'filler'), Buffer.alloc(1024 * 1024))
   const log = await openReplicaLog({ directory: join(disk, 'log'), ...options })
   t.teardown(() => log.close())
@@ -103,9 +101,8 @@ test('W13: after a full disk the log of a replica ends where it is durable', asy
   t.is(again, 'durable')
 })
 
-test('W13: opening on a full disk is refused by code', async (t) => {
+mountingTest('W13: opening on a full disk is refused by code', async (t) => {
   const disk = smallDisk(t)
-  if (disk === null) return
   writeFileSync(join(disk, 'filler'), Buffer.alloc(1920 * 1024))
 
   await t.throwsAsync(DurableLog.open({ directory: join(disk, 'log'), ...options }), {
@@ -118,29 +115,31 @@ test('W13: opening on a full disk is refused by code', async (t) => {
   await log.close()
 })
 
-test('a full disk: appendSync throws the shortage, and goes on when space returns', async (t) => {
-  const disk = smallDisk(t)
-  if (disk === null) return
-  writeFileSync(join(disk, 'filler'), Buffer.alloc(1024 * 1024))
-  const { log } = await DurableLog.open({ directory: join(disk, 'log'), ...options })
-  t.teardown(() => log.close())
-  const stored: string[] = []
-  const fill = (): void => {
-    for (let entry = 0; entry < 200; entry++) {
-      log.appendSync(Buffer.alloc(20_000, String(entry).padEnd(16)))
-      stored.push(String(entry))
+mountingTest(
+  'a full disk: appendSync throws the shortage, and goes on when space returns',
+  async (t) => {
+    const disk = smallDisk(t)
+    writeFileSync(join(disk, 'filler'), Buffer.alloc(1024 * 1024))
+    const { log } = await DurableLog.open({ directory: join(disk, 'log'), ...options })
+    t.teardown(() => log.close())
+    const stored: string[] = []
+    const fill = (): void => {
+      for (let entry = 0; entry < 200; entry++) {
+        log.appendSync(Buffer.alloc(20_000, String(entry).padEnd(16)))
+        stored.push(String(entry))
+      }
     }
-  }
 
-  t.throws(fill, { code: 'ERR_DISK_FULL' })
-  const waiting = log.append(Buffer.alloc(20_000))
-  t.throws(() => log.appendSync(Buffer.alloc(20_000)), { code: 'ERR_DISK_FULL' })
-  await t.throwsAsync(waiting, { code: 'ERR_DISK_FULL' })
-  rmSync(join(disk, 'filler'))
+    t.throws(fill, { code: 'ERR_DISK_FULL' })
+    const waiting = log.append(Buffer.alloc(20_000))
+    t.throws(() => log.appendSync(Buffer.alloc(20_000)), { code: 'ERR_DISK_FULL' })
+    await t.throwsAsync(waiting, { code: 'ERR_DISK_FULL' })
+    rmSync(join(disk, 'filler'))
 
-  t.is(log.appendSync(Buffer.from('behind')).index, stored.length + 1)
-  t.deepEqual(await texts(log).then((found) => found.map((text) => text.trim().split(' ')[0])), [
-    ...stored,
-    'behind',
-  ])
-})
+    t.is(log.appendSync(Buffer.from('behind')).index, stored.length + 1)
+    t.deepEqual(await texts(log).then((found) => found.map((text) => text.trim().split(' ')[0])), [
+      ...stored,
+      'behind',
+    ])
+  },
+)

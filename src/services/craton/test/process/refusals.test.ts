@@ -5,6 +5,7 @@ import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
 import { CratonClient, CratonError } from '../../index.js'
 import { verifyLog } from '../../store/verify.js'
+import { testAsRoot } from '../store/as-root.js'
 import { Bench, startServer } from './harness.js'
 
 const event = (subject: string, bytes = 0): { subject: string; type: string; data: string } => ({
@@ -172,34 +173,34 @@ test('a broken migration changes nothing, and a table that an event poisons stop
   ])
 })
 
-test('a full disk refuses appends by name; what was acknowledged stays, and writing goes on when there is space', async (t) => {
-  const bench = await Bench.create(t)
-  const disk = path.join(bench.directory, 'disk')
-  if (!mountSmallDisk(disk)) {
-    t.pass('only root may mount a small disk')
-    return
-  }
-  t.teardown(() => {
-    spawnSync('umount', ['--lazy', disk])
-  })
-  const { client } = await startServer(t, bench, path.join(disk, 'c'))
-  await client.append({ events: [event('before')] })
-  const filler = path.join(disk, 'filler')
-  spawnSync('dd', ['if=/dev/zero', `of=${filler}`, 'bs=64k'])
+testAsRoot(
+  'a full disk refuses appends by name; what was acknowledged stays, and writing goes on when there is space',
+  async (t) => {
+    const bench = await Bench.create(t)
+    const disk = path.join(bench.directory, 'disk')
+    t.true(mountSmallDisk(disk))
+    t.teardown(() => {
+      spawnSync('umount', ['--lazy', disk])
+    })
+    const { client } = await startServer(t, bench, path.join(disk, 'c'))
+    await client.append({ events: [event('before')] })
+    const filler = path.join(disk, 'filler')
+    spawnSync('dd', ['if=/dev/zero', `of=${filler}`, 'bs=64k'])
 
-  let written = 0
-  const fill = async (): Promise<void> => {
-    for (; written < 100; written += 1) await client.append({ events: [event('a', 200_000)] })
-  }
-  await t.throwsAsync(fill(), { code: 'disk_full' })
-  const kept = await client.read({ stream: 'a', limit: 1000 })
-  t.true(kept.length >= written, `${kept.length} of ${written}`)
+    let written = 0
+    const fill = async (): Promise<void> => {
+      for (; written < 100; written += 1) await client.append({ events: [event('a', 200_000)] })
+    }
+    await t.throwsAsync(fill(), { code: 'disk_full' })
+    const kept = await client.read({ stream: 'a', limit: 1000 })
+    t.true(kept.length >= written, `${kept.length} of ${written}`)
 
-  await rm(filler)
-  await untilWritten(client, event('later'))
-  t.is((await client.read({ stream: 'later' })).length, 1)
-  t.true(verifyLog(path.join(disk, 'c')).ok)
-})
+    await rm(filler)
+    await untilWritten(client, event('later'))
+    t.is((await client.read({ stream: 'later' })).length, 1)
+    t.true(verifyLog(path.join(disk, 'c')).ok)
+  },
+)
 
 /** @returns whether this process may do that. */
 function mountSmallDisk(directory: string): boolean {

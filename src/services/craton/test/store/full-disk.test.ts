@@ -3,11 +3,11 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } fro
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
-import test from 'ava'
 import type { Command } from '../../core/command.js'
 import { keys } from '../../core/state.js'
 import { EventLog } from '../../store/event-log.js'
 import { verifyLog } from '../../store/verify.js'
+import { testAsRoot } from './as-root.js'
 import { append, entries, founding } from './commands.js'
 
 /** Every fifth append ends a segment. */
@@ -31,15 +31,16 @@ const open = (directory: string): Promise<EventLog> =>
     },
   })
 
-/** A disk of a megabyte; null when this process may not mount one. */
-function mountDisk(t: ExecutionContext): string | null {
+/** A disk of a megabyte. */
+function mountDisk(t: ExecutionContext): string {
   const disk = mkdtempSync(path.join(tmpdir(), 'craton-disk-'))
   const { status } = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'craton', disk])
   t.teardown(() => {
     if (status === 0) spawnSync('umount', ['--lazy', disk])
     rmSync(disk, { recursive: true, force: true })
   })
-  return status === 0 ? disk : null
+  t.is(status, 0)
+  return disk
 }
 
 /** Opens what a process that is killed now would leave. */
@@ -52,46 +53,48 @@ async function openCopy(t: ExecutionContext, directory: string): Promise<EventLo
   return open(copy)
 }
 
-test('a disk that is full at any moment of sealing a segment stops nothing, and loses nothing', async (t) => {
-  const disk = mountDisk(t)
-  if (disk === null) {
-    t.pass('only root may mount a small disk')
-    return
-  }
-  const faults = new Set<string>()
-  for (let pages = 0; pages < 24; pages += 2) {
-    const directory = path.join(disk, String(pages))
-    mkdirSync(directory)
-    const log = await open(directory)
-    await log.apply(entries(commands.slice(0, early)))
-    await log.flush()
+testAsRoot(
+  'a disk that is full at any moment of sealing a segment stops nothing, and loses nothing',
+  async (t) => {
+    const disk = mountDisk(t)
+    const faults = new Set<string>()
+    for (let pages = 0; pages < 24; pages += 2) {
+      const directory = path.join(disk, String(pages))
+      mkdirSync(directory)
+      const log = await open(directory)
+      await log.apply(entries(commands.slice(0, early)))
+      await log.flush()
 
-    const filler = path.join(disk, 'filler')
-    writeFileSync(filler, Buffer.alloc((statfsSync(disk).bavail - pages) * pageBytes))
-    await log.apply(entries(commands.slice(early), early + 1))
-    t.is(log.read(119, 1)[0]?.position, 119)
-    await log.flush().catch(() => {
-      faults.add(log.fault?.message.replace(/.*: /, '') ?? '')
-    })
-    const killed = await openCopy(t, directory)
-    await killed.apply(entries(commands))
-    t.deepEqual(killed.root(), log.root())
-    await killed.close()
+      const filler = path.join(disk, 'filler')
+      writeFileSync(filler, Buffer.alloc((statfsSync(disk).bavail - pages) * pageBytes))
+      await log.apply(entries(commands.slice(early), early + 1))
+      t.is(log.read(119, 1)[0]?.position, 119)
+      await log.flush().catch(() => {
+        faults.add(log.fault?.message.replace(/.*: /, '') ?? '')
+      })
+      const killed = await openCopy(t, directory)
+      await killed.apply(entries(commands))
+      t.deepEqual(killed.root(), log.root())
+      await killed.close()
 
-    rmSync(filler)
-    await log.flush()
-    t.is(log.fault, null)
-    await log.apply(entries([append(['later'])], commands.length + 1))
-    await log.flush()
-    const again = await openCopy(t, directory)
-    t.is(Number(again.durableIndex()), commands.length + 1)
-    t.truthy(again.state.get(keys.head(1, 'later')))
-    t.truthy(again.state.get(keys.head(1, 'b59')))
-    t.deepEqual([again.root(), again.end], [log.root(), log.end])
-    await again.close()
-    await log.close()
-    t.like(verifyLog(directory), { ok: true, positions: 121 })
-    rmSync(directory, { recursive: true })
-  }
-  t.deepEqual([...faults].toSorted(), ['No space left on device', 'no space left on device, write'])
-})
+      rmSync(filler)
+      await log.flush()
+      t.is(log.fault, null)
+      await log.apply(entries([append(['later'])], commands.length + 1))
+      await log.flush()
+      const again = await openCopy(t, directory)
+      t.is(Number(again.durableIndex()), commands.length + 1)
+      t.truthy(again.state.get(keys.head(1, 'later')))
+      t.truthy(again.state.get(keys.head(1, 'b59')))
+      t.deepEqual([again.root(), again.end], [log.root(), log.end])
+      await again.close()
+      await log.close()
+      t.like(verifyLog(directory), { ok: true, positions: 121 })
+      rmSync(directory, { recursive: true })
+    }
+    t.deepEqual([...faults].toSorted(), [
+      'No space left on device',
+      'no space left on device, write',
+    ])
+  },
+)

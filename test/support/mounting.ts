@@ -1,0 +1,14 @@
+import { spawnSync } from 'node:child_process'
+import { tmpdir } from 'node:os'
+import test from 'ava'
+import type { ExecutionContext } from 'ava'
+
+// The trial mount ends with its namespace.
+const mayMount =
+  spawnSync('unshare', ['--mount', 'mount', '-t', 'tmpfs', 'tmpfs', tmpdir()]).status === 0
+
+/** A test that mounts a file system. */
+export function mountingTest(title: string, run: (t: ExecutionContext) => Promise<void>): void {
+  if (mayMount) test.serial(title, run)
+  else test.skip(`${title} (needs root, to mount a small disk)`, run)
+}
