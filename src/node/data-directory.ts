@@ -1,8 +1,9 @@
-import { mkdir, rm, stat, truncate, writeFile } from 'node:fs/promises'
+import { rm, stat, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../base/errors.js'
 import { makingRoom } from '../snapshot/disk-error.js'
+import { makeDirectories } from '../wal/replace-file.js'
 
 /** Makes a node's directory if it is missing, for its owner alone, and proves that it can be written, before anything depends on it.
  *  @throws ERR_NOT_WRITABLE with path, errno and syscall. */
@@ -47,22 +48,4 @@ export async function machineDirectory(partitionDirectory: string): Promise<stri
   const directory = path.join(partitionDirectory, 'machine')
   await makeDirectories(directory)
   return directory
-}
-
-// Not mkdir's option `recursive`: below a file system that takes no directories, such as /proc, it tries forever.
-async function makeDirectories(directory: string): Promise<void> {
-  if (await isDirectory(directory)) return
-  const parent = path.dirname(directory)
-  if (parent !== directory) await makeDirectories(parent)
-  await mkdir(directory, 0o700).catch(async (error: unknown) => {
-    // Another process may have made it meanwhile.
-    if (!(await isDirectory(directory))) throw error
-  })
-}
-
-async function isDirectory(directory: string): Promise<boolean> {
-  return stat(directory).then(
-    (found) => found.isDirectory(),
-    () => false,
-  )
 }

@@ -14,8 +14,8 @@ export interface Files {
   makeDirectory(path: string): Promise<void>
   /** Writes a file whose name becomes durable with `settle` of its directory. */
   write(path: string, bytes: Uint8Array): Promise<void>
-  /** Makes the names in a directory durable. */
-  settle(directory: string): Promise<void>
+  /** Makes the names in a directory durable, or the bytes of a file that another process wrote. */
+  settle(path: string): Promise<void>
   /** Puts a file in the place of another: after a crash there is the old one or the new one, whole. */
   replace(path: string, text: string): Promise<void>
   append(path: string, text: string): Promise<void>
@@ -29,7 +29,7 @@ export const diskFiles: Files = {
   read: (path) => unlessMissing(readFile(path), null),
   list: async (path) => (await unlessMissing(readdir(path), [])).sort(),
   async makeDirectory(path) {
-    await mkdir(path, { recursive: true })
+    await mkdir(path, { recursive: true, mode: 0o700 })
     await syncDirectory(dirname(path))
   },
   write: (path, bytes) => writeAndSync(path, 'w', bytes),
@@ -55,7 +55,7 @@ async function writeAndSync(
   flags: 'w' | 'a',
   bytes: Uint8Array | string,
 ): Promise<void> {
-  const file = await open(path, flags)
+  const file = await open(path, flags, 0o600)
   try {
     await file.writeFile(bytes)
     await file.datasync()

@@ -38,8 +38,9 @@ export class IncomingSnapshot {
     const present = new Set(await files.list(own))
     const missing = new Set(manifest.chunks.keys())
     for (const position of manifest.chunks.keys()) {
-      // A crash may have torn what was being written.
+      // A crash may have torn what was being written, or have left it whole but not synced.
       if (present.has(chunkFile(position)) && (await isWhole(snapshot, position))) {
+        await files.settle(join(own, chunkFile(position)))
         missing.delete(position)
       }
     }

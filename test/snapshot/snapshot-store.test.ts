@@ -289,3 +289,20 @@ test('on a full disk an older snapshot gives way to a new one, and the newest ne
   await t.throwsAsync(() => store.take(source(40)), { code: 'ENOSPC' })
   t.is(await contentOf(store.newest), whole(30))
 })
+
+test('a transfer that goes on syncs the chunks that a killed process left in the page cache', async (t) => {
+  const sender = await (await open(new MemoryFiles())).take(source(20))
+  const files = new MemoryFiles()
+  const options = { directory: 'p', files, keys: undefined, owner }
+  const killed = await IncomingSnapshot.begin(sender.manifest, options)
+  await killed.put(0, await sender.storedChunk(0))
+  const synced: string[] = []
+  files.settle = (path) => {
+    synced.push(path)
+    return Promise.resolve()
+  }
+
+  await IncomingSnapshot.begin(sender.manifest, options)
+
+  t.deepEqual(synced, [`${killed.snapshot.directory}/chunk-000000`])
+})

@@ -1,10 +1,9 @@
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, rename } from 'node:fs/promises'
 import path from 'node:path'
 
 import { deletedMs } from '../../control-plane/apply-partition.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
-import { syncDirectory } from '../../wal/replace-file.js'
+import { diskFiles } from '../../snapshot/files.js'
 import { removeWithVolumes } from '../partitions/volumes.js'
 
 /** One of the partitions that have had a name. */
@@ -26,38 +25,29 @@ export class Trash {
   async put({ name, created }: Creation): Promise<void> {
     const place = path.join(this.#dataDir, name)
     if (!existsSync(place)) return
-    await mkdir(this.#directory, { recursive: true })
-    await this.#move(place, this.#pathOf(`${Date.now()}-${created}-${name}`))
+    await diskFiles.makeDirectory(this.#directory)
+    await diskFiles.move(place, this.#pathOf(`${Date.now()}-${created}-${name}`))
   }
 
   /** A partition that was deleted by mistake, or that is back on this node, goes on with the files that it had. */
   async restore({ name, created }: Creation): Promise<void> {
     const place = path.join(this.#dataDir, name)
     if (existsSync(place)) return
-    const names = await this.#list()
+    const names = await diskFiles.list(this.#directory)
     const own = names.filter((each) => each.replace(/^\d+-/, '') === `${created}-${name}`)
     const newest = own.sort().at(-1)
-    if (newest !== undefined) await this.#move(this.#pathOf(newest), place)
+    if (newest !== undefined) await diskFiles.move(this.#pathOf(newest), place)
   }
 
   /** Removes what has waited for more than a day. */
   async empty(nowMs = Date.now()): Promise<void> {
-    for (const name of await this.#list()) {
+    for (const name of await diskFiles.list(this.#directory)) {
       if (!(Number(name.split('-')[0]) < nowMs - trashMs)) continue
       // Under this name, what a crash leaves half removed is old and is never restored.
       const doomed = this.#pathOf(name.startsWith('0-') ? name : `0-removed-${name}`)
-      await this.#move(this.#pathOf(name), doomed)
+      await diskFiles.move(this.#pathOf(name), doomed)
       await removeWithVolumes(doomed)
     }
-  }
-
-  async #list(): Promise<readonly string[]> {
-    return existsSync(this.#directory) ? readdir(this.#directory) : []
-  }
-
-  async #move(from: string, to: string): Promise<void> {
-    await rename(from, to)
-    await Promise.all([this.#directory, this.#dataDir].map(syncDirectory))
   }
 
   #pathOf(name: string): string {

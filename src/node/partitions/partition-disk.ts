@@ -48,7 +48,7 @@ export class PartitionDisk implements ReplicaDisk {
   }
 
   async #growTo(bytes: number): Promise<void> {
-    await using file = await open(this.#reserveFile, 'a')
+    await using file = await open(this.#reserveFile, 'a', 0o600)
     // Zeros would take no space on a file system that compresses.
     while ((await file.stat()).size < bytes) await file.write(randomBytes(stepBytes))
   }

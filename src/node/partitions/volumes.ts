@@ -4,7 +4,7 @@
  *  aside, or into the trash, stays one rename within the data directory. */
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { copyFile, open, readdir, stat } from 'node:fs/promises'
+import { copyFile, readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
@@ -108,8 +108,7 @@ async function copyDurably(from: string, to: string, names: readonly string[]): 
       await copyDurably(source, target, await readdir(source))
     } else {
       await copyFile(source, target)
-      await using file = await open(target, 'r+')
-      await file.sync()
+      await diskFiles.settle(target)
     }
   }
   await diskFiles.settle(to)

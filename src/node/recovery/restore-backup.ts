@@ -75,7 +75,8 @@ export async function staging<Result>(
   { to, partition }: Pick<RestoreOptions, 'to' | 'partition'>,
   work: (staged: string) => Promise<Result>,
 ): Promise<Result> {
-  const stage = path.join(to, `restoring-${partition}`)
+  // No partition has a name that begins with a dot.
+  const stage = path.join(to, `.restoring-${partition}`)
   await diskFiles.remove(stage)
   try {
     return await work(path.join(stage, partition))

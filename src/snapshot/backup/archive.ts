@@ -1,12 +1,13 @@
 /** Where backups are kept: a directory, or a bucket of an S3-compatible server. Keys are paths with slashes. */
 import { randomUUID } from 'node:crypto'
-import { readdir, rm, stat } from 'node:fs/promises'
+import { readdir, rm } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 
 import type * as AwsSdk from '@aws-sdk/client-s3'
 import type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3'
 
 import { ClustorError } from '../../base/errors.js'
+import { makeDirectories } from '../../wal/replace-file.js'
 import { diskFiles } from '../files.js'
 
 /** Objects by key. An object is there as a whole or not at all. Every call may fail with ERR_BACKUP_UNAVAILABLE. */
@@ -111,13 +112,6 @@ class DirectoryArchive implements Archive {
       .filter((key) => key.startsWith(prefix))
       .sort()
   }
-}
-
-/** Each level is durable in the one above it. */
-async function makeDirectories(directory: string): Promise<void> {
-  if ((await stat(directory).catch(() => null)) !== null) return
-  await makeDirectories(dirname(directory))
-  await diskFiles.makeDirectory(directory)
 }
 
 type Sdk = typeof AwsSdk
