@@ -31,7 +31,7 @@ export const rooms = {
   security: {
     pure: false,
     imports: ['base', 'config'],
-    importsFiles: ['src/telemetry/optional-package.ts'],
+    importsFiles: ['src/telemetry/optional-package.ts', 'src/wal/replace-file.ts'],
     packages: ['@peculiar/x509', 'reflect-metadata'],
   },
   transport: {

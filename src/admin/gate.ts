@@ -31,8 +31,13 @@ export async function callerOf(
   door: Door,
   { authenticate, localRole }: Trust,
 ): Promise<Caller> {
-  const known = (await authenticate(request)) ?? door.certified()
-  return known ?? (door.local ? localCaller(request, localRole) : anybody)
+  const known = await authenticate(request)
+  if (known) return known
+  const certified = door.certified()
+  if (certified === null) return door.local ? localCaller(request, localRole) : anybody
+  // A browser shows its certificate whichever page makes the request.
+  assertOwnOrigin(request, 'https')
+  return certified
 }
 
 /** Lets a request pass that its caller may make.
@@ -48,11 +53,15 @@ export function assertRole(caller: Caller, needed: AdminRole, request: AdminRequ
 
 /** Whoever has an account on the machine has this role, but not through the browser of somebody who visits a foreign
  *  page: that one sends the page's name as Origin, or its own name for this address as Host. */
-function localCaller({ headers }: AdminRequest, role: AdminRole): Caller {
-  const { host = '', origin } = headers
+function localCaller(request: AdminRequest, role: AdminRole): Caller {
+  const { host = '' } = request.headers
   if (!isLocalName(hostNameOf(host))) throw foreign('Host', host)
-  if (origin !== undefined && origin !== `http://${host}`) throw foreign('Origin', origin)
+  assertOwnOrigin(request, 'http')
   return { name: 'local', role }
+}
+
+function assertOwnOrigin({ headers: { host = '', origin } }: AdminRequest, scheme: string): void {
+  if (origin !== undefined && origin !== `${scheme}://${host}`) throw foreign('Origin', origin)
 }
 
 const hostNameOf = (host: string): string => host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')

@@ -1,10 +1,11 @@
 /** Who changed what: a line of JSON for each call, each with the hash of the line before. Whoever changes or removes one would have to
  *  write every later one anew; and who noted the last hash elsewhere sees even that. */
 import { createHash } from 'node:crypto'
-import { open, readFile, rename, writeFile } from 'node:fs/promises'
+import { open, readFile } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { ClustorError } from '../base/errors.js'
+import { replaceFile } from '../wal/replace-file.js'
 import type { BreakGlass } from './break-glass.js'
 import type { CallerRole } from './identity.js'
 
@@ -55,6 +56,8 @@ export class AuditLog {
   readonly #file: FileHandle
   readonly #node: string
   #previous: string
+  /** Where the last whole line ends, while a failed write may have left a part of one behind it. */
+  #tornAt: number | null = null
   /** One line after the other. */
   #last: Promise<void> = Promise.resolve()
 
@@ -63,8 +66,13 @@ export class AuditLog {
     try {
       const found = await readLines(file)
       const firstMs = Date.now() - keptMs
-      const kept = found.whole.filter((line) => Date.parse(readRecord(line)?.at ?? '') >= firstMs)
-      if (found.isTorn || kept.length < found.whole.length) await replace(file, kept)
+      // Only the beginning expires: a line that is unreadable or out of order is evidence.
+      const first = found.whole.findIndex(
+        (line) => !(Date.parse(readRecord(line)?.at ?? '') < firstMs),
+      )
+      const kept = first < 0 ? [] : found.whole.slice(first)
+      if (found.isTorn || first !== 0)
+        await replaceFile(file, kept.map((line) => `${line}\n`).join(''))
       const previous = found.whole.at(-1)
       const handle = await open(file, 'a', 0o600)
       const log = new AuditLog(handle, node, previous === undefined ? noHash : hashOf(previous))
@@ -101,8 +109,11 @@ export class AuditLog {
     }
     const line = JSON.stringify(record)
     try {
+      if (this.#tornAt !== null) await this.#file.truncate(this.#tornAt)
+      this.#tornAt = (await this.#file.stat()).size
       await this.#file.appendFile(`${line}\n`)
       await this.#file.datasync()
+      this.#tornAt = null
     } catch (cause) {
       throw cannotWrite('the audit log', cause)
     }
@@ -140,15 +151,13 @@ async function linesOf(file: string): Promise<readonly string[]> {
 
 /** A line without end was being written when the process ended: its call was never carried out. */
 async function readLines(file: string): Promise<{ whole: readonly string[]; isTorn: boolean }> {
-  const text = await readFile(file, 'utf8').catch(() => '')
+  const text = await readFile(file, 'utf8').catch((error: unknown) => {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return ''
+    throw error
+  })
   const lines = text.split('\n')
   const torn = lines.pop()
   return { whole: lines, isTorn: torn !== undefined && torn !== '' }
-}
-
-async function replace(file: string, lines: readonly string[]): Promise<void> {
-  await writeFile(`${file}.next`, lines.map((line) => `${line}\n`).join(''), { mode: 0o600 })
-  await rename(`${file}.next`, file)
 }
 
 function readRecord(line: string): AuditRecord | null {
@@ -160,8 +169,20 @@ function readRecord(line: string): AuditRecord | null {
 }
 
 function bounded(given: AuditEntry['arguments']): AuditEntry['arguments'] {
-  const { length } = JSON.stringify(given)
-  return length <= argumentBytesMax ? given : { tooLong: `${length} characters` }
+  return isRecordable(given) ? given : { tooLong: `${lengthOf(given)} characters` }
+}
+
+/** Whether a line can hold the arguments of a call. */
+export const isRecordable = (given: AuditEntry['arguments']): boolean =>
+  lengthOf(given) <= argumentBytesMax
+
+function lengthOf(given: AuditEntry['arguments']): number {
+  try {
+    return JSON.stringify(given).length
+  } catch {
+    // They are nested more deeply than the stack allows.
+    return Infinity
+  }
 }
 
 const cannotWrite = (file: string, cause: unknown): ClustorError => {

@@ -1,11 +1,12 @@
 /** A certificate authority in a directory: `ca.pem` is what everybody trusts, `ca.key` what nobody else may have. */
 import { KeyObject, randomBytes, webcrypto, X509Certificate } from 'node:crypto'
-import { appendFile, copyFile, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { appendFile, readFile, rm, writeFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import path from 'node:path'
 import type * as X509 from '@peculiar/x509'
 import { ClustorError } from '../base/errors.js'
 import { loadOptional } from '../telemetry/optional-package.js'
+import { makeDirectories, replaceFile, syncDirectory } from '../wal/replace-file.js'
 import { breakGlassMsMax, breakGlassSkewMs, formatBreakGlass } from './break-glass.js'
 import type { BreakGlass } from './break-glass.js'
 import { namesOf, plainSerial, readSerial } from './certificate.js'
@@ -14,6 +15,8 @@ import type { Identity } from './identity.js'
 import { formatIdentity } from './identity.js'
 
 const dayMs = 86_400_000
+/** Certificates are no secret. */
+const publicMode = 0o644
 /** Clocks of the machines may differ by so much when a certificate is new. */
 const clockSkewMs = 5 * 60_000
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const
@@ -47,11 +50,11 @@ export async function createAuthority(
   directory: string,
   { cluster, days }: { readonly cluster: string; readonly days: number },
 ): Promise<IssuedCertificate> {
-  await mkdir(directory, { recursive: true, mode: 0o700 })
+  await makeDirectories(directory)
   const { certificate, key } = await newAuthority(cluster, days)
   // The key first, and never over another one: without it nothing can be issued any more.
   await writeNew(path.join(directory, 'ca.key'), key)
-  await writeFile(path.join(directory, 'ca.pem'), certificate)
+  await replaceFile(path.join(directory, 'ca.pem'), certificate, publicMode)
   return summaryOf(directory, certificate)
 }
 
@@ -62,17 +65,17 @@ export async function rotateAuthority(directory: string, days: number): Promise<
   const before = await readIssuer(directory)
   const { certificate, key, keys } = await newAuthority(cluster, days)
   const vouched = await vouchFor(new (await loadX509()).X509Certificate(certificate), keys, before)
-  await copyFile(path.join(directory, 'ca.key'), path.join(directory, 'ca.key.before'))
-  await replace(path.join(directory, vouchedFile), vouched)
-  await replace(path.join(directory, 'ca.pem'), `${certificate}${firstOf(present)}`)
-  await replace(path.join(directory, 'ca.key'), key, 0o600)
+  await replaceFile(path.join(directory, 'ca.key.before'), await readFileOf(directory, 'ca.key'))
+  await replaceFile(path.join(directory, vouchedFile), vouched, publicMode)
+  await replaceFile(path.join(directory, 'ca.pem'), `${certificate}${firstOf(present)}`, publicMode)
+  await replaceFile(path.join(directory, 'ca.key'), key)
   return summaryOf(directory, certificate)
 }
 
 /** Trusts the newest authority alone: certificates of the one before count no more. */
 export async function finishAuthorityRotation(directory: string): Promise<IssuedCertificate> {
   const certificate = firstOf(await readFileOf(directory, 'ca.pem'))
-  await replace(path.join(directory, 'ca.pem'), certificate)
+  await replaceFile(path.join(directory, 'ca.pem'), certificate, publicMode)
   await rm(path.join(directory, vouchedFile), { force: true })
   return summaryOf(directory, certificate)
 }
@@ -137,12 +140,12 @@ async function issue(
     ],
   })
   const files = filesIn(directory)
-  await mkdir(directory, { recursive: true, mode: 0o700 })
+  await makeDirectories(directory)
   const text = `${certificate.toString('pem')}\n${vouched}`
   // A node that reads between two of these finds a key that does not fit, keeps what it has, and looks again.
-  await replace(files.keyFile, privatePem(keys.privateKey), 0o600)
-  await replace(files.caFile, trusted)
-  await replace(files.certFile, text)
+  await replaceFile(files.keyFile, privatePem(keys.privateKey))
+  await replaceFile(files.caFile, trusted, publicMode)
+  await replaceFile(files.certFile, text, publicMode)
   return summaryOf(directory, text)
 }
 
@@ -151,7 +154,8 @@ export async function revokeCertificate(authority: string, serial: string): Prom
   await readFileOf(authority, 'ca.pem')
   const plain = readSerial(serial)
   const file = path.join(authority, 'revoked.txt')
-  await appendFile(file, `${plain}\n`)
+  await appendFile(file, `${plain}\n`, { flush: true })
+  await syncDirectory(authority)
   return file
 }
 
@@ -291,15 +295,10 @@ async function readFileOf(authority: string, name: string): Promise<string> {
 
 async function writeNew(file: string, text: string): Promise<void> {
   try {
-    await writeFile(file, text, { flag: 'wx', mode: 0o600 })
+    await writeFile(file, text, { flag: 'wx', mode: 0o600, flush: true })
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'EEXIST') throw cause
     const message = `${file} is there already; an authority is never replaced, only rotated`
     throw new ClustorError('ERR_FILE_EXISTS', message, { cause, fields: { path: file } })
   }
-}
-
-async function replace(file: string, text: string, mode = 0o644): Promise<void> {
-  await writeFile(`${file}.next`, text, { mode })
-  await rename(`${file}.next`, file)
 }

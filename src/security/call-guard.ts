@@ -1,5 +1,5 @@
 import { ClustorError } from '../base/errors.js'
-import { AuditLog, auditFileIn } from './audit-log.js'
+import { AuditLog, auditFileIn, isRecordable } from './audit-log.js'
 import type { AuditEntry, OpenedAuditLog } from './audit-log.js'
 import type { BreakGlass } from './break-glass.js'
 import { breakGlassScopes } from './break-glass.js'
@@ -16,7 +16,6 @@ export interface GuardedCall {
 /** Who is refused again and again fills no disk: the same refusal is written once a minute. */
 const refusalMs = 60_000
 const refusalsMax = 1_000
-const passedMax = 1_000
 
 /** Decides who may change something, and writes it down before it happens. */
 export class CallGuard {
@@ -24,10 +23,8 @@ export class CallGuard {
   readonly #onProblem: (error: ClustorError) => void
   /** The log is opened for the first line: a node that nobody administers has none. */
   #opening: Promise<OpenedAuditLog> | null = null
-  /** Of break-glass certificates. */
-  readonly #usedSerials = new Set<string>()
-  /** Calls with a key: who asks again after a lost answer does nothing new. */
-  readonly #passed = new Set<string>()
+  /** Serial of a used break-glass certificate → the call that it may repeat after a lost answer. */
+  readonly #used = new Map<string, string | null>()
   /** When each refusal was written last. */
   readonly #refusals = new Map<string, number>()
 
@@ -44,22 +41,21 @@ export class CallGuard {
     this.#onProblem = onProblem
   }
 
-  /** Lets a call pass that its caller may make. What only reads leaves no trace. @throws ERR_FORBIDDEN */
+  /** Lets a call pass that its caller may make. What only reads leaves no trace. @throws ERR_FORBIDDEN, ERR_TOO_LARGE */
   async pass(caller: Caller, call: GuardedCall): Promise<void> {
     const isAllowed = mayDo(caller.role, call.needed)
-    const repetition = repetitionOf(caller, call)
-    const mayRepeat = isAllowed || caller.breakGlass !== undefined
-    if (mayRepeat && repetition !== null && this.#passed.has(repetition)) return
     if (mayDo('observer', call.needed)) {
       if (!isAllowed) throw forbidden(caller, call)
+    } else if (!isRecordable(call.arguments)) {
+      await this.refused(caller, call)
+      const message = `the arguments of ${call.call} are too large for the audit log; send only those that it takes`
+      throw new ClustorError('ERR_TOO_LARGE', message)
     } else if (isAllowed) {
       // A disk that is full must not keep anybody from mending it.
       await this.#write(caller, call, 'allowed').catch(this.#onProblem)
     } else {
       await this.#breakGlass(caller, call)
     }
-    if (this.#passed.size >= passedMax) this.#passed.clear()
-    if (repetition !== null) this.#passed.add(repetition)
   }
 
   /** Writes down that somebody was refused, for whatever reason. */
@@ -82,7 +78,7 @@ export class CallGuard {
     try {
       const { log, records } = await this.#opening
       for (const { decision, breakGlass } of records.splice(0)) {
-        if (decision === 'allowed' && breakGlass !== null) this.#usedSerials.add(breakGlass.serial)
+        if (decision === 'allowed' && breakGlass !== null) this.#used.set(breakGlass.serial, null)
       }
       return log
     } catch (error) {
@@ -94,12 +90,12 @@ export class CallGuard {
   /** Without its line in the log no such call is let through. */
   async #breakGlass(caller: Caller, call: GuardedCall): Promise<void> {
     if (caller.breakGlass !== undefined) await this.#log()
-    const why = whyNot(caller, call, this.#usedSerials)
+    const why = whyNot(caller, call, this.#used)
     if (why !== null) {
       await this.refused(caller, call)
       throw why
     }
-    this.#usedSerials.add(caller.breakGlass?.serial ?? '')
+    this.#used.set(caller.breakGlass?.serial ?? '', repetitionOf(call))
     await this.#write(caller, call, 'allowed')
   }
 
@@ -121,13 +117,14 @@ const pick = ({ scope, ticket, serial }: BreakGlass): AuditEntry['breakGlass'] =
 })
 
 /** What tells the same call, made again, from another one; null for a call without a key. */
-function repetitionOf({ name, breakGlass }: Caller, call: GuardedCall): string | null {
-  const { idempotencyKey } = call.arguments
-  if (typeof idempotencyKey !== 'string') return null
-  return JSON.stringify([name, breakGlass?.serial ?? null, call.call, call.arguments])
-}
+const repetitionOf = ({ call, arguments: given }: GuardedCall): string | null =>
+  typeof given['idempotencyKey'] === 'string' ? JSON.stringify([call, given]) : null
 
-function whyNot(caller: Caller, call: GuardedCall, used: ReadonlySet<string>): ClustorError | null {
+function whyNot(
+  caller: Caller,
+  call: GuardedCall,
+  used: ReadonlyMap<string, string | null>,
+): ClustorError | null {
   const { breakGlass } = caller
   if (breakGlass === undefined) return forbidden(caller, call)
   const { scope, serial } = breakGlass
@@ -136,7 +133,8 @@ function whyNot(caller: Caller, call: GuardedCall, used: ReadonlySet<string>): C
     const message = `${scope} permits ${calls.join(', ')}, not ${call.call}`
     return new ClustorError('ERR_FORBIDDEN', message, { fields: { scope, call: call.call } })
   }
-  if (!used.has(serial)) return null
+  const before = used.get(serial)
+  if (before === undefined || (before !== null && before === repetitionOf(call))) return null
   const message = `break-glass certificate ${serial} was used on this node; issue another one`
   return new ClustorError('ERR_FORBIDDEN', message, { fields: { serial } })
 }

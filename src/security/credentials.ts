@@ -33,6 +33,8 @@ interface Material {
 interface WatchedConnection {
   readonly serial: string
   readonly end: () => void
+  readonly socket: tls.TLSSocket
+  readonly names: readonly string[]
 }
 
 /** A node's certificate, key and trusted authorities, read again when their files change: what listens and what dials takes the
@@ -114,12 +116,18 @@ export class Credentials {
     readonly revoked: object
   }): void {
     this.setRoles(new Map(Object.entries(rules.roles)))
-    this.setRevoked(Object.keys(rules.revoked))
+    this.#revoked = new Set(Object.keys(rules.revoked).map(plainSerial))
+    this.#endRevoked()
   }
 
   /** Takes the roles of names that are none of the cluster's own. */
   setRoles(roles: ReadonlyMap<string, CallerRole | 'node'>): void {
+    const before = this.#roles
     this.#roles = roles
+    // A connection keeps the role with which it came, so its owner has to connect again.
+    const hasChanged = (name: string): boolean =>
+      before.has(name) && before.get(name) !== roles.get(name)
+    for (const { names, socket } of this.#watched) if (names.some(hasChanged)) socket.destroy()
   }
 
   /** Takes one more name for that of a node. */
@@ -127,17 +135,16 @@ export class Credentials {
     this.#nodes.add(certificateName(name))
   }
 
-  /** Takes the serial numbers that the cluster revoked. */
-  setRevoked(serials: readonly string[]): void {
-    this.#revoked = new Set(serials.map(plainSerial))
-    this.#endRevoked()
-  }
-
-  /** Ends a connection as soon as the certificate of the other side is revoked. */
+  /** Ends a connection as soon as the certificate of the other side is revoked, or its role changes. */
   watch(socket: tls.TLSSocket, end: () => void = () => socket.destroy()): void {
     const certificate = socket.getPeerX509Certificate()
     if (certificate === undefined) return
-    const watched = { serial: plainSerial(certificate.serialNumber), end }
+    const watched = {
+      serial: plainSerial(certificate.serialNumber),
+      names: namesOf(certificate),
+      socket,
+      end,
+    }
     this.#watched.add(watched)
     socket.once('close', () => this.#watched.delete(watched))
   }

@@ -25,7 +25,7 @@ export function restrictTo(caller: Caller, service: ClientService): RestrictedSe
       if (partition === null) return null
       const operate = async ({ operation, ...others }: Operation): Promise<unknown> => {
         const needed = operation === 'snapshots' ? 'observer' : 'operator'
-        const given = { partition: name, ...others }
+        const given = { ...others, partition: name }
         await service.guard.pass(caller, { call: operation, needed, arguments: given })
         return partition.operate({ operation, ...others })
       }

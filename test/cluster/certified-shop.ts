@@ -11,7 +11,7 @@ export interface Shop {
   /** Opens its node. */
   readonly open: (more?: Partial<NodeOptions>) => Promise<Node>
   /** Makes a certificate. @returns the directory that holds it. */
-  readonly issue: (kind: IdentityKind, name: string) => Promise<string>
+  readonly issue: (kind: IdentityKind, name: string, cluster?: string) => Promise<string>
 }
 
 /** One node that asks for certificates, and a way to get some. */
@@ -19,8 +19,8 @@ export async function shop(t: ExecutionContext): Promise<Shop> {
   const directory = temporaryDirectory(t)
   const ca = path.join(directory, 'ca')
   await createAuthority(ca, { cluster: 'shop', days: 1 })
-  const issue = async (kind: IdentityKind, name: string): Promise<string> => {
-    const identity = { cluster: 'shop', kind, name, tenant: null }
+  const issue = async (kind: IdentityKind, name: string, cluster = 'shop'): Promise<string> => {
+    const identity = { cluster, kind, name, tenant: null }
     const request = { identity, hosts: ['127.0.0.1'], validMs: 3_600_000 }
     return (await issueCertificate(ca, path.join(directory, name), request)).directory
   }

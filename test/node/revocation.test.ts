@@ -50,3 +50,20 @@ test('a node that starts refuses a revoked certificate before it has read its co
   const endpoints = [node.status().clientListen]
   await t.throwsAsync(Client.connect({ endpoints, identity }), { message: /revoked/ })
 })
+
+test('a role that is taken away counts no more on connections that are open', async (t) => {
+  const { open, issue } = await shop(t)
+  const identity = await issue('client', 'web', 'mesh')
+  const name = 'spiffe://mesh/client/web'
+  const node = await open({ machines: { 'key-value': () => new KeyValueMachine() } })
+  t.teardown(() => node.close())
+  await node.ready()
+  await node.cluster.setRole({ name, role: 'admin' })
+  const client = await Client.connect({ endpoints: [node.status().clientListen], identity })
+  t.teardown(() => client.close())
+  await client.keyValue('default').put('a', 'one')
+
+  await node.cluster.setRole({ name, role: 'observer' })
+
+  await t.throwsAsync(client.keyValue('default').put('a', 'two'), { code: 'ERR_FORBIDDEN' })
+})

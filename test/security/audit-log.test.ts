@@ -8,6 +8,8 @@ import {
   verifyAuditLog,
 } from '../../src/security/audit-log.js'
 import type { AuditEntry } from '../../src/security/audit-log.js'
+import { SmallDisk } from '../cluster/small-disk.js'
+import { mountingTest } from '../support/mounting.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const removal = (node: string): AuditEntry => ({
@@ -83,4 +85,30 @@ test('arguments that are too long leave their length alone', async (t) => {
   const [record] = await readAuditLog(file)
 
   t.deepEqual(record?.arguments, { tooLong: '5011 characters' })
+})
+
+test('a line that was overwritten stays as evidence when the log is opened again', async (t) => {
+  const file = await logOf(t, 'a', 'b')
+  writeFileSync(file, readFileSync(file, 'utf8').replace(/.*\n$/, 'overwritten\n'))
+
+  const { log } = await AuditLog.open(file, 'n1')
+  await log.close()
+
+  t.like(await verifyAuditLog(file), { lines: 2, brokenAt: 2 })
+})
+
+mountingTest('a line that a full disk tore does not spoil the next one', async (t) => {
+  const disk = SmallDisk.mount(temporaryDirectory(t)) as SmallDisk
+  t.teardown(() => disk.unmount())
+  const file = auditFileIn(disk.directory)
+  const { log } = await AuditLog.open(file, 'n1')
+  await log.write(removal('a'))
+  disk.fill()
+  await t.throwsAsync(log.write(removal('b'.repeat(4_000))), { code: 'ERR_IO' })
+
+  disk.free()
+  await log.write(removal('c'))
+  await log.close()
+
+  t.like(await verifyAuditLog(file), { lines: 2, brokenAt: null })
 })

@@ -74,7 +74,7 @@ test('a break-glass certificate permits one call of its scope, also across a res
   )
 })
 
-test('who asks again for want of an answer is let through, and written down once', async (t) => {
+test('who asks again for want of an answer is let through, and written down each time', async (t) => {
   const { start, written } = guards(t)
   const guard = start()
   const caller = emergency('SurvivabilityOverride')
@@ -88,7 +88,7 @@ test('who asks again for want of an answer is let through, and written down once
   await t.throwsAsync(guard.pass(caller, drain('n2')), { message: /was used/ })
   await guard.close()
 
-  t.deepEqual(await written(), ['drainNode allowed', 'drainNode refused'])
+  t.deepEqual(await written(), ['drainNode allowed', 'drainNode allowed', 'drainNode refused'])
 })
 
 test('each scope names calls that there are', (t) => {
@@ -102,4 +102,15 @@ test('each scope names calls that there are', (t) => {
     .filter((name) => !known.includes(name))
 
   t.deepEqual(unknown, [])
+})
+
+test('a call whose arguments the audit log could not hold is refused', async (t) => {
+  const guard = guards(t).start()
+  t.teardown(() => guard.close())
+  const nested: unknown = JSON.parse('['.repeat(20_000) + ']'.repeat(20_000))
+
+  for (const padding of [nested, 'x'.repeat(5_000)]) {
+    const padded = { ...call('drainNode', 'operator'), arguments: { node: 'n1', padding } }
+    await t.throwsAsync(guard.pass(maria('operator'), padded), { code: 'ERR_TOO_LARGE' })
+  }
 })
