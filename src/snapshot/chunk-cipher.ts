@@ -39,7 +39,8 @@ export class ChunkCipher {
     decipher.setAuthTag(stored.subarray(-tagBytes))
     const plain = decipher.update(stored.subarray(0, -tagBytes))
     try {
-      return Buffer.concat([plain, decipher.final()])
+      decipher.final()
+      return plain
     } catch {
       return null
     }

@@ -3,11 +3,11 @@
 import type tls from 'node:tls'
 
 import { ClustorError } from '../base/errors.js'
-import type { Timers } from '../base/timers.js'
+import type { Timer, Timers } from '../base/timers.js'
 import { asClustorError } from './control-codec.js'
 import type { ControlMap } from './control-codec.js'
 import { frameTypes } from './frame-types.js'
-import { FramedSocket } from './framed-socket.js'
+import { FramedSocket, silentChecksMax } from './framed-socket.js'
 import { encodeGreeting, protocolVersions, readWelcome } from './handshake.js'
 import { assertBodyBytesMin } from './integers.js'
 import { readRequest, startAnswer } from './peer-call.js'
@@ -17,6 +17,8 @@ import { dialSocket, parseAddress } from './sockets.js'
 export interface PieceSource {
   /** @throws (by rejection) why there is no such piece; the connection ends with it. */
   piece(position: number): Promise<Uint8Array>
+  /** The bytes of a piece are not read again. */
+  release?(piece: Uint8Array): void
   /** Nobody asks any more. */
   close(): void
 }
@@ -27,13 +29,15 @@ export type PullHandler = (request: ControlMap) => Promise<PieceSource>
 export interface PullOptions {
   readonly cluster: string
   readonly timers: Timers
-  /** For the connection, and for each piece. */
+  /** For the connection to open, and for a sign of life on it. */
   readonly timeoutMs: number
   readonly secure?: tls.ConnectionOptions | undefined
 }
 
 /** Type, three zeros, number of the piece. */
 const headBytes = 8
+/** A sender that answers pings may hold pieces back for its rate limit; after so long without any its disk counts as hung. */
+const stallMs = 60_000
 
 /** Opens a connection to the node that listens for its peers at an address.
  *  @throws ERR_CONNECTION_LOST, ERR_TIMEOUT, ERR_CLUSTER_MISMATCH; what the other node's handler throws. */
@@ -75,19 +79,24 @@ class PulledPieces implements PieceSource {
   readonly #options: PullOptions
   readonly #waiting = new Map<number, Waiter>()
   #ended: ClustorError | null = null
+  #watch: Timer
+  #stalledMs = 0
 
   constructor(socket: FramedSocket, options: PullOptions) {
     this.#socket = socket
     this.#options = options
+    this.#watch = this.#watchSender()
     socket.open({
       onBody: (body) => {
         assertBodyBytesMin(body, headBytes)
         const position = body.readUInt32LE(4)
         this.#waiting.get(position)?.resolve(body.subarray(headBytes))
         this.#waiting.delete(position)
+        this.#stalledMs = 0
       },
       onClose: (error) => {
         this.#ended = error
+        this.#watch.cancel()
         for (const waiter of this.#waiting.values()) waiter.reject(error)
         this.#waiting.clear()
       },
@@ -96,21 +105,31 @@ class PulledPieces implements PieceSource {
 
   piece(position: number): Promise<Uint8Array> {
     if (this.#ended !== null) return Promise.reject(this.#ended)
-    const { timers, timeoutMs } = this.#options
-    const deadline = timers.after(timeoutMs, () => {
-      this.#socket.close(new ClustorError('ERR_TIMEOUT', `piece ${position} did not come in time`))
-    })
-    const asked = new Promise<Uint8Array>((resolve, reject) => {
+    return new Promise<Uint8Array>((resolve, reject) => {
       this.#waiting.set(position, { resolve, reject })
       writeHead(this.#socket, { type: frameTypes.pull, position }, 0)
     })
-    return asked.finally(() => {
-      deadline.cancel()
-    })
+  }
+
+  /** A piece that has waited for a disk is in V8's old generation, which is collected only after 64 MiB of buffers. Moved to a new
+   *  object, its memory goes with the next minor collection. */
+  release({ buffer, length }: Uint8Array): void {
+    const isAlone = buffer.byteLength === headBytes + length
+    if (isAlone) structuredClone(buffer, { transfer: [buffer as ArrayBuffer] })
   }
 
   close(): void {
     this.#socket.close(new ClustorError('ERR_CLOSED', 'the pull is over'))
+  }
+
+  #watchSender(): Timer {
+    const periodMs = this.#options.timeoutMs / silentChecksMax
+    return this.#options.timers.after(periodMs, () => {
+      this.#watch = this.#watchSender()
+      if (this.#waiting.size > 0) this.#stalledMs += periodMs
+      if (this.#stalledMs < stallMs) this.#socket.checkSilence()
+      else this.#socket.close(new ClustorError('ERR_TIMEOUT', `no piece came for ${stallMs} ms`))
+    })
   }
 }
 

@@ -39,7 +39,7 @@ export const snapshotRows = {
   ),
   snapshotBytesPerSecondMax: bytes(
     'snapshots',
-    0,
+    32 * MiB,
     0,
     1024 * GiB,
     'Rate limit for sending snapshots, per partition; 0 means unlimited.',
