@@ -11,7 +11,7 @@ import { toClustorError } from '../native/native-error.js'
 import { guarded } from './guarded.js'
 import { withKeys, type KeyRing } from './key-ring.js'
 import { processHost, type LogHost } from './log-host.js'
-import { toNativeOptions, type LogSettings } from './log-settings.js'
+import { withNativeOptions, type LogSettings } from './log-settings.js'
 import { reportProgress } from './open-progress.js'
 import { Scrubber, type ScrubReport } from './scrubber.js'
 import { StallWatch, type Stall } from './stall-watch.js'
@@ -101,7 +101,9 @@ export class LogDriver {
     const { progress, ended } = watchOpening(settings, host)
     try {
       const { log, recovery } = await withKeys(settings.keys, (keys) =>
-        host.openLog(toNativeOptions(settings, { recoverEntries, progress, keys }), complete),
+        withNativeOptions(settings, { recoverEntries, progress, keys }, (options) =>
+          host.openLog(options, complete),
+        ),
       )
       const driver = new LogDriver(log, recovery, settings, host)
       drivers.push(driver)

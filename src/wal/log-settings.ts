@@ -3,6 +3,7 @@ import { aliasLayer } from '../config/config-layers.js'
 import type { OptionsOf } from '../config/options.js'
 import { resolveGroup } from '../config/resolve.js'
 import type { NativeAnchor, NativeLogOptions } from '../native/addon.js'
+import { toClustorError } from '../native/native-error.js'
 import { currentLogDirectory } from './current-log.js'
 import { KeyRing } from './key-ring.js'
 import type { OpenProgress } from './open-progress.js'
@@ -109,8 +110,23 @@ export const writeBytesMax = (settings: LogSettings): number =>
 /** What only one opening needs to know. */
 export type OpenDetails = Pick<NativeLogOptions, 'recoverEntries' | 'progress' | 'keys'>
 
-/** The settings as the addon wants them. */
-export function toNativeOptions(settings: LogSettings, details: OpenDetails): NativeLogOptions {
+/** Calls the addon with the settings as it wants them. Only a refusal tells which codec an existing ledger has. */
+export async function withNativeOptions<Result>(
+  settings: LogSettings,
+  details: OpenDetails,
+  call: (options: NativeLogOptions) => Promise<Result>,
+): Promise<Result> {
+  const options = toNativeOptions(settings, details)
+  try {
+    return await call(options)
+  } catch (error) {
+    if (settings.ledgerCodec !== 'auto' || toClustorError(error).code !== 'ERR_CODEC_MISMATCH')
+      throw error
+    return await call({ ...options, ledgerCodec: 'json' })
+  }
+}
+
+function toNativeOptions(settings: LogSettings, details: OpenDetails): NativeLogOptions {
   const { cluster, partition, replica } = settings.identity
   return {
     directory: settings.directory,
@@ -131,7 +147,7 @@ export function toNativeOptions(settings: LogSettings, details: OpenDetails): Na
     ledgerConfirmMs: settings.ledgerConfirmMs,
     encoding: settings.encoding,
     merkleLeaves: settings.merkleLeaves,
-    ledgerCodec: settings.ledgerCodec,
+    ledgerCodec: settings.ledgerCodec === 'json' ? 'json' : 'binary',
     verifyThreads: settings.verifyThreads,
     sparesMax: settings.sparesMax,
     // Whole pages.

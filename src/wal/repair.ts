@@ -3,7 +3,7 @@ import { loadAddon, type NativeRewriteReport, type NativeSalvageReport } from '.
 import { toClustorError } from '../native/native-error.js'
 import { currentLogDirectory } from './current-log.js'
 import { withKeys, type KeyRing } from './key-ring.js'
-import { readLogSettings, toNativeOptions, type OpenLogOptions } from './log-settings.js'
+import { readLogSettings, withNativeOptions, type OpenLogOptions } from './log-settings.js'
 
 /** What a log is to become. */
 export type RewriteOptions = Pick<
@@ -31,8 +31,8 @@ export async function rewriteDirectory(
   const settings = readLogSettings(given, 'rewriteDirectory')
   try {
     return await withKeys(settings.keys, (keys) =>
-      loadAddon().rewriteDirectory(
-        toNativeOptions(settings, { recoverEntries: false, progress: null, keys }),
+      withNativeOptions(settings, { recoverEntries: false, progress: null, keys }, (native) =>
+        loadAddon().rewriteDirectory(native),
       ),
     )
   } catch (error) {

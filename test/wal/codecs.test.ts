@@ -72,7 +72,12 @@ for (const [made, asked] of [
 
     t.regex(error.message, new RegExp(`${made}.*${asked}`))
     t.deepEqual(readFileSync(join(directory, 'wal', 'durability.log')), before)
-    t.deepEqual(await contents(t, directory, { ledgerCodec: made }), ['a', 'b'])
+    await append(directory, { ledgerCodec: made }, ['c'])
+    t.deepEqual(
+      await contents(t, directory, {}),
+      ['a', 'b', 'c'],
+      'unset, the ledger keeps its codec',
+    )
   })
 }
 

@@ -4,7 +4,7 @@ import { finished } from 'node:stream/promises'
 import type { Command } from 'commander'
 import { Option } from 'commander'
 import { optionTable } from '../../config/options.js'
-import type { InspectOptions, RewriteOptions, RewriteReport, SalvageReport } from '../../log.js'
+import type { InspectOptions, RewriteReport, SalvageReport } from '../../log.js'
 import { ClustorError, DurableLog, rewriteDirectory, salvageDirectory } from '../../log.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
@@ -64,26 +64,14 @@ async function reencrypt(
 ): Promise<void> {
   for (const directory of await findLogDirectories(path)) {
     output.note(`${directory}: rewriting`)
-    const report = await rewriteInItsCodec(directory, {
+    const report = await rewriteDirectory(directory, {
+      ledgerCodec: 'auto',
       keys,
       encoding,
       merkleLeaves: merkleLeaves === true,
     })
     if (json) output.json({ directory, ...report })
     else output.line(describeRewrite(directory, report))
-  }
-}
-
-/** The ledger keeps its codec, which only a refusal tells. */
-async function rewriteInItsCodec(
-  directory: string,
-  options: RewriteOptions,
-): Promise<RewriteReport> {
-  try {
-    return await rewriteDirectory(directory, { ...options, ledgerCodec: 'binary' })
-  } catch (error) {
-    if (!(error instanceof ClustorError) || error.code !== 'ERR_CODEC_MISMATCH') throw error
-    return await rewriteDirectory(directory, { ...options, ledgerCodec: 'json' })
   }
 }
 

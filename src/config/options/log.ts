@@ -57,9 +57,9 @@ export const logRows = {
   ),
   ledgerCodec: choice(
     'log',
-    'binary',
-    ['binary', 'json'],
-    'Encoding of the durability ledger; must match an existing log. Also `CLUSTOR_WAL_CODEC`.',
+    'auto',
+    ['auto', 'binary', 'json'],
+    'Encoding of the durability ledger. auto: that of an existing log, else binary. Other values must match an existing log. Also `CLUSTOR_WAL_CODEC`.',
     'CLUSTOR_WAL_CODEC',
   ),
   unsafeFileSystem: switched(
