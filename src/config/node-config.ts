@@ -106,6 +106,7 @@ interface Given {
  *  @throws ERR_INVALID_ARGUMENT naming setting, value and source; an unknown name with its near miss. */
 export function resolveNodeConfig(layers: readonly ConfigLayer[]): NodeConfig {
   const given = mergeSettings(layers)
+  layers.forEach(assertNoSettingAmongOptions)
   const optionLayers: OptionLayer[] = layers.map(({ source, options }) => ({
     source,
     values: options,
@@ -197,6 +198,14 @@ function unknownSetting(name: string, source: string): ClustorError {
     ? `${name} in ${source} is an option: it belongs under [options]`
     : `unknown setting ${name} in ${source}${didYouMean(name, settingNames)}`
   return new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { setting: name, source } })
+}
+
+/** A line that is added at the end of a file falls under its last table. */
+function assertNoSettingAmongOptions({ options, source }: ConfigLayer): void {
+  const setting = settingNames.find((name) => name in options)
+  if (setting === undefined) return
+  const message = `${setting} in ${source(setting)} is no option: it belongs at the top of the file, before any table`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { setting } })
 }
 
 function notAMember(nodeId: string, members: readonly Member[]): ClustorError {

@@ -241,3 +241,9 @@ test('a wrong value is refused under the name of the variable that holds it', (t
   t.is(source('encoding'), 'CLUSTOR_LOG_ENCODING')
   t.is(source('ledgerCodec'), 'CLUSTOR_LEDGER_CODEC')
 })
+
+test('a setting under [options] is told where it belongs', (t) => {
+  t.throws(() => resolveNodeConfig([fileLayer('[options]\nbackupTo = "b"\n', 'n1.toml')]), {
+    message: /backupTo in n1.toml:2 .* top of the file/,
+  })
+})
