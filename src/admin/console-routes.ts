@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
-import type { ServerResponse } from 'node:http'
 import { ClustorError } from '../base/errors.js'
+import { streamEvents } from './event-stream.js'
 import type { AdminReply, AdminRequest } from './http.js'
 import type { PageQuestion } from './pages.js'
 import { parameter, readRoute } from './route.js'
@@ -11,8 +11,6 @@ import type { AdminSubject } from './subject.js'
 const folder = new URL('../../console/', import.meta.url)
 /** The page carries the rest of its policy; browsers take this part from a header only. */
 const policy = "frame-ancestors 'none'"
-
-const periodMs = 1_000
 
 /** The console, and what it shows once a second. */
 export function consoleRoutes(subject: AdminSubject): readonly Route[] {
@@ -43,8 +41,8 @@ export function consoleRoutes(subject: AdminSubject): readonly Route[] {
     readRoute(
       '/v1/cluster/live',
       'All nodes and partitions every second, as server-sent events.',
-      (request, reply) => {
-        follow(subject, request, reply)
+      (_, reply) => {
+        streamEvents(reply, async () => `data: ${JSON.stringify(await subject.cluster())}\n\n`)
       },
     ),
   ]
@@ -77,25 +75,4 @@ function sendFile(name: string, { raw }: AdminRequest, reply: AdminReply): Admin
     .header('content-security-policy', policy)
     .header('cache-control', isPage ? 'no-cache' : 'private, max-age=31536000, immutable')
     .send(readFileSync(new URL(takesGzip ? `${name}.gz` : name, folder)))
-}
-
-function follow(subject: AdminSubject, { raw }: AdminRequest, reply: AdminReply): void {
-  reply.hijack()
-  const { raw: response } = reply
-  response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
-  const send = (): void => {
-    // A reader that is slower than the clock misses some.
-    if (response.writableNeedDrain) return
-    subject.cluster().then(
-      (facts) => write(response, facts),
-      () => response.end(),
-    )
-  }
-  const timer = setInterval(send, periodMs)
-  raw.once('close', () => clearInterval(timer))
-  send()
-}
-
-function write(response: ServerResponse, facts: unknown): void {
-  if (!response.writableEnded) response.write(`data: ${JSON.stringify(facts)}\n\n`)
 }

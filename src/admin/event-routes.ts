@@ -1,9 +1,7 @@
-import type { ServerResponse } from 'node:http'
 import type { Reason } from '../telemetry/explanations.js'
+import { streamEvents } from './event-stream.js'
 import type { Route } from './route.js'
 import type { AdminSubject } from './subject.js'
-
-const periodMs = 1_000
 
 /** Reasons as they come and go, for whoever wants to hear of them instead of asking. */
 export function eventRoutes({ why }: AdminSubject): readonly Route[] {
@@ -13,47 +11,26 @@ export function eventRoutes({ why }: AdminSubject): readonly Route[] {
       path: '/v1/events',
       role: 'observer',
       summary: 'Server-sent events: `began` and `ended`, each with a reason.',
-      handle: ({ raw }, reply) => {
-        reply.hijack()
-        const { raw: response } = reply
-        response.writeHead(200, {
-          'content-type': 'text/event-stream',
-          'cache-control': 'no-store',
+      handle: (_, reply) => {
+        let known: readonly Reason[] = []
+        streamEvents(reply, async () => {
+          const before = known
+          known = await why.reasons()
+          return eventsOf('began', known, before) + eventsOf('ended', before, known)
         })
-        response.write(': reasons that are present come first\n\n')
-        const reporter = new ReasonReporter(response)
-        const look = (): void => {
-          why.reasons().then(
-            (reasons) => reporter.report(reasons),
-            () => response.end(),
-          )
-        }
-        const timer = setInterval(look, periodMs)
-        raw.once('close', () => clearInterval(timer))
-        look()
+        reply.raw.write(': reasons that are present come first\n\n')
       },
     },
   ]
 }
 
-/** Tells one listener what has changed since it was told last. */
-class ReasonReporter {
-  readonly #response: ServerResponse
-  #known = new Map<string, Reason>()
-
-  constructor(response: ServerResponse) {
-    this.#response = response
-  }
-
-  report(reasons: readonly Reason[]): void {
-    const present = new Map(reasons.map((reason) => [`${reason.code} ${reason.subject}`, reason]))
-    for (const [key, reason] of present) if (!this.#known.has(key)) this.#write('began', reason)
-    for (const [key, reason] of this.#known) if (!present.has(key)) this.#write('ended', reason)
-    this.#known = present
-  }
-
-  #write(event: string, reason: Reason): void {
-    if (this.#response.writableEnded) return
-    this.#response.write(`event: ${event}\ndata: ${JSON.stringify(reason)}\n\n`)
-  }
+/** An event for each of the reasons that is not among the others. */
+function eventsOf(event: string, reasons: readonly Reason[], others: readonly Reason[]): string {
+  const keys = new Set(others.map(keyOf))
+  return reasons
+    .filter((reason) => !keys.has(keyOf(reason)))
+    .map((reason) => `event: ${event}\ndata: ${JSON.stringify(reason)}\n\n`)
+    .join('')
 }
+
+const keyOf = ({ code, subject }: Reason): string => `${code} ${subject}`

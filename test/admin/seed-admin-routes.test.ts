@@ -1,15 +1,19 @@
 import path from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
+import type { AdminRoutes } from '../../src/admin/http.js'
+import { seedRefusal } from '../../src/admin/seed-refusals.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
+import type { NodeOptions } from '../../src/node/node-options.js'
 import { Node } from '../../src/node/node.js'
-import { LoopbackCluster } from '../cluster/loopback-cluster.js'
+import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
+import { eventually } from '../support/eventually.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { ask } from './admin-client.js'
 import type { Answer } from './admin-client.js'
 
 /** A cluster of one node with a control plane, and a way to post to it. */
-async function start(t: ExecutionContext) {
+async function start(t: ExecutionContext, more: Partial<NodeOptions> = {}) {
   const node = await Node.open({
     cluster: 'test',
     nodeId: 'n1',
@@ -18,6 +22,7 @@ async function start(t: ExecutionContext) {
     machines: { 'key-value': () => new KeyValueMachine() },
     segmentBytes: 1024 * 1024,
     admin: { listen: '127.0.0.1:0' },
+    ...more,
   })
   t.teardown(() => node.close())
   await node.whenOpen('default')
@@ -131,4 +136,23 @@ test('roles are given and taken over HTTP, and each change is in the audit log',
     records.map(({ call }) => call),
     ['setRole', 'setRole'],
   )
+})
+
+test('a write that admission refuses is 429 with Retry-After and the throttle envelope', async (t) => {
+  const burst: AdminRoutes = (app) => {
+    app.post('/burst', { config: { refusal: seedRefusal } }, async () => {
+      const partition = await node.whenOpen('default')
+      await eventually(() => partition.status().role === 'leader')
+      const write = () => partition.propose(putCommand('k', 'v'), { tenant: 'trial' })
+      return Promise.all(Array.from({ length: 10 }, write))
+    })
+  }
+  const admin = { listen: '127.0.0.1:0', routes: [burst] }
+  const { node, post } = await start(t, { admin, tenants: { trial: { perSecondMax: 2 } } })
+
+  const { status, headers, json } = await post('/burst', {})
+
+  t.is(status, 429)
+  t.like(json, { reason: 'TenantQuota', ingest_status_code: 'TRANSIENT_BACKPRESSURE' })
+  t.is(Number(headers['retry-after']), Math.ceil(Number(json['retry_after_ms']) / 1_000))
 })
