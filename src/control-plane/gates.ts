@@ -10,6 +10,7 @@ export const gateTable = {
   feeds: '`_control` holds warm-ups, barriers, cutovers, chosen voters, and the role `node`.',
   proofs: '`_control` keeps a durability proof of each partition.',
   'key-epochs': '`_control` says which key epoch all nodes write with.',
+  'bound-backups': 'An encrypted log object of a backup opens only under its own name.',
   placement:
     'Partitions have nodes of their own, move, can be frozen, and come back after they were deleted; nodes have zones.',
 } as const satisfies Readonly<Record<string, string>>

@@ -80,8 +80,12 @@ function promotion(view: LeaderView, { voters }: WantedMembers): MaybeStep {
   return ifMajorityIsThere(view, [...view.configuration.incoming, ready], 'add-voter', ready)
 }
 
-function demotion(view: LeaderView, { learners }: WantedMembers): MaybeStep {
-  const voter = view.configuration.incoming.find((id) => learners.includes(id))
+function demotion(view: LeaderView, { voters, learners }: WantedMembers): MaybeStep {
+  const voter = dispensable(
+    view,
+    voters,
+    view.configuration.incoming.filter((id) => learners.includes(id)),
+  )
   return voter === undefined ? undefined : withoutVote(view, 'add-learner', voter, learners)
 }
 
@@ -91,10 +95,18 @@ function removal(view: LeaderView, { voters, learners }: WantedMembers): MaybeSt
   const learner = present.find(isUnwanted)
   if (learner !== undefined) return change('remove', learner)
   const unwanted = incoming.filter(isUnwanted)
-  // One that is gone adds nothing while its successor catches up; one that is there still does.
-  const isComplete = voters.every((id) => incoming.includes(id))
-  const next = unwanted.find((id) => !isActive(view, id)) ?? (isComplete ? unwanted[0] : undefined)
+  const next = dispensable(view, voters, unwanted)
   return next === undefined ? undefined : withoutVote(view, 'remove', next, unwanted)
+}
+
+/** A voter that is gone adds nothing while its successor catches up; one that is there still does. */
+function dispensable(
+  view: LeaderView,
+  wanted: readonly ReplicaId[],
+  unwanted: readonly ReplicaId[],
+): ReplicaId | undefined {
+  const isComplete = wanted.every((id) => view.configuration.incoming.includes(id))
+  return unwanted.find((id) => !isActive(view, id)) ?? (isComplete ? unwanted[0] : undefined)
 }
 
 function latecomer({ configuration }: LeaderView, { voters }: WantedMembers): MaybeStep {

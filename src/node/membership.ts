@@ -17,6 +17,7 @@ import { systemTimers } from '../transport/timers.js'
 import { Admission } from './members/admission.js'
 import { AnchorExchange } from './members/anchor-exchange.js'
 import type { FoundLog } from './members/anchor-exchange.js'
+import type { AnchorTable } from './members/anchors.js'
 import type { ClusterMembers } from './members/cluster-members.js'
 import { ClusterSearch } from './members/cluster-search.js'
 import { ClusterOperations } from './control/cluster-operations.js'
@@ -44,6 +45,7 @@ export interface MembershipPorts {
   readonly transport: TcpPeerTransport
   readonly credentials: Credentials | undefined
   readonly keys: NodeKeys
+  readonly anchors: AnchorTable
   readonly host: PartitionHost
   /** Absent: a cluster without a control plane. */
   readonly machines: Machines | undefined
@@ -136,7 +138,10 @@ export class Membership {
     this.#steward = new MembershipSteward({ ...common, source: wishes, timers: systemTimers })
     this.#leftBehind = ports.leftBehind
     this.#onProblem = onProblem
-    this.#anchors = new AnchorExchange({ ...common, config, anchors: () => host.anchors() })
+    this.#anchors = new AnchorExchange(
+      { ...common, config, anchors: () => host.anchors() },
+      ports.anchors,
+    )
     // Nothing may be voted before it is known whether the logs here are the newest ones of this node.
     this.found = this.#search.run().then(() => this.#anchors.ask())
     this.#started = this.found.then(() => this.control?.start())

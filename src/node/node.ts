@@ -30,6 +30,7 @@ import type { MetricsRegistry } from '../telemetry/registry.js'
 import type { RunningWork } from '../telemetry/running-work.js'
 import { Administration } from './administration.js'
 import { ClientListeners } from './client-listeners.js'
+import { AnchorTable } from './members/anchors.js'
 import { ClusterMembers } from './members/cluster-members.js'
 import { prepareDataDirectory } from './data-directory.js'
 import { ControlFeeds } from './control/control-feeds.js'
@@ -52,6 +53,7 @@ import { assertProtected } from './protection.js'
 /** What a node is made of, opened before it. */
 interface NodeParts {
   readonly members: ClusterMembers
+  readonly anchors: AnchorTable
   readonly transport: TcpPeerTransport
   readonly credentials: Credentials | undefined
   readonly machines: Machines | undefined
@@ -98,6 +100,7 @@ export class Node {
     const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
     const knownGates = machines === undefined ? [] : [...ownGates, ...gates]
     const members = await ClusterMembers.open(config, knownGates)
+    const anchors = new AnchorTable(config.dataDir)
     const leftBehind = new LeftBehind()
     const onCall = (request: ControlMap): Promise<ControlMap> => node.#answer(request)
     const onPull: PullHandler = (request) => node.#partitions.serveSnapshot(request)
@@ -114,7 +117,7 @@ export class Node {
       credentials,
     })
     const parts = { members, transport, credentials, machines, logger, leftBehind, archive }
-    const node = new Node(config, keys, parts, onProblem)
+    const node = new Node(config, keys, { ...parts, anchors }, onProblem)
     try {
       const parts = {
         partitions: node.#partitions,
@@ -136,7 +139,7 @@ export class Node {
   private constructor(
     config: NodeConfig,
     keys: NodeKeys,
-    { members, transport, credentials, machines, logger, leftBehind, archive }: NodeParts,
+    { members, transport, credentials, machines, logger, leftBehind, archive, anchors }: NodeParts,
     onProblem: (error: ClustorError) => void,
   ) {
     this.#config = config
@@ -155,7 +158,7 @@ export class Node {
       archive,
       found: () => this.#membership.found,
       // Without a control plane there is nobody who could say that all know it.
-      mayOwnSessions: () => machines === undefined || this.usesGate('session-owners'),
+      mayUse: (gate) => this.#membership.control?.gates.includes(gate) ?? true,
       opened: (partition) => {
         this.#membership.opened(partition)
       },
@@ -175,6 +178,7 @@ export class Node {
     })
     this.#membership = new Membership({
       config,
+      anchors,
       members,
       transport,
       credentials,

@@ -85,6 +85,13 @@ const cases: readonly {
     expected: 'wait',
   },
   {
+    name: 'who is to become a learner votes until its successor does',
+    given: { voters: [1, 2, 3], learners: [4, 5], active: [2, 3] },
+    wanted: [1, 4, 5],
+    learners: [2, 3],
+    expected: 'wait',
+  },
+  {
     name: 'then it goes',
     given: { voters: [1, 2, 3, 4], active: [2, 3, 4] },
     wanted: [1, 2, 4],

@@ -1,4 +1,4 @@
-import { cpSync, existsSync, readdirSync, rmSync, statfsSync } from 'node:fs'
+import { cpSync, existsSync, readdirSync, rmSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 
 import test from 'ava'
@@ -11,11 +11,15 @@ import { replaceFromBackup } from '../../src/node/recovery/replace-from-backup.j
 import { restoreBackup } from '../../src/node/recovery/restore-backup.js'
 import type { Partition } from '../../src/replica/replica.js'
 import { listBackup, verifyBackup } from '../../src/snapshot/backup/inspect-backup.js'
+import { openSealed } from '../../src/snapshot/backup/sealed-bytes.js'
 import { KeyRing } from '../../src/wal/key-ring.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
 
 const small = { segmentBytes: 64 * 1024, payloadBytesMax: 16 * 1024, ledgerBytesMax: 64 * 1024 }
+
+const key = (byte: number): Uint8Array => new Uint8Array(32).fill(byte)
+const ring = { dek: { 1: key(1) }, mac: { 1: key(2) }, activeDek: 1, activeMac: 1 }
 
 async function start(
   t: ExecutionContext,
@@ -45,8 +49,6 @@ for (const withKeys of [false, true]) {
   test(`O06: ${how} backup restores everything, or up to an index, as a cluster of its own`, async (t) => {
     const directory = temporaryDirectory(t)
     const place = join(directory, 'backup')
-    const key = (byte: number): Uint8Array => new Uint8Array(32).fill(byte)
-    const ring = { dek: { 1: key(1) }, mac: { 1: key(2) }, activeDek: 1, activeMac: 1 }
     const keys = withKeys ? { keys: KeyRing.fromBytes(ring) } : {}
     const old = { dataDir: join(directory, 'old'), cluster: 'shop', backupTo: place, ...keys }
     const { node, partition } = await start(t, old)
@@ -208,4 +210,47 @@ test('a restore that is interrupted or refused leaves nothing, and one of a snap
 
   const again = await start(t, { dataDir: restore.to, cluster: 'again' })
   t.true(again.partition.status().term > partition.status().term)
+})
+
+test('only the owner can read the files of a node, of its backup and of a restore', async (t) => {
+  const directory = temporaryDirectory(t)
+  const [from, to] = [join(directory, 'backup'), join(directory, 'new')]
+
+  const old = { dataDir: join(directory, 'old'), cluster: 'shop', backupTo: from }
+  const { node, partition } = await start(t, old)
+  await put(partition, 0, 1)
+  await partition.snapshot()
+  const index = await put(partition, 1, 2)
+  await partition.snapshots.backUp()
+  await node.close()
+
+  const what = { from, to, cluster: 'shop', partition: 'orders', newCluster: 'again' }
+  t.like(await restoreBackup(what), { index })
+
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+  t.deepEqual(
+    names.filter((name) => (statSync(join(directory, name)).mode & 0o077) !== 0),
+    [],
+  )
+})
+
+test('the encrypted log of one partition is not restored as that of another', async (t) => {
+  const [from, to, dataDir] = [temporaryDirectory(t), temporaryDirectory(t), temporaryDirectory(t)]
+  const keys = KeyRing.fromBytes(ring)
+  const { partition } = await start(t, { dataDir, cluster: 'shop', backupTo: from, keys })
+  await put(partition, 0, 1)
+  await partition.snapshots.backUp()
+
+  cpSync(join(from, 'shop/orders'), join(from, 'shop/payments'), { recursive: true })
+
+  const what = { from, to, keys, cluster: 'shop', partition: 'payments', newCluster: 'again' }
+  await t.throwsAsync(restoreBackup(what), { code: 'ERR_SNAPSHOT_CORRUPT' })
+})
+
+test('an object from before the gate bound-backups stays readable', async (t) => {
+  const stored = 'Q0xTVFJCSzEBAAAA6r61ere483NZ6/XupaR21soyIl2TtFjj678gJGS6xfXKw3JAG9U5'
+
+  const plain = await openSealed(Buffer.from(stored, 'base64'), KeyRing.fromBytes(ring), 'any')
+
+  t.is(Buffer.from(plain).toString(), 'entries')
 })

@@ -81,3 +81,11 @@ test('what cannot be said to a thread, or by it, is refused with its reason', as
   await node.close()
   await t.throwsAsync(words.propose(Buffer.from('late')), { code: 'ERR_CLOSED' })
 })
+
+test('a proposal that is under way when the thread exits has an unknown outcome', async (t) => {
+  const node = await Node.open(options(t))
+  const words = await node.openPartition<Tally>('words')
+  while ((await words.status()).role !== 'leader') await words.nextChange()
+
+  t.like(await t.throwsAsync(words.propose(Buffer.from('exit'))), { outcome: 'unknown' })
+})

@@ -80,8 +80,14 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   }: { readonly node: string; readonly by: string } & AdministrationOptions): Promise<void> {
     const { nodes } = this.control().state
     if (!nodes.some((each) => each.node === node)) throw unknownNode(node, nodes)
-    if (by.includes(':')) await this.addNode({ address: by, ...options })
-    else if (!nodes.some((each) => each.node === by)) throw unknownNode(by, nodes)
+    const successor = by.includes(':')
+      ? await this.addNode({ address: by, ...options })
+      : nodes.find((each) => each.node === by)
+    if (successor === undefined) throw unknownNode(by, nodes)
+    if (successor.node === node) {
+      const message = `${node} cannot replace itself; a node that is started with an empty directory under that name takes its place without this call`
+      throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+    }
     await this.removeNode({ node, ...options })
   }
 

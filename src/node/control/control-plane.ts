@@ -19,6 +19,8 @@ import type { KnownMember } from '../../control-plane/known-member.js'
 import { readMember, readWords } from '../../control-plane/known-member.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import { memberIds } from '../../raft/membership.js'
+import { asClustorError } from '../../replica/stop-errors.js'
+import { withDiskCode } from '../../snapshot/disk-error.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import { assertNameIsFree } from '../members/admission.js'
 import type { AdmissionPorts } from '../members/admission.js'
@@ -57,6 +59,8 @@ export interface DecideOptions {
 
 const tendMs = 200
 const tidyMs = 30_000
+/** After the disk has refused `node.json`. */
+const writeAgainMs = 3_000
 /** Only a cluster that is just being founded is looked at. */
 const readyLookMs = 10
 const enterTimeoutMs = 5_000
@@ -78,6 +82,7 @@ export class ControlPlane implements MembershipSource {
   #isTending = false
   /** What `_control` said last is written down, and then the keeper hears of it. */
   #following: Promise<void> = Promise.resolve()
+  #followAgainMs = Infinity
   #isLeaving = false
 
   constructor(ports: ControlPlanePorts) {
@@ -270,6 +275,7 @@ export class ControlPlane implements MembershipSource {
   #follow(): void {
     const { members, onProblem } = this.#ports
     if (!this.#isCurrent()) return
+    this.#followAgainMs = Infinity
     this.#ports.obey(this.state)
     const partitions = this.#heldHere(this.state.partitions)
     this.#following = members.follow(this.state).then(
@@ -277,7 +283,8 @@ export class ControlPlane implements MembershipSource {
         this.#keeper.want(partitions)
       },
       (error: unknown) => {
-        onProblem(error as ClustorError)
+        this.#followAgainMs = performance.now() + writeAgainMs
+        onProblem(asClustorError(withDiskCode(error)))
       },
     )
     const own = this.state.nodes.find(({ replica }) => replica === members.self)
@@ -288,6 +295,7 @@ export class ControlPlane implements MembershipSource {
   /** What follows by itself, one thing at a time. What fails is looked at again. */
   #tend(): void {
     this.placement.tellHolders()
+    if (performance.now() > this.#followAgainMs) this.#follow()
     if (this.#isTending) return
     const isLeader = this.#ports.host.get(controlPartition)?.status().role === 'leader'
     const ofLeader = isLeader ? (this.#beginning() ?? this.#farewell()) : null

@@ -94,7 +94,9 @@ export class Upgrades {
   }
 
   async #partitions(): Promise<UpgradePartition[]> {
-    const names = this.#ports.host.all().map(({ name }) => name)
+    const { host, control } = this.#ports
+    const all = [...host.all(), ...(control?.state.partitions ?? [])]
+    const names = [...new Set(all.map(({ name }) => name))]
     const found: UpgradePartition[] = []
     for (let at = 0; at < names.length; at += askedMax) {
       const some = names.slice(at, at + askedMax).map((name) => this.#membersOf(name))

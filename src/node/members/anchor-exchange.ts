@@ -6,8 +6,8 @@ import type { NodeConfig } from '../../config/node-config.js'
 import { readList } from '../../control-plane/known-member.js'
 import type { RecoveredEntries } from '../../raft/core-options.js'
 import type { ControlMap } from '../../transport/control-codec.js'
-import { AnchorTable, holdsAnchor, readAnchorRow } from './anchors.js'
-import type { Anchor, AnchorRow } from './anchors.js'
+import { holdsAnchor, readAnchorRow } from './anchors.js'
+import type { Anchor, AnchorRow, AnchorTable } from './anchors.js'
 import type { ClusterMembers } from './cluster-members.js'
 import { holdsPartitions } from './node-file.js'
 
@@ -46,10 +46,9 @@ export class AnchorExchange {
   readonly #told = new Map<ReplicaId, ReadonlySet<string>>()
   #saving: Promise<void> = Promise.resolve()
 
-  /** @throws as AnchorTable. */
-  constructor(ports: AnchorExchangePorts) {
+  constructor(ports: AnchorExchangePorts, table: AnchorTable) {
     this.#ports = ports
-    this.#table = new AnchorTable(ports.config.dataDir)
+    this.#table = table
     this.#timer = setInterval(() => {
       this.#tell().catch(ports.onProblem)
     }, tellMs)

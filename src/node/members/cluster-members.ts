@@ -166,17 +166,15 @@ export class ClusterMembers {
     await this.#replace(belonging)
   }
 
-  /** Takes over what `_control` says. A copy that replays its log says nothing newer than what is known.
-   *  @returns whether this node still belongs to the cluster. */
-  async follow({ version, nodes, partitions, gates }: ControlState): Promise<boolean> {
+  /** Takes over what `_control` says. A copy that replays its log says nothing newer than what is known. */
+  async follow({ version, nodes, partitions, gates }: ControlState): Promise<void> {
     const { belonging } = this.#record
     const isMember = nodes.some(({ replica }) => replica === this.self)
-    if (belonging === null || version <= belonging.version) return this.#writing.then(() => true)
-    if (!isMember) return false
+    if (belonging === null || version <= belonging.version) return this.#written()
+    if (!isMember) return
     const members = nodes.map(({ state: _, ...member }) => member)
     const used = [...new Set([...belonging.gates, ...gates])]
     await this.#put({ ...belonging, version, members, partitions, gates: used })
-    return true
   }
 
   /** Notes which gates the cluster may use from now on, before it does: from then on no version that lacks one opens the directory.
@@ -211,7 +209,7 @@ export class ClusterMembers {
     const { belonging } = this.#record
     const known = this.get(member.replica)
     if (belonging === null || JSON.stringify(known) === JSON.stringify(member)) {
-      return this.#writing
+      return this.#written()
     }
     const members =
       known === null
@@ -222,13 +220,18 @@ export class ClusterMembers {
 
   #replace(belonging: Belonging): Promise<void> {
     const before = JSON.stringify(this.#record.belonging)
-    return JSON.stringify(belonging) === before ? this.#writing : this.#put(belonging)
+    return JSON.stringify(belonging) === before ? this.#written() : this.#put(belonging)
   }
 
   #put(belonging: Belonging): Promise<void> {
     this.#record = { ...this.#record, belonging }
     this.#changed()
     return this.#write()
+  }
+
+  /** Resolves when the record is on disk; a write that failed is made again. */
+  #written(): Promise<void> {
+    return this.#writing.catch(() => this.#write())
   }
 
   /** A write that has not begun yet takes with it what is new until then. */

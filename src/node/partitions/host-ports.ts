@@ -1,5 +1,6 @@
 import type { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
+import type { Gate } from '../../control-plane/gates.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
 import type { ReplicaObserver } from '../../replica/proposal-times.js'
 import type { ReadGate } from '../../replica/read-gate.js'
@@ -21,8 +22,8 @@ export interface PartitionHostPorts {
   readonly archive: Archive | null
   /** Nothing may be voted or stored before it is known whose votes count. */
   readonly found: () => Promise<void>
-  /** Whether every node can read whom a session belongs to. */
-  readonly mayOwnSessions: () => boolean
+  /** Whether every node can read what is behind a gate. */
+  readonly mayUse: (gate: Gate) => boolean
   readonly opened: (partition: Partition) => void
   /** @throws ERR_LOG_ROLLED_BACK when an older copy of the log was put back. */
   readonly assertNewest: (log: FoundLog) => void

@@ -27,7 +27,7 @@ import { ReplicaService } from './client-service.js'
 import type { PartitionHostPorts } from './host-ports.js'
 import { internalService } from './internal-service.js'
 import { machineDirectory } from '../data-directory.js'
-import { isDamage, LogRepairs } from '../recovery/log-repairs.js'
+import { isDamage, isReplaceable, LogRepairs } from '../recovery/log-repairs.js'
 import { PartitionDisk } from './partition-disk.js'
 import { retainOptions } from '../option-groups.js'
 import type { Retain } from '../option-groups.js'
@@ -161,11 +161,11 @@ export class PartitionHost {
   /** Replaces what this node holds of a partition by a copy from the others. @throws ERR_NOT_FOUND; as `open`. */
   replace(name: string): void {
     const open = this.#open.get(name)
-    if (open === undefined || !this.repairs.isPossible) {
+    if (open === undefined || !isReplaceable(open.replica)) {
       const message =
         open === undefined
           ? `this node runs no partition ${name}`
-          : 'there are no other nodes that could give the data back'
+          : `there are no other nodes that could give the data back: without this one ${name} has no majority`
       throw new ClustorError('ERR_NOT_FOUND', message, { fields: { partition: name } })
     }
     const damage = new ClustorError('ERR_LOG_CORRUPT', 'somebody asked for a new copy')
@@ -387,7 +387,7 @@ export class PartitionHost {
       },
       addressOf: (replica) => members.addressOf(replica),
       sessionOwner: (asked) => {
-        const isKnown = config.tls !== null && this.#ports.mayOwnSessions()
+        const isKnown = config.tls !== null && this.#ports.mayUse('session-owners')
         return isKnown ? (asked ?? ownerAt(config)) : null
       },
       membershipApplied: (configuration, index, change) => {
@@ -428,7 +428,8 @@ export class PartitionHost {
     const line = () => ({ created, epoch: at.epoch })
     const writers = () => [...members.directories, ...at.logs]
     const owner = { cluster: config.cluster, partition }
-    return new PartitionBackup({ archive, owner, keys: () => this.#keys, line, writers })
+    const isBound = () => this.#ports.mayUse('bound-backups')
+    return new PartitionBackup({ archive, owner, keys: () => this.#keys, line, writers, isBound })
   }
 
   #directoryOf(name: string): string {

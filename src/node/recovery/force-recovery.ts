@@ -5,11 +5,11 @@ import { entryKinds } from '../../raft/entry-range.js'
 import { forcedChange } from '../../raft/forced-configuration.js'
 import { encodeMembershipChange } from '../../raft/membership-codec.js'
 import type { InspectOptions } from '../../wal/inspect.js'
-import type { OpenLogOptions } from '../../wal/log-settings.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'
 import { persist } from '../../wal/replica-log.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import { newestForcedOf } from '../members/log-epoch.js'
+import { endReplacement } from './replaced-log.js'
 import { inspectSurvivor, lastTermOf } from './survivor.js'
 import type { Survivor } from './survivor.js'
 
@@ -40,7 +40,9 @@ export async function forceRecovery(
 ): Promise<ForcedRecovery> {
   const found = await inspectSurvivor(directory, { keys })
   const survivor = { ...found, epoch: Math.max(found.epoch, epochBefore) }
-  const log = await openInItsCodec(survivor, { keys })
+  // The files are where they are: whether a sync is worth something there was decided when they were made.
+  const asItIs = { unsafeFileSystem: true, ledgerCodec: 'auto' } as const
+  const log = await openReplicaLog({ directory, identity: found, keys, ...asItIs })
   try {
     return await force(log, survivor)
   } finally {
@@ -64,23 +66,8 @@ async function force(
   const frames = log.encode(term, index, entryKinds.membership, [payload])
   // In this term the replica has voted for itself, and it is the quorum: the entry is committed.
   await persist(log, { hardState: { term, vote: replica, commitIndex: index }, frames })
+  await endReplacement(directory)
   return { epoch, index, term }
-}
-
-/** The ledger keeps its codec, which only a refusal tells. */
-async function openInItsCodec(
-  { directory, cluster, partition, replica }: Survivor,
-  { keys }: Pick<InspectOptions, 'keys'>,
-): Promise<ReplicaLog> {
-  const identity = { cluster, partition, replica }
-  // The files are where they are: whether a sync is worth something there was decided when they were made.
-  const options: OpenLogOptions = { directory, identity, keys, unsafeFileSystem: true }
-  try {
-    return await openReplicaLog({ ...options, ledgerCodec: 'binary' })
-  } catch (error) {
-    if (!(error instanceof ClustorError) || error.code !== 'ERR_CODEC_MISMATCH') throw error
-    return await openReplicaLog({ ...options, ledgerCodec: 'json' })
-  }
 }
 
 function recovered(directory: string, epoch: number): ClustorError {

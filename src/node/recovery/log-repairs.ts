@@ -63,6 +63,15 @@ const damages: readonly ErrorCode[] = [
 export const isDamage = (error: unknown): error is ClustorError =>
   error instanceof ClustorError && damages.includes(error.code)
 
+/** Whether the other voters are a majority, which it takes to let go of a replica. */
+export function isReplaceable(partition: Partition): boolean {
+  const {
+    configuration: { incoming },
+    replica,
+  } = partition.status()
+  return !incoming.includes(replica) || incoming.length > 2
+}
+
 /** The repairs of a node, since it was opened. */
 export class LogRepairs {
   readonly #ports: LogRepairPorts

@@ -54,6 +54,10 @@ export async function readReplacedLog(
   return moved
 }
 
+/** Lets the replica in a directory vote with what it has: after a recovery by force nobody gives the rest back. */
+export const endReplacement = (directory: string): Promise<void> =>
+  diskFiles.remove(join(directory, fileName))
+
 const write = (files: Files, directory: string, replaced: ReplacedLog): Promise<void> =>
   files.replace(join(directory, fileName), `${JSON.stringify({ format, ...replaced }, null, 2)}\n`)
 

@@ -1,6 +1,8 @@
 import type { LogIndex, ReplicaId, Term } from '../../base/ids.js'
-import { asReplica } from '../../base/ids.js'
+import { asReplica, asTerm } from '../../base/ids.js'
 import type { RecoveredEntries } from '../../raft/core-options.js'
+import { readCurrent } from '../../snapshot/current-file.js'
+import { diskFiles } from '../../snapshot/files.js'
 import { inspectReplicaLog, proveEntry } from '../../wal/inspect.js'
 import type { InspectOptions } from '../../wal/inspect.js'
 import { entryOfProof } from '../../wal/proof.js'
@@ -21,7 +23,7 @@ export interface Survivor {
   /** Known to be committed: the lower bound, for the commit index is written with the next entries. */
   readonly commitIndex: LogIndex
   readonly lastIndex: LogIndex
-  /** Of the last entry; 0 without entries. */
+  /** Of the last entry; without entries that of the snapshot, else 0. */
   readonly lastTerm: Term
   /** Whether the log ends with a configuration that was forced: recovered, and not started since. */
   readonly isRecovered: boolean
@@ -49,7 +51,7 @@ export async function inspectSurvivor(
     term: hardState.term,
     commitIndex: hardState.commitIndex,
     lastIndex: entries.lastIndex,
-    lastTerm: lastTermOf(entries),
+    lastTerm: entries.runs.length > 0 ? lastTermOf(entries) : await snapshotTermOf(directory),
     isRecovered: forced !== null && forced.index === entries.lastIndex,
   }
 }
@@ -64,6 +66,12 @@ export function mostAdvancedFirst(survivors: readonly Survivor[]): Survivor[] {
 
 export const lastTermOf = ({ runs, prevTerm }: RecoveredEntries): Term =>
   runs.at(-1)?.term ?? prevTerm
+
+/** A log that begins behind a snapshot does not know the term before it; the snapshot's name does. */
+async function snapshotTermOf(directory: string): Promise<Term> {
+  const { snapshot } = await readCurrent(diskFiles, directory)
+  return asTerm(Number(snapshot?.split('-')[1] ?? 0))
+}
 
 /** The payload of an entry, without opening the log. */
 async function payloadAt(

@@ -47,39 +47,21 @@ export class ThreadCalls {
   ): Promise<Value> {
     if (this.#ended !== null) return Promise.reject(this.#ended)
     const id = ++this.#lastId
-    return new Promise((resolve, reject) => {
+    const answer = new Promise<Value>((resolve, reject) => {
       this.#waiting.set(id, { resolve, reject })
       const request = { callee, method, arguments: [...args.map(packed), options] }
       this.#outbox.send({ kind: 'call', id, ...request, mayEnd: signal !== undefined })
-      if (signal !== undefined) this.#watch(id, signal)
     })
+    if (signal === undefined) return answer
+    const abort = (): void => this.#outbox.send({ kind: 'abort', id })
+    if (signal.aborted) abort()
+    else signal.addEventListener('abort', abort, { once: true })
+    return answer.finally(() => signal.removeEventListener('abort', abort))
   }
 
   /** Ends the thread, whatever it does. */
   async terminate(): Promise<void> {
     await this.#worker.terminate()
-  }
-
-  #watch(id: number, signal: AbortSignal): void {
-    const abort = (): void => this.#outbox.send({ kind: 'abort', id })
-    if (signal.aborted) {
-      abort()
-      return
-    }
-    signal.addEventListener('abort', abort, { once: true })
-    const waiting = this.#waiting.get(id)
-    if (waiting === undefined) return
-    const done = (): void => signal.removeEventListener('abort', abort)
-    this.#waiting.set(id, {
-      resolve: (value) => {
-        done()
-        waiting.resolve(value)
-      },
-      reject: (error) => {
-        done()
-        waiting.reject(error)
-      },
-    })
   }
 
   #hear(reply: Reply): void {
@@ -105,7 +87,12 @@ export class ThreadCalls {
     if (this.#ended !== null) return
     this.#ended = error
     if (error.code !== 'ERR_CLOSED') this.#onProblem(error)
-    for (const { reject } of this.#waiting.values()) reject(error)
+    // What was under way may have been committed.
+    const lost = new ClustorError(error.code, error.message, {
+      outcome: 'unknown',
+      cause: error.cause,
+    })
+    for (const { reject } of this.#waiting.values()) reject(lost)
     this.#waiting.clear()
   }
 }

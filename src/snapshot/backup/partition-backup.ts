@@ -45,6 +45,8 @@ interface BackupOptions extends BackupPlace {
   readonly line?: () => BackupLine
   /** Unique names of the data directories and logs that make up the cluster now. */
   readonly writers?: () => readonly string[]
+  /** Whether every node can read log objects that are bound to their names. */
+  readonly isBound?: () => boolean
 }
 
 export class PartitionBackup {
@@ -125,16 +127,17 @@ export class PartitionBackup {
     frames: Uint8Array,
     nowMs: number,
   ): Promise<void> {
-    const name = [firstIndex, lastIndex].map(padded).join('-')
-    const bytes = await sealBytes(await compress(frames, { level: 1 }), this.#options.keys())
-    await this.#put(`${this.#prefix}log/${name}-${nowMs}`, bytes)
+    const { keys, isBound } = this.#options
+    const key = `${this.#prefix}log/${padded(firstIndex)}-${padded(lastIndex)}-${nowMs}`
+    const plain = await compress(frames, { level: 1 })
+    await this.#put(key, await sealBytes(plain, keys(), isBound?.() === false ? null : key))
   }
 
   /** @throws ERR_BACKUP_INCOMPLETE when it is gone; ERR_SNAPSHOT_CORRUPT; as `openSealed`. */
   async log({ key, firstIndex, lastIndex }: LogPiece): Promise<FrameBatch> {
     const stored = await this.#get(key)
     try {
-      const frames = decodeFrames(await expand(await openSealed(stored, this.#options.keys())))
+      const frames = decodeFrames(await expand(await openSealed(stored, this.#options.keys(), key)))
       const { range } = frames
       if (range.firstIndex === firstIndex && range.lastIndex === lastIndex) return frames
       throw new Error(`it holds the entries ${range.firstIndex} to ${range.lastIndex}`)
