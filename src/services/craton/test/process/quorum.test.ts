@@ -1,4 +1,7 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
 import test from 'ava'
+import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
 import { Cluster } from './cluster.js'
 import { Bench, until } from './harness.js'
 
@@ -50,4 +53,44 @@ test('a leader that is stopped hands over at once; a silent one is replaced afte
   const ms = performance.now() - startMs
   // A split vote costs another timeout.
   t.true(ms > 3500 && ms < 16_000, `${ms} ms`)
+})
+
+test('the status of the cluster names a node whose records have another root', async (t) => {
+  const bench = await Bench.create(t)
+  const cluster = await Cluster.start(bench)
+  const [first, third] = [cluster.client(t, 1), cluster.client(t, 3)]
+  const statusOf = (client: typeof first) =>
+    client.call<{ position: number; root: unknown }>('GET', '/v1/status')
+  const whenHolding = async (position: number) => {
+    await first.append({ events })
+    for (const client of [first, third])
+      await until('the event, and a first checkpoint', async () => {
+        const status = await statusOf(client)
+        return status.position >= position && status.root !== undefined
+      })
+    return statusOf(third)
+  }
+  const [earlier, later] = [await whenHolding(0), await whenHolding(1)]
+  await cluster.stop(3, 'SIGTERM')
+  // No known fault makes a node differ, so a server at its address repeats what it said.
+  let answer = earlier
+  const server = createServer((_, response) =>
+    response.end(JSON.stringify({ ...answer, state: 'follower' })),
+  )
+  await once(
+    server.listen(Number(new URL(cluster.endpoints[2] ?? '').port), '127.0.0.1'),
+    'listening',
+  )
+  t.teardown(() => server.close().closeAllConnections())
+  const look = () => first.call<ClusterStatus>('GET', '/v1/cluster')
+  await until(
+    'a node that only lags counts as healthy',
+    async () => (await look()).health === 'healthy',
+  )
+
+  answer = { ...earlier, root: later.root }
+
+  const { health, why } = await look()
+  t.is(health, 'degraded')
+  t.regex(why, /nodes 1 and 3 have different records/)
 })
