@@ -18,6 +18,8 @@ export const filesIn = (directory: string): TlsSettings => ({
 
 /** How often the files are looked at. */
 const lookMs = 10_000
+/** A handshake that stalls takes a connection's place and delays closing; Node.js would allow it two minutes. */
+const handshakeMsMax = 10_000
 
 interface Material {
   /** Shared by all that a node dials: an open console makes it call every peer once a second. */
@@ -163,7 +165,12 @@ export class Credentials {
   /** Options of a listener. Everybody's handshake is finished, so that who is refused hears why from the gate. */
   listenOptions(): tls.TlsOptions {
     const { cert, key, ca } = this.#material
-    return { cert, key, ca, minVersion: 'TLSv1.3', requestCert: true, rejectUnauthorized: false }
+    const callers = {
+      requestCert: true,
+      rejectUnauthorized: false,
+      handshakeTimeout: handshakeMsMax,
+    }
+    return { cert, key, ca, minVersion: 'TLSv1.3', ...callers }
   }
 
   /** Keeps a listener's certificate the newest, for as long as it listens. */

@@ -40,8 +40,8 @@ export class ClientServer {
   readonly #options: OptionsOf<'transport'>
   readonly #timers: Timers
   readonly #onProblem: (error: ClustorError) => void
-  /** With what serves each; null before its hello. */
-  readonly #sockets = new Map<FramedSocket, ServerConnection | null>()
+  /** Until its hello, a connection is idle since it came. */
+  readonly #sockets = new Map<FramedSocket, Pick<ServerConnection, 'idleSinceMs'>>()
   readonly #credentials: Credentials | undefined
   readonly #slice = new TimeSlice(() => this.#timers.now())
   readonly #server: net.Server
@@ -118,7 +118,7 @@ export class ClientServer {
       socket.refuse(tooMany(this.#options))
       return
     }
-    this.#sockets.set(socket, null)
+    this.#sockets.set(socket, { idleSinceMs: this.#timers.now() })
     const caller = admitOrRefuse(raw, socket, this.#credentials, this.#timers)
   }
 
@@ -127,8 +127,7 @@ export class ClientServer {
   #makeRoom(): boolean {
     let idlest: FramedSocket | null = null
     let sinceMs = Infinity
-    for (const [socket, connection] of this.#sockets) {
-      const idleSinceMs = connection?.idleSinceMs ?? Infinity
+    for (const [socket, { idleSinceMs }] of this.#sockets) {
       if (idleSinceMs >= sinceMs) continue
       idlest = socket
       sinceMs = idleSinceMs

@@ -1,7 +1,10 @@
+import { once } from 'node:events'
+import net from 'node:net'
 import test from 'ava'
 
 import { ClustorError } from '../../src/base/errors.js'
 import { Client } from '../../src/client.js'
+import { parseAddress } from '../../src/transport/sockets.js'
 import { FakeCluster } from '../support/fake-cluster.js'
 import { Wire } from '../support/wire.js'
 
@@ -113,4 +116,15 @@ test('a node that hangs is left long before connectTimeoutMs, although its conne
   await client.close()
   await wire.close()
   await cluster.stop()
+})
+
+test('a connection that never says hello makes room, too', async (t) => {
+  const cluster = await FakeCluster.start(1, { clientConnectionsMax: 1, connectTimeoutMs: 30_000 })
+  t.teardown(() => cluster.stop())
+  const { endpoints } = cluster
+  await once(net.connect(parseAddress(endpoints[0] ?? '')).resume(), 'connect')
+
+  await using client = await Client.connect({ endpoints })
+
+  t.truthy(await client.status())
 })
