@@ -156,3 +156,11 @@ test('a write that admission refuses is 429 with Retry-After and the throttle en
   t.like(json, { reason: 'TenantQuota', ingest_status_code: 'TRANSIENT_BACKPRESSURE' })
   t.is(Number(headers['retry-after']), Math.ceil(Number(json['retry_after_ms']) / 1_000))
 })
+
+test('an optional argument of the wrong type is refused, not replaced by its default', async (t) => {
+  const { post } = await start(t)
+
+  const body = { partition: 'orders', machine: 'key-value', replicas: '5' }
+
+  t.like(await post('/v1/partitions', body), { status: 400 })
+})
