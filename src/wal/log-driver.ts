@@ -100,10 +100,10 @@ export class LogDriver {
     }
     const { progress, ended } = watchOpening(settings, host)
     try {
-      const { log, recovery } = await withKeys(settings.keys, (keys) =>
-        withNativeOptions(settings, { recoverEntries, progress, keys }, (options) =>
-          host.openLog(options, complete),
-        ),
+      const { log, recovery } = await withNativeOptions(
+        settings,
+        { recoverEntries, progress },
+        (options) => host.openLog(options, complete),
       )
       const driver = new LogDriver(log, recovery, settings, host)
       drivers.push(driver)

@@ -5,7 +5,7 @@ import { resolveGroup } from '../config/resolve.js'
 import type { NativeAnchor, NativeLogOptions } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
 import { currentLogDirectory } from './current-log.js'
-import { KeyRing } from './key-ring.js'
+import { KeyRing, withKeys } from './key-ring.js'
 import type { OpenProgress } from './open-progress.js'
 import type { Stall } from './stall-watch.js'
 
@@ -113,16 +113,18 @@ export type OpenDetails = Pick<NativeLogOptions, 'recoverEntries' | 'progress' |
 /** Calls the addon with the settings as it wants them. Only a refusal tells which codec an existing ledger has. */
 export async function withNativeOptions<Result>(
   settings: LogSettings,
-  details: OpenDetails,
+  details: Omit<OpenDetails, 'keys'>,
   call: (options: NativeLogOptions) => Promise<Result>,
 ): Promise<Result> {
-  const options = toNativeOptions(settings, details)
+  // The bytes of keys serve one call only.
+  const attempt = (tried: LogSettings): Promise<Result> =>
+    withKeys(tried.keys, (keys) => call(toNativeOptions(tried, { ...details, keys })))
   try {
-    return await call(options)
+    return await attempt(settings)
   } catch (error) {
     if (settings.ledgerCodec !== 'auto' || toClustorError(error).code !== 'ERR_CODEC_MISMATCH')
       throw error
-    return await call({ ...options, ledgerCodec: 'json' })
+    return await attempt({ ...settings, ledgerCodec: 'json' })
   }
 }
 

@@ -30,10 +30,8 @@ export async function rewriteDirectory(
   const given = { ...options, directory, unsafeFileSystem: true }
   const settings = readLogSettings(given, 'rewriteDirectory')
   try {
-    return await withKeys(settings.keys, (keys) =>
-      withNativeOptions(settings, { recoverEntries: false, progress: null, keys }, (native) =>
-        loadAddon().rewriteDirectory(native),
-      ),
+    return await withNativeOptions(settings, { recoverEntries: false, progress: null }, (native) =>
+      loadAddon().rewriteDirectory(native),
     )
   } catch (error) {
     throw toClustorError(error)
