@@ -139,7 +139,7 @@ test('an old copy of _control alone is refused as well, and what was decided sin
 test('a node that waits for its cluster ends when it is told to', async (t) => {
   const nodes = await StartedNodes.create(t)
   const started = t.throwsAsync(nodes.start('n1', founders), {
-    message: /^ended with 0: .*--node-id=n1/,
+    message: /--node-id=n1.* ended with 0/,
   })
   await nodes.untilWaiting('n1')
 

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 import { ask } from '../admin/admin-client.js'
 import type { Answer } from '../admin/admin-client.js'
@@ -28,8 +29,8 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['POST /v1/roles', '/v1/roles', { name: 'spiffe://mesh/till', role: 'observer' }],
   ['DELETE /v1/roles/{name}', `/v1/roles/${encodeURIComponent('spiffe://mesh/till')}`],
   ['POST /v1/revocations', '/v1/revocations', { serial: '0A', untilMs: Date.now() + 60_000 }],
-  ['DELETE /v1/nodes/{node}', '/v1/nodes/n3'],
   ['POST /v1/partitions/{partition}:repair', '/v1/partitions/default:repair'],
+  ['DELETE /v1/nodes/{node}', '/v1/nodes/n3'],
 ]
 
 /** These need keys, a fourth node or a leader that has led for a while: admin-tables.test.ts, members.test.ts and test/admin/cluster-routes.test.ts have them. */
@@ -56,6 +57,7 @@ test('every changing route of /v1 does its work', async (t) => {
   for (const [route, path, body] of changes) {
     const { status, text } = await call(route, path, body)
     t.true(status === 200 || status === 202, `${route}: ${status} ${text}`)
+    while (/"waiting"|"filling"/.test((await ask(address, '/v1/repairs')).text)) await pause(50)
   }
 
   const { paths } = (await ask(address, '/v1/openapi.json')).json

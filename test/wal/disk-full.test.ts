@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import test, { type ExecutionContext } from 'ava'
+import type { ExecutionContext } from 'ava'
 import { asIndex, asTerm } from '../../src/base/ids.js'
 import type { ClustorError } from '../../src/log.js'
 import { DurableLog } from '../../src/log.js'
