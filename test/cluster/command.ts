@@ -43,6 +43,7 @@ export function ended(child: ChildProcess, input: string | Uint8Array = ''): Pro
 /** What `clustor dev --json` says when its cluster is ready. */
 export interface ReadyCluster {
   readonly directory: string
+  readonly console: string
   readonly nodes: readonly {
     readonly name: string
     readonly pid: number

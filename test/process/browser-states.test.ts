@@ -29,7 +29,7 @@ const over = (page: Page, text: RegExp): Promise<void> =>
 browserTest('the first start has something to try', async (t, page) => {
   const cluster = await DevCluster.start()
   t.teardown(() => cluster.interrupt())
-  await open(page, cluster.ready.nodes[0]?.admin)
+  await page.goto(cluster.ready.console)
 
   await headline(page, 'default takes writes.')
   await page.getByText('an example: nobody writes now').waitFor()

@@ -146,7 +146,8 @@ async function stay(
   failure: AbortController,
 ): Promise<void> {
   if (flags.json) {
-    context.output.json({ event: 'ready', directory, nodes: readyNodes(cluster) })
+    const address = consoleOf(cluster.addresses[0]?.adminListen ?? null)
+    context.output.json({ event: 'ready', directory, console: address, nodes: readyNodes(cluster) })
   } else {
     describe(cluster, directory, context)
   }
