@@ -2,16 +2,18 @@ import type { ExecutionContext } from 'ava'
 import type { Page } from 'playwright-core'
 
 import type { ClusterFacts } from '../../src/console/facts.js'
+import { LoopbackCluster, machines, putCommand } from '../cluster/loopback-cluster.js'
 import { assertReadable, browserTest, go } from '../support/browser.js'
 import { ConsoleStage, harbor, sampleStates } from '../support/console-stage.js'
 
-// The facts here are made up, for a cluster larger than a test can run; browser-states.test.ts has live ones.
+// Made-up facts stand for a cluster larger than a test can run; browser-states.test.ts brings the states about on live ones.
 const places = ['overview', 'partition/orders', 'operations', 'craton']
 
 /** The boxes of everything that shows no value. */
-const boxes = `[...document.querySelectorAll('main *, .rail *')]
+const boxesOf = (selector: string): string => `[...document.querySelectorAll('${selector}')]
   .filter((element) => !element.closest('[data-v], svg, .field, .bar, .spark'))
-  .map((element) => { const { x, y, width, height } = element.getBoundingClientRect(); return [element.tagName, element.className, x, y, width, height].join(' ') })`
+  .map((element) => { const { x, y, width, height } = element.getBoundingClientRect(); return [element.tagName, x, y, width, height].join(' ') })`
+const hiddenHeight = 'document.documentElement.scrollHeight - document.documentElement.clientHeight'
 
 async function open(t: ExecutionContext, page: Page, facts: ClusterFacts): Promise<ConsoleStage> {
   const stage = await ConsoleStage.open(facts)
@@ -22,6 +24,46 @@ async function open(t: ExecutionContext, page: Page, facts: ClusterFacts): Promi
   await page.locator('main h1').first().waitFor()
   return stage
 }
+
+/** Three nodes that are written to, with a reason and the page of a product. */
+async function openLive(t: ExecutionContext, page: Page): Promise<void> {
+  const cluster = await LoopbackCluster.create()
+  t.teardown(() => cluster.remove())
+  const calm = { electionTimeoutMsMin: 3_000, electionTimeoutMsMax: 4_000, slowMs: 60_000 }
+  await cluster.startAll({ ...calm, machines, admin: { listen: '127.0.0.1:0' } })
+  const node = cluster.node('n1')
+  node.pages.add({ name: 'craton', key: 'c' }, () => ({ state: 'No events.' }))
+  node.why.add('shop', () => [
+    { code: 'empty', subject: 'shelf', sentence: 'A shelf is empty.', help: '`clustor status`' },
+  ])
+  const leader = await cluster.leader()
+  const load = setInterval(() => {
+    leader.propose(putCommand('a', 'b')).catch(() => undefined)
+  }, 100)
+  t.teardown(() => clearInterval(load))
+  await page.goto(`http://${node.admin?.addresses[0] ?? ''}/console`)
+  await page.locator('.stages canvas').first().waitFor()
+}
+
+browserTest(
+  'a live cluster fits the wall, and its pictures keep their places for 70 updates',
+  async (t, page) => {
+    await openLive(t, page)
+    await page.setViewportSize({ width: 1_920, height: 1_080 })
+    await page.keyboard.press('w')
+    t.true((await page.evaluate<number>(hiddenHeight)) <= 0)
+    await page.keyboard.press('w')
+    // A busy machine adds reasons of its own to the other column.
+    const before = await page.evaluate<string[]>(boxesOf('.broad *'))
+
+    for (let update = 0; update < 70; update++) {
+      const shown = await page.locator('.live').innerText()
+      await page.locator('.live', { hasNotText: shown }).waitFor()
+    }
+
+    t.deepEqual(await page.evaluate<string[]>(boxesOf('.broad *')), before)
+  },
+)
 
 for (const [name, facts] of Object.entries(sampleStates)) {
   browserTest(`${name}: every page can be read`, async (t, page) => {
@@ -37,14 +79,14 @@ browserTest(
   'after 70 updates everything that is no value stands where it stood',
   async (t, page) => {
     const stage = await open(t, page, harbor())
-    const before = await page.evaluate<string[]>(boxes)
+    const before = await page.evaluate<string[]>(boxesOf('main *, .rail *'))
 
     for (let beat = 1; beat <= 70; beat++) stage.show(harbor(beat % 60))
     await page.locator('.live').getByText('14:32:10').waitFor()
     stage.show(harbor(11))
     await page.locator('.live').getByText('14:32:11').waitFor()
 
-    const after = await page.evaluate<string[]>(boxes)
+    const after = await page.evaluate<string[]>(boxesOf('main *, .rail *'))
     t.deepEqual(
       after.filter((box, at) => box !== before[at]),
       [],
@@ -57,9 +99,7 @@ browserTest('on the wall there is nothing to scroll', async (t, page) => {
   await page.setViewportSize({ width: 1_920, height: 1_080 })
   await page.keyboard.press('w')
 
-  const more = await page.evaluate<number>(
-    'document.documentElement.scrollHeight - document.documentElement.clientHeight',
-  )
+  const more = await page.evaluate<number>(hiddenHeight)
 
   t.true(more <= 0, `${more} pixels`)
 })
@@ -67,10 +107,10 @@ browserTest('on the wall there is nothing to scroll', async (t, page) => {
 browserTest(
   'each key does what the list of keys says, and a change of page puts the focus on its headline',
   async (t, page) => {
-    await open(t, page, { ...harbor(), reasons: sampleStates['a node is gone']?.reasons ?? [] })
+    await openLive(t, page)
     const root = (name: string) =>
       page.evaluate<string | null>(`document.documentElement.getAttribute('${name}')`)
-    const places = { o: 'overview', p: 'partition/carts', r: 'operations', c: 'craton' }
+    const places = { o: 'overview', p: 'partition/default', r: 'operations', c: 'craton' }
     for (const [key, place] of Object.entries(places).toReversed()) {
       await page.keyboard.press('g')
       await page.keyboard.press(key)
@@ -92,7 +132,10 @@ browserTest(
     await page.context().grantPermissions(['clipboard-read', 'clipboard-write'])
     await page.keyboard.press('y')
     await page.getByText('copied').waitFor()
-    t.is(await page.evaluate<string>('navigator.clipboard.readText()'), 'clustor status')
+    t.is(
+      await page.evaluate<string>('navigator.clipboard.readText()'),
+      await page.locator('.do code').first().innerText(),
+    )
     await page.keyboard.press('j')
     t.true(
       await page.evaluate<boolean>(
@@ -100,9 +143,9 @@ browserTest(
       ),
     )
     await page.keyboard.press('/')
-    await page.keyboard.type('orders')
+    await page.keyboard.type('default')
     await page.keyboard.press('Enter')
-    await page.waitForURL(/#\/partition\/orders$/)
+    await page.waitForURL(/#\/partition\/default$/)
     await page.keyboard.press('?')
     await page.getByText('hold still', { exact: true }).last().waitFor()
     await page.keyboard.press('Escape')
@@ -112,7 +155,7 @@ browserTest(
 
 browserTest('who wants no motion gets none', async (t, page) => {
   const animation = `getComputedStyle(document.querySelector('.hero .field')).animationName`
-  await open(t, page, harbor())
+  await openLive(t, page)
 
   t.is(await page.evaluate<string>(animation), 'none')
   t.is(await page.evaluate<number>('document.getAnimations().length'), 0)

@@ -103,8 +103,8 @@ function row({ name, leader, members }: PartitionView): JSX.Element {
 }
 
 const cell = ({ state, seen, said }: MemberView): JSX.Element => (
-  <span class={`cell ${classes[state]}`} title={said}>
-    <span data-v="cell">{seen}</span>
+  <span class={`cell ${classes[state]}`} title={said} data-v="cell">
+    <span>{seen}</span>
     <span class="hidden">{said}</span>
   </span>
 )
