@@ -39,7 +39,7 @@ const nodeJobs = [
   [
     'remove',
     'take a node out of the cluster for good',
-    ['--force', 'wait neither for its agents nor for the messages that it has queued'],
+    ['--force', 'remove it although it does not answer, giving up the messages that it has queued'],
   ],
   ['isolate', 'fence a node: no agents, no vote'],
   [

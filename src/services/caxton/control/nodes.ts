@@ -44,6 +44,7 @@ export async function* addNode(host: Host, address: string): Job {
   yield { node, step: 'invite', result: 'accepted' }
   const isThere = await waitUntil(
     () =>
+      host.machine.nodes.has(node) &&
       host.gossip
         .members()
         .some(({ id, status, meta }) => id === node && status === 'alive' && meta !== null),
@@ -95,6 +96,8 @@ export async function* removeNode(host: Host, node: string, { force }: { force: 
   await host.peers.call(node, 'stand-by', {}).catch(() => undefined)
   await host.proposals.settle({ kind: 'fence', at: Date.now(), node, fence: 'gone', replicas })
   yield { node, step: 'forget', result: 'removed' }
+  // The agents of a dead node move when its lease has run out; what the operator does next should find them running.
+  if (force) yield await drain(host, node, 'draining')
 }
 
 /** What a node has queued is on no other disk. */
