@@ -25,9 +25,9 @@ async function open(t: ExecutionContext, page: Page, facts: ClusterFacts): Promi
   return stage
 }
 
-/** Three nodes that are written to, with a reason and the page of a product. */
+/** Five nodes that are written to, with a reason and the page of a product. */
 async function openLive(t: ExecutionContext, page: Page): Promise<void> {
-  const cluster = await LoopbackCluster.create()
+  const cluster = await LoopbackCluster.create(['n1', 'n2', 'n3', 'n4', 'n5'])
   t.teardown(() => cluster.remove())
   const calm = { electionTimeoutMsMin: 3_000, electionTimeoutMsMax: 4_000, slowMs: 60_000 }
   await cluster.startAll({ ...calm, machines, admin: { listen: '127.0.0.1:0' } })

@@ -12,7 +12,7 @@ export function Tracks({ picture, kind = '' }: { picture: Picture; kind?: string
   return (
     <figure
       class={`tracks ${kind}`}
-      style={{ '--ticks': ticks.length }}
+      style={{ '--rows': tracks.length, '--ticks': ticks.length }}
       role="img"
       aria-label={inWords(picture)}
     >
@@ -24,10 +24,7 @@ export function Tracks({ picture, kind = '' }: { picture: Picture; kind?: string
           </li>
         ))}
       </ol>
-      <div
-        class="field"
-        style={{ '--rows': tracks.length, '--slow': `${Math.min(to * 100, drawnMsMax)}ms` }}
-      >
+      <div class="field" style={{ '--slow': `${Math.min(to * 100, drawnMsMax)}ms` }}>
         <svg>{messages.map((message, at) => drawMessage(message, at, { x, y }))}</svg>
         {tracks.flatMap(({ marks }, track) =>
           marks.map((mark, at) => drawMark(mark, { track, at, x })),
