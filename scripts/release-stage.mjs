@@ -1,10 +1,19 @@
-// Stages a release: one npm package for each platform in "napi.targets" of package.json, made of the binaries in prebuilds/.
+// Stages a release: one npm package for each platform in "napi.targets" of package.json, made of the binaries in prebuilds/,
+// and a tarball of each product.
 //   node scripts/release-stage.mjs [--partial] [--from DIR] [--out DIR]
 // `--partial` stages the targets whose binary is there; without it every target must be. `--from` names the folder that holds
 // prebuilds/. Nothing is published.
 
-import { spawnSync } from 'node:child_process'
-import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import { parseTriple } from '@napi-rs/cli'
@@ -21,14 +30,19 @@ const manifest = JSON.parse(readFileSync(path.join(packageRoot, 'package.json'),
 const targets = manifest.napi.targets.map((triple) => ({ triple, ...parseTriple(triple) }))
 const present = targets.filter((target) => existsSync(binaryOf(target)))
 const missing = targets.filter((target) => !present.includes(target)).map(prebuildOf)
+const products = readdirSync(path.join(packageRoot, 'src/services')).map((name) =>
+  path.join(packageRoot, 'src/services', name),
+)
 const complaints = [
   ...(present.length === 0 || !partial ? missing.map((file) => `${file} is missing`) : []),
   ...tooLarge(prebuildsOf(from)),
   ...present.flatMap(complaintsAbout),
+  ...products.flatMap(productComplaints),
 ]
 
 if (complaints.length === 0) {
   stageRelease()
+  packProducts()
 } else {
   for (const complaint of complaints) console.error(`clustor: ${complaint}`)
   console.error(
@@ -89,6 +103,24 @@ function stageRelease() {
   console.log(
     `staged ${present.map(({ platformArchABI }) => platformArchABI).join(', ')} in ${stage}`,
   )
+}
+
+function productComplaints(folder) {
+  const { name, peerDependencies } = JSON.parse(
+    readFileSync(path.join(folder, 'package.json'), 'utf8'),
+  )
+  if (!existsSync(path.join(folder, 'dist'))) return [`${name} is not compiled: npm run build`]
+  if (peerDependencies.clustor === manifest.version) return []
+  return [`${name} asks for clustor ${peerDependencies.clustor}, not ${manifest.version}`]
+}
+
+function packProducts() {
+  const cwd = path.join(stage, 'products')
+  mkdirSync(cwd)
+  execFileSync('npm', ['pack', '--ignore-scripts', '--silent', ...products], {
+    cwd,
+    stdio: 'inherit',
+  })
 }
 
 function runNapi(...napiArguments) {

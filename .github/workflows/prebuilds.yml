@@ -99,6 +99,7 @@ jobs:
       - run: npm ci --ignore-scripts
       - uses: actions/download-artifact@v4
         with: { pattern: 'prebuilds-*', path: prebuilds, merge-multiple: true }
+      - run: node scripts/compile.mjs
       - run: npm run release:stage -- --partial
       - uses: actions/upload-artifact@v4
-        with: { name: packages, path: artifacts/npm }
+        with: { name: packages, path: artifacts }

@@ -73,6 +73,10 @@ test('a release stages a package for every platform, each with its own binary, a
   const { status, output, out } = stage(t, everyBinary)
 
   t.is(status, 0, output)
+  t.regex(
+    readdirSync(path.join(out, 'products')).join(' '),
+    /caxton.*tgz .*ceptra.*tgz .*craton.*tgz/,
+  )
   const rows = readdirSync(path.join(out, 'npm'))
     .sort()
     .map((name) => {

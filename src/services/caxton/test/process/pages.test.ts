@@ -25,10 +25,9 @@ test.after.always(async () => {
 })
 
 async function install(): Promise<void> {
-  await run([process.execPath, path.join(root, 'scripts/pack-product.mjs'), 'caxton', folder])
   await run(
     inFolder(
-      `npm pack --ignore-scripts --silent '${root}'; echo {} >package.json; npm install --ignore-scripts --no-audit --prefer-offline ./*.tgz`,
+      `npm pack --ignore-scripts --silent '${root}' '${inPackage('')}'; echo {} >package.json; npm install --ignore-scripts --no-audit --prefer-offline ./*.tgz`,
     ),
   )
   // The engine's own tests cover its prebuilt binaries, which take minutes to make.
