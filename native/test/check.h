@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdio>
+#include <span>
 #include <sstream>
 #include <string>
 #include <vector>
@@ -61,6 +62,15 @@ bool CheckEqual(const A& actual, const B& expected, const char* what, const char
 
 inline std::string Describe(const Status& status) {
   return std::string(status.code_name()) + " " + status.message();
+}
+
+inline std::string Hex(std::span<const std::byte> bytes) {
+  std::string text;
+  for (const std::byte byte : bytes) {
+    text += "0123456789abcdef"[static_cast<uint8_t>(byte) >> 4];
+    text += "0123456789abcdef"[static_cast<uint8_t>(byte) & 15];
+  }
+  return text;
 }
 
 }  // namespace clustor::test

@@ -72,15 +72,6 @@ bool PathLeadsTo(const MerkleHash& root, MerkleHash hash, uint64_t position, uin
   return last == 0 && hash == root;
 }
 
-std::string Hex(std::span<const std::byte> bytes) {
-  std::string text;
-  for (const std::byte byte : bytes) {
-    text += "0123456789abcdef"[static_cast<uint8_t>(byte) >> 4];
-    text += "0123456789abcdef"[static_cast<uint8_t>(byte) & 15];
-  }
-  return text;
-}
-
 std::vector<std::byte> FrameOf(uint64_t term, uint64_t index, uint8_t kind,
                                const std::string& payload) {
   std::vector<std::byte> frame(FrameBytes(payload.size()));

@@ -31,15 +31,6 @@ std::string TextOf(std::span<const std::byte> bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
-std::string Hex(std::span<const std::byte> bytes) {
-  std::string text;
-  for (const std::byte byte : bytes) {
-    text += "0123456789abcdef"[static_cast<uint8_t>(byte) >> 4];
-    text += "0123456789abcdef"[static_cast<uint8_t>(byte) & 15];
-  }
-  return text;
-}
-
 Bytes EntryFrame(uint64_t term, uint64_t index, uint8_t kind, const std::string& payload) {
   Bytes frame(FrameBytes(payload.size()));
   EncodeFrame(frame.data(), term, index, kind, std::as_bytes(std::span(payload)));

@@ -45,7 +45,7 @@ Status DurableWriter::Write(BuiltBlock* block, const Proof& proof, StageTimes* t
 }
 
 // W1: a failed sync is never tried again (W2).
-Status DurableWriter::WriteOrdered(BuiltBlock* block, const Proof& proof, StageTimes* times) {
+Status DurableWriter::WriteAndSyncBlock(BuiltBlock* block, StageTimes* times) {
   Status status = tail_->Write(block);
   if (!status.ok()) return Undo(std::move(status), block->bytes.bytes(), false);
   times->written = env_->MonotonicNs();
@@ -53,7 +53,12 @@ Status DurableWriter::WriteOrdered(BuiltBlock* block, const Proof& proof, StageT
   status = tail_->Sync();
   if (!status.ok()) return Poisoned(status);
   times->synced = env_->MonotonicNs();
-  status = ledger_->WriteProof(proof);
+  return Status::Ok();
+}
+
+Status DurableWriter::WriteOrdered(BuiltBlock* block, const Proof& proof, StageTimes* times) {
+  RETURN_IF_ERROR(WriteAndSyncBlock(block, times));
+  Status status = ledger_->WriteProof(proof);
   if (!status.ok()) return Undo(std::move(status), block->bytes.bytes(), true);
   watch_->Begin(times->synced);
   status = ledger_->Sync();
@@ -101,13 +106,7 @@ Status DurableWriter::SyncBoth(uint64_t block_number, StageTimes* times) {
 }
 
 Status DurableWriter::WriteInline(BuiltBlock* block, const Proof& proof, StageTimes* times) {
-  Status status = tail_->Write(block);
-  if (!status.ok()) return Undo(std::move(status), block->bytes.bytes(), false);
-  times->written = env_->MonotonicNs();
-  watch_->Begin(times->written);
-  status = tail_->Sync();
-  if (!status.ok()) return Poisoned(status);
-  times->synced = env_->MonotonicNs();
+  RETURN_IF_ERROR(WriteAndSyncBlock(block, times));
   times->proven = times->synced;
   NoteUnconfirmed(ledger_->HasUnconfirmed() ? oldest_ns_ : times->proven, times->proven);
   ledger_->NoteDurable(proof);

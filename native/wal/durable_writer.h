@@ -51,6 +51,7 @@ class DurableWriter {
   void Stop() { companion_.Stop(); }
 
  private:
+  Status WriteAndSyncBlock(BuiltBlock* block, StageTimes* times);
   Status WriteOrdered(BuiltBlock* block, const Proof& proof, StageTimes* times);
   Status WriteOverlapped(BuiltBlock* block, const Proof& proof, StageTimes* times);
   Status WriteInline(BuiltBlock* block, const Proof& proof, StageTimes* times);

@@ -248,7 +248,11 @@ Status Ledger::WriteAlone(const LedgerRecord& record) {
   RETURN_IF_ERROR(EnsureRoom(RoomFor::kState));
   pending_bytes_ = 0;
   Add(record);
-  const Status written = WriteAdded();
+  return FinishPage(WriteAdded());
+}
+
+// Makes what was just written durable, or takes it back; the next write gets a page of its own.
+Status Ledger::FinishPage(const Status& written) {
   if (!written.ok()) {
     const Status undone = Rollback();
     return undone.ok() ? written : Poisoned(undone);
@@ -275,16 +279,8 @@ Status Ledger::RecordNonces() {
     pending_bytes_ = bytes.size();
     written = file_->WriteAt(offset_, bytes);
   }
-  if (!written.ok()) {
-    const Status undone = Rollback();
-    return undone.ok() ? written : Poisoned(undone);
-  }
-  const Status synced = file_->SyncData();
-  if (!synced.ok()) return Poisoned(synced);
-  offset_ += pending_bytes_;
-  pending_bytes_ = 0;
+  RETURN_IF_ERROR(FinishPage(written));
   nonces_.CountSynced();
-  StartPage();
   return Status::Ok();
 }
 

@@ -104,6 +104,7 @@ class Ledger {
   Status Switch() EXCLUDES(next_mutex_);
   void NoteFileBytes(uint64_t file_bytes);
   Status WriteAdded();
+  Status FinishPage(const Status& written);
   Status WriteAlone(const LedgerRecord& record);
   void AddOpening();
   Status SwitchTo(std::unique_ptr<File> file);
