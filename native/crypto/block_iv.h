@@ -1,5 +1,5 @@
 // What the AEAD of a block is made from: its IV, its key, and what a segment header says of a key
-// (docs/reference/wal-format.md, "Encryption").
+// (docs/reference/wal-encryption.md).
 #pragma once
 
 #include <cstdint>

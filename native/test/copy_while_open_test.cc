@@ -64,8 +64,7 @@ void CopyFile(const std::string& from, const std::string& to,
   files->emplace(to, PagedBytes(bytes));
 }
 
-// The ledger first: what it proves is in the segments by then (docs/reference/wal-format.md,
-// section 8).
+// The ledger first: what it proves is in the segments by then (docs/reference/wal-recovery.md).
 std::map<std::string, PagedBytes> CopyOf(const std::string& directory) {
   std::map<std::string, PagedBytes> files;
   const std::string copy = kCopy;

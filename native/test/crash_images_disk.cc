@@ -20,7 +20,8 @@ bool IsLedger(const std::string& path) { return path.find("durability") != std::
 bool IsBinary(const CrashUnit& unit) { return unit.kind != CrashUnit::Kind::kSectors; }
 
 // Only segments are recycled, and the page of their header is zero on the disk before the file is
-// made a segment (docs/reference/wal-format.md, section 7). The ledger is filled with zeros first.
+// made a segment (docs/reference/wal-ledger.md, "Write order"). The ledger is filled with zeros
+// first.
 bool CanBeStale(const CrashUnit& unit) {
   return !unit.is_ledger && unit.sectors.front() >= kPageBytes / kSector;
 }
@@ -68,8 +69,8 @@ void CrashDisk::AddSectors(const std::string& path, const std::shared_ptr<const 
       continue;
     }
     unit.sectors = {sector};
-    // docs/reference/wal-format.md, section 6: a ledger page that tears takes synced records along.
-    // Blocks that share a page with older ones ask for sectors that are left alone (section 5).
+    // docs/reference/wal-ledger.md: a ledger page that tears takes synced records along.
+    // Blocks that share a page with older ones ask for sectors that are left alone.
     if (unit_bytes == UnitBytes::k4096 && unit.is_ledger) {
       unit.sectors.clear();
       for (uint64_t s = page * kPerPage; s < (page + 1) * kPerPage; ++s) unit.sectors.push_back(s);

@@ -55,7 +55,7 @@ class ImageJudge {
   // Opens and compares; the state must be no older than `from`.
   Opened Open(FaultEnv* image, size_t from) const;
   // The fast ledger settings cannot tell rot of the very last block from a torn tail until a
-  // background record confirms it (docs/reference/wal-format.md, section 8): from which state on
+  // background record confirms it (docs/reference/wal-recovery.md): from which state on
   // the log may then go on. Nothing when the flip is not in that window.
   std::optional<size_t> WindowStart(const FaultEnv& image, const BitFlip& flip) const;
   Judgement JudgeSecondCrash(std::unique_ptr<FaultEnv> image, std::mt19937_64* random) const;

@@ -264,7 +264,7 @@ TEST(BlockIv, HasThePublishedVectors) {
   CHECK_EQ(IvHex(1, 1, 0), "92ae489a61c4eac8d11a98f5");
 }
 
-// The vectors of docs/reference/wal-format.md, "Encryption".
+// The vectors of docs/reference/wal-encryption.md.
 TEST(BlockKey, HasTheFrozenVector) {
   const std::vector<std::byte> dek = Counting(0, 32);
 

@@ -1,4 +1,4 @@
-// Logs whose blocks are encrypted (docs/reference/wal-format.md, section 10).
+// Logs whose blocks are encrypted (docs/reference/wal-encryption.md).
 #include <algorithm>
 #include <functional>
 #include <map>

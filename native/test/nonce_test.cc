@@ -1,5 +1,5 @@
 // No block key is ever used with the same IV for two blocks, whatever becomes of a directory: read
-// from the bytes on the disk (docs/reference/wal-format.md, section 10.3).
+// from the bytes on the disk (docs/reference/wal-encryption.md, "Nonces").
 #include <cerrno>
 #include <map>
 #include <random>

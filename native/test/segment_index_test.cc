@@ -99,7 +99,7 @@ TEST(SegmentIndex, NamesTheBlocksOfItsSegment) {
                     [](const IndexRow& row) { return row.entry_count == 0; }));
 }
 
-// Layout of docs/reference/wal-format.md, "Index of a segment".
+// Layout of docs/reference/wal-segments.md, "Segment index".
 TEST(SegmentIndex, HasThePublishedBytes) {
   const SegmentIndex index = {7, 21, 0x01020304, {{4096, 0xa1a2a3a4, 2, 5, 6}}};
   const char expected[] =

@@ -1,5 +1,5 @@
 // The anchor: what somebody outside of the directory knows that the log has reached
-// (docs/reference/wal-format.md, section 8.2).
+// (docs/reference/wal-recovery.md, "Anchor").
 #pragma once
 
 #include "base/status.h"

@@ -1,4 +1,4 @@
-// boot_record.json (docs/reference/wal-format.md, "boot_record.json"): what the newest open of a
+// boot_record.json (docs/reference/data-directory.md): what the newest open of a
 // log found, for people and their tools. Nothing reads it back.
 #pragma once
 

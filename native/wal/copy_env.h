@@ -1,8 +1,8 @@
 // CopyEnv: where the copy of a log is made. What is written is synced once, when its file is
 // closed, instead of block by block: nothing relies on a copy before it is complete. With a prefix
 // the copy stands beside the log it is made of, in the same directories
-// (docs/reference/wal-format.md, "Rewriting a log"): segment-<n>.log is rewrite-<n>.log, any other
-// name gets "rewrite-" in front.
+// (docs/reference/wal-recovery.md, "Rewriting a log"): segment-<n>.log is rewrite-<n>.log, any
+// other name gets "rewrite-" in front.
 #pragma once
 
 #include <memory>

@@ -10,7 +10,7 @@ namespace clustor {
 namespace {
 
 // A log that never idles confirms all the same, this many times less often: so much of its end, at
-// most, could be lost as a whole without a trace (docs/reference/wal-format.md, section 8).
+// most, could be lost as a whole without a trace (docs/reference/wal-recovery.md).
 constexpr uint64_t kBusyConfirmFactor = 50;
 
 }  // namespace

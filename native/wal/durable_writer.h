@@ -1,5 +1,6 @@
 // DurableWriter: makes a block durable, in the order of the ledger setting
-// (docs/reference/wal-format.md, section 7), and confirms later what the fast settings leave open.
+// (docs/reference/wal-ledger.md, "Write order"), and confirms later what the fast settings leave
+// open.
 #pragma once
 
 #include <cstdint>

@@ -12,13 +12,13 @@ namespace clustor {
 
 namespace {
 
-// Offsets of docs/reference/wal-format.md, section 3.
+// Offsets of docs/reference/wal-format.md, "Segment".
 constexpr size_t kPartitionOffset = 114;
 constexpr size_t kSegmentSaltOffset = 372;
 constexpr uint8_t kFileRecycled = 1;
 constexpr uint8_t kFileHeadroom = 2;
 constexpr size_t kSegmentCrcOffset = kSegmentHeaderBytes - 4;
-// Section 4.
+// Offsets of "Block".
 constexpr size_t kKeySaltOffset = 72;
 constexpr size_t kBlockCrcOffset = 92;
 static_assert(kBlockCrcOffset + 4 == kBlockHeaderBytes);

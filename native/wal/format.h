@@ -1,4 +1,4 @@
-// The bytes of the log: docs/reference/wal-format.md, sections 3, 4 and 6, as constants and codecs.
+// The bytes of the log: docs/reference/wal-format.md and wal-ledger.md, as constants and codecs.
 //
 // Layout of a segment: header block of 4096 bytes, then blocks at multiples of the block alignment,
 // then zeros. Validity: a block counts when its header CRC, its place in the chain (segment_seq,
@@ -133,7 +133,7 @@ bool IsBlockOf(const SegmentHeader& segment, const BlockHeader& header);
 // The checksum of a block, over its header and its stored bytes: CRC32C of four CRC32Cs, each over
 // every fourth 32-bit word. Header and frames end with CRC32Cs of their own, and the CRC32C of
 // bytes with their CRC32C behind them is a constant: a plain one over the whole block would tell
-// its lengths and nothing else (docs/reference/wal-format.md, section 4).
+// its lengths and nothing else (docs/reference/wal-format.md, "Block").
 class BlockChecksummer {
  public:
   void Add(std::span<const std::byte> bytes);

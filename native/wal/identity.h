@@ -1,4 +1,4 @@
-// identity.json (docs/reference/wal-format.md, section 2): whose log a directory holds.
+// identity.json (docs/reference/data-directory.md): whose log a directory holds.
 #pragma once
 
 #include <cstdint>

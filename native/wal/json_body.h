@@ -1,4 +1,4 @@
-// The bodies of frames as canonical JSON (docs/reference/wal-format.md, "Stored frames"): one line
+// The bodies of frames as canonical JSON (docs/reference/wal-format.md, "JSON encoding"): one line
 // of text per record, with one way to write it. The decoder knows these forms and nothing else of
 // JSON.
 #pragma once

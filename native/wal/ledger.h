@@ -1,4 +1,4 @@
-// The durability ledger (docs/reference/wal-format.md, section 6): proofs of durable blocks.
+// The durability ledger (docs/reference/wal-ledger.md): proofs of durable blocks.
 #pragma once
 
 #include <array>

@@ -1,5 +1,5 @@
 // How a record of the durability ledger is stored: slots of a fixed size, one record each
-// (docs/reference/wal-format.md, section 6).
+// (docs/reference/wal-ledger.md).
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
 // ScanLedger: what a ledger file says. Every slot counts by itself, so that records behind one that
-// a crash tore are not lost with it (docs/reference/wal-format.md, section 6).
+// a crash tore are not lost with it (docs/reference/wal-ledger.md).
 #pragma once
 
 #include <cstdint>

@@ -4,8 +4,8 @@
 // hard_state never wait for the disk. Open, Read, TruncatePrefix and Close do.
 // Order: writes become durable, and complete, in the order of Submit.
 // Promise: a write that completed OK is on stable storage: its block was synced in its segment,
-// then its proof was synced in the ledger (docs/reference/wal-format.md, "Order"). A write that
-// failed with ERR_DISK_FULL, ERR_QUOTA_EXCEEDED, ERR_TOO_MANY_FILES, ERR_TOO_LARGE,
+// then its proof was synced in the ledger (docs/reference/wal-ledger.md, "Write order"). A write
+// that failed with ERR_DISK_FULL, ERR_QUOTA_EXCEEDED, ERR_TOO_MANY_FILES, ERR_TOO_LARGE,
 // ERR_INVALID_ARGUMENT or ERR_CLOSED left nothing behind. One that failed with any other code may
 // or may not be found when the log is opened again.
 #pragma once

@@ -1,4 +1,4 @@
-// The Merkle tree of a segment (docs/reference/wal-format.md, "Merkle tree"): leaves are its live
+// The Merkle tree of a segment (docs/reference/wal-integrity.md): leaves are its live
 // entries in index order, the shape is that of RFC 6962, section 2.1. Everything here is pure.
 #pragma once
 

@@ -1,5 +1,5 @@
-// NoncePlan: which crypto counters of which segment may be used (docs/reference/wal-format.md,
-// section 10.3). Pure accounting: the ledger writes what it proposes, the sealer takes what it
+// NoncePlan: which crypto counters of which segment may be used (docs/reference/wal-encryption.md,
+// "Nonces"). Pure accounting: the ledger writes what it proposes, the sealer takes what it
 // reserved. Counters are reserved, durably, before a block uses them; whatever happens afterwards,
 // none is taken twice.
 #pragma once

@@ -26,7 +26,7 @@ enum class Durability : uint8_t {
   kGroup = 1,   // All writes queued while the last sync ran become one block.
 };
 
-// When the ledger is synced, relative to the segment (docs/reference/wal-format.md, section 7).
+// When the ledger is synced, relative to the segment (docs/reference/wal-ledger.md, "Write order").
 enum class LedgerSetting : uint8_t {
   kOrdered = 0,     // After the segment: every record is proof.
   kOverlapped = 1,  // Together with it.

@@ -1,4 +1,4 @@
-// Names of the files of a log (docs/reference/wal-format.md, section 1).
+// Names of the files of a log (docs/reference/data-directory.md).
 #pragma once
 
 #include <cstdint>
@@ -41,7 +41,7 @@ bool IsSpareName(std::string_view name);
 // The number in the path of a spare; nothing for any other path.
 std::optional<uint64_t> SpareNumberOfPath(std::string_view path);
 
-// Files of a log that is being rewritten (docs/reference/wal-format.md, "Rewriting a log").
+// Files of a log that is being rewritten (docs/reference/wal-recovery.md, "Rewriting a log").
 inline constexpr std::string_view kRewritePrefix = "rewrite-";
 bool IsRewriteName(std::string_view name);
 // The segment_seq in the name of such a segment; nothing for any other name.

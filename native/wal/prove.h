@@ -1,5 +1,5 @@
 // Inclusion proofs: that an entry is part of a segment, checked with nothing but SHA-256
-// (docs/reference/wal-format.md, "Merkle tree").
+// (docs/reference/wal-integrity.md).
 #pragma once
 
 #include <cstdint>

@@ -127,8 +127,7 @@ Status Recovery::RepairTail() {
 // got and that no later sync would write; writing the same bytes again makes them dirty. Only the
 // newest block can be in that state, and only while it is not proven: a block is written after the
 // one before it was synced. Writing in place can tear, so the one before it is proven first, and a
-// copy is kept of a block that may have been acknowledged (docs/reference/wal-format.md, section
-// 8).
+// copy is kept of a block that may have been acknowledged (docs/reference/wal-recovery.md).
 Status Recovery::SettleEnd() {
   const uint64_t proven = scan_->ledger->proven_block;
   const bool unproven = scan_->end.block > proven && scan_->end_proof.block != 0;

@@ -1,5 +1,5 @@
-// Recovery: makes a judged directory ready for writing (docs/reference/wal-format.md, section 8,
-// steps 4 to 6).
+// Recovery: makes a judged directory ready for writing (docs/reference/wal-recovery.md,
+// "Cleanup").
 #pragma once
 
 #include "base/status.h"

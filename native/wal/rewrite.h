@@ -1,5 +1,5 @@
 // RewriteDirectory: makes a log anew in its place, for new keys, another encoding, leaves or
-// another segment size (docs/reference/wal-format.md, "Rewriting a log"). Offline.
+// another segment size (docs/reference/wal-recovery.md, "Rewriting a log"). Offline.
 #pragma once
 
 #include <cstdint>

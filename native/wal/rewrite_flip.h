@@ -1,5 +1,5 @@
 // The flip of a rewritten log: the moment from which the rewritten segments are the log
-// (docs/reference/wal-format.md, "Rewriting a log").
+// (docs/reference/wal-recovery.md, "Rewriting a log").
 #pragma once
 
 #include <memory>

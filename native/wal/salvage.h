@@ -1,4 +1,4 @@
-// SalvageDirectory: what can be had of a damaged log (docs/reference/wal-format.md, "Salvage").
+// SalvageDirectory: what can be had of a damaged log (docs/reference/wal-recovery.md, "Salvage").
 // Offline.
 #pragma once
 

@@ -1,7 +1,7 @@
 // ScanDirectory: reads everything a log consists of, once, and judges it. Changes nothing.
 // Segments are verified in parallel, each by itself; then their results are linked in order, so the
 // verdict does not depend on the threads. Recovery acts on the result; verification reports it
-// (docs/reference/wal-format.md, section 8).
+// (docs/reference/wal-recovery.md).
 #pragma once
 
 #include <cstdint>

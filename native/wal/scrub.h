@@ -1,5 +1,5 @@
 // Scrub: verifies, piece by piece, what the disk holds of an open log, while it is written, read
-// and cut (docs/reference/wal-format.md, "Scrub").
+// and cut (docs/reference/wal-recovery.md, "Scrubbing").
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
-// SegmentCipher: encrypts and decrypts the blocks of one segment (docs/reference/wal-format.md,
-// section 10). Belongs to one thread at a time.
+// SegmentCipher: encrypts and decrypts the blocks of one segment
+// (docs/reference/wal-encryption.md). Belongs to one thread at a time.
 #pragma once
 
 #include <array>

@@ -1,5 +1,5 @@
 // The index of a sealed segment, segment-<n>.idx: where its blocks are and what they hold
-// (docs/reference/wal-format.md, "Index of a segment"). Advisory: recovery, verification and reads
+// (docs/reference/wal-segments.md, "Segment index"). Advisory: recovery, verification and reads
 // do without. It spares offline tools the reading of blocks that they have no use for.
 #pragma once
 

@@ -1,6 +1,6 @@
 // SegmentScan: what one segment file says, found with nothing but the file itself. Its header names
 // the first block and the checksum before it, so segments are verified in any order and on any
-// thread; scan.h links the results and judges them (docs/reference/wal-format.md, section 8).
+// thread; scan.h links the results and judges them (docs/reference/wal-recovery.md).
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// The trailer of a sealed segment (docs/reference/wal-format.md, "Trailer of a sealed segment"):
+// The trailer of a sealed segment (docs/reference/wal-integrity.md, "Segment trailer"):
 // its bytes, its lanes and its code.
 #pragma once
 

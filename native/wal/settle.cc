@@ -13,7 +13,7 @@ namespace clustor {
 
 namespace {
 
-// Header of the file, in front of the bytes (docs/reference/wal-format.md, section 8).
+// Header of the file, in front of the bytes (docs/reference/wal-recovery.md).
 constexpr size_t kHeaderBytes = 4096;
 constexpr size_t kHeaderCrcOffset = kHeaderBytes - 4;
 constexpr uint64_t kMagic = 0x4c54455354534c43;  // "CLSTSETL"

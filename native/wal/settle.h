@@ -1,6 +1,6 @@
 // The settling copy: what recovery keeps of the newest block while it writes that block again in
 // place, for the write may tear and the block may be one that was acknowledged
-// (docs/reference/wal-format.md, section 8).
+// (docs/reference/wal-recovery.md).
 #pragma once
 
 #include <cstdint>

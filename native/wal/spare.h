@@ -1,7 +1,6 @@
 // SpareStore: files that are ready to become segments, so that rotation waits for no zeros and, in
-// the long run, writes none: removed segments become spares (docs/reference/wal-format.md,
-// section 3.1). Also keeps the headroom, a small file for the writes that must go through on a full
-// disk.
+// the long run, writes none: removed segments become spares (docs/reference/wal-segments.md). Also
+// keeps the headroom, a small file for the writes that must go through on a full disk.
 #pragma once
 
 #include <atomic>

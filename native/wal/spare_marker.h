@@ -1,4 +1,4 @@
-// The first page of a spare file (docs/reference/wal-format.md, section 3.1). A file with a valid
+// The first page of a spare file (docs/reference/wal-segments.md). A file with a valid
 // marker is complete and may become a segment; it says whose blocks are still in it. Never a
 // segment header.
 #pragma once

@@ -1,5 +1,5 @@
 // Stored frames: the form that frames have in the blocks of a segment, and the way there and back
-// (docs/reference/wal-format.md, "Stored frames"). In memory and between replicas a frame is always
+// (docs/reference/wal-format.md, "JSON encoding"). In memory and between replicas a frame is always
 // binary with a trailer of 4 bytes; in a segment its body can be canonical JSON, and its trailer
 // can carry a Merkle leaf. The plain form is the one in memory: its bytes are never copied here.
 #pragma once
