@@ -1,4 +1,4 @@
-import { ClustorError, errorCodes } from '../base/errors.js'
+import { ClustorError, errorCodes, messageOf } from '../base/errors.js'
 import type { ErrorCode } from '../base/errors.js'
 import { helpFor } from '../telemetry/reasons.js'
 
@@ -46,7 +46,7 @@ export function httpErrorOf(error: unknown): HttpError {
   }
   const status = statusOf(error)
   const code: ErrorCode = status < 500 ? 'ERR_INVALID_ARGUMENT' : 'ERR_INTERNAL'
-  const message = error instanceof Error ? error.message : String(error)
+  const message = messageOf(error)
   const { retryable } = errorCodes[code]
   const outcome = status < 500 ? 'not-applied' : 'unknown'
   return { status, body: { error: { code, message, retryable, outcome, fields: {}, help: null } } }

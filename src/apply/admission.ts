@@ -1,4 +1,4 @@
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import type { StateMachine, StateRoom } from './state-machine.js'
 
 const boundless: StateRoom = { bytesLeft: Infinity }
@@ -15,7 +15,7 @@ export function admissionError(
     return null
   } catch (cause) {
     if (cause instanceof ClustorError) return cause
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     return new ClustorError('ERR_COMMAND_INVALID', reason, { cause })
   }
 }

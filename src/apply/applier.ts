@@ -1,4 +1,4 @@
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { assertNever, invariant } from '../base/invariant.js'
@@ -341,7 +341,7 @@ function assertResults(results: readonly unknown[], plan: Plan, lastIndex: LogIn
 }
 
 function applyFault(range: EntryRange, entries: TrackedBatch, cause: unknown): ClustorError {
-  const reason = cause instanceof Error ? cause.message : String(cause)
+  const reason = messageOf(cause)
   const { firstIndex, lastIndex } = range
   const index = entries.length === 1 ? (entries[0]?.index ?? null) : entries.reached
   const what =

@@ -213,3 +213,7 @@ export function withoutTrace(make: () => ClustorError): ClustorError {
     Error.stackTraceLimit = stackTraceLimit
   }
 }
+
+/** The message of whatever was thrown. */
+export const messageOf = (error: unknown): string =>
+  error instanceof Error ? error.message : String(error)

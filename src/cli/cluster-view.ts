@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import { Client } from '../client.js'
 import type { ClientOptions } from '../client.js'
 
@@ -124,7 +124,7 @@ async function viewNode(
       reachable: false,
       endpoint,
       code,
-      reason: error instanceof Error ? error.message : String(error),
+      reason: messageOf(error),
     }
   }
 }

@@ -1,6 +1,7 @@
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { messageOf } from '../base/errors.js'
 import { ClustorError, KeyValueMachine, Node } from '../index.js'
 import { createKeyFile, DurableLog, KeyRing, verifyDirectory } from '../log.js'
 import { wireCatalog } from '../transport/catalog.js'
@@ -83,7 +84,7 @@ async function runCheck(check: Check, directory: string): Promise<Checked> {
   const startMs = performance.now()
   const reason = await check.run(directory).then(
     () => null,
-    (error: unknown) => (error instanceof Error ? error.message : String(error)),
+    (error: unknown) => messageOf(error),
   )
   const durationMs = Math.round(performance.now() - startMs)
   return { name, requirement, passed: reason === null, reason, durationMs }

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 
 /** Keys on their way to the addon, which copies them at once. */
 export interface NativeKeys {
@@ -348,7 +348,7 @@ function findAddon(): NativeAddon {
     } catch (error) {
       const isAbsent = (error as NodeJS.ErrnoException).code === 'MODULE_NOT_FOUND'
       const reason = isAbsent ? cause : error
-      throw unavailable(reason instanceof Error ? reason.message : String(reason), reason)
+      throw unavailable(messageOf(reason), reason)
     }
   }
 }

@@ -1,5 +1,5 @@
 /** Membership changes on their way into the log: as bytes, and as errors for those who wait. */
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import type { ReplicaId } from '../base/ids.js'
 import { decodeMembershipChange, encodeMembershipChange } from '../raft/membership-codec.js'
 import { changeMembership } from '../raft/membership-change.js'
@@ -15,7 +15,7 @@ export function membershipPayload(change: MembershipChange): Uint8Array {
     decodeMembershipChange(bytes)
     return bytes
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = messageOf(error)
     throw new ClustorError('ERR_INVALID_ARGUMENT', `not a membership change: ${reason}`, {
       cause: error,
     })

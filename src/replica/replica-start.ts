@@ -3,7 +3,7 @@ import type { ApplierStart } from '../apply/applier.js'
 import { SessionTable } from '../apply/sessions.js'
 import { SkippedIndexes } from '../apply/skipped-indexes.js'
 import type { StateMachine } from '../apply/state-machine.js'
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import type { RecoveredEntries, RecoveredState } from '../raft/core-options.js'
@@ -42,7 +42,7 @@ async function fill(machine: StateMachine, snapshot: StoredSnapshot): Promise<vo
     await machine.restore(snapshot.machineState(), { index })
   } catch (cause) {
     if (cause instanceof ClustorError) throw cause
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     const message = `the state machine did not take the snapshot of entry ${index}: ${reason}`
     throw new ClustorError('ERR_APPLY_FAULT', message, { cause, fields: { index } })
   }

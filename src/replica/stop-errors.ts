@@ -1,4 +1,4 @@
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import { InvariantError } from '../base/invariant.js'
 
 /** The same failure for another waiter, with the outcome that it has for that one. */
@@ -14,7 +14,7 @@ export function copyWith(error: ClustorError, outcome: 'not-applied' | 'unknown'
 export function asClustorError(error: unknown): ClustorError {
   if (error instanceof ClustorError) return error
   const code = error instanceof InvariantError ? 'ERR_INVARIANT' : 'ERR_INTERNAL'
-  const message = error instanceof Error ? error.message : String(error)
+  const message = messageOf(error)
   return new ClustorError(code, message, { cause: error, outcome: 'unknown' })
 }
 

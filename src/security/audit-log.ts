@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { open, readFile } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import { replaceFile } from '../wal/replace-file.js'
 import type { BreakGlass } from './break-glass.js'
 import type { CallerRole } from './identity.js'
@@ -186,6 +186,6 @@ function lengthOf(given: AuditEntry['arguments']): number {
 }
 
 const cannotWrite = (file: string, cause: unknown): ClustorError => {
-  const reason = cause instanceof Error ? cause.message : String(cause)
+  const reason = messageOf(cause)
   return new ClustorError('ERR_IO', `${file} cannot be written: ${reason}`, { cause })
 }

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import { namesOf, plainSerial } from './certificate.js'
 
 const dayMs = 86_400_000
@@ -32,7 +32,7 @@ export async function readCertificate(file: string, nowMs: number): Promise<Cert
       status: statusOf(daysLeft),
     }
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     throw new ClustorError('ERR_CERTIFICATE_FILES', `${file} is no certificate: ${reason}`, {
       cause,
       fields: { path: file },

@@ -2,7 +2,7 @@ import { sign, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import tls from 'node:tls'
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import type { TlsSettings } from '../config/tls-settings.js'
 import type { Admitted, AdmissionRules } from './admission.js'
 import { admitSocket } from './admission.js'
@@ -313,7 +313,7 @@ function readMaterial(files: TlsSettings): Material {
       revoked: new Set(revoked.split(/\s+/).filter(Boolean).map(plainSerial)),
     }
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     const message = `${files.certFile}, ${files.keyFile} and ${files.caFile} do not make an identity: ${reason}`
     throw new ClustorError('ERR_CERTIFICATE_FILES', message, { cause, fields: { ...files } })
   }
@@ -323,7 +323,7 @@ function readPem(file: string): Buffer {
   try {
     return readFileSync(file)
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     const message = `the certificate file ${file} cannot be read: ${reason}`
     throw new ClustorError('ERR_CERTIFICATE_FILES', message, { cause, fields: { path: file } })
   }

@@ -1,4 +1,4 @@
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 
 /** From best to worst. `degraded` still takes traffic. */
 const healthStates = ['ok', 'degraded', 'unhealthy'] as const
@@ -89,7 +89,7 @@ async function answerOf(check: HealthCheck): Promise<Health> {
   try {
     return await Promise.race([check(), late])
   } catch (error) {
-    return { status: 'unhealthy', message: error instanceof Error ? error.message : String(error) }
+    return { status: 'unhealthy', message: messageOf(error) }
   } finally {
     clearTimeout(timer)
   }

@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr'
 
-import { ClustorError, errorCodes, withoutTrace } from '../base/errors.js'
+import { ClustorError, errorCodes, withoutTrace, messageOf } from '../base/errors.js'
 import type { ErrorCode, Outcome } from '../base/errors.js'
 import { controlBytesMax, describeType } from './frame-types.js'
 import { assertPlainMessagePack } from './plain-message-pack.js'
@@ -88,7 +88,7 @@ export function decodeError(body: Buffer, headBytes: number): ClustorError {
 /** An error as it is if it is one of ours, else as ERR_INTERNAL with the original as its cause. */
 export function asClustorError(error: unknown): ClustorError {
   if (error instanceof ClustorError) return error
-  const message = error instanceof Error ? error.message : String(error)
+  const message = messageOf(error)
   return new ClustorError('ERR_INTERNAL', message, { outcome: 'unknown', cause: error })
 }
 

@@ -1,4 +1,4 @@
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import type { NativeKeys } from '../native/addon.js'
 import { readKeyFile } from './key-file.js'
 import { HeldKeys, type KeyRingKeys } from './keys.js'
@@ -131,7 +131,7 @@ async function provided(load: () => Promise<KeyRingKeys>): Promise<KeyRingKeys> 
   try {
     return await load()
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = messageOf(cause)
     throw new ClustorError('ERR_KEY_PROVIDER_FAILED', `the key provider failed: ${reason}`, {
       cause,
     })

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { Option } from 'commander'
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import { environmentLayer, fileLayer } from '../../config/config-layers.js'
 import type { ConfigLayer, NodeConfig, SettingName } from '../../config/node-config.js'
 import { resolveNodeConfig, settingNames, settingTable } from '../../config/node-config.js'
@@ -91,7 +91,7 @@ async function readText(path: string): Promise<string> {
   try {
     return await readFile(path, 'utf8')
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = messageOf(error)
     throw new ClustorError('ERR_INVALID_ARGUMENT', `--config ${path} cannot be read: ${reason}`, {
       cause: error,
       fields: { path },

@@ -1,4 +1,4 @@
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import { asReplica } from '../../base/ids.js'
 import type {
   AdministrationOptions,
@@ -205,7 +205,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
 }
 
 const noNodeAt = (address: string, cause: unknown): ClustorError => {
-  const reason = cause instanceof Error ? cause.message : String(cause)
+  const reason = messageOf(cause)
   const help = 'start it with --join invitation, and name the address at which it listens for nodes'
   return new ClustorError('ERR_NODE_UNKNOWN', `no node answers at ${address}: ${reason}; ${help}`, {
     cause,

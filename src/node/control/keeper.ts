@@ -1,5 +1,5 @@
 import type { MachineFactory } from '../../apply/state-machine.js'
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import type { HeldPartitions } from '../members/node-file.js'
 import type { Creation, Trash } from './trash.js'
@@ -137,7 +137,7 @@ export class Keeper {
 }
 
 function failed(what: string, cause: unknown): ClustorError {
-  const reason = cause instanceof Error ? cause.message : String(cause)
+  const reason = messageOf(cause)
   return new ClustorError('ERR_IO', `${what}: ${reason}`, { cause })
 }
 

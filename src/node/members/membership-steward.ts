@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 
 import { handOver, nextMembershipStep } from '../../control-plane/membership-plan.js'
 import type { LeaderView, WantedMembers } from '../../control-plane/membership-plan.js'
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { Timer, Timers } from '../../base/timers.js'
@@ -141,7 +141,7 @@ export class MembershipSteward {
           error instanceof ClustorError &&
           error.retryable &&
           error.code !== 'ERR_CONTROL_UNAVAILABLE'
-        if (!isPassing) this.#delay(name, error instanceof Error ? error.message : String(error))
+        if (!isPassing) this.#delay(name, messageOf(error))
       })
       .finally(() => this.#busy.delete(name))
   }

@@ -1,6 +1,6 @@
 import { Worker } from 'node:worker_threads'
 
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import type { CallOptions } from '../../transport/call-options.js'
 import { clustorErrorOf, errorOf, Outbox, packed } from './thread-messages.js'
 import type { Callee, Reply, Request } from './thread-messages.js'
@@ -116,7 +116,7 @@ const cannotCross = (cause: Error): ClustorError =>
   )
 
 const ended = (cause: unknown): ClustorError => {
-  const reason = cause instanceof Error ? cause.message : String(cause)
+  const reason = messageOf(cause)
   const message = `the thread of the node ended: ${reason}`
   return new ClustorError('ERR_INTERNAL', message, { outcome: 'unknown', cause })
 }

@@ -1,4 +1,4 @@
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import { openArchive } from './archive.js'
 import type { Archive } from './archive.js'
@@ -121,6 +121,3 @@ async function readLine(
     }
   }
 }
-
-const messageOf = (error: unknown): string =>
-  error instanceof Error ? error.message : String(error)
