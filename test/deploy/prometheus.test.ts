@@ -5,7 +5,7 @@ import { parse } from 'yaml'
 import { metricTable } from '../../src/telemetry/metrics.js'
 import { importScript, missingFrom, packageRoot, readProjectFile } from '../house/project.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { assertAccepted } from './tool.js'
+import { assertAccepted, toolTest } from './tool.js'
 
 interface Rule {
   readonly alert: string
@@ -29,10 +29,14 @@ const labelsOf = (expressions: readonly string[]): string[] =>
     labels.split(', '),
   )
 
-test('promtool accepts the alerts, and what happens to a cluster fires those that it should', (t) => {
-  assertAccepted(t, 'promtool', ['check', 'rules', path.join(packageRoot, rulesFile)])
-  assertAccepted(t, 'promtool', ['test', 'rules', path.join(packageRoot, testsFile)])
-})
+toolTest(
+  'promtool',
+  'promtool accepts the alerts, and what happens to a cluster fires those that it should',
+  (t) => {
+    assertAccepted(t, 'promtool', ['check', 'rules', path.join(packageRoot, rulesFile)])
+    assertAccepted(t, 'promtool', ['test', 'rules', path.join(packageRoot, testsFile)])
+  },
+)
 
 test('every alert is brought about by a test of the rules', (t) => {
   const fired = readProjectFile(testsFile).match(/(?<=alertname=")\w+/g) ?? []
@@ -60,18 +64,22 @@ test('alerts and dashboard ask for metrics and labels that exist, and the dashbo
   t.deepEqual(missingFrom(Object.keys(metricTable), metricsOf(queries)), [])
 })
 
-test('the dashboard is the one that `npm run fix` writes, and Prometheus reads its queries', async (t) => {
-  const { dashboard } = (await importScript('dashboard.mjs')) as {
-    readonly dashboard: () => string
-  }
-  const file = path.join(temporaryDirectory(t), 'queries.yml')
-  const records = queries.map((query, at) => ({
-    record: `query:${at}`,
-    expr: query.replaceAll('$__rate_interval', '1m').replaceAll('$job', 'clustor'),
-  }))
-  // JSON is YAML as well.
-  writeFileSync(file, JSON.stringify({ groups: [{ name: 'dashboard', rules: records }] }))
+toolTest(
+  'promtool',
+  'the dashboard is the one that `npm run fix` writes, and Prometheus reads its queries',
+  async (t) => {
+    const { dashboard } = (await importScript('dashboard.mjs')) as {
+      readonly dashboard: () => string
+    }
+    const file = path.join(temporaryDirectory(t), 'queries.yml')
+    const records = queries.map((query, at) => ({
+      record: `query:${at}`,
+      expr: query.replaceAll('$__rate_interval', '1m').replaceAll('$job', 'clustor'),
+    }))
+    // JSON is YAML as well.
+    writeFileSync(file, JSON.stringify({ groups: [{ name: 'dashboard', rules: records }] }))
 
-  t.true(dashboard() === dashboardText, 'npm run fix writes it again')
-  assertAccepted(t, 'promtool', ['check', 'rules', file])
-})
+    t.true(dashboard() === dashboardText, 'npm run fix writes it again')
+    assertAccepted(t, 'promtool', ['check', 'rules', file])
+  },
+)

@@ -5,17 +5,21 @@ import { fileLayer } from '../../src/config/config-layers.js'
 import { resolveNodeConfig } from '../../src/config/node-config.js'
 import { readProjectFile } from '../house/project.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { assertAccepted } from './tool.js'
+import { assertAccepted, toolTest } from './tool.js'
 
-test('systemd accepts the unit, and counts it among those that are well locked in', (t) => {
-  const unit = path.join(temporaryDirectory(t), 'clustor.service')
-  // The command is not installed here, which systemd-analyze would complain of.
-  const text = readProjectFile('deploy/systemd/clustor.service')
-  writeFileSync(unit, text.replace('/usr/bin/clustor', process.execPath))
+toolTest(
+  'systemd-analyze',
+  'systemd accepts the unit, and counts it among those that are well locked in',
+  (t) => {
+    const unit = path.join(temporaryDirectory(t), 'clustor.service')
+    // The command is not installed here, which systemd-analyze would complain of.
+    const text = readProjectFile('deploy/systemd/clustor.service')
+    writeFileSync(unit, text.replace('/usr/bin/clustor', process.execPath))
 
-  t.is(assertAccepted(t, 'systemd-analyze', ['verify', '--man=no', unit]), '')
-  assertAccepted(t, 'systemd-analyze', ['security', '--offline=true', '--threshold=20', unit])
-})
+    t.is(assertAccepted(t, 'systemd-analyze', ['verify', '--man=no', unit]), '')
+    assertAccepted(t, 'systemd-analyze', ['security', '--offline=true', '--threshold=20', unit])
+  },
+)
 
 test('the configuration beside the unit is valid as it stands, and when its examples are taken', (t) => {
   const text = readProjectFile('deploy/systemd/clustor.toml')

@@ -1,19 +1,26 @@
 import { spawnSync } from 'node:child_process'
+import test from 'ava'
 import type { ExecutionContext } from 'ava'
+import { findProgram } from '../support/find-program.js'
 
-/** Runs a tool of the system and checks that it has nothing to say against a file of `deploy`. Where the tool is missing, the test says so.
+/** A test that is skipped where a tool is missing. */
+export function toolTest(
+  program: string,
+  title: string,
+  body: (t: ExecutionContext) => void | Promise<void>,
+): void {
+  if (findProgram(program) === null) test.skip(`${title} (needs ${program})`, body)
+  else test(title, body)
+}
+
+/** Runs a tool of the system and checks that it has nothing to say against a file of `deploy`.
  *  @returns what it printed */
 export function assertAccepted(
   t: ExecutionContext,
   program: string,
   words: readonly string[],
 ): string {
-  const { status, stdout, stderr, error } = spawnSync(program, words, { encoding: 'utf8' })
-  if (error !== undefined) {
-    t.log(`not checked: there is no ${program} here`)
-    t.pass()
-    return ''
-  }
+  const { status, stdout, stderr } = spawnSync(program, words, { encoding: 'utf8' })
   t.is(status, 0, `${stdout}${stderr}`)
   return `${stdout}${stderr}`
 }
