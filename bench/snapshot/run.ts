@@ -41,6 +41,10 @@ export async function benchSnapshot(options: SnapshotBenchOptions): Promise<Snap
   const cluster = await Cluster.start(directory, options.bytes)
   try {
     return await measure(cluster, options)
+  } catch (error) {
+    // Ctrl-C reaches the members, too.
+    options.signal.throwIfAborted()
+    throw error
   } finally {
     await cluster.end()
     await rm(directory, { recursive: true, force: true })
