@@ -67,12 +67,7 @@ async function serve(
     api.routing(request, response)
   })
   const close = async (): Promise<void> => {
-    await services.replica.handOver().catch((error: unknown) => {
-      services.logger.warn(
-        {},
-        `No node took the leadership, so an election follows: ${(error as Error).message}`,
-      )
-    })
+    await services.replica.handOver()
     probes.close()
     socket?.close()
     socket?.closeAllConnections()

@@ -161,15 +161,8 @@ export class Replica {
   }
 
   /** Lets another node lead before this one stops, so that writes go on without an election. */
-  async handOver(): Promise<void> {
-    const { role, peers } = this.status()
-    if (role !== 'leader') return
-    const connected = this.#node.status().peers.filter(({ state }) => state === 'connected')
-    const [next] = peers
-      .filter(({ learner, node }) => !learner && connected.some((peer) => peer.node === node))
-      .sort((one, other) => other.matchIndex - one.matchIndex)
-    if (next === undefined) return
-    await this.#partition.transferLeadership(next.replica)
+  handOver(): Promise<void> {
+    return this.#node.drain()
   }
 
   /** Replicates a command. @throws ERR_NOT_LEADER and what else the engine says. */
