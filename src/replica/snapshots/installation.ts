@@ -207,26 +207,18 @@ async function fetch(
   }
 }
 
-/** Positions of the pieces that were sent before. */
-const sentPieces = new WeakMap<StoredSnapshot, Set<number>>()
-
-/** What a replica gives to those that pull. They verify every chunk, so the sender, whose event loop every write waits for, hashes only
- *  those that are asked for again.
- *  @param damaged hears that one of these does not verify. */
+/** What a replica gives to those that pull: only what verifies. A receiver that found the damage would wait for another offer.
+ *  @param damaged hears that something does not. */
 export function piecesOf(
   snapshot: StoredSnapshot,
   { ended, damaged }: { readonly ended: () => void; readonly damaged: () => void },
 ): PieceSource {
   const manifest = Buffer.from(JSON.stringify(snapshot.manifest))
-  const sent = sentPieces.get(snapshot) ?? new Set()
-  sentPieces.set(snapshot, sent)
   return {
     async piece(position) {
       if (position === 0) return manifest
       try {
-        if (sent.has(position)) return await snapshot.verifiedChunk(position - 1)
-        sent.add(position)
-        return await snapshot.storedChunk(position - 1)
+        return await snapshot.verifiedChunk(position - 1)
       } catch (error) {
         if (asClustorError(error).code !== 'ERR_SNAPSHOT_CORRUPT') throw error
         damaged()
