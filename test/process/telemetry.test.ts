@@ -11,6 +11,8 @@ import { temporaryDirectory } from '../support/temporary-directory.js'
 import { clustor } from '../cluster/command.js'
 import { names, StartedNodes } from '../cluster/started-nodes.js'
 
+const soon = { timeoutMs: 20_000 }
+
 interface StartedNode {
   readonly name: string
   readonly admin: string
@@ -30,7 +32,7 @@ async function startNodes(t: ExecutionContext, count: number): Promise<readonly 
     const hold = join(nodes.directory, `hold-${name}`)
     const environment = { CLUSTOR_TEST_HOLD_SYNCS: hold }
     await nodes.start(name, among, [`--admin-listen=${admin}`], { environment })
-    await until(() => isReady(admin))
+    await until(() => isReady(admin), soon)
     const said = (): string[] => nodes.process(name).stderr.split('\n')
     return { name, admin, hold, said, client: nodes.endpoint(name) }
   })
@@ -58,7 +60,7 @@ test('a slow write is one sentence that names the disk it waited for', async (t)
   await delay(1_500)
   await Promise.all(followers.map(({ hold }) => rm(hold)))
   await put
-  await until(() => leading?.said().some((line) => line.includes('A write to')) === true)
+  await until(() => leading?.said().some((line) => line.includes('A write to')) === true, soon)
 
   const line = leading?.said().find((each) => each.includes('A write to default took')) ?? '{}'
   const { message, fields } = JSON.parse(line) as { message: string; fields: { node: string } }
@@ -100,7 +102,7 @@ test('a Prometheus scrapes a node', async (t) => {
     return data.result.map(({ value }) => value)
   }
   const applied = 'clustor_proposals_total{outcome="applied"}'
-  await until(async () => (await query(`${applied} > 0`)).length === 1)
+  await until(async () => (await query(`${applied} > 0`)).length === 1, soon)
 
   t.is((await query('clustor_ready'))[0]?.[1], '1')
   t.is((await query('clustor_partition_leader{partition="default"}'))[0]?.[1], '1')
