@@ -46,7 +46,7 @@ export function packageDeb(service, { version, out = 'artifacts' } = {}) {
   }
 }
 
-function stageFiles(stage, { service, name, source, unit, config, parts, manifest }) {
+function stageFiles(stage, { service, name, source, unit, config, parts, completed, manifest }) {
   const home = `/usr/lib/${name}`
   const target = path.join(stage, home)
   const from = path.join(packageRoot, source)
@@ -78,7 +78,8 @@ function stageFiles(stage, { service, name, source, unit, config, parts, manifes
   copy(path.join(packageRoot, unit), path.join(stage, `usr/lib/systemd/system/${service}.service`))
   copy(path.join(packageRoot, config[0]), path.join(stage, config[1]))
   copy(path.join(packageRoot, 'LICENSE'), path.join(stage, `usr/share/doc/${name}/copyright`))
-  if (isEngine) stageCompletion(stage)
+  for (const [command, word] of Object.entries(completed))
+    stageCompletion(stage, command, [path.join(own, manifest.bin[command]), word])
 }
 
 const enginePart = [
@@ -90,15 +91,14 @@ const enginePart = [
 ]
 
 const shells = {
-  bash: '/usr/share/bash-completion/completions/clustor',
-  zsh: '/usr/share/zsh/vendor-completions/_clustor',
-  fish: '/usr/share/fish/vendor_completions.d/clustor.fish',
+  bash: '/usr/share/bash-completion/completions/@',
+  zsh: '/usr/share/zsh/vendor-completions/_@',
+  fish: '/usr/share/fish/vendor_completions.d/@.fish',
 }
 
-function stageCompletion(stage) {
-  const command = path.join(packageRoot, 'dist/src/cli/main.js')
+function stageCompletion(stage, command, printer) {
   for (const [shell, file] of Object.entries(shells)) {
-    write(stage, file, run(process.execPath, command, 'completion', shell))
+    write(stage, file.replace('@', command), run(...printer, shell))
   }
 }
 

@@ -35,7 +35,9 @@ export function describeCommands(
 ): CompletedCommand {
   const help = command.createHelp()
   const own = command.parent === null ? [] : [...parent, command.name()]
-  const flags = help.visibleOptions(command).map(describeFlag)
+  const flags = [...help.visibleOptions(command), ...help.visibleGlobalOptions(command)].map(
+    describeFlag,
+  )
   const commands = help.visibleCommands(command).map((each) => describeCommands(each, own))
   const [argument] = command.registeredArguments
   const choices = argument?.argChoices ?? []

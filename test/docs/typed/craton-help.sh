@@ -3,5 +3,5 @@ craton-server() { if [[ $* == *--validate ]]; then command craton-server "$@"; e
 craton=$ROOT/src/services/craton
 cp "$craton/deploy/config.toml" .
 sed -n '/^CREATE TABLE/,/excluded/p' "$craton/README.md" >001_quakes.sql
-node --eval "import('$craton/dist/cli/examples.js').then(({ examples }) => console.log(examples.join('\n')))" >examples.sh
+node --eval "import('$craton/dist/cli/help.js').then(({ examples }) => console.log(examples.join('\n')))" >examples.sh
 blocks=("$PWD/examples.sh")

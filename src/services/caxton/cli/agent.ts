@@ -16,7 +16,7 @@ interface AgentRow {
 }
 
 export function agentCommands(program: Command): void {
-  const agent = program.command('agent').alias('agents').description('deploy and steer agents')
+  const agent = program.command('agent').alias('agents').description('deploy and manage agents')
   agent
     .command('deploy')
     .description(
@@ -25,13 +25,14 @@ export function agentCommands(program: Command): void {
     .argument('<path>')
     .option('--name <name>', 'default: the name of the file')
     .option('--priority <level>', 'low, normal, high or critical')
-    .option('--capabilities <list>', 'what it can do, separated by commas', readList)
-    .option('--hosts <list>', 'hosts that ctx.fetch may reach, separated by commas', readList)
-    .option('--memory <size>', 'default: 10MB', readMemory)
     .option(
-      '--fast',
-      'skip the log: it runs on every node, at most once for a message, and keeps no state',
+      '--capabilities <list>',
+      'capabilities by which it can be addressed, separated by commas',
+      readList,
     )
+    .option('--hosts <list>', 'hosts that ctx.fetch may reach, separated by commas', readList)
+    .option('--memory <size>', 'memory limit; default: 10MB', readMemory)
+    .option('--fast', 'bypass the log: run on every node, with at-most-once delivery and no state')
     .option(
       '--header <text...>',
       'for a URL: sent with each call, such as "authorization: Bearer KEY"',
@@ -45,7 +46,7 @@ export function agentCommands(program: Command): void {
     })
   agent
     .command('list')
-    .description('all agents')
+    .description('list all agents')
     .action(async (_flags: unknown, command: Command) => {
       const answer = await ApiClient.of(command).get<{ agents: AgentRow[] }>('/v1/agents')
       print(command, answer, printAgents)
@@ -56,7 +57,7 @@ export function agentCommands(program: Command): void {
 function steering(agent: Command): void {
   agent
     .command('suspend')
-    .description('an agent handles nothing; its messages wait')
+    .description('pause an agent; its messages stay in its mailbox')
     .argument('[name]')
     .option('--priority <level>', 'all agents of this priority and below')
     .action(async (name: string | undefined, flags: { priority?: string }, command: Command) => {
@@ -83,7 +84,7 @@ function steering(agent: Command): void {
     })
   agent
     .command('delete')
-    .description('remove an agent with its state; what waits for it becomes dead letters')
+    .description('delete an agent and its state; its pending messages become dead letters')
     .argument('<name>')
     .action(async (name: string, _flags: unknown, command: Command) => {
       const path = `/v1/agents/${encodeURIComponent(name)}`
@@ -96,7 +97,7 @@ function steering(agent: Command): void {
 function watching(agent: Command): void {
   agent
     .command('logs')
-    .description('the latest lines that an agent wrote with ctx.log')
+    .description('show the latest lines that an agent wrote with ctx.log')
     .argument('<name>')
     .action(async (name: string, _flags: unknown, command: Command) => {
       const path = `/v1/agents/${encodeURIComponent(name)}/logs`
@@ -113,8 +114,8 @@ function watching(agent: Command): void {
     })
   agent
     .command('slow')
-    .description('agents whose turns take long')
-    .option('--threshold <duration>', 'of the 99th percentile', '100ms')
+    .description('list agents that are slow to handle messages')
+    .option('--threshold <duration>', 'the p99 latency above which an agent is listed', '100ms')
     .action(async ({ threshold }: { threshold: string }, command: Command) => {
       const query = new URLSearchParams({ threshold })
       const answer = await ApiClient.of(command).get<{

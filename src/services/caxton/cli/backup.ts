@@ -5,20 +5,20 @@ import { ApiClient, ApiError } from './api-client.js'
 import { print, printTable, size } from './output.js'
 
 export function backupCommands(program: Command): void {
-  const backup = program.command('backup').description('save and restore everything')
+  const backup = program.command('backup').description('back up and restore the cluster')
   backup
     .command('create')
-    .description('save agents, states and mailboxes as of one moment')
-    .option('--type <type>', 'full is the only one', 'full')
+    .description('take a consistent backup of agents, their state and their mailboxes')
+    .option('--type <type>', 'backup type; only full is supported', 'full')
     .requiredOption('--destination <place>', 'a folder on the node, or s3://bucket/prefix')
-    .option('--compress', 'with gzip')
+    .option('--compress', 'compress with gzip')
     .action(async (flags: Record<string, unknown>, command: Command) => {
       const answer = await ApiClient.of(command).post<BackupManifest>('/v1/backups', flags)
       print(command, answer, (manifest) => printBackups([manifest], 'created'))
     })
   backup
     .command('list')
-    .description('the backups that the cluster has taken')
+    .description('list the backups of this cluster')
     .action(async (_flags: unknown, command: Command) => {
       const answer = await ApiClient.of(command).get<{ rows: BackupManifest[] }>('/v1/backups')
       print(command, answer, ({ rows }) => printBackups(rows, 'known'))
@@ -26,7 +26,7 @@ export function backupCommands(program: Command): void {
   backup
     .command('verify')
     .description('read a backup and compare it with its manifest')
-    .requiredOption('--id <id>', 'as `backup create` printed it')
+    .requiredOption('--id <id>', 'the id that `backup create` printed')
     .action(async ({ id }: { id: string }, command: Command) => {
       const route = `/v1/backups/${encodeURIComponent(id)}/verify`
       const answer = await ApiClient.of(command).post<BackupManifest>(route)
@@ -34,10 +34,10 @@ export function backupCommands(program: Command): void {
     })
   backup
     .command('restore')
-    .description('lay a backup ready in the folder of a node; it takes effect with `cluster start`')
-    .requiredOption('--id <id>', 'as `backup create` printed it')
-    .requiredOption('--target <folder>', 'data folder of a node on this machine')
-    .option('--source <place>', 'where the backup is, when the folder does not know')
+    .description('stage a backup in the data directory of a node; `cluster start` applies it')
+    .requiredOption('--id <id>', 'the id that `backup create` printed')
+    .requiredOption('--target <folder>', 'data directory of a node on this machine')
+    .option('--source <place>', 'location of the backup, if the data directory has no record of it')
     .action(async (flags: { id: string; target: string; source?: string }, command: Command) => {
       await assertStopped(ApiClient.of(command), flags.target)
       // It loads the engine, which no other command needs.

@@ -9,12 +9,14 @@ const subjects = ['nats', 'fast-wasm', 'fast-js', 'durable-js', 'durable-wasm', 
 export function benchCommands(program: Command): void {
   program
     .command('bench')
-    .description('measure this machine')
+    .description('run benchmarks on this machine')
     .command('agents')
-    .description('agents beside NATS request/reply and plain proposals, 64 in flight')
-    .option('--dir <folder>', 'on the disk that is to be measured', tmpdir())
-    .option('--rounds <count>', 'of a second for each subject', readCount, 5)
-    .addOption(new Option('--only <subjects...>', 'leave the others out').choices(subjects))
+    .description(
+      'compare agents with NATS request/reply and plain proposals, with 64 requests in flight',
+    )
+    .option('--dir <folder>', 'a directory on the disk to measure', tmpdir())
+    .option('--rounds <count>', 'number of one-second rounds per subject', readCount, 5)
+    .addOption(new Option('--only <subjects...>', 'measure only these subjects').choices(subjects))
     .option('--json', 'print the figures as JSON')
     .action(async (flags: { dir: string; rounds: number; only?: string[] }, command: Command) => {
       const { benchAgents } = await import('../bench/agents.js')

@@ -10,26 +10,29 @@ export function clusterChanges(cluster: Command): void {
   const job = (name: string, description: string): Command =>
     cluster.command(name).description(description)
 
-  job('add-node', 'take in a node that waits for an invitation')
+  job('add-node', 'add a node that was started without --bootstrap or --join')
     .argument('<address>', 'host:7946')
     .action((address: string, _flags: unknown, command: Command) =>
       runJob(command, 'add-node', { address }),
     )
   for (const [name, description, option] of nodeJobs) {
-    const nodeJob = job(name, description).requiredOption('--node <node>', 'its NODE-ID')
+    const nodeJob = job(name, description).requiredOption(
+      '--node <node>',
+      'the node, as `cluster members` lists it',
+    )
     if (option !== undefined) nodeJob.option(option[0], option[1])
     nodeJob.action((flags: { node: string; force?: boolean }, command: Command) =>
       runJob(command, name, { node: flags.node, force: flags.force === true }),
     )
   }
-  job('stop', 'close all nodes but for a small listener, so that `start` can open them')
-    .option('--all', 'every node; needed, because nothing runs afterwards')
+  job('stop', 'put all nodes on standby until `cluster start`')
+    .option('--all', 'confirm that every node is to stop (required)')
     .action(async ({ all }: { all?: boolean }, command: Command) => {
       if (all !== true) command.error('error: this stops every node; say so with --all')
       await runJob(command, 'stop', {})
     })
-  job('start', 'open the nodes that `stop` closed')
-    .option('--verify', 'then compare their states')
+  job('start', 'start the nodes that are on standby')
+    .option('--verify', 'then check that all nodes have the same state')
     .action(startAll)
   balancing(cluster)
   restarts(cluster)
@@ -38,16 +41,16 @@ export function clusterChanges(cluster: Command): void {
 const nodeJobs = [
   [
     'remove',
-    'take a node out of the cluster for good',
-    ['--force', 'remove it although it does not answer, giving up the messages that it has queued'],
+    'remove a node permanently',
+    ['--force', 'remove it even if it is unreachable; messages queued on it are lost'],
   ],
-  ['isolate', 'fence a node: no agents, no vote'],
+  ['isolate', 'fence a node, so that it neither runs agents nor votes'],
   [
     'rebuild',
-    'throw the data of an isolated node away and fetch it from the others',
-    ['--from-peers', 'take everything from the other nodes; the only source'],
+    'replace the data of an isolated node with a copy from the others',
+    ['--from-peers', 'copy from the other nodes (the default)'],
   ],
-  ['rejoin', 'let an isolated node take part again, if it equals the others'],
+  ['rejoin', 'readmit an isolated node, if its state matches the others'],
 ] as const
 
 /** Prints each step when it is done. */
@@ -98,9 +101,9 @@ async function startAll({ verify }: { verify?: boolean }, command: Command): Pro
 function balancing(cluster: Command): void {
   cluster
     .command('rebalance')
-    .description('move agents from the fullest nodes to the emptiest ones')
-    .option('--strategy <strategy>', 'least-loaded', 'least-loaded')
-    .option('--dry-run', 'only say which')
+    .description('move agents from the most loaded nodes to the least loaded')
+    .option('--strategy <strategy>', 'only least-loaded is supported', 'least-loaded')
+    .option('--dry-run', 'list the moves without making them')
     .action(async (flags: { strategy: string; dryRun?: boolean }, command: Command) => {
       if (flags.strategy !== 'least-loaded') {
         command.error(`error: there is no strategy ${flags.strategy}; use least-loaded`)
@@ -117,9 +120,9 @@ function balancing(cluster: Command): void {
     })
   cluster
     .command('shed-load')
-    .description('send a share of the conversations away for a while')
-    .requiredOption('--percentage <share>', '0 to 100; 0 ends it', Number)
-    .option('--duration <duration>', 'how long', '10m')
+    .description('temporarily reject a percentage of conversations')
+    .requiredOption('--percentage <share>', '0 to 100; 0 stops shedding', Number)
+    .option('--duration <duration>', 'how long to shed load', '10m')
     .action(async (flags: { percentage: number; duration: string }, command: Command) => {
       const answer = await ApiClient.of(command).post<{ percentage: number; until: string | null }>(
         '/v1/cluster/shed-load',
@@ -132,8 +135,8 @@ function balancing(cluster: Command): void {
     })
   cluster
     .command('resolve-partition')
-    .description('replay what a minority queued')
-    .option('--prefer <side>', 'majority', 'majority')
+    .description('replay the messages that were queued during a network partition')
+    .option('--prefer <side>', 'the side whose log wins; only majority is supported', 'majority')
     .action(async ({ prefer }: { prefer: string }, command: Command) => {
       const answer = await ApiClient.of(command).post<{
         rows: { node: string; replayed: number; refused: number }[]
@@ -150,8 +153,8 @@ function balancing(cluster: Command): void {
 function restarts(cluster: Command): void {
   cluster
     .command('rolling-restart')
-    .description('restart one node after the other')
-    .option('--reason <text>', 'for the record')
+    .description('restart the nodes one at a time')
+    .option('--reason <text>', 'a note that is stored with the restart')
     .action(async (flags: { reason?: string }, command: Command) => {
       const api = ApiClient.of(command)
       await api.post('/v1/cluster/rolling-restart', flags)
@@ -160,8 +163,8 @@ function restarts(cluster: Command): void {
   const upgrade = cluster
     .command('upgrade')
     .enablePositionalOptions()
-    .description('bring another version to all nodes, a canary first')
-    .option('--version <version>', 'start at once')
+    .description('roll out a version to all nodes, starting with a canary')
+    .option('--version <version>', 'same as `upgrade start --version`')
     .action(async (flags: { version?: string }, command: Command) => {
       if (flags.version === undefined) await showUpgrade(flags, command)
       else await startUpgrade({ version: flags.version }, command)
@@ -169,14 +172,14 @@ function restarts(cluster: Command): void {
   upgrade
     .command('start')
     .description('check every node, then upgrade the canary and the rest')
-    .requiredOption('--version <version>', 'such as v1.2.0')
+    .requiredOption('--version <version>', 'the version to install, such as v1.2.0')
     .option('--canary-duration <duration>', 'how long the first node is observed', '24h')
     .action(startUpgrade)
   upgrade
     .command('status')
-    .description('phase, progress and health of the canary')
+    .description('show the phase, the progress and the health of the canary')
     .action(showUpgrade)
-  const orders = { rollback: 'back to the version before', resume: 'go on after a pause' }
+  const orders = { rollback: 'return to the previous version', resume: 'continue a paused upgrade' }
   for (const [name, description] of Object.entries(orders)) {
     upgrade
       .command(name)

@@ -21,8 +21,8 @@ interface MemberRow {
 export function clusterViews(cluster: Command): void {
   cluster
     .command('members')
-    .description('the nodes, and which of them answer')
-    .option('--wide', 'addresses, versions and load, too')
+    .description('list the nodes and their health')
+    .option('--wide', 'also show addresses, versions and load')
     .action(async ({ wide }: { wide?: boolean }, command: Command) => {
       const answer = await ApiClient.of(command).get<{ members: MemberRow[] }>(
         '/v1/cluster/members',
@@ -31,14 +31,14 @@ export function clusterViews(cluster: Command): void {
     })
   cluster
     .command('status')
-    .description('whether this side of the cluster takes writes')
+    .description('show whether this node reaches a majority and accepts writes')
     .action(async (_flags: unknown, command: Command) => {
       const answer = await ApiClient.of(command).get<ClusterStatus>('/v1/cluster')
       print(command, answer, printStatus)
     })
   cluster
     .command('performance')
-    .description('latencies beside their targets')
+    .description('compare latencies with their targets')
     .action(async (_flags: unknown, command: Command) => {
       const answer = await ApiClient.of(command).get<PerformanceAnswer>('/v1/performance')
       print(command, answer, printPerformance)
@@ -105,7 +105,7 @@ function printPerformance({ metrics, silent }: PerformanceAnswer): void {
 function connectivity(cluster: Command): void {
   cluster
     .command('ping')
-    .description('reach a node, from here and by way of another one')
+    .description('ping a node, directly and through another node')
     .argument('<node>')
     .action(async (node: string, _flags: unknown, command: Command) => {
       const answer = await ApiClient.of(command).post<{
@@ -123,13 +123,16 @@ function connectivity(cluster: Command): void {
     })
   cluster
     .command('watch')
-    .description('what happens to the cluster, as it happens')
-    .option('--for <duration>', 'end after a while, such as 30s', readDurationMs)
+    .description('follow cluster events')
+    .option('--for <duration>', 'exit after this time, such as 30s', readDurationMs)
     .action(watch)
   cluster
     .command('detect-partition')
-    .description('who is cut off from whom; exit code 2 when somebody is')
-    .option('--resolve-strategy <strategy>', 'manual: queued writes wait for you; or auto')
+    .description('check for a network partition; exit code 2 if there is one')
+    .option(
+      '--resolve-strategy <strategy>',
+      'auto, or manual to hold queued writes until `resolve-partition`',
+    )
     .action(detect)
 }
 
@@ -180,8 +183,8 @@ function consistency(cluster: Command): void {
   cluster
     .command('verify')
     .description('compare the states of all nodes; exit code 1 when one differs')
-    .option('--deep', 'read their logs from disk, too')
-    .option('--node <node>', 'this one only')
+    .option('--deep', 'also verify their logs on disk')
+    .option('--node <node>', 'check only this node')
     .action(async (flags: { deep?: boolean; node?: string }, command: Command) => {
       const answer = await ApiClient.of(command).post<VerifyAnswer>('/v1/cluster/verify', flags)
       print(command, answer, printVerified)
@@ -189,7 +192,7 @@ function consistency(cluster: Command): void {
     })
   cluster
     .command('compare-state')
-    .description('what each node has, side by side')
+    .description('show the log position and state hash of each node')
     .action(async (_flags: unknown, command: Command) => {
       const answer = await ApiClient.of(command).get<{
         rows: Record<string, string | number>[]

@@ -20,9 +20,14 @@ export function devCommand(program: Command): void {
   program
     .command('dev')
     .description('run three nodes on this machine, with a sample application')
-    .option('--data-dir <folder>', 'keep the data here; default: a folder that goes with them')
-    .option('--api-port <port>', 'port of the first node, the others follow', readPort, 8080)
-    .option('--no-sample', 'deploy nothing')
+    .option('--data-dir <folder>', 'keep the data here; default: a temporary directory')
+    .option(
+      '--api-port <port>',
+      'API port of the first node; the others use the next two',
+      readPort,
+      8080,
+    )
+    .option('--no-sample', 'do not deploy the sample application')
     .action(dev)
 }
 

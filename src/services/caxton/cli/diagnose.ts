@@ -12,14 +12,14 @@ import type { Silent } from './output.js'
 export function diagnoseCommands(program: Command): void {
   program
     .command('debug')
-    .description('collect what helps to find a fault')
+    .description('collect diagnostics')
     .command('dump')
     .description('write configuration, status and recent trace of all nodes to one file')
-    .option('--output <file>', 'a .tar.gz', 'caxton-debug.tar.gz')
+    .option('--output <file>', 'the archive to write', 'caxton-debug.tar.gz')
     .action(dump)
   program
     .command('config')
-    .description('the configuration in force')
+    .description('inspect the running configuration')
     .command('diff')
     .description('compare a running node with a file; exit code 1 when they differ')
     .requiredOption('--baseline <file>', 'a configuration in YAML')

@@ -25,11 +25,11 @@ export function messageCommands(program: Command): void {
     .command('send')
     .description('send a message to an agent')
     .argument('<agent>')
-    .argument('[text]', 'text or JSON; - reads standard input, many lines to a message')
-    .option('--demo', 'send the log that comes with the package')
+    .argument('[text]', 'text or JSON; - reads standard input and sends its lines in batches')
+    .option('--demo', 'send the sample log')
     .option('--file <file>', 'send this text or JSON file as one message, up to 8 MiB')
-    .option('--conversation-id <id>', 'go on with a conversation')
-    .option('--lines <count>', 'lines of standard input to a message', readCount, linesMax)
+    .option('--conversation-id <id>', 'continue this conversation')
+    .option('--lines <count>', 'lines of standard input per message', readCount, linesMax)
     .action(send)
   program
     .command('ask')
@@ -37,7 +37,7 @@ export function messageCommands(program: Command): void {
     .argument('<agent>')
     .argument('[text]', 'text or JSON; - reads standard input')
     .option('--file <file>', 'send this text or JSON file as one message, up to 8 MiB')
-    .option('--conversation-id <id>', 'go on with a conversation')
+    .option('--conversation-id <id>', 'continue this conversation')
     .action(ask)
 }
 

@@ -21,10 +21,10 @@ export function operateCommands(program: Command): void {
 }
 
 function queueCommands(program: Command): void {
-  const queue = program.command('queue').description('messages that wait')
+  const queue = program.command('queue').description('inspect and manage pending messages')
   queue
     .command('stats')
-    .description('how many wait where, and since when')
+    .description('show the depth and age of each queue')
     .action(async (_flags: unknown, command: Command) => {
       const answer = await ApiClient.of(command).get<Gathered<QueueRow>>('/v1/queues')
       print(command, answer, ({ rows, silent }) => {
@@ -45,8 +45,8 @@ function queueCommands(program: Command): void {
     })
   queue
     .command('drain')
-    .description('take nothing new until what waits is handled; nothing is thrown away')
-    .option('--timeout <duration>', 'then stop waiting', '60s')
+    .description('reject new messages until all pending ones are handled')
+    .option('--timeout <duration>', 'how long to wait', '60s')
     .action(async ({ timeout }: { timeout: string }, command: Command) => {
       const answer = await ApiClient.of(command).post<{ done: number; left: number }>(
         '/v1/queues/drain',
@@ -57,10 +57,10 @@ function queueCommands(program: Command): void {
     })
   queue
     .command('replay')
-    .description('handle dead letters again, or what this cluster queued while it was cut')
-    .option('--conversation <id>', 'of one conversation only')
-    .option('--since <duration>', 'those of the last hours only, such as 2h')
-    .option('--outbox', 'what nodes queued without a majority')
+    .description('redeliver dead letters, or messages queued during a network partition')
+    .option('--conversation <id>', 'only dead letters of this conversation')
+    .option('--since <duration>', 'only dead letters newer than this, such as 2h')
+    .option('--outbox', 'replay the messages that nodes queued without a majority')
     .action(
       async (
         flags: { conversation?: string; since?: string; outbox?: boolean },
@@ -85,7 +85,7 @@ function queueCommands(program: Command): void {
 function resourceCommands(program: Command): void {
   program
     .command('resources')
-    .description('load of each node')
+    .description('show the CPU and memory use of each node')
     .action(async (_flags: unknown, command: Command) => {
       const answer =
         await ApiClient.of(command).get<Gathered<Resources & { agents: number }>>('/v1/resources')
@@ -103,10 +103,10 @@ function resourceCommands(program: Command): void {
         printSilent(silent)
       })
     })
-  const memory = program.command('memory').description('memory of the nodes')
+  const memory = program.command('memory').description('inspect and free memory')
   memory
     .command('stats')
-    .description('memory in use on each node, and its limit')
+    .description('show the memory use and limit of each node')
     .action(async (_flags: unknown, command: Command) => {
       const answer =
         await ApiClient.of(command).get<Gathered<Resources & { agents: number }>>('/v1/resources')
@@ -124,7 +124,7 @@ function resourceCommands(program: Command): void {
   memory
     .command('gc')
     .description('collect garbage')
-    .option('--aggressive', 'end all sandboxes, too; they begin again from their state')
+    .option('--aggressive', 'also restart all sandboxes; agents keep their state')
     .action(async (flags: { aggressive?: boolean }, command: Command) => {
       const answer = await ApiClient.of(command).post<
         Gathered<{ before: number; after: number; freed: number }>
@@ -156,14 +156,14 @@ function breakerCommands(program: Command): void {
   }
   breaker
     .command('status')
-    .description('which breakers are open')
+    .description('show which breakers are open')
     .action(async (_flags: unknown, command: Command) => {
       print(command, await ApiClient.of(command).get<BreakerAnswer>('/v1/breakers'), show)
     })
   breaker
     .command('activate')
-    .description('agents handle nothing, and nothing new is taken')
-    .option('--all', 'for all agents; the only scope there is')
+    .description('pause all agents and reject new messages')
+    .option('--all', 'apply to all agents (the only supported scope)')
     .action(async (_flags: unknown, command: Command) => {
       print(command, await ApiClient.of(command).post<BreakerAnswer>('/v1/breakers/activate'), show)
     })
@@ -171,7 +171,7 @@ function breakerCommands(program: Command): void {
     .command('reset')
     .description('close the breakers, at once or gradually')
     .option('--gradual', 'let a growing share of the conversations through')
-    .option('--duration <duration>', 'until all pass', '10m')
+    .option('--duration <duration>', 'time until all conversations are admitted', '10m')
     .action(async (flags: { gradual?: boolean; duration: string }, command: Command) => {
       const answer = await ApiClient.of(command).post<BreakerAnswer>('/v1/breakers/reset', flags)
       print(command, answer, show)
@@ -179,14 +179,16 @@ function breakerCommands(program: Command): void {
 }
 
 function emergencyCommands(program: Command): void {
-  const emergency = program.command('emergency').description('when everything has to stop')
+  const emergency = program
+    .command('emergency')
+    .description('stop and resume agents in an emergency')
   emergency
     .command('stop')
     .description('stop all agents, or the whole cluster; needs no majority')
-    .option('--all-agents', 'the nodes stay up')
-    .option('--cluster', 'close the nodes, too')
+    .option('--all-agents', 'stop the agents and keep the nodes running')
+    .option('--cluster', 'also put the nodes on standby')
     .option('--preserve-state', 'write a backup first')
-    .option('--dump-to <folder>', 'where to')
+    .option('--dump-to <folder>', 'directory for that backup')
     .action(emergencyStop)
   emergency
     .command('resume')

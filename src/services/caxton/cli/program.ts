@@ -19,14 +19,16 @@ import { addExamples } from './examples.js'
 /** The whole command, for the shell and for the tests that compare it with its documents. */
 export function createProgram(): Command {
   const program = new Command('caxton')
-    .description('Agents that lose and double nothing.')
+    .description(
+      'Runs agents on a replicated cluster, where each message takes effect exactly once.',
+    )
     .version(version, '-V, --version')
     // `cluster upgrade start --version` is not the version of this program.
     .enablePositionalOptions()
     .showHelpAfterError('(see --help)')
     .showSuggestionAfterError()
   for (const add of [devCommand, serverCommands, messageCommands, agentCommands]) add(program)
-  const cluster = program.command('cluster').description('look at the nodes and change them')
+  const cluster = program.command('cluster').description('inspect and manage the nodes')
   clusterViews(cluster)
   clusterChanges(cluster)
   for (const add of [operateCommands, traceCommands, backupCommands]) add(program)
@@ -35,7 +37,7 @@ export function createProgram(): Command {
   benchCommands(program)
   program
     .command('completion')
-    .description('print the script that completes commands and flags in a shell')
+    .description('print a shell completion script')
     .addArgument(new Argument('<shell>').choices(shells))
     .action((shell: Shell) => console.log(completionScript(program, shell)))
   addExamples(program)
@@ -49,11 +51,8 @@ function addCommonOptions(command: Command): void {
   if (command.parent?.name() === 'server' || command.name() === 'dev') return
   command
     .option('--server <urls>', 'API addresses to try, separated by commas (CAXTON_SERVER)')
-    .option('--tls-ca <file>', 'the authority of the cluster, for https:// (CAXTON_TLS_CA)')
-    .option(
-      '--tls-cert <file>',
-      'a certificate of it, which admits to other machines (CAXTON_TLS_CERT)',
-    )
-    .option('--tls-key <file>', 'its key (CAXTON_TLS_KEY)')
-    .option('--json', 'print what the API answered')
+    .option('--tls-ca <file>', 'CA certificate of the cluster, for https:// (CAXTON_TLS_CA)')
+    .option('--tls-cert <file>', 'client certificate, for remote nodes (CAXTON_TLS_CERT)')
+    .option('--tls-key <file>', 'private key of the client certificate (CAXTON_TLS_KEY)')
+    .option('--json', 'print the API response as JSON')
 }

@@ -14,33 +14,31 @@ import { duration, print, printSilent, printTable } from './output.js'
 import type { Silent } from './output.js'
 
 export function securityCommands(program: Command): void {
-  const security = program.command('security').description('certificates')
+  const security = program.command('security').description('manage certificates')
   security
     .command('init-ca')
-    .description('make a certificate authority: ca.crt and ca.key')
-    .requiredOption('--output <folder>', 'where the files go')
+    .description('create a certificate authority: ca.crt and ca.key')
+    .requiredOption('--output <folder>', 'directory for the files')
     .action(initAuthority)
   security
     .command('gen-cert')
-    .description('make the certificate and key of a node')
+    .description('issue a certificate and key for a node or an operator')
     .requiredOption('--node-id <name>', 'the node or operator that it is for')
-    .requiredOption('--ca-cert <file>', 'certificate of the authority')
-    .requiredOption('--ca-key <file>', 'key of the authority')
-    .requiredOption('--output <folder>', 'where the files go')
-    .option('--cluster <name>', 'as coordination.cluster.name has it', 'caxton')
-    .option('--hosts <list>', 'names and addresses by which others call it', '')
+    .requiredOption('--ca-cert <file>', 'CA certificate')
+    .requiredOption('--ca-key <file>', 'CA private key')
+    .requiredOption('--output <folder>', 'directory for the files')
+    .option('--cluster <name>', 'the value of coordination.cluster.name', 'caxton')
+    .option('--hosts <list>', 'host names and IP addresses of the node, separated by commas', '')
     .action(generate)
   security
     .command('cert-status')
-    .description(
-      'when the certificates of the nodes expire; exit code 1 for a warning, 2 for worse',
-    )
+    .description('show when node certificates expire; exit code 1 for a warning, 2 if critical')
     .action(status)
   security
     .command('rotate-certs')
-    .description('new certificates for all nodes; their keys never leave them')
-    .requiredOption('--ca-cert <file>', 'certificate of the authority')
-    .requiredOption('--ca-key <file>', 'key of the authority')
+    .description('renew the certificates of all nodes; private keys stay on the nodes')
+    .requiredOption('--ca-cert <file>', 'CA certificate')
+    .requiredOption('--ca-key <file>', 'CA private key')
     .action(rotate)
 }
 

@@ -15,12 +15,12 @@ export function serverCommands(program: Command): void {
   const server = program.command('server').description('run a node')
   server
     .command('start')
-    .description('start this node and stay')
+    .description('run a node in the foreground')
     .option('--config <file>', `configuration in YAML; default: ${usualConfig}, if it is there`)
-    .option('--bootstrap', 'found a new cluster')
+    .option('--bootstrap', 'create a new cluster')
     .option('--join <addresses>', 'join the cluster of these nodes, host:7946[,…]')
     .option('--node-id <name>', 'name of this node; default: the host name')
-    .option('--end-with-stdin', 'end when standard input closes')
+    .option('--end-with-stdin', 'exit when standard input closes')
     .action(start)
 }
 

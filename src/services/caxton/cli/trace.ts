@@ -12,24 +12,24 @@ export function traceCommands(program: Command): void {
   program
     .command('trace')
     .description('follow a conversation from agent to agent, or failures to their cause')
-    .option('--conversation-id <id>', 'as `send` and `ask` print it')
-    .option('--error-cascade', 'failures as trees, the earliest cause first')
-    .option('--last <duration>', 'how far back', '5m')
+    .option('--conversation-id <id>', 'the id that `send` or `ask` printed')
+    .option('--error-cascade', 'show failures as trees, the root cause first')
+    .option('--last <duration>', 'how far back to look', '5m')
     .action(trace)
   program
     .command('replay')
-    .description('run a conversation again, without effect, and compare')
+    .description('rerun a conversation without side effects, and compare it with the recording')
     .argument('<conversation>')
-    .option('--with <file>', 'changed code for one agent')
-    .option('--agent <name>', 'which agent that is; default: the name of the file')
+    .option('--with <file>', 'replacement code for one agent')
+    .option('--agent <name>', 'the agent to replace; default: the name of the file')
     .action(replay)
   program
     .command('analyze')
-    .description('look for patterns')
+    .description('search recent messages')
     .command('messages')
     .description('count contents and errors that match a pattern')
-    .requiredOption('--pattern <expression>', 'such as "timeout|error"')
-    .option('--last <duration>', 'how far back', '1h')
+    .requiredOption('--pattern <expression>', 'a regular expression, such as "timeout|error"')
+    .option('--last <duration>', 'how far back to look', '1h')
     .action(async (flags: { pattern: string; last: string }, command: Command) => {
       const answer = await ApiClient.of(command).post<{ rows: PatternRow[] }>(
         '/v1/messages/analyze',
@@ -42,10 +42,10 @@ export function traceCommands(program: Command): void {
     })
   program
     .command('profile')
-    .description('where an agent spends its time')
+    .description('take a CPU profile of an agent')
     .requiredOption('--agent <name>', 'the agent to sample')
-    .option('--duration <duration>', 'how long to look', '60s')
-    .option('--output <file>', 'for the tools of a browser')
+    .option('--duration <duration>', 'how long to sample', '60s')
+    .option('--output <file>', 'write a .cpuprofile file for browser developer tools')
     .action(profile)
 }
 

@@ -6,8 +6,8 @@ import { CeptraError } from '../errors.js'
 
 /** Every variable of a node, once: what it is for, and its default. docs/operational_runbook.md repeats the table; a test compares them. */
 export const variables = {
-  CEPTRA_ADMIN_BIND: { default: '127.0.0.1:26020', help: 'where the node answers HTTP' },
-  CEPTRA_RAFT_BIND: { default: '127.0.0.1:26021', help: 'where the node listens for the others' },
+  CEPTRA_ADMIN_BIND: { default: '127.0.0.1:26020', help: 'HTTP listen address' },
+  CEPTRA_RAFT_BIND: { default: '127.0.0.1:26021', help: 'listen address for other nodes' },
   CEPTRA_ADVERTISE_HOST: {
     default: 'the bind host',
     help: 'the host in the certificate, at which others reach the node',
@@ -16,47 +16,47 @@ export const variables = {
     default: 'required',
     help: 'any node of the cluster; not needed with --role=standalone',
   },
-  CEPTRA_CP_ROUTING_PATH: { default: '/routing', help: 'the feed of placements' },
-  CEPTRA_CP_FEATURE_PATH: { default: '/features', help: 'the feed of features' },
-  CEPTRA_CP_WARMUP_PATH: { default: '/warmup', help: 'the feed of warm-ups' },
-  CEPTRA_CP_ACTIVATION_PATH: { default: '/activation', help: 'the feed of activation barriers' },
+  CEPTRA_CP_ROUTING_PATH: { default: '/routing', help: 'path of the placement feed' },
+  CEPTRA_CP_FEATURE_PATH: { default: '/features', help: 'path of the feature feed' },
+  CEPTRA_CP_WARMUP_PATH: { default: '/warmup', help: 'path of the warm-up feed' },
+  CEPTRA_CP_ACTIVATION_PATH: { default: '/activation', help: 'path of the activation feed' },
   CEPTRA_TLS_IDENTITY_CERT: { default: 'required', help: 'the certificate of the node, PEM' },
   CEPTRA_TLS_IDENTITY_KEY: { default: 'required', help: 'its private key, PEM' },
   CEPTRA_TLS_TRUST_BUNDLE: {
     default: 'required',
-    help: 'the authorities that others must be from, PEM',
+    help: 'trusted CA certificates, PEM',
   },
   CEPTRA_NODE_SPIFFE: {
     default: 'that of the certificate',
     help: 'the identity that the certificate must have',
   },
-  CEPTRA_DATA_DIR: { default: 'target/ceptra-clustor', help: 'the root of everything on disk' },
-  CEPTRA_WAL_DIR: { default: '${CEPTRA_DATA_DIR}/wal', help: 'the logs' },
-  CEPTRA_SNAPSHOT_DIR: { default: '${CEPTRA_DATA_DIR}/snapshots', help: 'the snapshots' },
+  CEPTRA_DATA_DIR: { default: 'target/ceptra-clustor', help: 'data directory' },
+  CEPTRA_WAL_DIR: { default: '${CEPTRA_DATA_DIR}/wal', help: 'directory for logs' },
+  CEPTRA_SNAPSHOT_DIR: { default: '${CEPTRA_DATA_DIR}/snapshots', help: 'directory for snapshots' },
   CEPTRA_BACKUP_TO: {
     default: 'none',
     help: 'where the log is shipped: a directory, or s3://bucket/prefix',
   },
   CEPTRA_RAFT_CLIENT_TIMEOUT_MS: {
     default: '5000',
-    help: 'how long a connection to another node may take',
+    help: 'timeout for connecting to another node',
   },
   CEPTRA_RAFT_CLIENT_RETRY_ATTEMPTS: {
     default: '3',
-    help: 'failures in a row after which a node is told as unreachable',
+    help: 'consecutive failures before a node is reported unreachable',
   },
-  CEPTRA_RAFT_CLIENT_BACKOFF_MS: { default: '50', help: 'the first pause before a new connection' },
+  CEPTRA_RAFT_CLIENT_BACKOFF_MS: { default: '50', help: 'initial delay before reconnecting' },
   CEPTRA_NODE_ID: {
     default: 'the name in the certificate, else the advertised host',
-    help: 'the name of the node, the same for ever',
+    help: 'permanent name of the node',
   },
   CEPTRA_PEER_RAFT_ADDRS: {
     default: 'none',
-    help: 'the other nodes: id=host:port, with commas between them',
+    help: 'the other nodes as id=host:port, separated by commas',
   },
   CEPTRA_PARTITIONS: {
     default: '1',
-    help: 'how many partitions the cluster has, the same on every node and for ever',
+    help: 'number of partitions; equal on all nodes, and fixed at creation',
   },
 } as const
 export type VariableName = keyof typeof variables

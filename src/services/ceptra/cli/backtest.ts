@@ -14,12 +14,10 @@ interface BacktestOptions extends ServerOptions {
 /** `backtest BUNDLE`: over the log of the cluster, beside the version in force; with `--events` over a file, without a cluster. */
 export function backtestCommand(): Command {
   const command = new Command('backtest')
-    .description(
-      'what a bundle would have said to the events of the cluster, or to those of a file',
-    )
+    .description('run a bundle against past events, from the cluster or from a file')
     .argument('<bundle>', 'a YAML file')
-    .option('--events <file>', 'lines of JSON; - for standard input')
-    .option('--json', 'derived events as lines of JSON')
+    .option('--events <file>', 'read events from this NDJSON file; - for standard input')
+    .option('--json', 'print derived events as NDJSON')
   return withServer(command).action(async (file: string, options: BacktestOptions) => {
     const text = readText(file)
     if (options.events === undefined) await compare(text, options)

@@ -31,12 +31,9 @@ function checkCommand(): Command {
 
 function defineCommand(): Command {
   const command = new Command('define')
-    .description('give the cluster a bundle of rules; the first version is in force at once')
+    .description('upload a bundle of rules; its first version is activated, later ones are staged')
     .argument('<bundle>', 'a YAML file')
-    .option(
-      '--activate',
-      'let it take over from the version in force as soon as it has read the log',
-    )
+    .option('--activate', 'activate it as soon as it has warmed up from the log')
   return withServer(command).action(
     async (file: string, options: ServerOptions & { activate?: true }) => {
       const client = clientOf(options)
@@ -56,11 +53,11 @@ function defineCommand(): Command {
 
 function activateCommand(): Command {
   const command = new Command('activate')
-    .description('put the version that waits into force, on all nodes at the same entry of the log')
+    .description('activate the staged version, at the same log entry on all nodes')
     .argument('<name>', 'the name of the bundle')
     .option(
       '--override <partition...>',
-      'do not wait for their warm-up; they take no events until it is over',
+      'do not wait for these partitions to warm up; they accept no events until they have',
     )
   return withServer(command).action(
     async (name: string, options: ServerOptions & { override?: string[] }) => {
@@ -72,7 +69,7 @@ function activateCommand(): Command {
 
 function abortCommand(): Command {
   const command = new Command('abort')
-    .description('give up the version that waits')
+    .description('discard the staged version')
     .argument('<name>', 'the name of the bundle')
   return withServer(command).action(async (name: string, options: ServerOptions) => {
     await clientOf(options).post('/v1/abort', name)

@@ -31,11 +31,16 @@ const main = fileURLToPath(new URL('main.js', import.meta.url))
 /** `dev`: a cluster of real processes on this machine, until Ctrl-C. */
 export function devCommand(): Command {
   return new Command('dev')
-    .description('three processes on this machine, until Ctrl-C; one that is killed starts again')
-    .option('--nodes <count>', 'how many', countUpTo(9), 3)
-    .option('--partitions <count>', 'each has a thread on every node', countUpTo(partitionsMax), 1)
-    .option('--port <port>', 'the first address of HTTP', countUpTo(64_000), 26_020)
-    .option('--data-dir <folder>', 'keep the data there; without it, it goes with the cluster')
+    .description('run a local cluster until Ctrl-C; killed nodes are restarted')
+    .option('--nodes <count>', 'number of nodes', countUpTo(9), 3)
+    .option(
+      '--partitions <count>',
+      'number of partitions; each uses one thread per node',
+      countUpTo(partitionsMax),
+      1,
+    )
+    .option('--port <port>', 'HTTP port of the first node', countUpTo(64_000), 26_020)
+    .option('--data-dir <folder>', 'keep the data here; default: a temporary directory')
     .action(async (options: DevOptions) => {
       const stop = signalled()
       const folder = options.dataDir ?? (await mkdtemp(path.join(tmpdir(), 'ceptra-dev-')))

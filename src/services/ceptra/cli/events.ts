@@ -18,10 +18,10 @@ const refusalsShownMax = 10
 
 function loadCommand(): Command {
   const command = new Command('load')
-    .description('send the events of a file, and show the alerts that they make')
+    .description('send the events of a file, and show the alerts that they trigger')
     .argument(
       '<file>',
-      'lines of JSON: CloudEvents, or any objects with id and time; - for standard input',
+      'NDJSON: CloudEvents, or any objects with id and time; - for standard input',
     )
   return withServer(command).action(load)
 }
@@ -71,9 +71,9 @@ async function load(file: string, options: ServerOptions): Promise<void> {
 
 function listCommand(): Command {
   const command = new Command('events')
-    .description('the latest alerts, the newest last')
-    .option('-n, --limit <count>', 'how many', countUpTo(1_000), 20)
-    .option('--json', 'as lines of JSON')
+    .description('list the latest alerts, the newest last')
+    .option('-n, --limit <count>', 'number of alerts', countUpTo(1_000), 20)
+    .option('--json', 'print NDJSON')
   return withServer(command).action(
     async (options: ServerOptions & { limit: number; json?: true }) => {
       const events = await clientOf(options).events(options.limit)
@@ -87,8 +87,8 @@ function listCommand(): Command {
 
 function lateCommand(): Command {
   const command = new Command('late')
-    .description('the latest events that came too late for a query')
-    .option('--json', 'as lines of JSON')
+    .description('list the latest events that arrived too late for a query')
+    .option('--json', 'print NDJSON')
   return withServer(command).action(async (options: ServerOptions & { json?: true }) => {
     const samples = await clientOf(options).get<ReturnType<Queries['late']>>('/v1/late')
     for (const sample of samples) {

@@ -47,7 +47,7 @@ export function finishHelp(program: Command): void {
   if (program.commands.length > 0) {
     program
       .command('completion')
-      .description('print a script for shell completion')
+      .description('print a shell completion script')
       .addArgument(new Argument('<shell>', 'the shell').choices(shells))
       .action((shell: Shell) => console.log(completionScript(program, shell)))
   }

@@ -14,7 +14,7 @@ import { startCommand } from './start.js'
 process.env['TZ'] = 'UTC'
 
 const program = new Command('ceptra')
-  .description('Alerts that name their evidence.')
+  .description('A replicated rule engine for event streams that explains every alert.')
   .version(version)
   .showHelpAfterError('(ceptra --help lists the commands)')
   .configureHelp({ showGlobalOptions: true })

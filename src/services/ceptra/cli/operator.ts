@@ -12,8 +12,8 @@ export function operatorCommands(): Command[] {
 
 function statusCommand(): Command {
   const command = new Command('status')
-    .description('what a node is and does, and why it is not ready')
-    .option('--json', 'everything')
+    .description('show the partitions, bundles and readiness of a node')
+    .option('--json', 'print the full state as JSON')
   return withServer(command).action(async (options: ServerOptions & { json?: true }) => {
     const state = await clientOf(options).state()
     if (options.json) {
@@ -100,9 +100,9 @@ function tellDigests(answers: readonly NodeDigest[], place: string): boolean {
 
 function freezeCommand(): Command {
   const command = new Command('freeze')
-    .description('take no more events (FreezePartitionGroup); alerts are still delivered')
+    .description('stop accepting events (FreezePartitionGroup); alerts are still delivered')
     .argument('<partition...>', 'such as p0')
-    .option('--route <url...>', 'where events go meanwhile')
+    .option('--route <url...>', 'redirect senders here while frozen')
   return withServer(command).action(
     async (names: string[], options: ServerOptions & { route?: string[] }) => {
       for (const partition of names) {
@@ -119,7 +119,9 @@ function freezeCommand(): Command {
 }
 
 function thawCommand(): Command {
-  const command = new Command('thaw').description('take events again').argument('<partition...>')
+  const command = new Command('thaw')
+    .description('resume accepting events')
+    .argument('<partition...>')
   return withServer(command).action(async (names: string[], options: ServerOptions) => {
     for (const partition of names) {
       await clientOf(options).post('/admin/thaw', { partition })

@@ -33,10 +33,10 @@ export function withServer(
   server: string | null = configuredServer() ?? ownServer(),
 ): Command {
   return command
-    .option('--server <url>', 'nodes of the cluster, with commas between them', server ?? undefined)
+    .option('--server <url>', 'URLs of nodes, separated by commas', server ?? undefined)
     .option(
       '--identity <folder>',
-      'cert.pem, key.pem and ca.pem, as `clustor security issue` makes them',
+      'directory with cert.pem, key.pem and ca.pem, from `clustor security issue`',
     )
 }
 

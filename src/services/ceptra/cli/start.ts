@@ -2,22 +2,22 @@ import { Command, Option } from 'commander'
 import { variables } from '../boot/environment.js'
 
 const variableHelp = Object.entries(variables)
-  .map(([name, { default: value, help }]) => `  ${name}  ${help} (${value})`)
+  .map(([name, { default: value, help }]) => `  ${name.padEnd(35)}${help} (${value})`)
   .join('\n')
 
 /** `start`: one node in the foreground, as its environment says. */
 export function startCommand(): Command {
   return new Command('start')
-    .description('run a node; variables of the environment say how')
+    .description('run a node, configured by environment variables')
     .addOption(
       new Option(
         '--role <role>',
-        'standalone: a cluster of this node alone, which is its own control plane',
+        'standalone runs a single-node cluster with its own control plane',
       )
         .choices(['auto', 'standalone'])
         .default('auto'),
     )
-    .option('--end-with-stdin', 'end when standard input does')
+    .option('--end-with-stdin', 'exit when standard input closes')
     .addHelpText('after', `\nVariables:\n${variableHelp}`)
     .action(async ({ role, endWithStdin }: { role: string; endWithStdin?: true }) => {
       // Only this command needs the engine, which takes a while to load.

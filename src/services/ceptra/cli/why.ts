@@ -14,13 +14,11 @@ interface WhyOptions extends ServerOptions {
 /** `why ID`, and `why --rule R --event E`. */
 export function whyCommand(): Command {
   const command = new Command('why')
-    .description(
-      'which events made an alert; or what a rule made of an event, and why it did not fire',
-    )
+    .description('show the events that caused an alert, or why a rule did not fire for an event')
     .argument('[id]', 'the id of an alert')
     .option('--rule <name>', 'with --event: a rule')
     .option('--event <id>', 'with --rule: the id of an event')
-    .option('--json', 'everything, as JSON')
+    .option('--json', 'print the full explanation as JSON')
   return withServer(command).action(async (id: string | undefined, options: WhyOptions) => {
     const { rule, event } = options
     const client = clientOf(options)

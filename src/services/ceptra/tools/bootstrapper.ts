@@ -6,7 +6,7 @@ import { planPods, planPreStop, readSpec } from './pod-plan.js'
 import { readJson, runTool } from './tool.js'
 
 const program = new Command('bootstrapper').description(
-  'which pods vote in the control plane, and how one leaves in order',
+  'choose the voters of the control plane, and hand over leadership before a pod stops',
 )
 
 withServer(program.command('plan'))
@@ -14,7 +14,7 @@ withServer(program.command('plan'))
   .argument('<spec>', 'a JSON file: cp_quorum, partitions, pods')
   .option(
     '--apply',
-    'make the cluster so; without a majority this forces a recovery, which can lose events',
+    'apply the plan; without a majority this forces a recovery, which can lose events',
   )
   .action(async (file: string, options: ServerOptions & { apply?: true }) => {
     const spec = readSpec(readJson(file))
@@ -31,12 +31,12 @@ withServer(program.command('plan'))
 
 const preStop = withServer(program.command('pre-stop'), ownServer())
   .description(
-    'what a pod does before it stops; without arguments, this node hands over its leaderships at once',
+    'print the handover plan of a pod; without arguments, transfer all leadership from this node',
   )
   .argument('[spec]', 'a JSON file')
-  .argument('[pod]', 'the one that stops')
-  .argument('[leader]', 'the one that leads')
-  .argument('[epoch]', 'the epoch in force')
+  .argument('[pod]', 'the pod that is stopping')
+  .argument('[leader]', 'the current leader')
+  .argument('[epoch]', 'the current epoch')
 
 preStop.action(async (spec?: string, pod?: string, leader?: string, epoch?: string) => {
   if (spec === undefined) return handOver(preStop.opts())

@@ -21,7 +21,7 @@ interface PlanOptions extends ServerOptions {
 
 const backupOption = new Option(
   '--backup <place>',
-  'where the logs are shipped to: read and checked, every byte',
+  'location of the shipped logs, which are verified in full',
 ).env('CEPTRA_BACKUP_TO')
 
 const program = new Command('dr_cutover').description(
@@ -29,7 +29,7 @@ const program = new Command('dr_cutover').description(
 )
 
 withServer(program.command('validate'), configuredServer())
-  .description('check a plan, and compare it with a cluster and with what was shipped')
+  .description('check a plan against the cluster and the shipped logs')
   .argument('<plan>', 'a JSON file')
   .addOption(backupOption)
   .action(async (file: string, options: CutoverOptions) => {
@@ -73,13 +73,13 @@ withServer(program.command('run'), configuredServer())
 
 withServer(program.command('plan'))
   .description(
-    'write the plan for a cluster as it is; without --backup somebody has to verify the shipments',
+    'print a plan for the current cluster; without --backup the shipments are marked unverified',
   )
   .requiredOption(
     '--to <name>',
     'the cluster that takes over; its own name for a recovery in place',
   )
-  .requiredOption('--route <url...>', 'where events go then')
+  .requiredOption('--route <url...>', 'where senders are redirected after the cutover')
   .addOption(backupOption)
   .action(async (options: PlanOptions) => {
     const state = await clientOf(options).state()

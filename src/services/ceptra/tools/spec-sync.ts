@@ -4,9 +4,9 @@ import { runTool } from './tool.js'
 
 const program = new Command('spec_sync')
   .description('compare the manifests with the specifications that ceptra was built against')
-  .option('--check', 'only look (the default)')
-  .option('--write', 'write the manifests anew, after a specification has changed')
-  .option('--quiet', 'say only what is wrong')
+  .option('--check', 'compare without writing (the default)')
+  .option('--write', 'regenerate the manifests, after a specification has changed')
+  .option('--quiet', 'print only errors')
   .action(({ write, quiet }: { write?: true; quiet?: true }) => {
     const documents = write ? writeManifests() : checkManifests()
     if (quiet) return

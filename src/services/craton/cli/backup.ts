@@ -6,30 +6,30 @@ import { version } from '../core/version.js'
 import { runCommand } from './run.js'
 
 const program = new Command('craton-backup')
-  .description('Copies the log of a node while it runs.')
+  .description('Backs up the log of a running node.')
   .version(version, '-V, --version', 'Print version')
   .helpOption('-h, --help', 'Print help')
 
 program
   .command('snapshot')
   .description('write an archive of everything up to a position, and the wrapped keys beside it')
-  .requiredOption('--data-dir <PATH>', 'directory of a node')
+  .requiredOption('--data-dir <PATH>', 'data directory of a node')
   .requiredOption('--output <FILE>', 'such as craton-12345.tar.gz')
-  .option('--position <POSITION>', 'last position in it; the newest when absent')
+  .option('--position <POSITION>', 'last position to include; default: the newest')
   .action(snapshot)
 program
   .command('stream')
   .description('ship segments of the log as they are completed, until Ctrl-C')
   .requiredOption('--source <PATH>', 'the log directory of a node')
   .requiredOption('--destination <URL>', 's3://BUCKET/PREFIX, file:///PATH or a path')
-  .option('--max-lag <DURATION>', 'the most that the backup may lack, such as 10min', '1h')
-  .option('--once', 'ship what is there, and end')
+  .option('--max-lag <DURATION>', 'how far the backup may fall behind, such as 10min', '1h')
+  .option('--once', 'ship the existing segments and exit')
   .action(stream)
 program
   .command('forget')
-  .description('take the keys of erased streams out of earlier snapshots')
+  .description('remove the keys of erased streams from earlier snapshots')
   .argument('<KEYS...>', 'their key files, such as /backups/*.keys')
-  .requiredOption('--data-dir <PATH>', 'directory of a node')
+  .requiredOption('--data-dir <PATH>', 'data directory of a node')
   .action(async (files: string[], { dataDir }: { readonly dataDir: string }) => {
     const counts = await forgetErased(dataDir, files)
     for (const [order, file] of files.entries())

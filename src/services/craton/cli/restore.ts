@@ -8,7 +8,7 @@ import { runCommand } from './run.js'
 
 await runCommand(
   new Command('craton-restore')
-    .description('Makes a data directory from a backup, after checking it.')
+    .description('Verifies a backup and restores it into a data directory.')
     .version(version, '-V, --version', 'Print version')
     .helpOption('-h, --help', 'Print help')
     .requiredOption(
@@ -17,7 +17,7 @@ await runCommand(
     )
     .requiredOption(
       '--data-dir <PATH>',
-      'missing, empty, or that of a stopped node, whose log is put aside',
+      'a new or empty directory, or that of a stopped node, whose log is moved aside',
     )
     .option('--keys <FILE>', 'the wrapped keys; by default those beside the source')
     .action(run),

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { CratonClient } from '../client/client.js'
 import { adminSocketName } from '../server/api/admin-socket.js'
 import { loadConfig } from '../server/config/config.js'
-import { addExamples } from './examples.js'
+import { finishHelp } from './help.js'
 
 /** What every command of craton-admin understands. */
 export interface CommonOptions {
@@ -23,7 +23,7 @@ const defaultServer = '127.0.0.1:7000'
 export async function runCommand(program: Command): Promise<void> {
   process.stdout.on('error', endOfPipe)
   try {
-    await addExamples(program).parseAsync()
+    await finishHelp(program).parseAsync()
   } catch (error) {
     const { code, name, message } = error as NodeJS.ErrnoException
     console.error(`${program.name()}: ${message} (${code ?? name})`)

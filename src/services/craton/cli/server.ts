@@ -8,7 +8,7 @@ import { checkAccess } from '../server/api/gate.js'
 import { Members } from '../server/cluster/members.js'
 import { readTls } from '../server/config/tls.js'
 import { Logger } from '../server/telemetry/log.js'
-import { addExamples } from './examples.js'
+import { finishHelp } from './help.js'
 
 /** As sysexits.h has them. */
 const exitCodes = { configuration: 64, damaged: 65, directory: 73 }
@@ -31,21 +31,21 @@ interface Flags {
   readonly forceRecover?: true
 }
 
-await addExamples(new Command('craton-server'))
+const program = new Command('craton-server')
   .usage('[OPTIONS]')
-  .description('Runs a node of craton, an event store whose every answer can be proved.')
+  .description('Runs a node of craton, a replicated event store with cryptographic proofs.')
   .option('--config <PATH>', 'Configuration file path')
   .option('--node-id <ID>', 'Node identifier (overrides config)')
   .option('--bind <ADDR>', 'Bind address (overrides config)')
   .option('--data-dir <PATH>', 'Data directory (overrides config)')
   .option('--cluster-peers <PEERS>', 'Comma-separated peer addresses')
   .addOption(new Option('--log-level <LEVEL>', 'Log level: trace, debug, info, warn, error'))
-  .option('--validate', 'Check the configuration, and start nothing')
-  .option('--force-recover', 'After the majority is lost for good: go on with this node alone')
+  .option('--validate', 'Check the configuration and exit')
+  .option('--force-recover', 'Continue with this node alone after the majority is permanently lost')
   .helpOption('-h, --help', 'Print help')
   .version(version, '-V, --version', 'Print version')
   .action(run)
-  .parseAsync()
+await finishHelp(program).parseAsync()
 
 async function run(flags: Flags): Promise<void> {
   try {

@@ -14,28 +14,28 @@ const exitOf = { healthy: 0, degraded: 1, 'no-quorum': 2 } as const
 export function addClusterCommands(program: Command): void {
   program
     .command('status')
-    .description('how the node is, one value a line')
+    .description('show the status of a node')
     .action((_options, command: Command) => status(common(command)))
-  const node = program.command('node').description('one node')
+  const node = program.command('node').description('inspect one node')
   node
     .command('status')
-    .description('how the node is')
+    .description('show the status of a node')
     .action((_options, command: Command) => status(common(command)))
-  const cluster = program.command('cluster').description('all nodes')
+  const cluster = program.command('cluster').description('inspect the cluster')
   cluster
     .command('status')
     .description(
-      'who leads, who follows, and how far; exit code 1 when degraded, 2 without a quorum',
+      'show the role and position of each node; exit code 1 when degraded, 2 without a quorum',
     )
     .action(clusterStatus)
   cluster
     .command('wait-healthy')
-    .description('wait until every node is there and has caught up')
-    .option('--timeout <SECONDS>', 'give up after so many seconds', '300')
+    .description('wait until every node is reachable and has caught up')
+    .option('--timeout <SECONDS>', 'how long to wait', '300')
     .action(waitHealthy)
   cluster
     .command('ping')
-    .description('try to reach nodes, from here')
+    .description('test connections from this machine to other nodes')
     .requiredOption('--peers <ADDRESSES>', 'such as node1:7001,node2:7001')
     .action(ping)
   program

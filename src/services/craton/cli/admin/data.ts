@@ -19,36 +19,37 @@ interface LoadOptions {
 export function addDataCommands(program: Command): void {
   program
     .command('load')
-    .description(
-      'write a file of JSON lines as events; lines with an id are written once, however often it runs',
-    )
+    .description('append an NDJSON file as events; lines with an id are deduplicated')
     .argument('<FILE>', 'NDJSON, or - for standard input')
     .requiredOption('--type <TYPE>', 'type of the events')
-    .requiredOption('--stream <FIELD>', 'the field that names the stream, or the name of one')
+    .requiredOption(
+      '--stream <FIELD>',
+      'the field that holds the stream name, or a fixed stream name',
+    )
     .action(load)
   program
     .command('append')
-    .description('write one event')
+    .description('append one event')
     .argument('<STREAM>')
     .argument('<TYPE>')
-    .argument('[JSON]', 'its data')
+    .argument('[JSON]', 'the event data')
     .option('--expect <VERSION>', 'version that the stream must have; 0: it must not exist')
     .action(append)
   program
     .command('read')
     .description('print events as JSON lines')
-    .argument('[STREAM]', 'all streams when absent')
-    .option('--after <POSITION>', 'only those behind it', '-1')
-    .option('--limit <COUNT>', 'at most so many', '100')
-    .option('--follow', 'go on with those to come')
+    .argument('[STREAM]', 'default: all streams')
+    .option('--after <POSITION>', 'only events after this position', '-1')
+    .option('--limit <COUNT>', 'maximum number of events', '100')
+    .option('--follow', 'keep printing new events')
     .action(read)
   program
     .command('erase')
     .description(
-      'make a stream unreadable for ever, in the log, in tables and in backups; proofs stay valid',
+      'make a stream permanently unreadable in the log, tables and backups; proofs stay valid',
     )
     .argument('<STREAM>')
-    .requiredOption('--yes', 'it cannot be undone')
+    .requiredOption('--yes', 'confirm; erasing cannot be undone')
     .action(erase)
   program
     .command('sql')

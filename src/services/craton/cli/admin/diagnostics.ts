@@ -22,11 +22,9 @@ const questions = {
 export function addDiagnosticsCommands(program: Command): void {
   program
     .command('diagnostics')
-    .description('what helps to find out what is wrong')
+    .description('collect diagnostics')
     .command('export')
-    .description(
-      'write status, configuration and metrics of a node into an archive; no event is in it',
-    )
+    .description('archive the status, configuration and metrics of a node, without any events')
     .requiredOption('--output <FILE>', 'such as craton-diag.tar.gz')
     .action(exportBundle)
 }

@@ -15,10 +15,10 @@ interface ApiKeyOptions {
 
 /** Commands that make keys. They write files of this machine, and ask no server. */
 export function addKeyCommands(program: Command): void {
-  const keys = program.command('keys').description('make keys')
+  const keys = program.command('keys').description('create master keys and API keys')
   keys
     .command('create')
-    .description('make a master key, for encryption.kms_key_id on all nodes')
+    .description('create a master key, for encryption.kms_key_id on all nodes')
     .argument('<FILE>')
     .action((file: string) => {
       createMasterKeyFile(file)
@@ -29,10 +29,10 @@ export function addKeyCommands(program: Command): void {
   keys
     .command('api')
     .description(
-      'make an API key, and add its hash to auth.api_keys_file; nodes read that when they start',
+      'create an API key and add its hash to auth.api_keys_file, which nodes read at startup',
     )
     .requiredOption('--file <FILE>', 'auth.api_keys_file')
-    .requiredOption('--name <NAME>', 'whom it is for')
+    .requiredOption('--name <NAME>', 'name of the owner')
     .option('--access <LEVEL>', 'read, write or admin', 'write')
     .option('--tenants <NUMBERS>', 'only these tenants, such as 1,2')
     .action(createApiKey)

@@ -27,26 +27,31 @@ interface VerifyOptions {
 export function addProofCommands(program: Command): void {
   program
     .command('receipt')
-    .description('print the receipt of an event: a proof that needs no server to check')
+    .description('print the receipt of an event, a proof that can be verified offline')
     .argument('<POSITION>')
     .action(receipt)
   program
     .command('verify')
     .description('check a data directory or a receipt, offline')
-    .option('--data-dir <PATH>', 'directory of a node')
-    .option('--receipt <FILE>', 'what craton-admin receipt printed; - for standard input')
-    .option('--event <FILE>', 'with --receipt: the event as JSON, to see that it is the one')
-    .option('--key <KEY>', 'public key of the log; else the one seen when the receipt was fetched')
+    .option('--data-dir <PATH>', 'data directory of a node')
+    .option('--receipt <FILE>', 'output of craton-admin receipt; - for standard input')
+    .option('--event <FILE>', 'with --receipt: also check that the receipt is for this JSON event')
+    .option(
+      '--key <KEY>',
+      'public key of the log; default: the key saved when the receipt was fetched',
+    )
     .action(verify)
-  const log = program.command('log').description('the log: check it, print its key')
+  const log = program
+    .command('log')
+    .description('verify or repair the log, or print its public key')
   log
     .command('verify')
     .description('check every byte of the log of a data directory, offline')
-    .requiredOption('--data-dir <PATH>', 'directory of a node')
+    .requiredOption('--data-dir <PATH>', 'data directory of a node')
     .action(verifyDirectory)
   log
     .command('repair')
-    .description('check the log of a running node, and take damaged records from the other nodes')
+    .description('check the log of a running node, and replace damaged records from other nodes')
     .action(repair)
   log
     .command('key')

@@ -8,27 +8,32 @@ export function addTableCommands(program: Command): void {
   program
     .command('migrate')
     .description('apply a migration: plain PostgreSQL, checked before it is written')
-    .requiredOption('--migration-file <FILE>', 'its name is the name of the migration')
+    .requiredOption('--migration-file <FILE>', 'SQL file; its name identifies the migration')
     .action(migrate)
-  const schema = program.command('schema').description('tables of a tenant')
+  const schema = program.command('schema').description('inspect the tables of a tenant')
   schema.command('show').description('print migrations and tables').action(showSchema)
-  const projection = program.command('projection').description('tables that rules make of events')
-  projection.command('status').description('how far each is').action(projectionStatus)
+  const projection = program
+    .command('projection')
+    .description('manage the tables that are derived from events')
+  projection
+    .command('status')
+    .description('show the position and lag of each projection')
+    .action(projectionStatus)
   projection
     .command('rebuild')
-    .description('make one again from all events')
-    .requiredOption('--projection <NAME>')
+    .description('rebuild a projection from all events')
+    .requiredOption('--projection <NAME>', 'the table to rebuild')
     .action(rebuild)
   addTenantCommands(program)
 }
 
 function addTenantCommands(program: Command): void {
-  const tenant = program.command('tenant').description('tenants of the cluster')
+  const tenant = program.command('tenant').description('manage tenants')
   tenant
     .command('create')
-    .description('make a tenant')
-    .requiredOption('--id <NUMBER>')
-    .requiredOption('--name <NAME>')
+    .description('create a tenant')
+    .requiredOption('--id <NUMBER>', 'tenant number')
+    .requiredOption('--name <NAME>', 'tenant name, which is also its SQL database name')
     .action(async ({ id, name }: { id: string; name: string }, command: Command) => {
       const options = common(command)
       const made = await connect(options).call('POST', '/v1/tenants', { id: Number(id), name })
@@ -36,7 +41,7 @@ function addTenantCommands(program: Command): void {
     })
   tenant
     .command('list')
-    .description('print all tenants')
+    .description('list all tenants')
     .action(async (_options, command: Command) => {
       const options = common(command)
       const { tenants } = await connect(options).call<{ tenants: { id: number; name: string }[] }>(

@@ -10,8 +10,23 @@ const helps = new Map(programs.flatMap(helpsBelow))
 
 test('the help of every program and command ends with examples of it', (t) => {
   t.true(helps.has('craton-admin projection rebuild'))
-  for (const [command, help] of helps) t.true(help.includes(`\nExamples:\n  ${command}`), command)
+  for (const [command, help] of helps) t.regex(help, new RegExp(`\nExamples:\n.*${command}`))
 })
+
+for (const [asked, line, expected] of [
+  ['completion', 'craton-admin cluster wa', 'wait-healthy'],
+  ['completion', 'craton-admin -t shop projection status --te', '--tenant'],
+  ['completion', 'craton-backup stream --m', '--max-lag'],
+  ['--completion', 'craton-server --f', '--force-recover'],
+  ['--completion', 'craton-restore --s', '--source'],
+] as const) {
+  test(`bash completes ${line}`, (t) => {
+    const [name = '', ...words] = line.split(' ')
+    const script = `source <(node bin/${name}.mjs ${asked} bash); COMP_WORDS=(${line}); COMP_CWORD=${words.length}; _${name}; echo "\${COMPREPLY[@]}"`
+
+    t.is(execFileSync('bash', ['-c', script], { cwd: root, encoding: 'utf8' }).trim(), expected)
+  })
+}
 
 test('every command and flag that the prose of a page names is in a help', (t) => {
   const pages = ['../README.md', ...readdirSync(path.join(root, 'docs'))]

@@ -1,6 +1,9 @@
+import { completionScript, shells } from 'clustor/completion'
+import type { Shell } from 'clustor/completion'
+import { Argument, Option } from 'commander'
 import type { Command } from 'commander'
 
-/** What `--help` shows. Each line appears under the command that it begins with. A test types them in this order. */
+/** What `--help` shows. Each line appears under the command that it calls. A test types them in this order. */
 export const examples: readonly string[] = [
   'craton-server --data-dir data/c',
   'craton-server --config config.toml --validate',
@@ -39,14 +42,38 @@ export const examples: readonly string[] = [
   'craton-backup forget --data-dir data/c *.keys',
   'craton-restore --source monday.tar.gz --data-dir data/monday',
   'craton-restore --source backups --data-dir data/newest',
+  'source <(craton-admin completion bash)',
+  'source <(craton-backup completion bash)',
+  'source <(craton-server --completion bash)',
+  'source <(craton-restore --completion bash)',
 ]
 
 /** A program with many commands shows those that a newcomer needs, which come first. */
 const shownMax = 9
 
-/** Ends the help of a command, and of all below it, with examples. */
-export function addExamples(command: Command, path = command.name()): Command {
-  const own = examples.filter((line) => `${line} `.startsWith(`${path} `)).slice(0, shownMax)
+/** Adds shell completion to a program that has all its commands, and examples to every help. */
+export function finishHelp(program: Command): Command {
+  const description = 'print a shell completion script'
+  const print = (shell: Shell): void => console.log(completionScript(program, shell))
+  if (program.commands.length > 0) {
+    program
+      .command('completion')
+      .description(description)
+      .addArgument(new Argument('<SHELL>', 'the shell').choices(shells))
+      .action(print)
+  } else {
+    // As the only command it would be what Tab completes to. Like --version, the flag exits before required flags are checked.
+    program.addOption(new Option('--completion <SHELL>', description).choices(shells))
+    program.on('option:completion', (shell: Shell) => {
+      print(shell)
+      process.exit()
+    })
+  }
+  return addExamples(program)
+}
+
+function addExamples(command: Command, path = command.name()): Command {
+  const own = examples.filter((line) => `${line} `.includes(`${path} `)).slice(0, shownMax)
   for (const each of command.commands) addExamples(each, `${path} ${each.name()}`)
   return command
     .configureHelp({ showGlobalOptions: true })
