@@ -168,6 +168,10 @@ export class Membership {
     await this.control?.ready()
   }
 
+  get hasCluster(): boolean {
+    return this.#members.belonging !== null
+  }
+
   /** See MembershipSteward.whyNot. */
   whyNotSettled(partition: string): string | null {
     return this.#steward.whyNot(partition)

@@ -24,6 +24,9 @@ export async function operate(
   return (await call(request)) ?? null
 }
 
+export const changesCluster = ({ operation }: Operation): boolean =>
+  isCall(operation) && administrationCalls[operation] !== 'observer'
+
 const isCall = (name: string): name is AdministrationCall =>
   Object.hasOwn(administrationCalls, name)
 

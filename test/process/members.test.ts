@@ -19,6 +19,8 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
   await nodes.ask(founders, writeRows)
   const joined = nodes.start('n4', 'invitation')
   await nodes.untilWaiting('n4')
+  const adding = ['nodes', 'add', nodes.listenOf('n4'), '--timeout', '1s']
+  t.regex((await nodes.command(adding, ['n4'])).stderr, /n4 has not joined a cluster yet/)
   const invited = JSON.parse(await run('nodes', 'add', nodes.listenOf('n4'), '--json')) as NodeRow
   await joined
   t.like(invited, { node: 'n4', replica: 4, state: 'active' })
