@@ -14,19 +14,21 @@ export async function firstConnection(
 ): Promise<void> {
   if (signal?.aborted === true) throw aborted(signal, 'not-applied')
   let undo = (): void => undefined
+  let refusal: ClustorError | undefined
   try {
     await new Promise<void>((resolve, reject) => {
       const user: RouteUser = {
         routeReady: resolve,
         routeFailed: (error, failures) => {
-          if (failures >= endpoints.length) reject(unavailable(endpoints, error))
+          if (isRefusal(error)) refusal = error
+          if (failures >= endpoints.length) reject(refusal ?? unavailable(endpoints, error))
         },
       }
       const onAbort = (): void => {
         if (signal !== undefined) reject(aborted(signal, 'not-applied'))
       }
       const deadline = context.timers.after(context.options.requestTimeoutMs, () =>
-        reject(unavailable(endpoints, route.lastError)),
+        reject(refusal ?? unavailable(endpoints, route.lastError)),
       )
       signal?.addEventListener('abort', onAbort)
       route.addUser(user)
@@ -42,8 +44,11 @@ export async function firstConnection(
   }
 }
 
+/** One node that refuses says more than the others that are down. */
+const isRefusal = ({ effect, code }: ClustorError): boolean =>
+  effect === 'stranger' || code === 'ERR_CERTIFICATE'
+
 function unavailable(endpoints: readonly string[], error: ClustorError | null): ClustorError {
-  if (error?.effect === 'stranger' || error?.code === 'ERR_CERTIFICATE') return error
   const reason = error === null ? 'no answer came in time' : error.message
   return new ClustorError('ERR_UNAVAILABLE', `no node at ${endpoints.join(', ')}: ${reason}`, {
     cause: error ?? undefined,

@@ -44,6 +44,18 @@ test('a cluster of another name is refused by code', async (t) => {
   await cluster.stop()
 })
 
+test('a refusal is reported although other endpoints are down, whichever is tried last', async (t) => {
+  const cluster = await FakeCluster.start(1)
+  const endpoints = [...cluster.endpoints, nobody]
+
+  for (let attempt = 0; attempt < 10; attempt++) {
+    await t.throwsAsync(Client.connect({ endpoints, cluster: 'c2' }), {
+      code: 'ERR_CLUSTER_MISMATCH',
+    })
+  }
+  await cluster.stop()
+})
+
 test('a signal ends connecting', async (t) => {
   const signal = AbortSignal.abort()
 
