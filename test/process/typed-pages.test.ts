@@ -1,6 +1,6 @@
 // Every block of every page is typed as it stands, unless it shows output. test/docs/typed has what happens between the blocks.
 import { spawn, spawnSync } from 'node:child_process'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
@@ -9,6 +9,8 @@ import { ended } from '../cluster/command.js'
 import type { Ended } from '../cluster/command.js'
 import { blocksOf, isOutput, pages } from '../docs/blocks.js'
 import type { Block } from '../docs/blocks.js'
+import { beginsWith, inlineCommands, isOfCheckout } from '../docs/inline.js'
+import { quotedIn, seedRows } from '../docs/seed-rows.js'
 import { packageRoot } from '../house/project.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
@@ -27,6 +29,10 @@ const limit = { timeout: 5 * 60_000, killSignal: 'SIGKILL' } as const
 const needsRoot = (blocks: readonly Block[]): boolean =>
   blocks.some(({ text }) => /^sudo /m.test(text))
 
+/** Every command that ran in a script that succeeded. */
+const journal: string[] = []
+const skipped: string[] = []
+
 for (const page of pages) {
   const blocks = blocksOf(page).filter(
     (block) => !isOutput(block) && !typedElsewhere[page]?.includes(block.language),
@@ -36,6 +42,9 @@ for (const page of pages) {
   if (blocks.length > 0) typingTest(`what ${page} says to type works`, script, blocks)
 }
 typingTest("the examples in craton's help work", 'craton-help', [])
+for (const topic of ['cluster', 'storage', 'security']) {
+  typingTest(`the ${topic} commands of prose and tables work`, `prose-${topic}`, [])
+}
 
 for (const block of [
   { language: 'sh', text: 'clustor lost\ntrue' },
@@ -43,6 +52,24 @@ for (const block of [
   { language: 'python', text: 'print(1)' },
 ]) {
   typingTest(`a block of ${block.language} that cannot be typed fails`, 'seed', [block], 'fails')
+}
+
+// This comes last, since it reads what the tests above have typed.
+const coverage = 'every command in prose and tables has been typed'
+if (skipped.length > 0) test.skip(`${coverage} (needs all tests above)`, assertAllTyped)
+else test(coverage, assertAllTyped)
+
+function assertAllTyped(t: ExecutionContext): void {
+  // seed-commands.test.ts types these.
+  const ofSeed = seedRows(4).flatMap(([, , shown = '']) => quotedIn(shown))
+  const typed = [...new Set(journal), ...ofSeed]
+  const untyped = pages.flatMap((page) =>
+    inlineCommands(page)
+      .filter((said) => !isOfCheckout(said) && !typed.some((line) => beginsWith(line, said)))
+      .map((said) => `${page}: ${said}`),
+  )
+
+  t.deepEqual([...new Set(untyped)], [])
 }
 
 function typingTest(
@@ -53,6 +80,7 @@ function typingTest(
 ): void {
   const isPossible = canIsolate && (!needsRoot(blocks) || process.getuid?.() === 0)
   const needs = needsRoot(blocks) ? 'root' : 'user namespaces'
+  if (!isPossible) skipped.push(title)
   const wherePossible = isPossible ? test : test.skip
   wherePossible(isPossible ? title : `${title} (needs ${needs} and iproute2)`, async (t) => {
     const { code, stdout, stderr } = await type(t, script, blocks)
@@ -66,7 +94,7 @@ function typingTest(
   })
 }
 
-function type(t: ExecutionContext, script: string, blocks: readonly Block[]): Promise<Ended> {
+async function type(t: ExecutionContext, script: string, blocks: readonly Block[]): Promise<Ended> {
   const cwd = temporaryDirectory(t)
   mkdirSync(path.join(cwd, 'blocks'))
   for (const [at, { language, text }] of blocks.entries()) {
@@ -77,5 +105,8 @@ function type(t: ExecutionContext, script: string, blocks: readonly Block[]): Pr
   )
   const env = { PATH: process.env['PATH'], ROOT: packageRoot }
   const isolation = needsRoot(blocks) ? asRoot : asUser
-  return ended(spawn('env', [...isolation, 'bash', ...files], { cwd, env, ...limit }))
+  const end = await ended(spawn('env', [...isolation, 'bash', ...files], { cwd, env, ...limit }))
+  const typed = readFileSync(path.join(cwd, 'journal'), 'utf8').split('\n')
+  if (end.code === 0) journal.push(...typed)
+  return { ...end, stderr: `${end.stderr}\nThe last commands:\n${typed.slice(-6).join('\n')}` }
 }

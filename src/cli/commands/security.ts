@@ -67,16 +67,18 @@ function addAuthority(security: Command, context: CommandContext): void {
     .option('--json', 'print JSON')
     .action(async (flags: JsonFlag & { ca: string; days: number; finish?: true }) => {
       if (flags.finish) {
-        print('trusts one', await finishAuthorityRotation(flags.ca), flags, context)
+        print(
+          'trusting only the new authority',
+          await finishAuthorityRotation(flags.ca),
+          flags,
+          context,
+        )
         return
       }
       const made = await rotateAuthority(flags.ca, flags.days)
-      print(
-        'made the next authority; issue every certificate again, then --finish',
-        made,
-        flags,
-        context,
-      )
+      print('made a new authority', made, flags, context)
+      if (!flags.json)
+        context.output.line('Reissue every certificate, then run this command with --finish.')
     })
 }
 

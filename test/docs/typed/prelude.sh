@@ -14,17 +14,18 @@ ln -s "$ROOT/node_modules/@clustor" node_modules/
 echo '{ "type": "module" }' >package.json
 
 clustor() {
-  if [[ $1 != start && $1 != dev || $* == *--validate* ]]; then
+  case $* in
+    *--validate* | *--help) node "$main" "$@" ;;
+    start* | dev*) keep_running node "$main" "$@" --json ;;
+    *--watch | 'console --identity'*) interrupted node "$main" "$@" ;;
     # Exit code 3 of these two is a report, such as of a slow write on a busy machine.
-    node "$main" "$@" || [[ $? == 3 && $1 =~ ^(why|status)$ ]]
-    return
-  fi
-  keep_running node "$main" "$@" --json
+    why* | status*) node "$main" "$@" || [[ $? == 3 ]] ;;
+    *) node "$main" "$@" ;;
+  esac
 }
 
 # A command that would keep its terminal runs in the background, and returns once it says that it is ready.
 keep_running() {
-  local said
   said=$(mktemp)
   "$@" >"$said" &
   nodes+=($!)
@@ -34,6 +35,18 @@ keep_running() {
   done
 }
 
+# Presses Ctrl-C once the command has printed something.
+interrupted() {
+  local nodes
+  keep_running "$@"
+  kill -INT $!
+  wait $! || [[ $? == 130 ]]
+  cat "$said"
+}
+
+fails() { ! "$@" 2>&1; }
+retry() { until "$@"; do sleep 0.2; done; }
+
 npx() { "$@"; }
 sudo() { "$@"; }
 systemctl() { keep_running bash "$ROOT/scripts/run-unit.sh" "${@: -1}"; }
@@ -42,7 +55,7 @@ npm() {
   case $* in
     start) clustor dev ;;
     'run package:deb'*) node "$ROOT/scripts/package-deb.mjs" "${@:4}" --out "$PWD/artifacts" ;;
-    install | test | 'run build') echo "not typed: npm $*: it is what builds and runs these tests" ;;
+    install | test | 'run build') echo "left to npm run test:checkout: npm $*" ;;
     *) command npm --prefix "$ROOT" "$@" ;;
   esac
 }
@@ -100,5 +113,9 @@ leave_out() {
   blocks=("${blocks[@]:1}")
 }
 
+# The test looks here for the commands of the prose.
+exec {BASH_XTRACEFD}>>journal
+PS4=
+set -x
 if [[ -e $1 ]]; then source "$1"; else clustor dev; fi
 while ((${#blocks[@]} > 0)); do type_next; done
