@@ -20,7 +20,7 @@ export async function firstConnection(
       const user: RouteUser = {
         routeReady: resolve,
         routeFailed: (error, failures) => {
-          if (isRefusal(error)) refusal = error
+          refusal ??= [error, error.cause].find(isRefusal)
           if (failures >= endpoints.length) reject(refusal ?? unavailable(endpoints, error))
         },
       }
@@ -45,8 +45,8 @@ export async function firstConnection(
 }
 
 /** One node that refuses says more than the others that are down. */
-const isRefusal = ({ effect, code }: ClustorError): boolean =>
-  effect === 'stranger' || code === 'ERR_CERTIFICATE'
+const isRefusal = (error: unknown): error is ClustorError =>
+  error instanceof ClustorError && (error.effect === 'stranger' || error.code === 'ERR_CERTIFICATE')
 
 function unavailable(endpoints: readonly string[], error: ClustorError | null): ClustorError {
   const reason = error === null ? 'no answer came in time' : error.message

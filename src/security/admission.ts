@@ -1,6 +1,7 @@
 /** The one gate of all listeners: what a certificate must be before the first frame or route is served. */
 import type { X509Certificate } from 'node:crypto'
 import type tls from 'node:tls'
+import { ClustorError } from '../base/errors.js'
 import { formatBreakGlass } from './break-glass.js'
 import { breakGlassOf } from './break-glass-certificate.js'
 import { certificateError, identityOf, namesOf, plainSerial } from './certificate.js'
@@ -85,6 +86,22 @@ function untrusted(certificate: X509Certificate, reason: string): CertificatePro
   }
   const message = `the certificate is not from an authority that this node trusts (${reason})`
   return { check: 'authority', certificate, message }
+}
+
+/** Explains a connection attempt that failed because this side rejected the node's certificate; null for any other failure. */
+export function untrustedNode(socket: object, cause: Error): ClustorError | null {
+  if (cause instanceof ClustorError) return cause
+  const reason: unknown = (socket as Partial<tls.TLSSocket>).authorizationError
+  if (typeof reason !== 'string' || reason !== (cause as NodeJS.ErrnoException).code) return null
+  const check = failedChecks[reason] ?? 'authority'
+  const message = `the node's certificate was rejected (${cause.message}); check it and this side's ca.pem with clustor security status`
+  return new ClustorError('ERR_CERTIFICATE', message, { cause, fields: { check } })
+}
+
+const failedChecks: Partial<Record<string, CertificateProblem['check']>> = {
+  CERT_HAS_EXPIRED: 'expired',
+  CERT_NOT_YET_VALID: 'not-yet',
+  ERR_TLS_CERT_ALTNAME_INVALID: 'identity',
 }
 
 function unknownName(

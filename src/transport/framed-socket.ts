@@ -1,6 +1,7 @@
 import type net from 'node:net'
 
 import { ClustorError } from '../base/errors.js'
+import { untrustedNode } from '../security/admission.js'
 import { decodeError, encodeError } from './control-codec.js'
 import { bodyBytesMax, controlBytesMax, frameTypes } from './frame-types.js'
 import { FrameReader } from './frame-reader.js'
@@ -47,7 +48,11 @@ export class FramedSocket {
     this.writer = new FrameWriter(socket)
     this.#reader = new FrameReader(controlBytesMax, (body) => this.#dispatch(body))
     socket.on('data', (chunk: Buffer) => this.#receive(chunk))
-    socket.on('error', (cause) => this.close(connectionLost(cause.message, cause)))
+    socket.on('error', (error) => {
+      // The connection counts as lost whatever the cause, so that the next node is tried.
+      const cause = untrustedNode(socket, error) ?? error
+      this.close(connectionLost(cause.message, cause))
+    })
     this.whenClosed = new Promise((resolve) => {
       socket.on('close', () => {
         this.close(connectionLost('the other side closed it'))
