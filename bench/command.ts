@@ -40,7 +40,7 @@ interface ClusterFlags extends BenchFlags, EncryptionFlags {
 
 /** `clustor bench`: measures on this machine. */
 export function addBench(program: Command, context: CommandContext): void {
-  const bench = program.command('bench').description('measure on this machine')
+  const bench = program.command('bench').description('run benchmarks on this machine')
   addBenchFsync(bench, context)
   addBenchAppend(bench, context)
   addBenchCluster(bench, context)
@@ -53,8 +53,8 @@ export function addBench(program: Command, context: CommandContext): void {
 function addBenchFsync(bench: Command, context: CommandContext): void {
   const command = bench
     .command('fsync')
-    .description('the raw system calls of this disk: one file and two, preallocated and growing')
-    .option('--operations <count>', 'durable writes of a loop in a round', readPositive, 300)
+    .description('measure raw writes and syncs')
+    .option('--operations <count>', 'synced writes per round', readPositive, 300)
   addBenchFlags(command, 5).action(async (flags: FsyncFlags) => {
     const { payload: payloadBytes, rounds, operations } = flags
     const report = await benchFsync({
@@ -70,8 +70,13 @@ function addBenchFsync(bench: Command, context: CommandContext): void {
 function addBenchCluster(bench: Command, context: CommandContext): void {
   const command = bench
     .command('cluster')
-    .description('three node processes under clients that each wait for their answer')
-    .option('--clients <counts>', 'clients, with commas', readPositives, [1, 64, 256, 1000])
+    .description('measure three nodes under closed-loop clients')
+    .option(
+      '--clients <counts>',
+      'concurrent clients, comma-separated',
+      readPositives,
+      [1, 64, 256, 1000],
+    )
     .option(
       '--seconds <count>',
       'measured seconds of a load, after one of warm-up',
@@ -122,8 +127,17 @@ async function runBenchCluster(
 function addBenchFlags(command: Command, roundsDefault: number): Command {
   return command
     .option('--payload <size>', 'size of a write', readBytes, 256)
-    .option('--rounds <count>', 'rounds; medians are over them', readPositive, roundsDefault)
-    .option('--dir <directory>', 'whose disk is measured; what is made there is removed', tmpdir())
+    .option(
+      '--rounds <count>',
+      'number of rounds; results are their medians',
+      readPositive,
+      roundsDefault,
+    )
+    .option(
+      '--dir <directory>',
+      'directory on the disk to measure; test files are removed',
+      tmpdir(),
+    )
     .option('--json', 'print JSON')
 }
 

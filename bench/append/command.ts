@@ -44,30 +44,34 @@ interface AppendFlags {
 export function addBenchAppend(bench: Command, context: CommandContext): void {
   const command = bench
     .command('append')
-    .description('DurableLog beside the raw system calls, a hand-written group commit, and others')
+    .description('compare the log with raw system calls and other stores')
   addLoadFlags(command)
   addLogFlags(command)
     .option('--against <names>', `${peerNames.join(', ')} or all; npm installs them`, readPeers, [])
-    .option('--rounds <count>', 'rounds; medians are over them', readPositive, 3)
+    .option('--rounds <count>', 'number of rounds; results are their medians', readPositive, 3)
     .option('--seconds <count>', 'measured seconds of a load', readPositive, 1)
-    .option('--no-prime', 'logs begin without segments to use again, and make zeros')
-    .option('--event-loop', 'measure the delay of an appending event loop, too')
-    .option('--dir <directory>', 'whose disk is measured; what is made there is removed', tmpdir())
-    .option('--html <file>', 'write the report as a page, too', readPagePath)
+    .option('--no-prime', 'start without recycled segments, so that zero-filling is measured')
+    .option('--event-loop', 'also measure event-loop delay')
+    .option(
+      '--dir <directory>',
+      'directory on the disk to measure; test files are removed',
+      tmpdir(),
+    )
+    .option('--html <file>', 'also write an HTML report', readPagePath)
     .option('--json', 'print JSON')
     .action((flags: AppendFlags) => runBenchAppend(flags, context))
 }
 
 function addLoadFlags(command: Command): Command {
   return command
-    .option('--payload <sizes>', 'sizes of an entry, with commas', readSizes, [256])
+    .option('--payload <sizes>', 'entry sizes, comma-separated', readSizes, [256])
     .option(
       '--appenders <counts>',
-      'concurrent appenders, with commas',
+      'concurrent appenders, comma-separated',
       readPositives,
       [1, 16, 256],
     )
-    .option('--batch <counts>', 'entries of an append, with commas', readPositives, [1])
+    .option('--batch <counts>', 'entries per append, comma-separated', readPositives, [1])
 }
 
 function addLogFlags(command: Command): Command {

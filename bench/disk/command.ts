@@ -15,12 +15,10 @@ interface DiskFlags {
 export function addBenchDisk(bench: Command, { output, signal }: CommandContext): void {
   bench
     .command('disk')
-    .description(
-      'overwrite 1,000 keys, and say how much disk that takes and how soon a killed node is back',
-    )
-    .option('--bytes <size>', 'what goes through the log', readBytes, 5 * 2 ** 30)
-    .option('--snapshot-log-bytes <size>', 'the option of the node', readBytes, 2 ** 29)
-    .option('--dir <directory>', 'whose disk is used; what is made there is removed', tmpdir())
+    .description('measure disk use and restart time while overwriting 1,000 keys')
+    .option('--bytes <size>', 'total size of the writes', readBytes, 5 * 2 ** 30)
+    .option('--snapshot-log-bytes <size>', "the node's snapshotLogBytes", readBytes, 2 ** 29)
+    .option('--dir <directory>', 'directory on the disk to use; test files are removed', tmpdir())
     .option('--json', 'print JSON')
     .action(async ({ bytes, snapshotLogBytes, dir: directory, json }: DiskFlags) => {
       const onProgress = (text: string): void => output.note(text)

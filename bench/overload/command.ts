@@ -21,14 +21,14 @@ interface OverloadFlags {
 export function addBenchOverload(bench: Command, context: CommandContext): void {
   bench
     .command('overload')
-    .description('three node processes under callers who send more than can be done')
+    .description('measure three nodes under more load than they can take')
     .option('--payload <size>', 'size of a value', readBytes, 256)
-    .option('--clients <count>', 'clients that find out what can be done', readPositive, 1_000)
+    .option('--clients <count>', 'clients used to find the capacity', readPositive, 1_000)
     .option('--connections <count>', 'connections of the loading process', readPositive, 4)
-    .option('--factor <count>', 'how many times as much is sent then', readPositive, 3)
+    .option('--factor <count>', 'offered load, as a multiple of the capacity', readPositive, 3)
     .option('--seconds <count>', 'measured seconds of each load', readPositive, 5)
     .option('--admission-ms <count>', 'the option admissionMs of the nodes', readPositive)
-    .option('--dir <directory>', 'whose disk is used; what is made there is removed', tmpdir())
+    .option('--dir <directory>', 'directory on the disk to use; test files are removed', tmpdir())
     .option('--json', 'print JSON')
     .action(async (flags: OverloadFlags) => {
       const { payload: payloadBytes, dir: directory, admissionMs, ...load } = flags

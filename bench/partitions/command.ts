@@ -20,13 +20,13 @@ interface PartitionsFlags {
 export function addBenchPartitions(bench: Command, context: CommandContext): void {
   bench
     .command('partitions')
-    .description('three node processes with many partitions: idle, busy, and with one node killed')
+    .description('measure many partitions: idle, busy and during failover')
     .option('--count <count>', 'partitions', readPositive, 1_000)
     .option('--at-once <count>', 'how many are created at the same time', readPositive, 16)
     .option('--busy <count>', 'how many are written to at the same time', readPositive, 100)
     .option('--clients <count>', 'writers of all busy partitions together', readPositive, 10_000)
     .option('--seconds <count>', 'measured seconds of each part', readPositive, 10)
-    .option('--dir <directory>', 'whose disk is used; what is made there is removed', tmpdir())
+    .option('--dir <directory>', 'directory on the disk to use; test files are removed', tmpdir())
     .option('--json', 'print JSON')
     .action(async ({ dir: directory, ...flags }: PartitionsFlags) => {
       const onProgress = (text: string): void => context.output.note(text)

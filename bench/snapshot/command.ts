@@ -15,10 +15,10 @@ interface SnapshotFlags {
 export function addBenchSnapshot(bench: Command, { output, signal }: CommandContext): void {
   bench
     .command('snapshot')
-    .description('send a large state to a node that lacks it, over a link that breaks')
+    .description('measure a snapshot transfer over a link that breaks')
     .option('--bytes <size>', 'size of the state', readBytes, 2 ** 30)
     .option('--cuts <count>', 'how often the link breaks', readCount, 5)
-    .option('--dir <directory>', 'whose disk is used; what is made there is removed', tmpdir())
+    .option('--dir <directory>', 'directory on the disk to use; test files are removed', tmpdir())
     .option('--json', 'print JSON')
     .action(async ({ bytes, cuts, dir: directory, json }: SnapshotFlags) => {
       const onProgress = (text: string): void => output.note(text)

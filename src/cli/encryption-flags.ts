@@ -21,7 +21,7 @@ export function addEncryptionFlags(command: Command): Command {
         .default(optionTable.ledger.default),
     )
     .option('--keys <file>', 'encrypt and seal logs with the keys of this file')
-    .addOption(new Option('--aead', 'the same with keys of the moment').conflicts('keys'))
+    .addOption(new Option('--aead', 'encrypt logs with throwaway keys').conflicts('keys'))
 }
 
 /** Runs something with the key file that the flags ask for, or null; one of the moment is removed afterwards. */

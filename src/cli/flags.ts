@@ -38,7 +38,7 @@ export function addConnectionFlags(command: Command, { environment }: CommandCon
   return command
     .option(
       '-e, --endpoints <list>',
-      'client addresses of nodes, any of them; also CLUSTOR_ENDPOINTS',
+      'client addresses of any nodes; also CLUSTOR_ENDPOINTS',
       readEndpoints,
       endpoints === undefined || endpoints === '' ? defaultEndpoints : endpoints.split(','),
     )
@@ -51,7 +51,7 @@ export function addConnectionFlags(command: Command, { environment }: CommandCon
     )
     .option(
       '--data-dir <directory>',
-      'ask the node of this machine that has it, without a certificate; also CLUSTOR_DATA_DIR',
+      'connect to the local node with this directory, without a certificate; also CLUSTOR_DATA_DIR',
     )
     .option('--timeout <duration>', 'deadline of a request', readDuration, 10_000)
     .option('--json', 'print JSON')

@@ -17,7 +17,7 @@ export const directoryArgument = 'the data directory of a node, or of one partit
 export function addLogFlags(command: Command, json: string): Command {
   return command
     .option('--keys <file>', 'key file of an encrypted log')
-    .option('--allow-plain', 'with --keys: segments from before the log had keys are no offence')
+    .option('--allow-plain', 'with --keys: accept segments that predate the keys')
     .option('--json', `print JSON${json}`)
 }
 

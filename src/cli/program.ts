@@ -1,4 +1,4 @@
-import { Command } from 'commander'
+import { Command, Help } from 'commander'
 import { addAudit } from './commands/audit.js'
 import { addBackup } from './commands/backup.js'
 import { addCompletion } from './commands/completion.js'
@@ -47,6 +47,7 @@ export function createProgram(
     .description('A durable log, replicated by Raft.')
     .version(packageVersion(), '-V, --version', 'print the version')
     .showHelpAfterError('(clustor --help lists commands, clustor COMMAND --help their flags)')
+    .configureHelp({ subcommandTerm: withArguments })
     .exitOverride()
     .configureOutput({
       writeOut: (text) => {
@@ -56,41 +57,28 @@ export function createProgram(
         context.output.note(text.trimEnd())
       },
     })
-  for (const add of [...commands, ...plugins]) add(program, context)
+  for (const [heading, commands] of Object.entries(groups)) {
+    program.commandsGroup(heading)
+    for (const add of commands) add(program, context)
+  }
+  for (const add of plugins) add(program, context)
   addShell(program, context, run)
+  program.helpCommand('help [command]', 'show the help of a command')
   addExamples(program)
   return program
 }
 
-/** Every command, in the order of `clustor --help`. */
-const commands = [
-  addDev,
-  addStart,
-  addPut,
-  addGet,
-  addDelete,
-  addScan,
-  addLoad,
-  addTail,
-  addStatus,
-  addNodes,
-  addMembers,
-  addTransfer,
-  addPartitions,
-  addUpgrade,
-  addWhy,
-  addWait,
-  addConsole,
-  addSnapshot,
-  addRepair,
-  addBackup,
-  addLog,
-  addRecover,
-  addKeys,
-  addSecurity,
-  addRoles,
-  addAudit,
-  addDiagnostics,
-  addSelfTest,
-  addCompletion,
-]
+/** Every command has options, so a list of commands leaves that word out. */
+const withArguments = (command: Command): string =>
+  new Help().subcommandTerm(command).replace(' [options]', '')
+
+/** Every command, under its heading in `clustor --help`. */
+const groups = {
+  'Run nodes:': [addDev, addStart],
+  'Read and write:': [addPut, addGet, addDelete, addScan, addLoad, addTail],
+  'Monitor:': [addStatus, addWhy, addWait, addConsole, addMembers, addDiagnostics],
+  'Change the cluster:': [addNodes, addPartitions, addTransfer, addUpgrade],
+  'Storage and recovery:': [addSnapshot, addBackup, addRepair, addLog, addRecover],
+  'Security:': [addSecurity, addRoles, addKeys, addAudit],
+  'Tools:': [addSelfTest, addCompletion],
+}

@@ -15,21 +15,21 @@ interface AuditFlags {
 
 /** `clustor audit`: who changed what through a node. It need not run. */
 export function addAudit(program: Command, context: CommandContext): void {
-  const audit = program.command('audit').description('show who changed what, and verify that log')
+  const audit = program.command('audit').description('show and verify the audit log')
   const directory = 'data directory of the node; also CLUSTOR_DATA_DIR'
   audit
     .command('list')
     .description('show the calls that changed something, or were refused')
     .option('--data-dir <directory>', directory)
-    .option('--limit <count>', 'how many, the newest', readPositive, 100)
-    .option('--json', 'print a line of JSON for each')
+    .option('--limit <count>', 'number of most recent calls', readPositive, 100)
+    .option('--json', 'print one JSON line per call')
     .action(async (flags: AuditFlags) => {
       const records = await readAuditLog(await fileOf(flags, context))
       show(records.slice(-flags.limit), flags, context)
     })
   audit
     .command('verify')
-    .description('say whether a line was changed or removed')
+    .description('detect changed or removed lines')
     .option('--data-dir <directory>', directory)
     .option('--json', 'print JSON')
     .action(async (flags: AuditFlags) => {

@@ -20,53 +20,50 @@ const placeArgument = 'a directory, or s3://BUCKET/PREFIX?endpoint=URL, as in ba
 
 /** `clustor backup`: brings everything to where `backupTo` says, and back. */
 export function addBackup(program: Command, context: CommandContext): void {
-  const backup = program
-    .command('backup')
-    .description('look after the backup that nodes make with backupTo, and restore from it')
-  const creating = backup
-    .command('create')
-    .description('bring the backup up to now; nodes do it by themselves, too')
+  const backup = program.command('backup').description('update, verify and restore backups')
+  const creating = backup.command('create').description('update the backup at backupTo now')
   addClientFlags(creating, context)
     .setOptionValueWithSource('timeout', workTimeoutMs, 'default')
     .action((flags: ClientFlags) => create(flags, context))
-  addPlace(backup, 'list', 'say which entries can be restored').action(
+  addPlace(backup, 'list', 'show what can be restored').action(
     async (place: string, flags: LogFlags) => {
       show(await listSome(place, context), flags, context)
     },
   )
-  addPlace(
-    backup,
-    'verify',
-    'read and check every byte; exit code 1 when something is damaged',
-  ).action(async (place: string, flags: LogFlags) => {
-    const { verifyBackup } = await loadEngine()
-    const found = await withKeyFile(flags, ({ keys }) =>
-      verifyBackup(place, { keys, ...watched(flags, context) }),
-    )
-    if (found.length === 0) throw noBackup(place)
-    if (found.some(({ damage }) => damage !== null)) context.exitCode = exitCodes.failed
-    show(found, flags, context)
-  })
-  addPlace(backup, 'restore', 'begin a new cluster with what is in the backup, or go back to it')
+  addPlace(backup, 'verify', 'check every byte; exit code 1 on corruption').action(
+    async (place: string, flags: LogFlags) => {
+      const { verifyBackup } = await loadEngine()
+      const found = await withKeyFile(flags, ({ keys }) =>
+        verifyBackup(place, { keys, ...watched(flags, context) }),
+      )
+      if (found.length === 0) throw noBackup(place)
+      if (found.some(({ damage }) => damage !== null)) context.exitCode = exitCodes.failed
+      show(found, flags, context)
+    },
+  )
+  addPlace(backup, 'restore', 'restore a backup into a data directory')
     .requiredOption('--to <dir>', "data directory: a new one, or with --as replace a member's")
     .addOption(
       new Option(
         '--as <how>',
-        'a new cluster beside the old one; the same one, taken back; or a node that joins it again',
+        'clone: a new cluster; replace: roll this cluster back; rejoin: seed a node that lost its disk',
       )
         .choices(Object.keys(restoring))
         .default('clone'),
     )
-    .option('--partition <name>', 'by default a new cluster gets all that the backup has')
-    .option('--from-cluster <name>', 'when the backup has several')
+    .option('--partition <name>', 'partition to restore (default for a clone: all)')
+    .option('--from-cluster <name>', 'source cluster, if the backup holds several')
     .option('--cluster <name>', 'name of the new cluster; by default the old one with -restored')
-    .option('--index <index>', 'the last entry that is wanted', readPositive)
+    .option('--index <index>', 'restore up to this entry', readPositive)
     .addOption(
-      new Option('--at <time>', 'what was stored until then, such as 2026-12-17T09:30:00Z')
+      new Option(
+        '--at <time>',
+        'restore what had been uploaded by this time, such as 2026-12-17T09:30:00Z',
+      )
         .argParser(readTime)
         .conflicts('index'),
     )
-    .option('--yes', 'with --as replace: do it without asking')
+    .option('--yes', 'with --as replace: skip the confirmation')
     .action((place: string, flags: RestoreFlags) => restoring[flags.as](place, flags, context))
 }
 

@@ -8,8 +8,8 @@ import type { CommandContext } from '../context.js'
 export function addCompletion(program: Command, { output }: CommandContext): void {
   program
     .command('completion')
-    .description('print the script with which a shell completes commands and flags')
-    .addArgument(new Argument('<shell>', 'whose script').choices(shells))
+    .description('print a shell completion script')
+    .addArgument(new Argument('<shell>', 'the shell').choices(shells))
     .action((shell: Shell) => {
       output.line(completionScript(program, shell))
     })

@@ -21,7 +21,7 @@ export function addConsole(program: Command, context: CommandContext): void {
   addClientFlags(
     program
       .command('console')
-      .description('print the address of the console; with --identity, be the way there'),
+      .description("print the console's URL; with --identity, run a local proxy to it"),
     context,
   ).action(async (flags: ClientFlags) => {
     const { output, signal } = context

@@ -33,17 +33,17 @@ const readyTimeoutMs = 20_000
 export function addDev(program: Command, context: CommandContext): void {
   const command = program
     .command('dev')
-    .description('run a cluster of real processes on loopback until Ctrl-C')
-    .option('--nodes <count>', 'how many nodes', readPositive, 3)
+    .description('run a local cluster until Ctrl-C')
+    .option('--nodes <count>', 'number of nodes', readPositive, 3)
     .option(
       '--once',
-      'play the guided tour and end: load, kill the leader, show that nothing is lost',
+      'run a demo and exit: load data, kill the leader, verify that nothing is lost',
     )
     .option(
       '--data <directory>',
       'where the nodes keep their data (default: a temporary directory)',
     )
-    .option('--keep', 'do not remove the data at the end')
+    .option('--keep', 'keep the temporary directory on exit')
     .option('--file <path>', 'NDJSON file that the tour loads (default: earthquakes.ndjson)')
     .addOption(
       new Option('--durability <mode>', 'sync per append call, or per group of them')
@@ -195,7 +195,7 @@ function describe(cluster: LocalCluster, directory: string, { output }: CommandC
   output.line(`  ${clustor} load data/earthquakes.ndjson --prefix quakes/${endpoints}`)
   output.line(`  kill -9 ${cluster.pids[0]}`)
   output.line()
-  output.line('Ctrl-C ends all of them.')
+  output.line('Ctrl-C stops the cluster.')
 }
 
 /** How the reader would type this command from here. */

@@ -13,12 +13,12 @@ interface ExportFlags extends ClientFlags {
 export function addDiagnostics(program: Command, context: CommandContext): void {
   const diagnostics = program
     .command('diagnostics')
-    .description('collect what helps those who look from outside')
+    .description('collect information for a bug report')
   addClientFlags(
     diagnostics
       .command('export')
       .description('write status, options, reasons and metrics of every node; no data, no keys')
-      .option('--out <file>', 'where to; by default clustor-diagnostics-TIME.json'),
+      .option('--out <file>', 'output file (default: clustor-diagnostics-TIME.json)'),
     context,
   ).action((flags: ExportFlags) => exportAll(flags, context))
 }

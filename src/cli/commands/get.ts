@@ -18,7 +18,7 @@ export function addGet(program: Command, context: CommandContext): void {
     .description('read a key, linearizably unless --local')
     .argument('<key>')
     .option('--local', 'read the state of the first reachable node, which may be stale')
-    .option('--raw', 'print the bytes of the value and nothing else, not even a line end')
+    .option('--raw', 'print only the bytes of the value, without a newline')
   addClientFlags(command, context).action(async (key: string, flags: GetFlags) => {
     await get(key, flags, context)
   })

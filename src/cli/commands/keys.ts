@@ -12,13 +12,11 @@ interface KeysFlags {
 
 /** `clustor keys`: makes the files that `--keys` and the setting keysFile name. */
 export function addKeys(program: Command, context: CommandContext): void {
-  const keys = program
-    .command('keys')
-    .description('make key files for encrypted logs, and change the keys of a cluster')
+  const keys = program.command('keys').description('create and rotate encryption keys')
   const file = 'the key file; only its owner may read it'
   keys
     .command('create')
-    .description('make a key file with one data key and one MAC key')
+    .description('create a key file with one data key and one MAC key')
     .argument('<file>', file)
     .option('--json', 'print JSON')
     .action((path: string, flags: KeysFlags) => {
@@ -58,7 +56,7 @@ const cellsOf = ({ node, active, fingerprints, problem }: KeyRow): string[] => [
 function addActivate(keys: Command, context: CommandContext): void {
   const command = keys
     .command('activate')
-    .description('let all nodes write with a key epoch, once every key file holds it')
+    .description('switch all nodes to a key epoch once they all hold it')
     .argument('[epoch]', 'by default the newest that a node holds', readPositive)
   addClientFlags(command, context).action((epoch: number | undefined, flags: ClientFlags) =>
     administer(flags, context, async (cluster) => {

@@ -28,9 +28,12 @@ interface LoadFlags extends ClientFlags {
 export function addLoad(program: Command, context: CommandContext): void {
   const command = program
     .command('load')
-    .description('replicate the lines of a file, in order, each exactly once')
+    .description('store the lines of a file, in order and exactly once')
     .argument('<file>', 'NDJSON, CSV or plain text; - reads standard input')
-    .option('--prefix <text>', 'keys are this and the line number (default: the file name and /)')
+    .option(
+      '--prefix <text>',
+      'key prefix, followed by the line number (default: the file name and /)',
+    )
     .addOption(
       new Option('--format <format>', 'how lines are checked (default: by the file name)').choices([
         'ndjson',
@@ -39,11 +42,11 @@ export function addLoad(program: Command, context: CommandContext): void {
       ]),
     )
     .addOption(
-      new Option('--on-error <what>', 'what a malformed line does')
+      new Option('--on-error <what>', 'what to do with a malformed line')
         .choices(['stop', 'continue'])
         .default('stop'),
     )
-    .option('--window <count>', 'lines under way at a time', readPositive, 1024)
+    .option('--window <count>', 'maximum lines in flight', readPositive, 1024)
     .option('--from-line <number>', 'skip the lines before this one', readPositive, 1)
   addClientFlags(command, context).action(async (file: string, flags: LoadFlags) => {
     await load(file, flags, context)

@@ -16,7 +16,7 @@ interface Compaction {
 export function addLogCompact(log: Command, context: CommandContext): void {
   const command = log
     .command('compact')
-    .description('cut the logs of running nodes behind their newest snapshots, as far as possible')
+    .description('remove the segments that snapshots cover, on running nodes')
   addClientFlags(command, context).action(async (flags: ClientFlags) => {
     const answers = await askWithProgress<Compaction>({ operation: 'compact' }, flags, context)
     const row = ({ firstIndex, freedBytes, keepsLog = '' }: Compaction): string[][] => [

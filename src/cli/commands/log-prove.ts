@@ -22,7 +22,7 @@ export function addLogProve(log: Command, context: CommandContext): void {
     .argument('[dir]', directoryArgument)
     .argument('[index]', 'index of the entry')
     .option('--verify <file>', 'check this proof; needs neither the log nor its keys')
-    .option('--root <hex>', 'the root of the segment, from where it can be believed')
+    .option('--root <hex>', "the segment's Merkle root, from a trusted source")
   addLogFlags(command, ' when a proof is checked; a proof is JSON anyway').action(
     async (path: string | undefined, index: string | undefined, flags: ProveFlags) => {
       if (flags.verify !== undefined) await check(flags.verify, flags, context)

@@ -27,26 +27,24 @@ interface ReencryptFlags extends LogFlags {
 export function addLogRepair(log: Command, context: CommandContext): void {
   const salvaging = log
     .command('salvage')
-    .description(
-      'save what verifies of a damaged log as a new one; exit code 1 when something is lost',
-    )
+    .description('copy the valid prefix of a corrupt log; exit code 1 if entries are lost')
     .argument('<dir>', 'the directory of one damaged log; it is not changed')
-    .requiredOption('--out <dir>', 'where the new log goes')
+    .requiredOption('--out <dir>', 'directory for the new log')
     .option('--export <file>', 'also write its entries there, as NDJSON')
   addLogFlags(salvaging, '').action(async (path: string, flags: SalvageFlags) => {
     await withKeyFile(flags, (options) => salvage(path, flags, options, context))
   })
   const rewriting = log
     .command('reencrypt')
-    .description('rewrite a log in its place under the active keys; nobody may have it open')
+    .description('rewrite a closed log in place under the active keys')
     .argument('<dir>', directoryArgument)
     .addOption(
-      new Option('--encoding <encoding>', 'how entries are held afterwards')
+      new Option('--encoding <encoding>', 'entry encoding of the rewritten log')
         .choices(optionTable.encoding.choices)
         .default(optionTable.encoding.default),
     )
-    .option('--merkle-leaves', 'frames carry the leaf of the Merkle tree afterwards')
-  addLogFlags(rewriting, ', a line for each log').action(
+    .option('--merkle-leaves', 'store a Merkle leaf with each frame')
+  addLogFlags(rewriting, ', one line per log').action(
     async (path: string, flags: ReencryptFlags) => {
       if (flags.keys === undefined) {
         throw new ClustorError('ERR_INVALID_ARGUMENT', 'reencrypt needs --keys FILE')

@@ -17,14 +17,14 @@ export function addLogVerify(log: Command, context: CommandContext): void {
       'check every byte that recovery would rely on; exit code 1 when a log would not open',
     )
     .argument('<dir>', directoryArgument)
-  addLogFlags(verifying, ', a line for each log').action(async (path: string, flags: LogFlags) => {
+  addLogFlags(verifying, ', one line per log').action(async (path: string, flags: LogFlags) => {
     await verify(path, flags, context)
   })
   const counting = log
     .command('stats')
     .description('count entries, bytes, segments and ledger records')
     .argument('<dir>', directoryArgument)
-  addLogFlags(counting, ', a line for each log').action(async (path: string, flags: LogFlags) => {
+  addLogFlags(counting, ', one line per log').action(async (path: string, flags: LogFlags) => {
     await stats(path, flags, context)
   })
 }

@@ -8,9 +8,7 @@ import { addLogVerify } from './log-verify.js'
 
 /** `clustor log`: looks into data directories offline, and mends them. */
 export function addLog(program: Command, context: CommandContext): void {
-  const log = program
-    .command('log')
-    .description('look into data directories offline, and make them anew')
+  const log = program.command('log').description('inspect, verify, salvage and rewrite logs')
   addLogVerify(log, context)
   addLogDump(log, context)
   addLogProve(log, context)

@@ -9,7 +9,7 @@ import { administer } from './nodes.js'
 export function addMembers(program: Command, context: CommandContext): void {
   const command = program
     .command('members')
-    .description('show who holds a partition, and how far each is')
+    .description("list a partition's replicas and their lag")
   addClientFlags(command, context).action(async (flags: ClientFlags) => {
     const { partition } = flags
     await administer(flags, context, async (cluster) => {
@@ -24,9 +24,7 @@ export function addMembers(program: Command, context: CommandContext): void {
 export function addTransfer(program: Command, context: CommandContext): void {
   const command = program
     .command('transfer [node]')
-    .description(
-      'hand the leadership of a partition over, to a node or to the one that is furthest',
-    )
+    .description("transfer a partition's leadership, by default to the most up-to-date voter")
   addClientFlags(command, context).action(async (to: string | undefined, flags: ClientFlags) => {
     const { partition, timeout: timeoutMs } = flags
     await administer(flags, context, async (cluster) => {

@@ -11,9 +11,7 @@ const timeoutMs = 600_000
 
 /** `clustor nodes`: who belongs to the cluster. */
 export function addNodes(program: Command, context: CommandContext): void {
-  const nodes = program
-    .command('nodes')
-    .description('list, add, remove, replace and drain the nodes of a cluster')
+  const nodes = program.command('nodes').description('list, add, remove, replace and drain nodes')
   const add = (usage: string, description: string, act: Act): void => {
     const command = addClientFlags(nodes.command(usage).description(description), context)
     command.setOptionValueWithSource('timeout', timeoutMs, 'default')
@@ -25,12 +23,12 @@ export function addNodes(program: Command, context: CommandContext): void {
       )
     })
   }
-  add('list', 'show every node, and whether it can be reached', list)
-  add('add <host:port>', 'let in a node that was started with --join invitation', addOne)
-  add('remove <node>', 'let a node leave, once every partition can do without it', remove)
-  add('replace <node> <by>', 'the same, once another node, or one to add, holds all', replace)
-  add('drain <node>', 'let a node hand over what it leads, and lead nothing', drain)
-  add('resume <node>', 'let a drained node lead again, or a leaving one stay', resume)
+  add('list', 'list the nodes and whether they are reachable', list)
+  add('add <host:port>', 'add a node that was started with --join invitation', addOne)
+  add('remove <node>', 'remove a node once no partition depends on it', remove)
+  add('replace <node> <by>', 'remove a node once its replacement has caught up', replace)
+  add('drain <node>', 'transfer all leaderships away from a node', drain)
+  add('resume <node>', 'cancel a drain or an unfinished removal', resume)
 }
 
 /** Columns of numbers. */

@@ -21,34 +21,28 @@ export function addPartitions(program: Command, context: CommandContext): void {
   )
   add('create <name>', 'create a partition, and choose its nodes')
     .option('--machine <kind>', 'state machine that it runs', 'key-value')
-    .option('--replicas <count>', 'how many nodes hold it, or `all`; 3, if there are as many')
+    .option('--replicas <count>', 'number of replicas, or `all` (default: up to 3)')
     .action((name: string, flags: CreateFlags) => create(name, flags, context))
-  add(
-    'move <name> <from> <to>',
-    'let another node hold what one holds of a partition',
-    moveTimeoutMs,
-  ).action((partition: string, from: string, to: string, flags: ClientFlags) =>
-    move({ partition, from, to }, flags, context),
+  add('move <name> <from> <to>', 'move a replica to another node', moveTimeoutMs).action(
+    (partition: string, from: string, to: string, flags: ClientFlags) =>
+      move({ partition, from, to }, flags, context),
   )
-  add(
-    'freeze <name>',
-    'let a partition refuse all writes, such as before it moves to another cluster',
-  )
-    .option('--epoch <number>', 'fence epoch, larger than every one before; by default the next')
+  add('freeze <name>', 'reject all writes to a partition, for example before a migration')
+    .option('--epoch <number>', 'fence epoch, higher than any earlier one (default: the next)')
     .action((name: string, flags: FenceFlags) => freeze(name, flags, context))
-  add('thaw <name>', 'let a frozen partition take writes again')
+  add('thaw <name>', 'accept writes to a frozen partition again')
     .option('--epoch <number>', 'only when it is frozen with this fence epoch')
     .action((name: string, flags: FenceFlags) => thaw(name, flags, context))
-  add('undelete <name>', 'bring back a partition that was deleted within a day').action(
+  add('undelete <name>', 'restore a partition deleted within the last day').action(
     (name: string, flags: ClientFlags) => undelete(name, flags, context),
   )
   addClientFlags(
     partitions
       .command('delete <name>')
-      .description('delete a partition; its files wait for a day in the trash of each node'),
+      .description('delete a partition; each node keeps its files for a day'),
     context,
   )
-    .option('--yes', 'do not ask')
+    .option('--yes', 'skip the confirmation')
     .action((name: string, flags: DeleteFlags) => remove(name, flags, context))
 }
 

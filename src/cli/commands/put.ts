@@ -15,10 +15,10 @@ export function addPut(program: Command, context: CommandContext): void {
   const command = program
     .command('put')
     .alias('set')
-    .description('set a key; resolves when a quorum has it on disk')
+    .description('set a key, durably on a quorum')
     .argument('<key>', 'UTF-8, at most 1 KiB')
     .argument('<value>', 'the value, or - to read it from standard input')
-    .option('--if-version <version>', 'only if the key has this version; 0: is absent', readCount)
+    .option('--if-version <version>', 'only if the key has this version; 0 means absent', readCount)
   addClientFlags(command, context).action(async (key: string, value: string, flags: PutFlags) => {
     await put(key, value, flags, context)
   })

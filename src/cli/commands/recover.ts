@@ -18,22 +18,20 @@ interface ForceFlags extends LogFlags {
 export function addRecover(program: Command, context: CommandContext): void {
   const recover = program
     .command('recover')
-    .description('go on with what is left when a majority of the nodes is lost for good')
+    .description('recover from the permanent loss of a majority')
   const comparing = recover
     .command('compare')
-    .description('say which survivor has the most advanced log; nothing is changed')
+    .description("rank the survivors' logs, without changing them")
     .argument('<dirs...>', 'data directories of the survivors')
-  addLogFlags(comparing, ', a line for each log').action(
-    async (paths: string[], flags: LogFlags) => {
-      await compare(paths, flags, context)
-    },
-  )
+  addLogFlags(comparing, ', one line per log').action(async (paths: string[], flags: LogFlags) => {
+    await compare(paths, flags, context)
+  })
   const forcing = recover
     .command('force')
     .description('make the replicas of a stopped node the only voters of their partitions')
     .argument('<dir>', directoryArgument)
-    .option('--yes', 'do it without asking')
-  addLogFlags(forcing, ', a line for each log').action(async (path: string, flags: ForceFlags) => {
+    .option('--yes', 'skip the confirmation')
+  addLogFlags(forcing, ', one line per log').action(async (path: string, flags: ForceFlags) => {
     await force(path, flags, context)
   })
 }

@@ -34,10 +34,10 @@ interface Report {
 export function addRepair(program: Command, context: CommandContext): void {
   const command = program
     .command('repair')
-    .description('show what was damaged on the nodes and comes back from the others, or begin that')
-    .argument('[node]', 'replace what this node holds of --partition by a copy from the others')
-    .option('--wait', 'end when every repair is done, and tell meanwhile how far they are')
-    .option('--forget', 'remove what was put aside for it, on every node')
+    .description('show or start repairs of corrupt replicas')
+    .argument('[node]', "replace this node's replica of --partition with a copy from the others")
+    .option('--wait', 'show progress until all repairs are done')
+    .option('--forget', 'delete the files that repairs set aside, on every node')
   addClientFlags(command, context).action((node: string | undefined, flags: RepairFlags) =>
     repair(node, flags, context),
   )

@@ -11,7 +11,7 @@ const roleNames = ['observer', 'client', 'operator', 'admin', 'node'] as const
 export function addRoles(program: Command, context: CommandContext): void {
   const roles = program
     .command('roles')
-    .description('say what names in certificates from elsewhere may do')
+    .description('assign roles to certificates from an external CA')
   const name = 'as the certificate has it: spiffe://mesh/web or web.example'
   addClientFlags(
     roles.command('list').description('show the names that have a role'),
@@ -32,7 +32,7 @@ export function addRoles(program: Command, context: CommandContext): void {
       set(owner, role, flags, context),
     )
   addClientFlags(
-    roles.command('remove').description('take the role of a name away').argument('<name>', name),
+    roles.command('remove').description("remove a name's role").argument('<name>', name),
     context,
   ).action((owner: string, flags: ClientFlags) => set(owner, 'none', flags, context))
 }

@@ -30,13 +30,13 @@ const kinds = Object.keys(identityKinds).join(', ')
 
 /** `clustor security`: the certificates by which nodes and people show who they are. */
 export function addSecurity(program: Command, context: CommandContext): void {
-  const security = program.command('security').description('make and look after certificates')
+  const security = program.command('security').description('issue, rotate and revoke certificates')
   addAuthority(security, context)
   addIssue(security, context)
   addRevoke(security, context)
   security
     .command('status')
-    .description('show whom certificates are for and when they end')
+    .description('show the identity and expiry of certificates')
     .argument('<directory...>', 'directories that hold a cert.pem or ca.pem')
     .option('--json', 'print JSON')
     .action((directories: string[], flags: JsonFlag) => status(directories, flags, context))
@@ -49,10 +49,10 @@ interface JsonFlag {
 function addAuthority(security: Command, context: CommandContext): void {
   security
     .command('init-ca')
-    .description('make the certificate authority of a cluster')
-    .requiredOption('--cluster <name>', 'cluster whose nodes it names')
-    .requiredOption('--out <directory>', 'where it goes; whoever has its ca.key can be anybody')
-    .option('--days <count>', 'how long it is valid', readPositive, 3_650)
+    .description("create a cluster's certificate authority (CA)")
+    .requiredOption('--cluster <name>', 'name of the cluster')
+    .requiredOption('--out <directory>', 'output directory; its ca.key can issue any identity')
+    .option('--days <count>', 'validity in days', readPositive, 3_650)
     .option('--json', 'print JSON')
     .action(async (flags: JsonFlag & { cluster: string; out: string; days: number }) => {
       const made = await createAuthority(flags.out, flags)
@@ -60,10 +60,10 @@ function addAuthority(security: Command, context: CommandContext): void {
     })
   security
     .command('rotate')
-    .description('replace the authority: both are trusted until --finish')
-    .requiredOption('--ca <directory>', 'the authority')
-    .option('--days <count>', 'how long the new one is valid', readPositive, 3_650)
-    .option('--finish', 'trust the new one alone, once every certificate was issued again')
+    .description('replace the CA; both are trusted until --finish')
+    .requiredOption('--ca <directory>', 'directory of the CA')
+    .option('--days <count>', 'validity of the new CA in days', readPositive, 3_650)
+    .option('--finish', 'trust only the new CA, once every certificate has been reissued')
     .option('--json', 'print JSON')
     .action(async (flags: JsonFlag & { ca: string; days: number; finish?: true }) => {
       if (flags.finish) {
@@ -97,21 +97,21 @@ function addIssue(security: Command, context: CommandContext): void {
   security
     .command('issue')
     .description('issue a certificate, with its key, into a directory')
-    .requiredOption('--ca <directory>', 'the authority')
-    .option('--as <kind/name>', `whom it is for, such as node/n1; ${kinds}`, readOwner)
+    .requiredOption('--ca <directory>', 'directory of the CA')
+    .option('--as <kind/name>', `the identity, such as node/n1; kinds: ${kinds}`, readOwner)
     .option(
       '--break-glass <scope>',
-      `for five minutes and one call on each node, with --ticket; ${scopes}`,
+      `emergency access for five minutes and one call per node; needs --ticket. Scopes: ${scopes}`,
       readScope,
     )
-    .option('--ticket <url>', 'where it is written down why')
+    .option('--ticket <url>', 'URL of the ticket that justifies it')
     .option('--tenant <name>', 'the tenant to which its owner belongs')
     .option('--host <list>', 'host names and addresses of a node', readList, [
       'localhost',
       '127.0.0.1',
     ])
-    .option('--days <count>', 'how long it is valid', readPositive, 90)
-    .requiredOption('--out <directory>', 'where cert.pem, key.pem and ca.pem go')
+    .option('--days <count>', 'validity in days', readPositive, 90)
+    .requiredOption('--out <directory>', 'output directory for cert.pem, key.pem and ca.pem')
     .option('--json', 'print JSON')
     .action(async (flags: IssueFlags) => {
       const made = await issue(flags, await clusterOfAuthority(flags.ca))
@@ -138,9 +138,12 @@ const lacks = (flag: string, what: string): ClustorError =>
 function addRevoke(security: Command, context: CommandContext): void {
   const command = security
     .command('revoke')
-    .description('refuse a certificate on every node, and end what it has opened')
+    .description('reject a certificate on every node and close its connections')
     .argument('<serial>', 'its serial number, as clustor security status shows it')
-    .option('--ca <directory>', 'do not ask the cluster: write the list for tlsRevokedFile there')
+    .option(
+      '--ca <directory>',
+      'work offline: write the list for tlsRevokedFile into this CA directory',
+    )
   addClientFlags(command, context).action(async (serial: string, flags: RevokeFlags) => {
     if (flags.ca === undefined) {
       await revokeInCluster(serial, flags, context)

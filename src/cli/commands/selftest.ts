@@ -11,8 +11,8 @@ interface SelfTestFlags {
 export function addSelfTest(program: Command, context: CommandContext): void {
   program
     .command('selftest')
-    .description('try log, encryption, node and wire of this installation, on this machine')
-    .option('--out <directory>', 'write the catalogue of the wire there')
+    .description('check that this installation works')
+    .option('--out <directory>', 'write the protocol catalog to this directory')
     .option('--json', 'print JSON')
     .action((flags: SelfTestFlags) => run(flags, context))
 }

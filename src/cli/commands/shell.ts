@@ -25,9 +25,7 @@ const suggestionMs = 1_000
 /** `clustor shell`: the same commands, one after the other, with completion. */
 export function addShell(program: Command, context: CommandContext, run: RunWords): void {
   addClientFlags(
-    program
-      .command('shell')
-      .description('type commands one after the other; Tab completes them, and keys'),
+    program.command('shell').description('run commands interactively, with Tab completion'),
     context,
   ).action(async (flags: ShellFlags) => {
     await using client = await connect(flags, context)

@@ -9,17 +9,15 @@ import { askWithProgress, workTimeoutMs } from '../snapshot-work.js'
 
 /** `clustor snapshot`: what every node keeps of a partition besides its log. */
 export function addSnapshot(program: Command, context: CommandContext): void {
-  const snapshot = program
-    .command('snapshot')
-    .description('take, list and check snapshots of a partition; nodes take them by themselves too')
+  const snapshot = program.command('snapshot').description('create, list and verify snapshots')
   const add = (name: string, description: string, run: Run): void => {
     const command = addClientFlags(snapshot.command(name).description(description), context)
     command.setOptionValueWithSource('timeout', workTimeoutMs, 'default')
     command.action((flags: ClientFlags) => run(flags, context))
   }
-  add('create', 'take one on every node, now, and cut its log behind it', create)
-  add('list', 'show those on the disks of all nodes, the newest first', list)
-  add('verify', 'read every byte of them; exit code 1 when one is damaged', verify)
+  add('create', 'take a snapshot and compact the log on every node', create)
+  add('list', 'list the snapshots of all nodes, newest first', list)
+  add('verify', 'check every byte; exit code 1 if a snapshot is corrupt', verify)
 }
 
 type Run = (flags: ClientFlags, context: CommandContext) => Promise<void>

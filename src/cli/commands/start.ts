@@ -34,12 +34,12 @@ const groupTitles: Record<OptionGroup, string> = {
 export function addStart(program: Command, context: CommandContext): void {
   const command = program
     .command('start')
-    .description('run a node; flags win over the environment, which wins over the file')
+    .description('run a node; flags override the environment, which overrides the file')
     .option(
       '-c, --config <file>',
       'TOML file with the settings and options of the node; also CLUSTOR_CONFIG',
     )
-    .option('--validate', 'check the configuration and end')
+    .option('--validate', 'check the configuration and exit')
     .option('--json', 'print JSON')
     .addOption(new Option('--end-with-stdin', 'stop when standard input ends').hideHelp())
     .addOption(

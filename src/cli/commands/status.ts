@@ -23,8 +23,8 @@ const watchMsDefault = 1_000
 export function addStatus(program: Command, context: CommandContext): void {
   const command = program
     .command('status')
-    .description('show what every node thinks of the partition')
-    .option('--watch [interval]', 'show it again and again, every second by default', readDuration)
+    .description("show each node's view of a partition")
+    .option('--watch [interval]', 'refresh at this interval, by default every second', readDuration)
   addClientFlags(command, context).action(async (flags: StatusFlags) => {
     await status(flags, context)
   })

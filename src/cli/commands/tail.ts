@@ -22,10 +22,10 @@ interface Change {
 export function addTail(program: Command, context: CommandContext): void {
   const command = program
     .command('tail')
-    .description('stream committed entries as NDJSON, in log order, until Ctrl-C')
-    .option('--from <index>', 'first log index; by default the first that is there', readPositive)
-    .option('--limit <count>', 'end after so many entries', readPositive)
-    .option('--idle <duration>', 'end when no entry comes for so long', readDuration)
+    .description('stream committed entries as NDJSON until Ctrl-C')
+    .option('--from <index>', 'first log index (default: the oldest retained)', readPositive)
+    .option('--limit <count>', 'exit after this many entries', readPositive)
+    .option('--idle <duration>', 'exit after this long without an entry', readDuration)
   addClientFlags(command, context).action(async (flags: TailFlags) => {
     await tail(flags, context)
   })

@@ -20,9 +20,7 @@ const timeoutMs = 60_000
 
 /** `clustor upgrade`: from one version to another, one node after the other, while the cluster works. */
 export function addUpgrade(program: Command, context: CommandContext): void {
-  const upgrade = program
-    .command('upgrade')
-    .description('put another version on the nodes, one after the other, while they work')
+  const upgrade = program.command('upgrade').description('coordinate a rolling upgrade')
   const add = (name: string, description: string): Command =>
     addClientFlags(upgrade.command(name).description(description), context)
   add('status', 'show which version every node runs, and what is left to do')
@@ -30,20 +28,19 @@ export function addUpgrade(program: Command, context: CommandContext): void {
     .action((flags: UpgradeFlags) =>
       administer(flags, context, (cluster) => status(cluster, flags)),
     )
-  const next = add('next', 'wait until a node can be restarted without harm, and name it')
+  const next = add('next', 'wait until a node can be restarted safely, and print its name')
   next.setOptionValueWithSource('timeout', timeoutMs, 'default')
   next
     .option('--to <version>', versionHelp)
     .action((flags: UpgradeFlags) =>
       administer(flags, context, (cluster) => nextNode(cluster, flags, context)),
     )
-  add('finalize', 'use what is new; after that the version before cannot come back').action(
+  add('finalize', 'open the new feature gates, which rules out a downgrade').action(
     (flags: ClientFlags) => administer(flags, context, (cluster) => finalize(cluster, flags)),
   )
 }
 
-const versionHelp =
-  'version that every node is to run (default: the newest that a node or this command has)'
+const versionHelp = 'target version (default: the newest among the nodes and this command)'
 
 async function ask(cluster: ClusterAdministration, { to }: UpgradeFlags): Promise<UpgradeReport> {
   const version = packageVersion()

@@ -13,7 +13,7 @@ const askMs = 2_000
 export function addWait(program: Command, context: CommandContext): void {
   const command = program
     .command('wait')
-    .description('wait until the named nodes, or the node of this machine, are ready')
+    .description('wait until the given nodes, or the local one, are ready')
     .option('--ready', 'until /readyz would answer 200; this is the default')
   addConnectionFlags(command, context).action(() => wait(command, context))
 }

@@ -29,7 +29,7 @@ export function addWhy(program: Command, context: CommandContext): void {
   const command = program
     .command('why')
     .argument('[subject]', 'a partition, a node or a reason; by default everything')
-    .description('say what is not as it should be, and what helps')
+    .description('list current problems and their remedies')
   addClientFlags(command, context).action(
     async (subject: string | undefined, flags: ClientFlags) => {
       await why(subject, flags, context)
