@@ -9,6 +9,7 @@ import { addBench } from '../../bench/command.js'
 import { createProgram } from '../../src/cli/program.js'
 import { reasonTable } from '../../src/telemetry/reasons.js'
 import { run } from '../../src/cli/run.js'
+import { toolTest } from '../deploy/tool.js'
 import { missingFrom } from '../house/project.js'
 
 const program = createProgram(CommandContext.of(process), run, [addBench])
@@ -38,8 +39,7 @@ function offeredBy(t: ExecutionContext, shell: keyof typeof ask, line: readonly 
   const script = `${shell === 'zsh' ? zshMenus : ''}\n${completionScripts[shell](described)}\n${ask[shell]}`
   // The word after -c is the name of the script for bash and zsh, and the first argument for fish.
   const words = shell === 'fish' ? [line.join(' ')] : ['clustor', ...line]
-  const { stdout, stderr, error } = spawnSync(shell, ['-c', script, ...words], { encoding: 'utf8' })
-  if (error !== undefined) return null
+  const { stdout, stderr } = spawnSync(shell, ['-c', script, ...words], { encoding: 'utf8' })
   t.is(stderr, '')
   return stdout
     .trim()
@@ -48,15 +48,9 @@ function offeredBy(t: ExecutionContext, shell: keyof typeof ask, line: readonly 
 }
 
 for (const shell of ['bash', 'zsh', 'fish'] as const) {
-  test(`${shell} completes commands, flags and their values`, (t) => {
+  toolTest(shell, `${shell} completes commands, flags and their values`, (t) => {
     for (const { line, offered } of lines) {
-      const found = offeredBy(t, shell, line)
-      if (found === null) {
-        t.log(`not tried: there is no ${shell} here`)
-        t.pass()
-        return
-      }
-      t.deepEqual(found, offered, line.join(' '))
+      t.deepEqual(offeredBy(t, shell, line), offered, line.join(' '))
     }
   })
 }

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { findProgram } from '../support/find-program.js'
+import { testNeeding } from '../support/needs.js'
 
 /** A test that is skipped where a tool is missing. */
 export function toolTest(
@@ -9,8 +9,7 @@ export function toolTest(
   title: string,
   body: (t: ExecutionContext) => void | Promise<void>,
 ): void {
-  if (findProgram(program) === null) test.skip(`${title} (needs ${program})`, body)
-  else test(title, body)
+  testNeeding(program, findProgram(program) !== null, title, body)
 }
 
 /** Runs a tool of the system and checks that it has nothing to say against a file of `deploy`.

@@ -75,11 +75,6 @@ test('library versions above what Node.js needs are found, by number and not by 
 })
 
 test('the library versions of a program are read from its ELF file', (t) => {
-  if (process.platform !== 'linux') {
-    t.pass('there are no ELF files on this platform')
-    return
-  }
-
   const { arch, versions } = readElf(process.execPath)
 
   t.is(arch, process.arch)

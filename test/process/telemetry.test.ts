@@ -1,4 +1,3 @@
-import { spawnSync } from 'node:child_process'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -7,6 +6,7 @@ import type { ExecutionContext } from 'ava'
 import { TestProcess, until } from '../../src/testing.js'
 import { Client } from '../../src/client.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
+import { toolTest } from '../deploy/tool.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { clustor } from '../cluster/command.js'
 import { names, StartedNodes } from '../cluster/started-nodes.js'
@@ -68,12 +68,7 @@ test('a slow write is one sentence that names the disk it waited for', async (t)
   t.true(followers.some(({ name }) => name === fields.node))
 })
 
-test('a Prometheus scrapes a node', async (t) => {
-  if (spawnSync('prometheus', ['--version']).error !== undefined) {
-    t.log('not tried: there is no prometheus here (apt-get install prometheus)')
-    t.pass()
-    return
-  }
+toolTest('prometheus', 'a Prometheus scrapes a node', async (t) => {
   const [node] = await startNodes(t, 1)
   const directory = temporaryDirectory(t)
   const [listen = ''] = await freeAddresses(1)

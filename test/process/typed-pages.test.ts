@@ -2,7 +2,6 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { ended } from '../cluster/command.js'
@@ -12,6 +11,7 @@ import type { Block } from '../docs/blocks.js'
 import { beginsWith, inlineCommands, isOfCheckout } from '../docs/inline.js'
 import { quotedIn, seedRows } from '../docs/seed-rows.js'
 import { packageRoot } from '../house/project.js'
+import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 /** The languages that another test reads from a page, because the commands go to several machines. */
@@ -55,9 +55,12 @@ for (const block of [
 }
 
 // This comes last, since it reads what the tests above have typed.
-const coverage = 'every command in prose and tables has been typed'
-if (skipped.length > 0) test.skip(`${coverage} (needs all tests above)`, assertAllTyped)
-else test(coverage, assertAllTyped)
+testNeeding(
+  'all tests above',
+  skipped.length === 0,
+  'every command in prose and tables has been typed',
+  assertAllTyped,
+)
 
 function assertAllTyped(t: ExecutionContext): void {
   // seed-commands.test.ts types these.
@@ -81,8 +84,7 @@ function typingTest(
   const isPossible = canIsolate && (!needsRoot(blocks) || process.getuid?.() === 0)
   const needs = needsRoot(blocks) ? 'root' : 'user namespaces'
   if (!isPossible) skipped.push(title)
-  const wherePossible = isPossible ? test : test.skip
-  wherePossible(isPossible ? title : `${title} (needs ${needs} and iproute2)`, async (t) => {
+  testNeeding(`${needs} and iproute2`, isPossible, title, async (t) => {
     const { code, stdout, stderr } = await type(t, script, blocks)
 
     for (const [line] of stdout.matchAll(/^not typed: .*/gm)) t.log(line)

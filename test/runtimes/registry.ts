@@ -2,11 +2,6 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 
-/** Whether packages can be had: one small request to the registry of this machine's npm. */
-export function registryAnswers(): boolean {
-  return spawnSync('npm', ['ping', '--fetch-retries', '0', '--fetch-timeout', '10000']).status === 0
-}
-
 /**
  * Downloads a package and unpacks it, without installing it: programs for another processor would be refused.
  * @returns its folder

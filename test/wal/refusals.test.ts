@@ -1,9 +1,18 @@
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import type { ClustorError, OpenLogOptions } from '../../src/log.js'
 import { DurableLog, verifyDirectory } from '../../src/log.js'
+import { testNeeding } from '../support/needs.js'
 import { runFixture } from '../support/run-fixture.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
@@ -88,25 +97,30 @@ for (const [what, lock, unlock] of [
     (path: string) => ['umount', path],
   ],
 ] as const) {
-  test(`an ${what} directory is refused as not writable`, async (t) => {
-    const directory = join(temporaryDirectory(t), 'log')
-    mkdirSync(directory)
-    if (!run(lock(directory))) {
-      t.log(`not possible here: ${lock(directory).join(' ')}; covered by the fault-injecting Env`)
-      t.pass()
-      return
-    }
-    const { code, fields } = await refusal(t, { directory, unsafeFileSystem: true }).finally(() =>
-      run(unlock(directory)),
-    )
+  const probe = mkdtempSync(join(tmpdir(), 'clustor-lock-'))
+  const canLock = run(lock(probe)) && run(unlock(probe))
+  rmdirSync(probe)
+  testNeeding(
+    lock('DIR').join(' '),
+    canLock,
+    `an ${what} directory is refused as not writable`,
+    async (t) => {
+      const directory = join(temporaryDirectory(t), 'log')
+      mkdirSync(directory)
+      t.true(run(lock(directory)))
+      const { code, fields } = await refusal(t, { directory, unsafeFileSystem: true }).finally(() =>
+        run(unlock(directory)),
+      )
 
-    t.true(code === 'ERR_NOT_WRITABLE' || code === 'ERR_READ_ONLY_FILESYSTEM', code)
-    t.true(typeof fields['errno'] === 'number' && typeof fields['path'] === 'string')
-  })
+      t.true(code === 'ERR_NOT_WRITABLE' || code === 'ERR_READ_ONLY_FILESYSTEM', code)
+      t.true(typeof fields['errno'] === 'number' && typeof fields['path'] === 'string')
+    },
+  )
 }
 
-const run = ([program = '', ...programArguments]: readonly string[]): boolean =>
-  spawnSync(program, programArguments).status === 0
+function run([program = '', ...programArguments]: readonly string[]): boolean {
+  return spawnSync(program, programArguments).status === 0
+}
 
 test('W20: a payload over payloadBytesMax is refused and nothing is written', async (t) => {
   const directory = temporaryDirectory(t)
