@@ -34,6 +34,7 @@ export function createSnapshots<Machine extends StateMachine>(
         return source
       },
       received: (message) => loop.input({ kind: 'self', message }),
+      replication: () => loop.coreStatus(),
       failed: (replica) => loop.input({ kind: 'snapshot-failed', replica }),
     },
   )

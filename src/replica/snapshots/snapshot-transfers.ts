@@ -1,5 +1,6 @@
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
+import type { CoreStatus } from '../../raft/core-status.js'
 import type { InstallSnapshot } from '../../raft/messages.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
@@ -14,15 +15,18 @@ import type { ReplicaSettings } from '../settings.js'
 export interface TransferPorts extends InstallationPorts {
   /** A follower does not come for the snapshot that it was offered. */
   failed(replica: ReplicaId): void
+  replication(): Pick<CoreStatus, 'commitIndex' | 'progress'>
 }
 
-/** Keeps a snapshot and the log behind it for a replica that pulls it. A hold ends when no piece was asked for during
- *  `snapshotStallMs`, whatever becomes of the connection: the replica comes back after a
- *  broken link, and needs that log when it has the snapshot. */
+/** Keeps a snapshot and the log behind it for a replica that pulls it, whatever becomes of the connection. The snapshot is released
+ *  when no piece was asked for during `snapshotStallMs`; the log when the replica has caught up, too. */
 interface Hold {
-  readonly index: LogIndex
+  readonly replica: ReplicaId
+  index: LogIndex
+  /** Entries that the replica may lack while it catches up; null during the transfer. */
+  lagMax: number | null
   untilMs: number
-  release(): void
+  release: (() => void) | null
 }
 
 /** Snapshots on their way: to this replica, and from it to others. */
@@ -73,8 +77,9 @@ export class SnapshotTransfers {
     this.#installation.tick(nowMs)
     for (const hold of this.#holds) {
       if (nowMs < hold.untilMs) continue
-      this.#holds.delete(hold)
-      hold.release()
+      hold.release?.()
+      hold.release = null
+      if (!this.#extend(hold)) this.#holds.delete(hold)
     }
     for (const replica of this.#offers.takeStalled(nowMs)) this.#ports.failed(replica)
   }
@@ -99,7 +104,9 @@ export class SnapshotTransfers {
    *  @throws ERR_SNAPSHOT_UNAVAILABLE when it is not here any more, or there is none. */
   async serve(to: ReplicaId, contentHash: string | null): Promise<PieceSource> {
     const found = await this.#find(contentHash)
-    const hold = {
+    const hold: Hold = {
+      replica: to,
+      lagMax: null,
       index: found.index,
       untilMs: this.#nowMs + this.#stallMs,
       release: this.#store.pin(found),
@@ -129,6 +136,20 @@ export class SnapshotTransfers {
   close(): void {
     this.#rate.close()
     this.#installation.close()
+  }
+
+  /** What was written during a long transfer takes long to send, too. Cutting it would start the next transfer, and so on for ever.
+   *  A replica whose lag doubles is slower than the writes, and must not fill the disk.
+   *  @returns whether the replica is still catching up. */
+  #extend(hold: Hold): boolean {
+    const { commitIndex, progress } = this.#ports.replication()
+    const member = progress.find(({ id }) => id === hold.replica)
+    if (member === undefined || !(member.recentActive || member.previouslyActive)) return false
+    hold.index = asIndex(Math.max(hold.index, member.matchIndex))
+    hold.untilMs = this.#nowMs + this.#stallMs
+    const lag = commitIndex - hold.index
+    hold.lagMax ??= 2 * lag
+    return lag > 0 && lag <= hold.lagMax
   }
 
   async #find(contentHash: string | null): Promise<StoredSnapshot> {

@@ -1,0 +1,48 @@
+import test from 'ava'
+import type { ExecutionContext } from 'ava'
+
+import { SimulatedCluster } from '../cluster/simulated-cluster.js'
+
+const [leader, learner] = [1, 2]
+
+/** A learner that needs a snapshot, from a leader that compacts every second. Its link carries 4.5 entries per step. */
+async function outrun(t: ExecutionContext) {
+  const options = {
+    logKeepBytes: 0,
+    snapshotStallMs: 1_000,
+    snapshotIntervalMs: 1_000,
+    snapshotBytesPerSecondMax: 1_500,
+    appendEntriesMax: 9,
+    inflightMessagesMax: 1,
+  }
+  const setup = { voters: [leader], learners: [learner], options }
+  const cluster = await SimulatedCluster.withSnapshots(7, 2, {}, setup)
+  t.teardown(() => cluster.closeAll())
+  await cluster.elect()
+  const writeUntil = (what: string, perStep: number, holds: () => boolean): Promise<void> =>
+    cluster.until(what, () => {
+      for (let count = 0; count < perStep; count++) cluster.propose(leader, 'x')
+      return holds()
+    })
+  cluster.isolate(learner)
+  await writeUntil('compaction', 1, () => cluster.status(leader).firstIndex > 10)
+  cluster.heal()
+  return { cluster, writeUntil }
+}
+
+test('a member catches up after one snapshot, although the log behind it takes longer than snapshotStallMs', async (t) => {
+  const { cluster, writeUntil } = await outrun(t)
+  const lag = (): number => cluster.status(leader).lastIndex - cluster.status(learner).lastIndex
+
+  await t.notThrowsAsync(writeUntil('caught up', 4, () => lag() < 20))
+
+  t.is(cluster.pulledPieces, 3)
+})
+
+test('the log is not kept for a member that is slower than the writes', async (t) => {
+  const { cluster, writeUntil } = await outrun(t)
+  await writeUntil('installed', 1, () => cluster.status(learner).firstIndex > 1)
+  const isCut = (): boolean => cluster.status(leader).firstIndex > cluster.status(learner).lastIndex
+
+  await t.notThrowsAsync(writeUntil('cut', 9, isCut))
+})
