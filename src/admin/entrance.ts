@@ -14,7 +14,7 @@ import { bodyOf, idempotencyKeyOf } from './request-body.js'
 export const serveKinds = ['all', 'product', 'probes'] as const
 export type Serve = (typeof serveKinds)[number]
 
-const probePath = /^\/(health|healthz|livez|ready|readyz|metrics)(?=[/?]|$)/
+export const probePath = /^\/(health|healthz|livez|ready|readyz|metrics)(?=[/?]|$)/
 
 /** What a route says of itself. */
 export interface RouteConfig {
@@ -53,6 +53,8 @@ export class Entrance {
     if (role === 'none') return
     const { trust, credentials, guard } = this.#options
     const caller = await callerOf(request, doorOf(request.raw.socket, credentials), trust)
+    // Operators need the status of a node that cannot join.
+    if (config.isOwn !== true || role !== 'observer') guard.assertVerified(caller)
     if (call !== undefined && caller !== anybody) {
       this.#callers.set(request.raw, caller)
       return

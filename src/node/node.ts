@@ -148,7 +148,7 @@ export class Node {
     this.#credentials = credentials
     this.#onProblem = onProblem
     this.#members = members
-    this.#guard = CallGuard.of(config, onProblem)
+    this.#guard = CallGuard.of(config, onProblem, () => members.knowsRules)
     this.#leftBehind = leftBehind
     this.#partitions = new PartitionHost({
       config,

@@ -33,6 +33,10 @@ export interface Admitted extends Caller {
   readonly validUntilMs: number
 }
 
+/** Whether a caller is known by a certificate, and not by an API key or by being on this machine. */
+export const hasCertificate = (caller: Caller): boolean =>
+  'validUntilMs' in caller && caller.validUntilMs !== Infinity
+
 /** Says who is at the other end of a connection whose TLS handshake is over.
  *  @throws ERR_CERTIFICATE with field check. */
 export function admitSocket(socket: tls.TLSSocket, rules: AdmissionRules): Admitted {

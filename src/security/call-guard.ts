@@ -1,4 +1,5 @@
 import { ClustorError } from '../base/errors.js'
+import { hasCertificate } from './admission.js'
 import { AuditLog, auditFileIn, isRecordable } from './audit-log.js'
 import type { AuditEntry, OpenedAuditLog } from './audit-log.js'
 import type { BreakGlass } from './break-glass.js'
@@ -21,6 +22,7 @@ const refusalsMax = 1_000
 export class CallGuard {
   readonly #open: () => Promise<OpenedAuditLog>
   readonly #onProblem: (error: ClustorError) => void
+  readonly #knowsRules: () => boolean
   /** The log is opened for the first line: a node that nobody administers has none. */
   #opening: Promise<OpenedAuditLog> | null = null
   /** Serial of a used break-glass certificate → the call that it may repeat after a lost answer. */
@@ -32,21 +34,39 @@ export class CallGuard {
   static of(
     { dataDir, nodeId }: { readonly dataDir: string; readonly nodeId: string },
     onProblem: (error: ClustorError) => void,
+    knowsRules: () => boolean,
   ): CallGuard {
-    return new CallGuard(() => AuditLog.open(auditFileIn(dataDir), nodeId), onProblem)
+    return new CallGuard(() => AuditLog.open(auditFileIn(dataDir), nodeId), onProblem, knowsRules)
   }
 
-  constructor(open: () => Promise<OpenedAuditLog>, onProblem: (error: ClustorError) => void) {
+  constructor(
+    open: () => Promise<OpenedAuditLog>,
+    onProblem: (error: ClustorError) => void,
+    knowsRules = (): boolean => true,
+  ) {
+    this.#knowsRules = knowsRules
     this.#open = open
     this.#onProblem = onProblem
   }
 
-  /** Lets a call pass that its caller may make. What only reads leaves no trace. @throws ERR_FORBIDDEN, ERR_TOO_LARGE */
+  /** A node that joins forwards calls to its cluster before it can tell whether a certificate was revoked there.
+   *  @throws ERR_UNAVAILABLE for a caller with a certificate, until it can. */
+  assertVerified(caller: Caller): void {
+    if (!hasCertificate(caller) || this.#knowsRules()) return
+    const message =
+      'this node is still joining its cluster and cannot check certificate revocations yet: retry, or use another node'
+    throw new ClustorError('ERR_UNAVAILABLE', message)
+  }
+
+  /** Lets a call pass that its caller may make. What only reads leaves no trace. @throws ERR_FORBIDDEN, ERR_TOO_LARGE, ERR_UNAVAILABLE */
   async pass(caller: Caller, call: GuardedCall): Promise<void> {
     const isAllowed = mayDo(caller.role, call.needed)
     if (mayDo('observer', call.needed)) {
       if (!isAllowed) throw forbidden(caller, call)
-    } else if (!isRecordable(call.arguments)) {
+      return
+    }
+    this.assertVerified(caller)
+    if (!isRecordable(call.arguments)) {
       await this.refused(caller, call)
       const message = `the arguments of ${call.call} are too large for the audit log; send only those that it takes`
       throw new ClustorError('ERR_TOO_LARGE', message)

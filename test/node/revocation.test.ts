@@ -1,10 +1,13 @@
+import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
+import type { IncomingMessage } from 'node:http'
+import https from 'node:https'
 import path from 'node:path'
 import test from 'ava'
 
 import { Client } from '../../src/client.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
-import { readCertificate } from '../../src/security.js'
+import { clientTls, readCertificate } from '../../src/security.js'
 import { shop } from '../cluster/certified-shop.js'
 
 test('a revoked certificate ends the connections that it has opened, and opens none any more', async (t) => {
@@ -67,3 +70,48 @@ test('a role that is taken away counts no more on connections that are open', as
 
   await t.throwsAsync(client.keyValue('default').put('a', 'two'), { code: 'ERR_FORBIDDEN' })
 })
+
+test.serial(
+  'a node that joins lets no certificate change anything before it knows the revoked ones',
+  async (t) => {
+    const { open, issue } = await shop(t)
+    const machines = { 'key-value': () => new KeyValueMachine() }
+    const [eve, ada] = [await issue('admin', 'eve'), await issue('admin', 'ada')]
+    const { serial } = await readCertificate(path.join(eve, 'cert.pem'), Date.now())
+    await using first = await open({ machines })
+    await first.ready()
+    await first.cluster.revokeCertificate({ serial, untilMs: Date.now() + 3_600_000 })
+    await using second = await open({
+      machines,
+      nodeId: 'n2',
+      dataDir: path.join(eve, '..', 'data-2'),
+      identity: await issue('node', 'n2'),
+      members: { n2: { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' } },
+      join: 'invitation',
+      admin: { listen: '0.0.0.0:0' },
+    })
+    const { listen, clientListen, adminListen } = second.status()
+    const get = async (route: string, identity: string): Promise<number | undefined> => {
+      const url = `https://${adminListen.join().replace('0.0.0.0', '127.0.0.1')}${route}`
+      const request = https.get(url, { ...(await clientTls(identity)), agent: false })
+      const [response] = (await once(request, 'response')) as [IncomingMessage]
+      return response.resume().statusCode
+    }
+    const client = await Client.connect({ endpoints: [clientListen], identity: eve })
+    t.teardown(() => client.close())
+
+    const attempt = t.throwsAsync(
+      client.cluster.setRole({ name: 'DNS:eve.example', role: 'admin' }),
+    )
+    const before = [await get('/v1/diagnostics', eve), await get('/v1/why', ada)]
+    await first.cluster.addNode({ address: listen })
+    await second.ready()
+    await second.cluster.setRole({ name: 'DNS:ada.example', role: 'admin' })
+    // The client would retry until its deadline.
+    await Promise.all([client.close(), attempt])
+
+    t.notRegex(JSON.stringify(await first.cluster.roles()), /eve/)
+    t.deepEqual(before, [503, 200])
+    t.deepEqual([await get('/v1/diagnostics', eve), await get('/v1/diagnostics', ada)], [401, 200])
+  },
+)

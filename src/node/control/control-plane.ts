@@ -255,7 +255,7 @@ export class ControlPlane implements MembershipSource {
 
   async #letIn(member: KnownMember, gates: readonly string[]): Promise<ControlMap> {
     const { members, isConnected } = this.#ports
-    if (members.belonging === null) throw hasNoCluster()
+    if (members.belonging === null || !members.knowsRules) throw hasNoCluster()
     assertGatesKnown(members.belonging.gates, gates)
     assertNameIsFree(member, members, isConnected)
     const replica = asReplica(Number(await this.decide({ kind: 'join', member })))
@@ -280,7 +280,8 @@ export class ControlPlane implements MembershipSource {
     const partitions = this.#heldHere(this.state.partitions)
     this.#following = members.follow(this.state).then(
       () => {
-        this.#keeper.want(partitions)
+        // An open partition serves clients, among them those whose revocation is still to be replayed.
+        if (members.knowsRules) this.#keeper.want(partitions)
       },
       (error: unknown) => {
         this.#followAgainMs = performance.now() + writeAgainMs

@@ -190,6 +190,11 @@ export class ClusterMembers {
     return this.#record.rules ?? { roles: {}, revoked: {} }
   }
 
+  /** False while a node that joins has not replayed `_control` up to its own admission: it knows no earlier revocation then. */
+  get knowsRules(): boolean {
+    return this.knownGates.length === 0 || this.isFounder || this.version > 0
+  }
+
   /** Keeps the rules of `_control` for the next start. */
   async keepRules({ roles, revoked, keyEpoch }: ClusterRules): Promise<void> {
     const rules = { roles, revoked, keyEpoch }
