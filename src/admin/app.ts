@@ -3,19 +3,23 @@ import type { fastify } from 'fastify'
 import { ClustorError } from '../base/errors.js'
 import type { Credentials } from '../security/credentials.js'
 import { loadOptional } from '../telemetry/optional-package.js'
+import { ConnectionLimit } from '../transport/connection-limit.js'
 import { Entrance } from './entrance.js'
 import type { RouteConfig, Serve } from './entrance.js'
 import type { Trust } from './gate.js'
 import { httpErrorOf } from './http-error.js'
 import type { HttpError } from './http-error.js'
-import type { AdminApp, AdminRoutes } from './http.js'
+import type { AdminApp, AdminRequest, AdminRoutes } from './http.js'
 import { KeptAnswers } from './kept-answers.js'
+import { limitRoute, RequestLimits } from './request-limits.js'
 import type { Route } from './route.js'
 import { ownRoutes } from './routes.js'
 import type { AdminSubject } from './subject.js'
 
 /** What the listener answers, whichever address a request came by. */
 export interface App {
+  /** Of all addresses together. */
+  readonly connections: ConnectionLimit
   handle(serve: Serve): RequestListener
   close(): Promise<void>
 }
@@ -26,6 +30,11 @@ export interface AppOptions {
   readonly credentials: Credentials | undefined
 }
 
+/** Room for probes and refusals while adminRequestsMax are in progress. */
+const spareConnections = 64
+/** For the engine's routes, whose arguments must fit into a line of the audit log. */
+const bodyLimit = 64 * 1024
+
 /** Puts the routes of the product and of the engine into one fastify application, behind one gate.
  *  @throws ERR_PACKAGE_MISSING without fastify. */
 export async function createApp(options: AppOptions, subject: AdminSubject): Promise<App> {
@@ -33,8 +42,8 @@ export async function createApp(options: AppOptions, subject: AdminSubject): Pro
   const entrance = new Entrance({ ...options, guard: subject.guard })
   const app = createFastify({ routerOptions: { maxParamLength: 256 } })
   app.addHook('onRequest', async (request) => {
-    // That there is no such route may be known to everybody.
-    if (request.is404) return
+    // That there is no such route may be known to everybody, but nobody gets a body buffered for it.
+    if (request.is404) throw notFound(request)
     await entrance.arrive(request, request.routeOptions.config as RouteConfig)
   })
   app.addHook('preHandler', async (request) => {
@@ -47,7 +56,7 @@ export async function createApp(options: AppOptions, subject: AdminSubject): Pro
     return reply.code(status).send(refusal?.(body.error) ?? body)
   })
   app.setNotFoundHandler((request) => {
-    throw new ClustorError('ERR_NOT_FOUND', `there is no ${request.method} ${request.url}`)
+    throw notFound(request)
   })
   for (const routes of options.routes) {
     await app.register(async (scope) => {
@@ -57,17 +66,25 @@ export async function createApp(options: AppOptions, subject: AdminSubject): Pro
   const isProduct = options.routes.length > 0
   const answers = new KeptAnswers()
   for (const route of ownRoutes(subject)) {
-    for (const path of pathsOf(route, isProduct)) addUnlessTaken(app, { ...route, path }, answers)
+    const handle = route.method === 'get' ? limitRoute(route) : answers.around(route.handle)
+    for (const path of pathsOf(route, isProduct)) addUnlessTaken(app, { ...route, path, handle })
   }
   await app.ready()
+  const connections = new ConnectionLimit(subject.requestsMax + spareConnections)
+  const limits = new RequestLimits(subject.requestsMax, connections)
   return {
-    handle: (serve) => (request, response) => {
-      entrance.cameBy(request, serve)
-      app.routing(request, response)
-    },
+    connections,
+    handle: (serve) =>
+      limits.around((request, response) => {
+        entrance.cameBy(request, serve)
+        app.routing(request, response)
+      }),
     close: () => app.close(),
   }
 }
+
+const notFound = ({ method, url }: AdminRequest): ClustorError =>
+  new ClustorError('ERR_NOT_FOUND', `there is no ${method} ${url}`)
 
 /** What a refusal says itself, in whole seconds as HTTP wants them; else one. */
 function retryAfterSeconds({ fields }: HttpError['body']['error']): number {
@@ -89,14 +106,10 @@ function pathsOf({ path }: Route, isProduct: boolean): readonly string[] {
 }
 
 /** A product that has a route of the same path means to answer there itself. */
-function addUnlessTaken(
-  app: AdminApp,
-  { method, path, handle, ...config }: Route,
-  answers: KeptAnswers,
-): void {
+function addUnlessTaken(app: AdminApp, { method, path, handle, ...config }: Route): void {
   // Without the pattern a parameter would swallow the verb behind it: `/partitions/orders:transfer`.
   const url = path.replace(/:(\w+)::/, ':$1([^:/]+)::')
   if (app.hasRoute({ method: method.toUpperCase(), url })) return
   const own: RouteConfig = { ...config, isOwn: true }
-  app[method](url, { config: own }, method === 'get' ? handle : answers.around(handle))
+  app[method](url, { config: own, bodyLimit }, handle)
 }

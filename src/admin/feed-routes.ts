@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 import { ClustorError } from '../base/errors.js'
 import type { FeedViews, WarmupRecord } from '../control-plane/feeds.js'
+import { TurnQueue } from '../transport/time-slice.js'
 import type { AdminReply, AdminRequest } from './http.js'
 import type { Route } from './route.js'
 import type { AdminSubject } from './subject.js'
@@ -13,15 +14,19 @@ type Read = (feeds: FeedViews, query: Query) => object | null
 const waitSecondsDefault = 30
 const waitSecondsMax = 300
 const lookMs = 100
+/** Callers that wait for one feed. */
+const requestsMax = 256
 
 /** The feeds of the control plane, from this node's copy of it. */
 export function feedRoutes(subject: AdminSubject): readonly Route[] {
+  const turns = new TurnQueue()
   const feed = (path: string, read: Read, summary: string): Route => ({
     method: 'get',
     path,
     role: 'observer',
     summary,
-    handle: (request, reply) => answer(subject, read, request, reply),
+    requestsMax,
+    handle: (request, reply) => answer(subject, { read, turns }, request, reply),
   })
   return [
     feed('/routing', routing, 'The feed of partitions, with their members and routing epochs.'),
@@ -38,7 +43,7 @@ export function feedRoutes(subject: AdminSubject): readonly Route[] {
 /** A caller who has the present answer gets 304, with `?wait` only after so many seconds without a change. */
 async function answer(
   subject: AdminSubject,
-  read: Read,
+  { read, turns }: { readonly read: Read; readonly turns: TurnQueue },
   request: AdminRequest,
   reply: AdminReply,
 ): Promise<unknown> {
@@ -60,6 +65,7 @@ async function answer(
     }
     if (performance.now() >= endMs || request.raw.socket.destroyed) return reply.code(304).send()
     await pause(lookMs)
+    await turns.turn()
   }
 }
 

@@ -32,6 +32,8 @@ export type Refusal = (error: HttpError['body']['error']) => object | null
 
 /** What a route says of itself besides its path. */
 export interface AdminRouteOptions {
+  /** The largest body, in bytes; 1 MiB by default. */
+  readonly bodyLimit?: number
   readonly config?: {
     /** Who may call it; `admin` unless said. `none`: everybody, without a certificate. */
     readonly role?: AdminRole

@@ -95,7 +95,7 @@ export class AdminListener {
 
   /** Ends what is under way within half a second. */
   async close(): Promise<void> {
-    await Promise.all(this.#servers.map(closeServer))
+    await Promise.all(this.#servers.map((server) => closeServer(server, this.#app)))
     await this.#app.close()
   }
 }
@@ -107,11 +107,12 @@ function readServe(text: string): Serve {
   throw new ClustorError('ERR_INVALID_ARGUMENT', message)
 }
 
-async function closeServer(server: Server): Promise<void> {
+async function closeServer(server: Server, { connections }: App): Promise<void> {
   const closed = new Promise((resolve) => server.close(resolve))
   server.closeIdleConnections()
   const timer = setTimeout(() => {
     server.closeAllConnections()
+    connections.dropUnprotected()
   }, closeGraceMs)
   await closed
   clearTimeout(timer)
@@ -126,15 +127,18 @@ function listenOn(
   credentials?: Credentials,
 ): Promise<Server> {
   const parsed = parseAddress(address)
-  const handle = app.handle(serve)
-  if (credentials === undefined || serve === 'probes' || isLoopback(parsed.host)) {
-    return startListening(createServer(handle), parsed)
-  }
-  const server = createSecureServer(credentials.listenOptions(), handle)
+  const isPlain = credentials === undefined || serve === 'probes' || isLoopback(parsed.host)
+  const server = isPlain ? createServer(app.handle(serve)) : secureServer(app, serve, credentials)
+  app.connections.watch(server)
+  return startListening(server, parsed)
+}
+
+function secureServer(app: App, serve: Serve, credentials: Credentials): Server {
+  const server = createSecureServer(credentials.listenOptions(), app.handle(serve))
   credentials.follow(server)
   server.on('secureConnection', (socket) => credentials.watch(socket))
   divertPlain(server, plainProbes(app))
-  return startListening(server, parsed)
+  return server
 }
 
 /** Kubelets and Prometheus speak plain HTTP unless told otherwise: they get probes and metrics, one request a connection. */

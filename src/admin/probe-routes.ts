@@ -1,4 +1,5 @@
 import { ClustorError } from '../base/errors.js'
+import { singleFlight } from '../base/single-flight.js'
 import type { Reason } from '../telemetry/explanations.js'
 import type { HealthReport } from '../telemetry/health.js'
 import { packageVersion } from '../telemetry/package-version.js'
@@ -15,6 +16,7 @@ export function probeRoutes({
   registry,
   metricsRole = 'none',
 }: AdminSubject): readonly Route[] {
+  const metrics = singleFlight(async () => Buffer.from(await registry.metrics()))
   // An answer proves that the event loop moves. Neither quorum nor disk belongs here: a restart mends neither.
   const live = (path: string): Route => ({
     method: 'get',
@@ -54,7 +56,7 @@ export function probeRoutes({
       summary: 'Prometheus metrics. Requires the observer role if `metricsPlain = false`.',
       handle: (_, reply) => {
         reply.type(registry.contentType)
-        return registry.metrics()
+        return metrics()
       },
     },
   ]

@@ -11,6 +11,8 @@ export interface Route {
   readonly summary: string
   /** The body of a refusal, where it is another than everywhere; null for those that are as everywhere. */
   readonly refusal?: Refusal
+  /** Concurrent requests to a GET route, where the default does not fit. */
+  readonly requestsMax?: number
   /** Its return value is the answer. */
   readonly handle: AdminHandler
 }

@@ -1,6 +1,6 @@
 import { administrationCalls } from '../control-plane/administration.js'
 import type { Role } from '../control-plane/control-state.js'
-import { readAuditLog } from '../security/audit-log.js'
+import { readAuditTail } from '../security/audit-log.js'
 import { ClustorError } from '../base/errors.js'
 import type { AdminRequest } from './http.js'
 import { bodyOf, optionsOf, text } from './request-body.js'
@@ -50,12 +50,12 @@ export function securityRoutes(subject: AdminSubject): readonly Route[] {
     },
     ...keyRoutes(subject),
     {
-      ...{ method: 'get', path: '/v1/audit', role: 'admin' },
+      ...{ method: 'get', path: '/v1/audit', role: 'admin', requestsMax: 4 },
       summary: "This node's audit log, oldest first.",
       handle: async () => ({ records: await newestRecords(subject.auditFile) }),
     },
     {
-      ...{ method: 'get', path: '/v1/diagnostics', role: 'admin' },
+      ...{ method: 'get', path: '/v1/diagnostics', role: 'admin', requestsMax: 4 },
       summary: 'A diagnostics report, without payloads or keys.',
       handle: () => subject.diagnostics(),
     },
@@ -87,5 +87,5 @@ function endOf(request: AdminRequest): number {
 }
 
 /** A node through which nobody has changed anything has no log. */
-const newestRecords = async (file: string): Promise<readonly object[]> =>
-  (await readAuditLog(file).catch(() => [])).slice(-auditLinesMax)
+const newestRecords = (file: string): Promise<readonly object[]> =>
+  readAuditTail(file, auditLinesMax).catch(() => [])

@@ -12,6 +12,8 @@ export type SnapshotWork = 'snapshot' | 'snapshots' | 'verify-snapshots' | 'comp
 
 /** The node that a listener speaks for. Its values are plain: they become JSON as they are. */
 export interface AdminSubject {
+  /** Option adminRequestsMax. */
+  readonly requestsMax: number
   readonly health: HealthChecks
   readonly why: Explanations
   /** What the program around the node adds to the console. */

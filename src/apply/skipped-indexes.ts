@@ -5,6 +5,7 @@ import { invariant } from '../base/invariant.js'
  *  8 bytes each; retries are rare, and each one costs far more in the log itself. */
 export class SkippedIndexes {
   readonly #indexes: LogIndex[]
+  #knownFrom = 0
 
   /** @param indexes in rising order. */
   constructor(indexes: readonly LogIndex[] = []) {
@@ -15,6 +16,11 @@ export class SkippedIndexes {
     return this.#indexes.length
   }
 
+  /** Below this index `has` may miss some. */
+  get knownFrom(): number {
+    return this.#knownFrom
+  }
+
   /** A copy, in rising order. */
   list(): readonly LogIndex[] {
     return [...this.#indexes]
@@ -23,7 +29,8 @@ export class SkippedIndexes {
   /** Forgets those below an index: the log does not have them any more. */
   dropBefore(index: LogIndex): void {
     const kept = this.#indexes.findIndex((each) => each >= index)
-    this.#indexes.splice(0, kept === -1 ? this.#indexes.length : kept)
+    const last = this.#indexes.splice(0, kept === -1 ? this.#indexes.length : kept).at(-1)
+    if (last !== undefined) this.#knownFrom = last + 1
   }
 
   /** Indexes come in rising order, as entries are applied. */

@@ -269,6 +269,7 @@ export class Administration {
       why,
       pages,
       registry,
+      requestsMax: this.#view.options.adminRequestsMax,
       metricsRole: this.#view.options.metricsPlain ? 'none' : 'observer',
       status: () => {
         const { partitions, peers, ...status } = this.#view.status()

@@ -319,8 +319,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   }
 
   /** The same in pages, none empty. */
-  subscribePages(options: SubscribeOptions): AsyncGenerator<readonly Change[], void, undefined> {
-    return changePages(this.#feed(), this.#startOf(options))
+  subscribePages(
+    options: SubscribeOptions,
+    pace?: () => Promise<void>,
+  ): AsyncGenerator<readonly Change[], void, undefined> {
+    return changePages(this.#feed(), this.#startOf(options), pace)
   }
 
   /** What those ask who look at thousands of replicas: a status costs a hundred times as much. */

@@ -48,10 +48,12 @@ export async function* changes(
   for await (const page of changePages(feed, options)) yield* page
 }
 
-/** The same, page by page: what a remote subscription sends. Pages are never empty. */
+/** The same, page by page: what a remote subscription sends. Pages are never empty.
+ *  @param pace is awaited before a page is decoded, so that many subscribers do not all work in one turn of the event loop. */
 export async function* changePages(
   feed: ChangeFeed,
   { from, signal }: ChangeStart,
+  pace?: () => Promise<void>,
 ): AsyncGenerator<readonly Change[], void, undefined> {
   const wake = (): void => {
     feed.wake()
@@ -71,6 +73,9 @@ export async function* changePages(
       const batch =
         feed.source.recent(next, appliedIndex, pageBytesMax) ??
         (await feed.source.read(next, appliedIndex, pageBytesMax))
+      await pace?.()
+      // Frames in memory outlive a compaction, but the record of which ones were retries does not.
+      if (next < feed.skipped.knownFrom) throw compacted(next, feed.log)
       const page = changesOf(batch, feed)
       if (page.length > 0) yield page
       next = asIndex(batch.range.lastIndex + 1)
@@ -92,6 +97,12 @@ function changesOf(batch: FrameBatch, { log, skipped }: ChangeFeed): readonly Ch
     }
   }
   return page
+}
+
+function compacted(index: LogIndex, log: ReplicaLog): ClustorError {
+  const { firstIndex } = log.status()
+  const message = `entry ${index} was compacted; the log starts at ${firstIndex}`
+  return new ClustorError('ERR_INDEX_COMPACTED', message, { fields: { index, firstIndex } })
 }
 
 function throwIfAborted(signal: AbortSignal | undefined): void {

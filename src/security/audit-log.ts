@@ -1,9 +1,11 @@
 /** Who changed what: a line of JSON for each call, each with the hash of the line before. Whoever changes or removes one would have to
  *  write every later one anew; and who noted the last hash elsewhere sees even that. */
 import { createHash } from 'node:crypto'
-import { open, readFile } from 'node:fs/promises'
+import { createReadStream } from 'node:fs'
+import { open, readFile, stat } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { replaceFile } from '../wal/replace-file.js'
 import type { BreakGlass } from './break-glass.js'
@@ -124,6 +126,16 @@ export class AuditLog {
 /** The lines of a log, the oldest first. @throws ERR_NOT_FOUND */
 export async function readAuditLog(file: string): Promise<readonly AuditRecord[]> {
   return (await linesOf(file)).flatMap((line) => readRecord(line) ?? [])
+}
+
+/** The newest records, the oldest first, without reading a long log whole. @throws what the file system says. */
+export async function readAuditTail(file: string, count: number): Promise<readonly AuditRecord[]> {
+  const start = Math.max(0, (await stat(file)).size - count * 2 * argumentBytesMax)
+  const lines = (await textOf(createReadStream(file, { start }))).trimEnd().split('\n')
+  return lines
+    .slice(start === 0 ? 0 : 1)
+    .slice(-count)
+    .flatMap((line) => readRecord(line) ?? [])
 }
 
 /** Looks whether each line follows from the one before. @throws ERR_NOT_FOUND */

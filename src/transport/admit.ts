@@ -77,9 +77,11 @@ export function assertSameNode(caller: Admitted, node: string): void {
   throw new ClustorError('ERR_CERTIFICATE', message, { fields: { check: 'identity', node } })
 }
 
+export const isNode = (caller: Admitted): boolean => caller === trusted || caller.node !== null
+
 /** Only nodes talk to nodes. */
 export function assertNode(caller: Admitted): void {
-  if (caller === trusted || caller.node !== null) return
+  if (isNode(caller)) return
   const message = `${caller.name} is no node; clients have a port of their own`
   throw new ClustorError('ERR_CERTIFICATE', message, { fields: { check: 'identity' } })
 }

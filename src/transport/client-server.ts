@@ -8,11 +8,12 @@ import type { Caller } from '../security/identity.js'
 import { admitOrRefuse } from './admit.js'
 import { restrictTo } from './restricted-service.js'
 import type { ClientService } from './client-service.js'
+import { ConnectionLimit } from './connection-limit.js'
 import { FramedSocket } from './framed-socket.js'
 import { assertCluster, chosenVersion, encodeGreeting, readHello } from './handshake.js'
 import { ServerConnection } from './server-connection.js'
 import { closeServer, listeningAddress, listenOn, parsePlace } from './sockets.js'
-import { TimeSlice } from './time-slice.js'
+import { TimeSlice, TurnQueue } from './time-slice.js'
 import { systemTimers } from './timers.js'
 import type { Timers } from '../base/timers.js'
 
@@ -30,8 +31,8 @@ export interface ClientServerOptions {
   readonly timers?: Timers
 }
 
-/** Connections over the limit that may wait to be told so. */
-const refusedConnectionsMax = 64
+/** Room for handshakes while clientConnectionsMax are in use. */
+const spareConnections = 64
 const keepAliveMs = 30_000
 
 /** Serves the client protocol on a port of its own: docs/reference/client-protocol.md. */
@@ -40,11 +41,13 @@ export class ClientServer {
   readonly #options: OptionsOf<'transport'>
   readonly #timers: Timers
   readonly #onProblem: (error: ClustorError) => void
-  /** Until its hello, a connection is idle since it came. */
-  readonly #sockets = new Map<FramedSocket, Pick<ServerConnection, 'idleSinceMs'>>()
+  /** Those that were welcomed. */
+  readonly #sockets = new Map<FramedSocket, ServerConnection>()
   readonly #credentials: Credentials | undefined
   readonly #slice = new TimeSlice(() => this.#timers.now())
+  readonly #subscriptions = { count: 0, turns: new TurnQueue() }
   readonly #server: net.Server
+  readonly #limit: ConnectionLimit
   #closed: Promise<void> | null = null
 
   /** Listens.
@@ -54,12 +57,12 @@ export class ClientServer {
       ['transport'],
       [{ source: 'client server options', values: options.options ?? {} }],
     )
-    const connectionsMax = settings.clientConnectionsMax + refusedConnectionsMax
-    const listenOptions = { connectionsMax, credentials: options.credentials }
+    const limit = new ConnectionLimit(settings.clientConnectionsMax + spareConnections)
+    const listenOptions = { limit, credentials: options.credentials }
     const listener = await listenOn(parsePlace(options.listen), listenOptions, (socket) => {
       server.#greet(socket)
     })
-    const server = new ClientServer(options, settings, listener)
+    const server = new ClientServer(options, settings, listener, limit)
     return server
   }
 
@@ -67,6 +70,7 @@ export class ClientServer {
     options: ClientServerOptions,
     settings: OptionsOf<'transport'>,
     server: net.Server,
+    limit: ConnectionLimit,
   ) {
     this.#service = options.service
     this.#credentials = options.credentials
@@ -74,6 +78,7 @@ export class ClientServer {
     this.#timers = options.timers ?? systemTimers
     this.#onProblem = options.onProblem ?? (() => undefined)
     this.#server = server
+    this.#limit = limit
   }
 
   /** Where it listens, `host:port`. */
@@ -96,6 +101,7 @@ export class ClientServer {
     const closed = closeServer(this.#server)
     const error = new ClustorError('ERR_CLOSED', 'the node is closing', { outcome: 'unknown' })
     for (const socket of this.#sockets.keys()) socket.refuse(error)
+    this.#limit.dropUnprotected()
     return closed
   }
 
@@ -104,7 +110,9 @@ export class ClientServer {
     const socket = new FramedSocket(raw, this.#timers, {
       onBody: (body) => {
         deadline.cancel()
-        if (caller !== null) this.#welcome(socket, body, caller)
+        if (caller === null) return
+        this.#welcome(socket, body, caller)
+        this.#limit.protect(raw)
       },
       onClose: (error) => {
         deadline.cancel()
@@ -114,11 +122,6 @@ export class ClientServer {
     const deadline = this.#timers.after(this.#options.connectTimeoutMs, () =>
       socket.refuse(new ClustorError('ERR_TIMEOUT', 'no hello came in time')),
     )
-    if (this.#sockets.size >= this.#options.clientConnectionsMax && !this.#makeRoom()) {
-      socket.refuse(tooMany(this.#options))
-      return
-    }
-    this.#sockets.set(socket, { idleSinceMs: this.#timers.now() })
     const caller = admitOrRefuse(raw, socket, this.#credentials, this.#timers)
   }
 
@@ -141,11 +144,14 @@ export class ClientServer {
     const hello = readHello(body, 'client')
     assertCluster(cluster, hello.cluster)
     const protocol = chosenVersion(hello)
+    if (this.#sockets.size >= this.#options.clientConnectionsMax && !this.#makeRoom()) {
+      throw tooMany(this.#options)
+    }
     const welcome = { protocol, cluster, node, proposalBytesMax }
     socket.writer.frame(encodeGreeting('welcome', welcome))
     const onClose = (error: ClustorError): void => this.#ended(socket, error)
     const now = (): number => this.#timers.now()
-    const ends = { now, slice: this.#slice, onClose }
+    const ends = { now, slice: this.#slice, subscriptions: this.#subscriptions, onClose }
     this.#sockets.set(
       socket,
       ServerConnection.serve(socket, restrictTo(caller, this.#service), this.#options, ends),

@@ -56,8 +56,13 @@ export interface PartitionService {
   openSession(reply: Reply, owner?: string | null): void
   /** Applied proposals from an index on, in order, page by page, without end; `signal` aborts when the client has gone.
    *  The next page is asked for when this one is on its way to the client.
+   *  @param pace is awaited before work on a page.
    *  @throws (by rejection) ERR_INDEX_COMPACTED when entries from there on are gone. */
-  subscribe(fromIndex: LogIndex, signal: AbortSignal): AsyncIterable<readonly SubscriptionEntry[]>
+  subscribe(
+    fromIndex: LogIndex,
+    signal: AbortSignal,
+    pace: () => Promise<void>,
+  ): AsyncIterable<readonly SubscriptionEntry[]>
   /** Plain data (no bigint, no class): what `client.status` returns. */
   status(): unknown
   /** Does what an operator asks. @returns plain data. @throws (by rejection) ERR_INVALID_ARGUMENT for an unknown operation. */

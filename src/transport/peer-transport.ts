@@ -7,7 +7,8 @@ import type { OptionsOf } from '../config/options.js'
 import { resolveGroup } from '../config/resolve.js'
 import type { Admitted } from '../security/admission.js'
 import type { Credentials } from '../security/credentials.js'
-import { admitOrRefuse, assertNode, assertSameNode } from './admit.js'
+import { admitOrRefuse, assertNode, assertSameNode, isNode } from './admit.js'
+import { ConnectionLimit } from './connection-limit.js'
 import { Datagrams } from './datagrams.js'
 import { FramedSocket, silentChecksMax } from './framed-socket.js'
 import { acceptPeer, purposeOf } from './handshake.js'
@@ -58,8 +59,8 @@ export interface PeerTransportOptions extends PeerIdentity {
   readonly timers?: Timers
 }
 
-/** Beside two per peer: calls, snapshots, and connections that wait for their handshake or are about to be replaced. */
-const spareConnections = 256
+/** One per peer, calls, snapshots, and connections that wait for their handshake or are about to be replaced. */
+const connectionsMax = 512
 
 /** Connections to the other nodes over TCP: docs/reference/peer-protocol.md. */
 export class TcpPeerTransport implements PeerTransport {
@@ -80,6 +81,7 @@ export class TcpPeerTransport implements PeerTransport {
   readonly #onCall: CallHandler
   readonly #onPull: PullHandler
   readonly #server: net.Server
+  readonly #limit: ConnectionLimit
   #silenceCheck: Timer
   #lastRefusal = ''
   #closed: Promise<void> | null = null
@@ -88,7 +90,8 @@ export class TcpPeerTransport implements PeerTransport {
    *  @throws ERR_IO when the address cannot be had; ERR_INVALID_ARGUMENT for an option or address that is not valid. */
   static async listen(options: PeerTransportOptions): Promise<TcpPeerTransport> {
     const accept = (socket: net.Socket): void => transport.#greet(socket)
-    const listenOptions = { connectionsMax: spareConnections, credentials: options.credentials }
+    const limit = new ConnectionLimit(connectionsMax)
+    const listenOptions = { limit, credentials: options.credentials }
     for (const peer of options.peers) parseAddress(peer.address)
     const settings = resolveGroup(
       ['transport'],
@@ -96,7 +99,7 @@ export class TcpPeerTransport implements PeerTransport {
     )
     const server = await listenOn(parseAddress(options.listen), listenOptions, accept)
     // A socket is handed over on a later turn of the event loop than the one in which listening begins.
-    const transport = new TcpPeerTransport(options, settings, server)
+    const transport = new TcpPeerTransport(options, settings, server, limit)
     return transport
   }
 
@@ -104,6 +107,7 @@ export class TcpPeerTransport implements PeerTransport {
     options: PeerTransportOptions,
     settings: OptionsOf<'transport'>,
     server: net.Server,
+    limit: ConnectionLimit,
   ) {
     const { cluster, node, replica } = options
     this.#identity = { cluster, node, replica }
@@ -113,6 +117,7 @@ export class TcpPeerTransport implements PeerTransport {
     this.#onCall = options.onCall ?? (() => Promise.reject(takesNoCalls()))
     this.#onPull = options.onPull ?? (() => Promise.reject(takesNoCalls()))
     this.#server = server
+    this.#limit = limit
     this.#context = {
       identity: this.#identity,
       options: settings,
@@ -171,14 +176,12 @@ export class TcpPeerTransport implements PeerTransport {
       throw new ClustorError('ERR_INVALID_ARGUMENT', `replica ${peer.replica} is known already`)
     }
     parseAddress(peer.address)
-    this.#server.maxConnections += 2
     this.#peers.set(peer.replica, new Peer(peer, this.#context))
   }
 
   #dropPeer(replica: ReplicaId): void {
     this.#peers.get(replica)?.close()
     this.#peers.delete(replica)
-    this.#server.maxConnections -= 2
   }
 
   attach(
@@ -238,6 +241,7 @@ export class TcpPeerTransport implements PeerTransport {
     const closed = closeServer(this.#server)
     for (const peer of this.#peers.values()) peer.close()
     for (const socket of this.#greeting) socket.close(transportClosed())
+    this.#limit.dropUnprotected()
     this.#partitions.clear()
     return closed
   }
@@ -258,6 +262,7 @@ export class TcpPeerTransport implements PeerTransport {
         const purpose = purposeOf(body)
         called = purpose === 'call' || purpose === 'pull'
         if (called) assertNode(caller)
+        if (isNode(caller)) this.#limit.protect(raw)
         if (purpose === 'call') {
           answerCall(socket, body, { ...this.#identity, handler: this.#onCall })
           return

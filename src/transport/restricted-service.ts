@@ -59,7 +59,7 @@ function restrictPartition(
       else reply.fail(refusal)
     },
     query: (request, consistency, reply) => partition.query(request, consistency, reply),
-    subscribe: (fromIndex, signal) => partition.subscribe(fromIndex, signal),
+    subscribe: (...start) => partition.subscribe(...start),
     status: () => partition.status(),
     operate,
   }

@@ -20,7 +20,7 @@ import type { FramedSocket } from './framed-socket.js'
 import { bodyBytesMax, describeType, frameHeadBytes, frameTypes } from './frame-types.js'
 import type { RestrictedService } from './restricted-service.js'
 import { ServerSubscription } from './server-subscription.js'
-import type { TimeSlice } from './time-slice.js'
+import type { TimeSlice, TurnQueue } from './time-slice.js'
 
 /** Subscriptions of one connection: each holds a page of entries in memory. */
 const subscriptionsMax = 256
@@ -42,6 +42,8 @@ interface Channel {
 interface ServerPorts {
   readonly now: () => number
   readonly slice: TimeSlice
+  /** Of all connections together. */
+  readonly subscriptions: { count: number; readonly turns: TurnQueue }
   readonly onClose: (error: ClustorError) => void
 }
 
@@ -58,6 +60,7 @@ export class ServerConnection {
   readonly #subscriptions = new Map<number, ServerSubscription>()
   readonly #now: () => number
   readonly #slice: TimeSlice
+  readonly #allSubscriptions: ServerPorts['subscriptions']
   #requestCount = 0
   #idleSinceMs: number
   #requestBytes = 0
@@ -70,9 +73,10 @@ export class ServerConnection {
     socket: FramedSocket,
     service: RestrictedService,
     options: OptionsOf<'transport'>,
-    { now, slice }: ServerPorts,
+    { now, slice, subscriptions }: ServerPorts,
   ) {
     this.#slice = slice
+    this.#allSubscriptions = subscriptions
     this.#now = now
     this.#idleSinceMs = now()
     this.#socket = socket
@@ -230,14 +234,22 @@ export class ServerConnection {
       reply.fail(new ClustorError('ERR_BUSY', `a connection has ${subscriptionsMax} subscriptions`))
       return
     }
+    const all = this.#allSubscriptions
+    if (all.count >= this.#options.subscriptionsMax) {
+      const message = `the node serves ${all.count} subscriptions: use another node, or raise subscriptionsMax`
+      reply.fail(new ClustorError('ERR_BUSY', message))
+      return
+    }
+    all.count += 1
     const limits = { creditBytes, backlogBytesMax: this.#options.connectionBacklogBytesMax }
     const subscription = new ServerSubscription(this.#socket.writer, tag.request, limits)
     this.#subscriptions.set(tag.request, subscription)
     const ended = (): void => {
       this.#subscriptions.delete(tag.request)
+      all.count -= 1
       reply.end()
     }
-    subscription.run(partition, fromIndex).then(ended, ended)
+    subscription.run(partition, fromIndex, () => all.turns.turn()).then(ended, ended)
   }
 
   /** Null when there is none; the client has been told then. @throws ERR_PROTOCOL for a channel that was not opened. */

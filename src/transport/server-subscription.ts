@@ -25,12 +25,16 @@ export class ServerSubscription {
   }
 
   /** Runs until the client cancels, or the entries end with an error, which it sends. Never rejects. */
-  async run(partition: PartitionService, fromIndex: LogIndex): Promise<void> {
+  async run(
+    partition: PartitionService,
+    fromIndex: LogIndex,
+    pace: () => Promise<void>,
+  ): Promise<void> {
     const { signal } = this.#abort
     try {
-      for await (const page of partition.subscribe(fromIndex, signal)) {
+      for await (const page of partition.subscribe(fromIndex, signal, pace)) {
         for (const entry of page) {
-          while (!this.#maySend() && !signal.aborted) await this.#nextChange()
+          while (!this.#maySend() && !signal.aborted) await this.#nextChange().then(pace)
           if (signal.aborted) return
           writeEntry(this.#writer, this.#request, entry)
           this.#creditBytes -= entryCreditBytes + entry.payload.length

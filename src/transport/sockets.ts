@@ -4,6 +4,7 @@ import tls from 'node:tls'
 
 import { ClustorError } from '../base/errors.js'
 import type { Credentials } from '../security/credentials.js'
+import type { ConnectionLimit } from './connection-limit.js'
 import { divertPlain } from './plain-connections.js'
 
 /** A host and a port. */
@@ -75,7 +76,7 @@ export function dialSocket(
 
 /** How to listen. */
 export interface ListenOptions {
-  readonly connectionsMax: number
+  readonly limit: ConnectionLimit
   /** Absent: plain TCP. */
   readonly credentials?: Credentials | undefined
 }
@@ -84,14 +85,14 @@ export interface ListenOptions {
  *  @throws ERR_IO with fields address and errno when the address cannot be had. */
 export async function listenOn(
   address: Place,
-  { connectionsMax, credentials }: ListenOptions,
+  { limit, credentials }: ListenOptions,
   onSocket: (socket: net.Socket) => void,
 ): Promise<net.Server> {
   const server =
     credentials === undefined
       ? net.createServer({ noDelay: true }, onSocket)
       : listenSecurely(credentials, onSocket)
-  server.maxConnections = connectionsMax
+  limit.watch(server)
   return startListening(server, address)
 }
 

@@ -39,3 +39,30 @@ export class TimeSlice {
     }
   }
 }
+
+/** Time slices for asynchronous code, whose work happens in promise callbacks. */
+export class TurnQueue {
+  readonly #slice = new TimeSlice(() => performance.now())
+  readonly #waiting = new Fifo<() => void>()
+  #isServing = false
+
+  /** Resolves for one caller after the other; what each does until it next waits for I/O counts against the slice. */
+  turn(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiting.push(resolve)
+      if (!this.#isServing) this.#serve()
+    })
+  }
+
+  readonly #serve = (): void => {
+    this.#isServing = this.#waiting.length > 0
+    if (!this.#isServing) return
+    if (this.#slice.isOver()) {
+      this.#slice.later(this.#serve)
+      return
+    }
+    this.#waiting.shift()?.()
+    // A tick that is scheduled from a microtask runs once no microtask is left.
+    queueMicrotask(() => process.nextTick(this.#serve))
+  }
+}

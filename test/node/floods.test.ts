@@ -1,10 +1,16 @@
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { asIndex } from '../../src/base/ids.js'
 import { Client } from '../../src/client.js'
 import type { NodeOptions } from '../../src/index.js'
 import { TestCluster, until } from '../../src/testing.js'
-import { writeOpenChannel, writeQuery } from '../../src/transport/client-codec.js'
+import {
+  writeCancel,
+  writeOpenChannel,
+  writeQuery,
+  writeSubscribe,
+} from '../../src/transport/client-codec.js'
 import { frameTypes } from '../../src/transport/frame-types.js'
 import { RawClient } from '../support/raw-client.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
@@ -89,3 +95,26 @@ test.serial('a connection that is not read hears that the node lives', async (t)
 
   await t.notThrowsAsync(until(() => raw.countOf(frameTypes.pong) >= 2, { timeoutMs: 10_000 }))
 })
+
+test.serial('subscriptions beyond the limit of the node are refused until one ends', async (t) => {
+  const { raw } = await answering(t, () => question, { subscriptionsMax: 1 })
+  const subscribe = async (request: number): Promise<void> => {
+    writeSubscribe(raw.writer, { channel: 0, request }, { fromIndex: asIndex(1), creditBytes: 0 })
+    await roundTrip(raw)
+  }
+
+  await subscribe(1)
+  await subscribe(2)
+  t.regex(raw.bodies.join(), /raise subscriptionsMax/)
+
+  writeCancel(raw.writer, { channel: 0, request: 1 })
+  await roundTrip(raw)
+  await subscribe(3)
+  t.is(raw.countOf(frameTypes.error), 1)
+})
+
+async function roundTrip(raw: RawClient): Promise<void> {
+  const before = raw.countOf(frameTypes.answer)
+  writeQuery(raw.writer, { channel: 0, request: 0 }, 'linearizable', question)
+  await until(() => raw.countOf(frameTypes.answer) > before)
+}

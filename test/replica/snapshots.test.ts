@@ -343,3 +343,15 @@ test('verifying finds a manifest that has rotted, and the snapshot is taken agai
   await cluster.steps(50)
   t.like(await cluster.replica(id).snapshots.verify(), [{ damage: null }])
 })
+
+test('a subscriber whose page is compacted while it waits for its turn gets no retry as an entry', async (t) => {
+  const cluster = await clusterOf(t, 1)
+  const leader = await cluster.elect()
+  const stamp = { session: await cluster.openSession(leader), sequence: 1, acknowledgedSequence: 0 }
+  for (const text of ['once', 'once']) await settled(cluster, cluster.propose(leader, text, stamp))
+  await proposeAll(cluster, leader, letters)
+
+  const pages = cluster.replica(leader).subscribePages({ from: 1 }, () => snapshot(cluster, leader))
+
+  await t.throwsAsync(pages.next(), { code: 'ERR_INDEX_COMPACTED' })
+})

@@ -45,6 +45,20 @@ export const transportRows = {
     65_536,
     'Client connections that a node accepts.',
   ),
+  subscriptionsMax: count(
+    'transport',
+    1_024,
+    1,
+    1_000_000,
+    'Subscriptions that the client port serves. Each holds up to one page of 256 KiB in memory.',
+  ),
+  adminRequestsMax: count(
+    'transport',
+    1_024,
+    1,
+    65_536,
+    'HTTP requests in progress on the admin listener; further ones get 429. It keeps this many connections, plus 64.',
+  ),
   connectionRequestsMax: count(
     'transport',
     4_096,

@@ -71,8 +71,12 @@ export class ReplicaService implements PartitionService {
     else this.#queryLocal(ask, reply)
   }
 
-  subscribe(fromIndex: LogIndex, signal: AbortSignal): AsyncIterable<readonly SubscriptionEntry[]> {
-    return this.#replica.subscribePages({ from: fromIndex, signal })
+  subscribe(
+    fromIndex: LogIndex,
+    signal: AbortSignal,
+    pace: () => Promise<void>,
+  ): AsyncIterable<readonly SubscriptionEntry[]> {
+    return this.#replica.subscribePages({ from: fromIndex, signal }, pace)
   }
 
   async operate({ operation }: Operation): Promise<unknown> {

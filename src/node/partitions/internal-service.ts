@@ -7,7 +7,7 @@ export const internalService = (service: PartitionService): PartitionService => 
   propose: (_payload, _stamp, reply) => refuse(reply),
   openSession: refuse,
   query: (request, consistency, reply) => service.query(request, consistency, reply),
-  subscribe: (fromIndex, signal) => service.subscribe(fromIndex, signal),
+  subscribe: (...start) => service.subscribe(...start),
   status: () => service.status(),
   operate: (operation) => service.operate(operation),
 })
