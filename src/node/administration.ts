@@ -250,7 +250,7 @@ export class Administration {
     const health = await this.health.report()
     const gauges = nodeSamples({
       status,
-      diskFreeBytes: (await this.#disk.look()).freeBytes,
+      diskFreeBytes: (await this.#disk.recent())?.freeBytes ?? null,
       isReady: health.status !== 'unhealthy',
       eventLoopLagMs: this.#eventLoop.lagMs,
       controlAgeMs: this.#controlAgeMs(),

@@ -1,4 +1,7 @@
 import { statfs } from 'node:fs/promises'
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { singleFlight } from '../base/single-flight.js'
 
 interface Space {
   readonly freeBytes: number
@@ -6,6 +9,8 @@ interface Space {
 }
 
 const lookMs = 10_000
+/** Well below the second after which a node that does not report counts as silent. */
+const waitMsMax = 250
 
 /** Free space where the data are: of several volumes, on the fullest. A disk that hangs must not hold the event loop, so callers get what the last look found. */
 export class DiskSpace {
@@ -32,12 +37,19 @@ export class DiskSpace {
     return space !== null && space.freeBytes < space.totalBytes / 5
   }
 
-  async look(): Promise<Space> {
+  /** What a look finds, or what the last one found if the disk fails or hangs: metrics matter most then. */
+  async recent(): Promise<Space | null> {
+    await Promise.race([this.look().catch(() => null), pause(waitMsMax, null, { ref: false })])
+    return this.#space
+  }
+
+  /** One at a time, since each look at a disk that hangs blocks a thread of the pool. */
+  readonly look = singleFlight(async (): Promise<Space> => {
     this.#lookedMs = performance.now()
     const spaces = await Promise.all(this.#directories.map(spaceOf))
     this.#space = spaces.reduce((a, b) => (freeShareOf(b) < freeShareOf(a) ? b : a))
     return this.#space
-  }
+  })
 }
 
 async function spaceOf(directory: string): Promise<Space> {

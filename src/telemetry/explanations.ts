@@ -1,4 +1,4 @@
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 
 /** One thing that is not as it should be. */
 export interface Reason {
@@ -69,6 +69,12 @@ const isAbout = ({ subject, code }: Reason, about: string): boolean =>
   subject === about || code === about
 
 async function reasonsOf([area, explain]: readonly [string, Explain]): Promise<readonly Found[]> {
-  const reasons = await explain()
-  return reasons.map((reason) => ({ area, reason }))
+  try {
+    const reasons = await explain()
+    return reasons.map((reason) => ({ area, reason }))
+  } catch (error) {
+    const sentence = `The state of ${area} could not be checked: ${messageOf(error)}.`
+    const help = "See the node's log and its other reasons: `clustor why`."
+    return [{ area, reason: { code: 'explanation-failed', subject: area, sentence, help } }]
+  }
 }

@@ -40,8 +40,9 @@ export class RunningWork {
     this.#areas.set(name, tell)
   }
 
+  /** An area that fails is left out: a node without a report would be shown as silent. */
   async list(): Promise<readonly Operation[]> {
-    const found = await Promise.all([...this.#areas.values()].map(async (tell) => tell()))
-    return found.flat()
+    const found = await Promise.allSettled([...this.#areas.values()].map(async (tell) => tell()))
+    return found.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
   }
 }

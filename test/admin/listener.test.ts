@@ -1,3 +1,4 @@
+import { rename } from 'node:fs/promises'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import type { FastifyInstance } from 'fastify'
@@ -134,4 +135,37 @@ test('two nodes of one machine both get a listener without being told an address
 
   t.is(new Set(addresses).size, 2)
   for (const address of addresses) t.is((await ask(address, '/livez')).status, 200)
+})
+
+test('an explanation of the program that throws is a reason, and hides nothing else', async (t) => {
+  const { cluster, address } = await start(t)
+  const broken = (): Promise<never> => Promise.reject(new Error('no such thing'))
+  cluster.node('n1').why.add('stock', broken)
+  cluster.node('n1').operations.add('stock', broken)
+
+  const { status, text } = await ask(address, '/v1/cluster')
+
+  t.is(status, 200)
+  t.regex(text, /"explanation-failed","subject":"stock".*no such thing/)
+})
+
+test('a node whose data directory cannot be examined still serves metrics and the console', async (t) => {
+  const { cluster, address } = await start(t)
+  const dataDir = cluster.dataDir('n1')
+  await rename(dataDir, `${dataDir}-gone`)
+  t.teardown(() => rename(`${dataDir}-gone`, dataDir))
+
+  t.is((await ask(address, '/metrics')).status, 200)
+  t.is((await ask(address, '/v1/cluster')).status, 200)
+})
+
+test.serial('the console goes on when the clock is set back', async (t) => {
+  const { address } = await start(t)
+  const first = await ask(address, '/v1/cluster')
+  const { now } = Date
+  t.teardown(() => (Date.now = now))
+
+  Date.now = () => now() - 3_600_000
+
+  t.not((await ask(address, '/v1/cluster')).json['atMs'], first.json['atMs'])
 })

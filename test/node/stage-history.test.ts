@@ -14,3 +14,14 @@ test('charts begin with what was seen in the last looks, and anew after a pause'
   history.note({ ...harbor(), atMs: 200_000 })
   t.is(history.past.length, 1)
 })
+
+test('the last figures of a leader that is silent are not charted again', (t) => {
+  const history = new StageHistory()
+
+  history.note({
+    ...harbor(),
+    nodes: harbor().nodes.map((node) => ({ ...node, silentSinceMs: 1 })),
+  })
+
+  t.deepEqual(history.past[0]?.stages, {})
+})

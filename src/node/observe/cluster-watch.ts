@@ -51,7 +51,7 @@ export class ClusterWatch {
   /** The cluster as it is now. Whoever asks within a second gets the same answer. */
   facts(): Promise<ClusterFacts> {
     const atMs = Date.now()
-    if (this.#newest === null || atMs - this.#newest.atMs > freshMs) {
+    if (this.#newest === null || Math.abs(atMs - this.#newest.atMs) > freshMs) {
       this.#newest = { atMs, facts: this.#gather(atMs) }
     }
     return this.#newest.facts
@@ -104,6 +104,7 @@ export class ClusterWatch {
 
   async #ownReport(): Promise<Report> {
     const { node, disk, knownGates } = this.#ports
+    const space = await disk.recent()
     const statuses = this.#ports.partitions()
     const shown = this.#reporter.look(statuses)
     const listed = this.#ports.wanted().nodes.find((each) => each.node === node)
@@ -112,7 +113,7 @@ export class ClusterWatch {
       silentSinceMs: null,
       version: packageVersion,
       gates: knownGates,
-      diskFree: freeShareOf(await disk.look()),
+      diskFree: space && freeShareOf(space),
       partitions: shown,
       partitionsLeftOut: statuses.length - shown.length,
       leads: statuses.filter(({ role }) => role === 'leader').length,

@@ -9,7 +9,7 @@ import type { PartitionStatus } from '../../replica/partition-status.js'
 export interface MetricParts {
   readonly status: NodeStatus
   readonly isReady: boolean
-  readonly diskFreeBytes: number
+  readonly diskFreeBytes: number | null
   readonly eventLoopLagMs: number
   readonly controlAgeMs: number
   readonly isInStrictFallback: boolean
@@ -32,7 +32,7 @@ export function nodeSamples(parts: MetricParts): Samples {
     clustor_strict_fallback_state: single(Number(parts.isInStrictFallback)),
     clustor_wal_fsync_latency_ms: single(syncHistogram(parts)),
     clustor_partitions_not_shown: single(partitions.length - parts.shown.length),
-    clustor_disk_free_bytes: single(parts.diskFreeBytes),
+    clustor_disk_free_bytes: parts.diskFreeBytes === null ? [] : single(parts.diskFreeBytes),
     clustor_disk_log_bytes: single(logBytes),
     clustor_certificate_expiry_ms: parts.certificateMs === null ? [] : single(parts.certificateMs),
     ...partitionSamples(parts.shown),

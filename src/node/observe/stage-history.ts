@@ -14,7 +14,9 @@ export class StageHistory {
   }
 
   note({ atMs, nodes }: ClusterFacts): void {
-    const stages = nodes.flatMap(({ partitions }) =>
+    // A silent node is listed with what it said last.
+    const heard = nodes.filter(({ silentSinceMs }) => silentSinceMs === null)
+    const stages = heard.flatMap(({ partitions }) =>
       partitions.flatMap((each) => (each.stages === null ? [] : [[each.partition, each.stages]])),
     )
     const last = this.#past.at(-1)?.atMs ?? 0
