@@ -80,7 +80,7 @@ function isServed(serve: Serve, { url }: AdminRequest, { role, isOwn }: RouteCon
 const unserved = ({ method, url }: AdminRequest): ClustorError =>
   new ClustorError(
     'ERR_NOT_FOUND',
-    `there is no ${method} ${url} at this address; a node with certificates serves only probes and metrics without https`,
+    `there is no ${method} ${url} at this address; without HTTPS, a node with certificates serves only probes and metrics`,
   )
 
 /** The arguments are those that the handler acts on: a body cannot name another node than the path, nor claim to be a repetition. */

@@ -47,7 +47,7 @@ export function assertRole(caller: Caller, needed: AdminRole, request: AdminRequ
   if (mayDo(caller.role, needed)) return
   const call = `${request.method} ${request.url}`
   if (caller !== anybody) throw forbidden(caller, { call, needed })
-  const message = `${call} needs the role ${needed}, and this address is plain: use the node's loopback address, or give the node certificates`
+  const message = `${call} needs the role ${needed}, but this address does not use TLS: use the node's loopback address, or give the node certificates`
   throw new ClustorError('ERR_FORBIDDEN', message, { fields: { role: caller.role, needed } })
 }
 

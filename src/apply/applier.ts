@@ -301,7 +301,7 @@ function refusalIn(answer: Answer | null): Refusal | null {
   if (answer?.result instanceof Refused) return refusedAt(answer.result, answer.index)
   if (answer?.result !== resultGone) return null
   const { index } = answer
-  const message = `the proposal was applied at index ${index}; its result is not kept any more`
+  const message = `the proposal was applied at index ${index}; its result is no longer stored`
   return new Refused('ERR_RESULT_GONE', message, { appliedIndex: index }, 'unknown')
 }
 
@@ -313,7 +313,7 @@ function refuse(
   const fields = { session, sequence }
   switch (evaluation.kind) {
     case 'expired': {
-      const message = `session ${session} is not in the table; open another one`
+      const message = `session ${session} is unknown or has expired; open a new session`
       return new Refused('ERR_SESSION_EXPIRED', message, fields)
     }
     case 'gap': {
@@ -322,7 +322,7 @@ function refuse(
       return new Refused('ERR_SESSION_GAP', message, { ...fields, expectedSequence })
     }
     case 'window-full': {
-      const message = `session ${session} keeps all the answers it may; acknowledge some and propose ${sequence} again`
+      const message = `session ${session} has too many unacknowledged results; acknowledge some and propose ${sequence} again`
       return new Refused('ERR_BUSY', message, fields)
     }
     default:

@@ -32,7 +32,7 @@ export function changeFence(fence: Fence, { kind, epoch }: FenceChange): Fence |
 /** What a proposal hears; null while the partition takes them. */
 export function frozen({ epoch, isFrozen }: Fence): ClustorError | null {
   if (!isFrozen) return null
-  const message = `the partition is frozen, with fence epoch ${epoch}: it takes no writes until somebody thaws it`
+  const message = `the partition is frozen, with fence epoch ${epoch}: writes are rejected until it is thawed`
   return new ClustorError('ERR_FROZEN', message, { fields: { fenceEpoch: epoch } })
 }
 

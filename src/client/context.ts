@@ -33,8 +33,8 @@ export function deadlinePassed(
   lastError: ClustorError | null,
   outcome: 'unknown' | 'not-applied',
 ): ClustorError {
-  const reason = lastError === null ? 'no answer came in time' : lastError.message
-  return new ClustorError('ERR_TIMEOUT', `the deadline passed: ${reason}`, {
+  const reason = lastError === null ? 'no response in time' : lastError.message
+  return new ClustorError('ERR_TIMEOUT', `timed out: ${reason}`, {
     outcome,
     cause: lastError ?? undefined,
   })

@@ -49,7 +49,7 @@ const isRefusal = (error: unknown): error is ClustorError =>
   error instanceof ClustorError && (error.effect === 'stranger' || error.code === 'ERR_CERTIFICATE')
 
 function unavailable(endpoints: readonly string[], error: ClustorError | null): ClustorError {
-  const reason = error === null ? 'no answer came in time' : error.message
+  const reason = error === null ? 'no response in time' : error.message
   return new ClustorError('ERR_UNAVAILABLE', `no node at ${endpoints.join(', ')}: ${reason}`, {
     cause: error ?? undefined,
     fields: { endpoints: endpoints.join(',') },

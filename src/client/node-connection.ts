@@ -67,7 +67,7 @@ export class NodeConnection {
     })
     this.#socket.onDrain(() => this.#tellReady())
     this.#deadline = context.timers.after(context.connectTimeoutMs, () =>
-      this.close(new ClustorError('ERR_TIMEOUT', `${address} took too long to connect`)),
+      this.close(new ClustorError('ERR_TIMEOUT', `${address} timed out while connecting`)),
     )
   }
 

@@ -148,7 +148,10 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
     if (this.#closed) return clientClosed()
     if (signal?.aborted === true) return aborted(signal, 'not-applied')
     if (this.#requests.size < this.#context.options.inflightRequestsMax) return null
-    return new ClustorError('ERR_BUSY', `${this.#requests.size} requests are under way or waiting`)
+    return new ClustorError(
+      'ERR_BUSY',
+      `${this.#requests.size} requests are already in flight or queued`,
+    )
   }
 
   #watch(request: Request, signal: AbortSignal): void {

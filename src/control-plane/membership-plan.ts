@@ -44,7 +44,7 @@ const lagEntriesMax = 10_000
  *  fewer copies than before. No step leaves a configuration whose majority is not there. */
 export function nextMembershipStep(view: LeaderView, wanted: WantedMembers): MembershipStep {
   const { configuration } = view
-  if (configuration.outgoing.length > 0) return wait('a change with two majorities is under way')
+  if (configuration.outgoing.length > 0) return wait('a joint configuration change is in progress')
   return (
     addition(view, wanted) ??
     promotion(view, wanted) ??
@@ -128,7 +128,7 @@ function withoutVote(
   }
   const heirs = incoming.filter((voter) => !leaving.includes(voter) && hasCaughtUp(view, voter))
   const [to] = heirs.filter((voter) => voter !== id)
-  return to === undefined ? wait('nobody else can lead') : { kind: 'hand-over', to }
+  return to === undefined ? wait('no other voter can lead') : { kind: 'hand-over', to }
 }
 
 function ifMajorityIsThere(
@@ -140,7 +140,7 @@ function ifMajorityIsThere(
   const activeCount = voters.filter((voter) => isActive(view, voter)).length
   if (activeCount > voters.length / 2) return change(kind, id)
   return wait(
-    `only ${activeCount} of the ${voters.length} voters would be there without replica ${id}`,
+    `only ${activeCount} of the ${voters.length} voters would be reachable without replica ${id}`,
   )
 }
 

@@ -102,11 +102,11 @@ function whyNow({ partitions, nodes }: UpgradeView, node: string, leads: number)
   if (hasPause) return 'fewer than three nodes vote, so writes wait until it is back'
   const others = nodes.filter((each) => each.node !== node).map((each) => each.node)
   const handsOver =
-    leads === 0 ? 'it leads nothing' : `it hands over what it leads (${leads}) when it is stopped`
+    leads === 0 ? 'it leads nothing' : `it transfers its leaderships (${leads}) when it is stopped`
   return `${handsOver}, and ${others.join(', ')} are in step`
 }
 
 const whatIsLeft = (to: string, closedGates: readonly string[]): string =>
   closedGates.length === 0
     ? `every node runs ${to}, and nothing is left to do`
-    : `every node runs ${to}; the version before can come back until \`clustor upgrade finalize\``
+    : `every node runs ${to}; a downgrade is possible until \`clustor upgrade finalize\``

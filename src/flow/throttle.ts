@@ -43,8 +43,8 @@ export interface Throttle extends Credits {
 export function busy(throttle: Throttle): ClustorError {
   const { waitingEntries, entriesPerSecond, reason, retryAfterMs } = throttle
   const message =
-    `${waitingEntries} proposals wait already, most of all for ${throttleReasons[reason]}, and ${entriesPerSecond} a second ` +
-    `get done; come back in ${retryAfterMs} ms`
+    `${waitingEntries} proposals are queued, mainly waiting for ${throttleReasons[reason]}, and ${entriesPerSecond} per second ` +
+    `complete; retry in ${retryAfterMs} ms`
   return withoutTrace(() => new ClustorError('ERR_BUSY', message, { fields: { ...throttle } }))
 }
 

@@ -82,7 +82,7 @@ export class Membership {
   readonly #onProblem: MembershipPorts['onProblem']
   readonly #started: Promise<void>
   readonly #ending = new AbortController()
-  #startWaitsFor: string | null = 'it waits for the other nodes of its cluster'
+  #startWaitsFor: string | null = 'it is waiting for the other nodes of its cluster'
 
   constructor(ports: MembershipPorts) {
     const { config, members, transport, credentials, host, machines, facts, onProblem } = ports

@@ -37,6 +37,6 @@ function assertArguments(call: AdministrationCall, request: Readonly<Record<stri
   if (wrong === undefined) return
   throw new ClustorError(
     'ERR_INVALID_ARGUMENT',
-    `${call} needs ${wrong}, and got none that it can read`,
+    `${call} needs ${wrong}, which is missing or invalid`,
   )
 }

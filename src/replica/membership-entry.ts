@@ -32,7 +32,7 @@ export function assertMembers(
     if (kind === 'remove' || isMember(id)) continue
     throw new ClustorError(
       'ERR_MEMBERSHIP_REFUSED',
-      `${kind} ${id}: no member of the cluster has this id; \`clustor status\` shows those that there are`,
+      `${kind} ${id}: no member of the cluster has this id; \`clustor status\` lists the members`,
       { fields: { replica: id } },
     )
   }

@@ -194,13 +194,13 @@ function whyNotLeader({ core, tickMs, nameOf }: StatusParts): readonly string[] 
     case 'leader':
       return []
     case 'candidate':
-      return [`asks for votes in term ${term}`]
+      return [`is requesting votes in term ${term}`]
     case 'pre-candidate':
-      return [`asks whether it could win an election after term ${term}`]
+      return [`is in the pre-vote phase after term ${term}`]
     case 'follower': {
       const name = nameOf(leader)
       if (name !== null) return [`${name} leads term ${term}`]
-      if (core.abstains) return ['votes for nobody until its log is back from the others']
+      if (core.abstains) return ['does not vote until its log is restored from the other replicas']
       if (!isVoterOf(core.configuration, core.id)) return [whyNoVoter(core)]
       const waitMs = Math.max(0, core.electionTimeoutTicks - core.electionElapsedTicks) * tickMs
       return [`knows no leader in term ${term}; campaigns in ${waitMs} ms`]

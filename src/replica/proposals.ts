@@ -335,7 +335,7 @@ function asBatch(taken: readonly Proposal[], kind: EntryKind): ProposalBatch {
 }
 
 const busy = ({ entries, bytes }: ProposalQueue['backlog']): ClustorError =>
-  new ClustorError('ERR_BUSY', `${entries} proposals (${bytes} bytes) are under way already`, {
+  new ClustorError('ERR_BUSY', `${entries} proposals (${bytes} bytes) are already in flight`, {
     fields: { waitingEntries: entries, waitingBytes: bytes },
   })
 

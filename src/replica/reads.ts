@@ -211,7 +211,7 @@ export class ReadQueue {
       return null
     }
     if (this.#pendingCount >= this.#countMax) {
-      const message = `${this.#pendingCount} reads are under way already`
+      const message = `${this.#pendingCount} reads are already in flight`
       request.reject(new ClustorError('ERR_BUSY', message))
       return null
     }

@@ -35,7 +35,7 @@ export async function restoreMachine(
 async function fill(machine: StateMachine, snapshot: StoredSnapshot): Promise<void> {
   const { index } = snapshot
   if (machine.restore === undefined) {
-    const message = `the log begins behind a snapshot of entry ${index}, and the state machine has no method restore`
+    const message = `the log starts after a snapshot of entry ${index}, and the state machine has no method restore`
     throw new ClustorError('ERR_SNAPSHOT_UNSUPPORTED', message, { fields: { index } })
   }
   try {
@@ -43,7 +43,7 @@ async function fill(machine: StateMachine, snapshot: StoredSnapshot): Promise<vo
   } catch (cause) {
     if (cause instanceof ClustorError) throw cause
     const reason = messageOf(cause)
-    const message = `the state machine did not take the snapshot of entry ${index}: ${reason}`
+    const message = `the state machine failed to restore the snapshot of entry ${index}: ${reason}`
     throw new ClustorError('ERR_APPLY_FAULT', message, { cause, fields: { index } })
   }
 }
@@ -105,7 +105,7 @@ function assertNoGap({ firstIndex, lastIndex }: RecoveredEntries, snapshotIndex:
     snapshotIndex === 0 ? 'there is no snapshot' : `the snapshot ends at ${snapshotIndex}`
   throw new ClustorError(
     'ERR_INDEX_COMPACTED',
-    `the log has entries ${firstIndex} to ${lastIndex} and ${before}: what is between them is missing`,
+    `the log has entries ${firstIndex} to ${lastIndex} and ${before}: the entries in between are missing`,
     { fields: { firstIndex, lastIndex, snapshotIndex } },
   )
 }

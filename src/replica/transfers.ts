@@ -93,7 +93,7 @@ function refused(to: ReplicaId, reason: 'not-voter' | 'leads-already'): ClustorE
 const tooSoon = (to: ReplicaId, remainingMs: number): ClustorError =>
   new ClustorError(
     'ERR_TRANSFER_TOO_SOON',
-    `this leadership is too young to be handed to replica ${to}; ask again in ${remainingMs} ms`,
+    `the leader was elected too recently to transfer to replica ${to}; retry in ${remainingMs} ms`,
     { fields: { to, remainingMs } },
   )
 
@@ -105,7 +105,7 @@ const failed = (to: ReplicaId, { leader, term }: Sighting): ClustorError =>
   )
 
 const timedOut = (to: ReplicaId): ClustorError =>
-  new ClustorError('ERR_TIMEOUT', `replica ${to} was not seen to lead before the deadline`, {
+  new ClustorError('ERR_TIMEOUT', `replica ${to} was not confirmed as leader before the deadline`, {
     outcome: 'unknown',
     fields: { to },
   })

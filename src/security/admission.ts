@@ -48,7 +48,7 @@ export function admitSocket(socket: tls.TLSSocket, rules: AdmissionRules): Admit
     return refuse({
       check: 'missing',
       certificate,
-      message: 'the caller showed no certificate; clustor security issue makes one',
+      message: 'the caller presented no certificate; create one with clustor security issue',
     })
   }
   if (!socket.authorized) return refuse(untrusted(certificate, String(socket.authorizationError)))
@@ -83,10 +83,18 @@ function callerOf(certificate: X509Certificate, rules: AdmissionRules): Admitted
 function untrusted(certificate: X509Certificate, reason: string): CertificateProblem {
   const period = `${certificate.validFrom} to ${certificate.validTo}`
   if (/EXPIRED/i.test(reason)) {
-    return { check: 'expired', certificate, message: `the certificate was valid from ${period}` }
+    return {
+      check: 'expired',
+      certificate,
+      message: `the certificate has expired: it was valid from ${period}`,
+    }
   }
   if (/NOT_YET_VALID/i.test(reason)) {
-    return { check: 'not-yet', certificate, message: `the certificate is valid from ${period}` }
+    return {
+      check: 'not-yet',
+      certificate,
+      message: `the certificate is not valid yet: it is valid from ${period}`,
+    }
   }
   const message = `the certificate is not from an authority that this node trusts (${reason})`
   return { check: 'authority', certificate, message }
@@ -113,6 +121,6 @@ function unknownName(
   { cluster }: AdmissionRules,
 ): CertificateProblem {
   const names = namesOf(certificate).join(', ') || 'nobody'
-  const message = `the certificate is for ${names}; cluster ${cluster} gave that name no role: clustor roles set NAME ROLE gives it one, such as client or node`
+  const message = `the certificate is for ${names}; cluster ${cluster} has no role for that name: assign one, such as client or node, with clustor roles set NAME ROLE`
   return { check: 'identity', certificate, message }
 }

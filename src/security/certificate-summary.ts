@@ -33,7 +33,7 @@ export async function readCertificate(file: string, nowMs: number): Promise<Cert
     }
   } catch (cause) {
     const reason = messageOf(cause)
-    throw new ClustorError('ERR_CERTIFICATE_FILES', `${file} is no certificate: ${reason}`, {
+    throw new ClustorError('ERR_CERTIFICATE_FILES', `${file} is not a certificate: ${reason}`, {
       cause,
       fields: { path: file },
     })

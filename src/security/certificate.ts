@@ -58,6 +58,6 @@ export const plainSerial = (serial: string): string =>
 export function readSerial(serial: string): string {
   const plain = plainSerial(serial)
   if (/^[0-9A-F]+$/.test(plain)) return plain
-  const message = `"${serial}" is no serial number; clustor security status shows them`
+  const message = `"${serial}" is not a serial number; clustor security status shows them`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { serial } })
 }

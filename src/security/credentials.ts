@@ -251,7 +251,7 @@ function secureDial({ cluster, node, nodes, isRevoked }: WantedNode): tls.Connec
       const names = namesOf(certificate)
       const found = identityOf(certificate)
       if (isRevoked(plainSerial(certificate.serialNumber))) {
-        const message = `${host} shows a certificate that was revoked`
+        const message = `${host} presented a revoked certificate`
         return new ClustorError('ERR_CERTIFICATE', message, { fields: { check: 'revoked', host } })
       }
       if (names.some((name) => nodes.has(name))) return undefined
@@ -263,7 +263,7 @@ function secureDial({ cluster, node, nodes, isRevoked }: WantedNode): tls.Connec
         (node === undefined || found.name === node)
       if (isWanted) return undefined
       const wanted = `node ${node ?? 'of any name'} of cluster ${cluster ?? 'of any name'}`
-      const message = `${host} shows a certificate for ${names.join(', ')}, not for ${wanted}`
+      const message = `${host} presented a certificate for ${names.join(', ')}, not for ${wanted}`
       return new ClustorError('ERR_CERTIFICATE', message, { fields: { check: 'identity', host } })
     },
   }
@@ -314,7 +314,7 @@ function readMaterial(files: TlsSettings): Material {
     }
   } catch (cause) {
     const reason = messageOf(cause)
-    const message = `${files.certFile}, ${files.keyFile} and ${files.caFile} do not make an identity: ${reason}`
+    const message = `${files.certFile}, ${files.keyFile} and ${files.caFile} are not a usable certificate, key and CA: ${reason}`
     throw new ClustorError('ERR_CERTIFICATE_FILES', message, { cause, fields: { ...files } })
   }
 }

@@ -26,7 +26,7 @@ export class ChunkCipher {
   open(position: number, stored: Uint8Array, expected: ManifestChunk): Uint8Array {
     const plain = this.decrypt(position, stored)
     if (plain?.length === expected.len && digestOf(plain) === expected.digest) return plain
-    throw corrupt(`chunk ${expected.chunk_id} does not have the bytes that its manifest names`, {
+    throw corrupt(`chunk ${expected.chunk_id} does not match its manifest`, {
       chunk: position,
     })
   }

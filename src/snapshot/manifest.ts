@@ -75,11 +75,11 @@ export function checkManifest(
 ): void {
   const { content_hash: told, manifest_id: id } = manifest
   if (contentHashOf(manifest) !== told) {
-    throw corrupt(`the manifest of snapshot ${id} does not have the hash that it names`, { id })
+    throw corrupt(`the manifest of snapshot ${id} does not match its hash`, { id })
   }
   if (publicKeys === null || isSigned(manifest, publicKeys)) return
-  const what = manifest.signature === null ? 'is not signed' : 'is signed with a key of others'
-  const message = `snapshot ${id} ${what}; this node has keys and takes only what they have signed`
+  const what = manifest.signature === null ? 'is not signed' : 'is signed with an unknown key'
+  const message = `snapshot ${id} ${what}; this node accepts only snapshots signed with its keys`
   throw new ClustorError('ERR_SNAPSHOT_REFUSED', message, { fields: { id } })
 }
 

@@ -16,7 +16,7 @@ export const controlReasons = {
       return when(controlAgeMs >= silentMsMin, node, { ageMs: controlAgeMs, state })
     },
     sentence: ({ ageMs, state }, node) =>
-      `${node} has heard no leader of the control plane for ${Math.round(ageMs / 1_000)} s (its copy is ${state}); nodes, partitions, keys and roles cannot be changed`,
+      `${node} has had no contact with a control plane leader for ${Math.round(ageMs / 1_000)} s (its copy is ${state}); nodes, partitions, keys and roles cannot be changed`,
     help: 'Check that a majority of the voters of `_control` is running: `clustor status`. If it is lost for good, start with `clustor recover compare`.',
   }),
   'strict-fallback': row({
@@ -38,7 +38,7 @@ export const controlReasons = {
       ]
     },
     sentence: ({ partition, otherPartitions, readGate }, node) =>
-      `${node} gets no durability proof of ${partition}${otherPartitions > 0 ? ` and ${otherPartitions} more` : ''} stored; writes go on, and ${readGate === 'proven' ? 'reads of what is not proven are refused' : 'so do reads'}`,
+      `${node} cannot store a durability proof of ${partition}${otherPartitions > 0 ? ` and ${otherPartitions} more` : ''}; writes continue, and ${readGate === 'proven' ? 'reads of unproven entries are refused' : 'so do reads'}`,
     help: 'Check that a majority of the voters of `_control` is running: `clustor nodes list`.',
   }),
   'history-lost': row({
@@ -58,7 +58,7 @@ export const controlReasons = {
     errors: [],
     find: ({ keyProblem, node }) => when(keyProblem !== null, node, { keyProblem }),
     sentence: ({ keyProblem }, node) =>
-      `${node} does not write with the keys of the cluster: ${keyProblem}`,
+      `${node} cannot use the active key epoch of the cluster: ${keyProblem}`,
     help: 'Copy the current key file to the node; no restart is needed. `clustor keys status` compares the nodes.',
   }),
   'upgrade-unfinished': row({
@@ -93,7 +93,7 @@ export const controlReasons = {
     check: null,
     errors: [],
     find: ({ state, node }) => when(state !== 'active', node, { state }),
-    sentence: ({ state }, node) => `${node} is ${state}, and leads nothing`,
+    sentence: ({ state }, node) => `${node} is ${state} and takes no leaderships`,
     help: 'To return it to service, run `clustor nodes resume NODE`.',
   }),
   frozen: row({

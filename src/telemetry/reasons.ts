@@ -53,7 +53,7 @@ export const reasonTable = {
     find: ({ repairing }) =>
       repairing.map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, damage, obstacle }, node) =>
-      `${node} is repairing its replica of ${partition} (${damage})${obstacle === null ? '' : `, and waits: ${obstacle}`}`,
+      `${node} is repairing its replica of ${partition} (${damage})${obstacle === null ? '' : `, but is blocked: ${obstacle}`}`,
     help: "The repair is automatic; follow it with `clustor repair`. Check that machine's disk, which has lost data.",
   }),
   'partition-stopped': row({
@@ -154,7 +154,7 @@ export const reasonTable = {
         .filter(({ reason }) => reason === 'TenantQuota')
         .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, count, tenant }) =>
-      `${tenant ?? 'A tenant'} has used up its rate on ${partition}: ${count} writes were refused`,
+      `${tenant ?? 'A tenant'} has exceeded its rate limit on ${partition}: ${count} writes were refused`,
     help: "Reduce the tenant's load, or raise its `perSecondMax`: check the file with `clustor start --config FILE --validate`, and restart the nodes one at a time.",
   }),
   ...controlReasons,
@@ -174,7 +174,7 @@ export const reasonTable = {
     find: ({ unreachable }) =>
       unreachable.map((evidence) => ({ subject: evidence.node, evidence })),
     sentence: ({ node: other, address, error }, node) =>
-      `${node} does not reach ${other} at ${address}: ${error}`,
+      `${node} cannot reach ${other} at ${address}: ${error}`,
     help: 'Start that node (`clustor start --config FILE`), or check the network and firewall.',
   }),
   'replica-silent': row({
@@ -199,7 +199,7 @@ export const reasonTable = {
         })),
       ),
     sentence: ({ node, entries, partition, lagClass }) =>
-      `${node} lacks ${entries} entries of ${partition} (lag class ${lagClass})`,
+      `${node} is ${entries} entries behind in ${partition} (lag class ${lagClass})`,
     help: "Wait while `clustor status` shows progress. Otherwise check that node's disk and network.",
   }),
   'snapshot-failed': row({
@@ -209,7 +209,7 @@ export const reasonTable = {
     errors: [],
     find: inPartitions(({ snapshotError }) => snapshotError),
     sentence: ({ partition, value }, node) =>
-      `No snapshot of ${partition} could be taken on ${node}, and its log grows: ${value}`,
+      `No snapshot of ${partition} could be taken on ${node}, so its log keeps growing: ${value}`,
     help: 'Fix the cause, then retry with `clustor snapshot create --partition PARTITION`.',
   }),
   'snapshots-paused': row({
@@ -218,7 +218,7 @@ export const reasonTable = {
     errors: [],
     find: inPartitions(({ snapshotsPaused }) => snapshotsPaused),
     sentence: ({ partition, value }, node) =>
-      `Snapshots of ${partition} are paused on ${node}, and its log grows: ${value}`,
+      `Snapshots of ${partition} are paused on ${node}, so its log keeps growing: ${value}`,
     help: 'Enable them at `/admin/snapshot-throttle`, or take one with `clustor snapshot create --partition PARTITION`.',
   }),
   'backup-failed': row({
@@ -249,8 +249,8 @@ export const reasonTable = {
       }),
     sentence: ({ leftMs }, node) =>
       leftMs <= 0
-        ? `The certificate of ${node} has ended`
-        : `The certificate of ${node} ends in ${Math.floor(leftMs / dayMs)} days`,
+        ? `The certificate of ${node} has expired`
+        : `The certificate of ${node} expires in ${Math.floor(leftMs / dayMs)} days`,
     help: 'Renew it with `clustor security issue --ca CA_DIR --as node/NODE --out IDENTITY_DIR`. The node reloads it without a restart.',
   }),
   'no-certificates': row({

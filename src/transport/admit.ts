@@ -49,7 +49,7 @@ export function endWhenRevoked(
 ): void {
   if (!(raw instanceof TLSSocket)) return
   credentials?.watch(raw, () => {
-    const message = 'the certificate of the other side was revoked'
+    const message = 'the certificate used for this connection was revoked'
     socket.refuse(new ClustorError('ERR_CERTIFICATE', message, { fields: { check: 'revoked' } }))
   })
 }
@@ -62,7 +62,7 @@ function endWithCertificate(socket: FramedSocket, caller: Admitted, timers: Time
       timer = timers.after(Math.min(leftMs, timerMsMax), look)
       return
     }
-    const message = `the certificate of ${caller.name} has ended; connect again with a newer one`
+    const message = `the certificate of ${caller.name} has expired; reconnect with a renewed one`
     // Who has a newer one connects again, and asks again what was not answered.
     socket.refuse(new ClustorError('ERR_CONNECTION_LOST', message, { outcome: 'unknown' }))
   }
@@ -73,7 +73,7 @@ function endWithCertificate(socket: FramedSocket, caller: Admitted, timers: Time
 /** What a node answers to who has a certificate, but not that of the node that it says it is. */
 export function assertSameNode(caller: Admitted, node: string): void {
   if (caller === trusted || caller.node === node || caller.node === anyNode) return
-  const message = `${caller.name} calls itself node ${node}; its certificate is for somebody else`
+  const message = `${caller.name} claims to be node ${node}, which does not match its certificate`
   throw new ClustorError('ERR_CERTIFICATE', message, { fields: { check: 'identity', node } })
 }
 
@@ -82,6 +82,6 @@ export const isNode = (caller: Admitted): boolean => caller === trusted || calle
 /** Only nodes talk to nodes. */
 export function assertNode(caller: Admitted): void {
   if (isNode(caller)) return
-  const message = `${caller.name} is no node; clients have a port of their own`
+  const message = `${caller.name} is not a node; connect to the client port instead`
   throw new ClustorError('ERR_CERTIFICATE', message, { fields: { check: 'identity' } })
 }

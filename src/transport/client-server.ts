@@ -120,7 +120,7 @@ export class ClientServer {
       },
     })
     const deadline = this.#timers.after(this.#options.connectTimeoutMs, () =>
-      socket.refuse(new ClustorError('ERR_TIMEOUT', 'no hello came in time')),
+      socket.refuse(new ClustorError('ERR_TIMEOUT', 'the handshake timed out')),
     )
     const caller = admitOrRefuse(raw, socket, this.#credentials, this.#timers)
   }
@@ -135,7 +135,12 @@ export class ClientServer {
       idlest = socket
       sinceMs = idleSinceMs
     }
-    idlest?.refuse(new ClustorError('ERR_CONNECTION_LOST', 'idle, and others need the connection'))
+    idlest?.refuse(
+      new ClustorError(
+        'ERR_CONNECTION_LOST',
+        'idle connection closed: clientConnectionsMax is reached',
+      ),
+    )
     return idlest !== null
   }
 
@@ -168,4 +173,7 @@ export class ClientServer {
 }
 
 const tooMany = ({ clientConnectionsMax }: OptionsOf<'transport'>): ClustorError =>
-  new ClustorError('ERR_BUSY', `the node has ${clientConnectionsMax} client connections already`)
+  new ClustorError(
+    'ERR_BUSY',
+    `the node has ${clientConnectionsMax} busy client connections: retry, or raise clientConnectionsMax`,
+  )

@@ -55,7 +55,7 @@ export class FramedSocket {
     })
     this.whenClosed = new Promise((resolve) => {
       socket.on('close', () => {
-        this.close(connectionLost('the other side closed it'))
+        this.close(connectionLost('closed by the remote end'))
         resolve()
       })
     })
@@ -109,7 +109,7 @@ export class FramedSocket {
     this.#silentChecks = this.#heard ? 0 : this.#silentChecks + 1
     this.#heard = false
     if (this.#silentChecks >= silentChecksMax)
-      this.close(connectionLost('the other side is silent'))
+      this.close(connectionLost('the remote end stopped responding'))
     else if (this.#silentChecks >= silentChecksMax / 2) this.writer.frame(ping)
   }
 
@@ -187,7 +187,7 @@ const pong = Buffer.of(frameTypes.pong)
 
 /** A connection ended: what was under way may have arrived. */
 export const connectionLost = (why: string, cause?: unknown): ClustorError =>
-  new ClustorError('ERR_CONNECTION_LOST', `the connection ended: ${why}`, {
+  new ClustorError('ERR_CONNECTION_LOST', `connection failed: ${why}`, {
     outcome: 'unknown',
     cause,
   })

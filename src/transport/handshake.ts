@@ -115,7 +115,7 @@ export function acceptPeer<Peer extends PeerConfig>(
   }
   const replica = readInteger(hello.map, 'replica')
   const peer = findPeer(replica)
-  if (peer === undefined) throw replicaMismatch(`replica ${replica} is no peer of this node`)
+  if (peer === undefined) throw replicaMismatch(`replica ${replica} is not a peer of this node`)
   assertNode(peer, readText(hello.map, 'node'))
   const welcome = encodeGreeting('welcome', {
     ...identity,

@@ -212,7 +212,7 @@ export class TcpPeerTransport implements PeerTransport {
   async pull(replica: ReplicaId, request: ControlMap): Promise<PieceSource> {
     const peer = this.#peers.get(replica)?.config
     if (peer === undefined) {
-      throw new ClustorError('ERR_UNAVAILABLE', `replica ${replica} is no peer of this node`)
+      throw new ClustorError('ERR_UNAVAILABLE', `replica ${replica} is not a peer of this node`)
     }
     const { credentials, timers } = this.#context
     const secure = credentials?.dialOptions(peer.node)
@@ -285,7 +285,7 @@ export class TcpPeerTransport implements PeerTransport {
     })
     this.#greeting.add(socket)
     const deadline = this.#timers.after(this.#options.connectTimeoutMs, () =>
-      socket.refuse(new ClustorError('ERR_TIMEOUT', 'no hello came in time')),
+      socket.refuse(new ClustorError('ERR_TIMEOUT', 'the handshake timed out')),
     )
     const caller = admitOrRefuse(raw, socket, this.#context.credentials, this.#timers)
   }

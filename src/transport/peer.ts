@@ -280,4 +280,4 @@ export class Peer {
 }
 
 const tooSlow = ({ node, address }: { node: string; address: string }): ClustorError =>
-  new ClustorError('ERR_TIMEOUT', `${node} at ${address} took too long to connect`)
+  new ClustorError('ERR_TIMEOUT', `${node} at ${address} timed out while connecting`)

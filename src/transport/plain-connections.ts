@@ -28,7 +28,7 @@ export function divertPlain(server: tls.Server, onPlain: (socket: net.Socket) =>
 export const speaksNoTls = (): ClustorError =>
   new ClustorError(
     'ERR_CERTIFICATE',
-    'the node asks for TLS and a certificate, and the caller showed none: make one with clustor security issue, and pass it with --identity',
+    'the node requires TLS with a client certificate: create one with clustor security issue, and pass it with --identity',
     { fields: { check: 'missing' } },
   )
 

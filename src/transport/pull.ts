@@ -128,7 +128,10 @@ class PulledPieces implements PieceSource {
       this.#watch = this.#watchSender()
       if (this.#waiting.size > 0) this.#stalledMs += periodMs
       if (this.#stalledMs < stallMs) this.#socket.checkSilence()
-      else this.#socket.close(new ClustorError('ERR_TIMEOUT', `no piece came for ${stallMs} ms`))
+      else
+        this.#socket.close(
+          new ClustorError('ERR_TIMEOUT', `no snapshot data arrived for ${stallMs} ms`),
+        )
     })
   }
 }

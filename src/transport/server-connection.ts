@@ -379,7 +379,7 @@ function machineMismatch(name: string, runs: string | null, wanted: string): Clu
 }
 
 function hasMoved(name: string, observed: number, expected: number): ClustorError {
-  const message = `partition ${name} is at routing epoch ${expected}, the request at ${observed}: ask where it is now`
+  const message = `partition ${name} is at routing epoch ${expected}, the request at ${observed}: refresh the routing table`
   return new ClustorError('ERR_ROUTING_EPOCH', message, { fields: { name, observed, expected } })
 }
 

@@ -40,9 +40,13 @@ export function parseAddress(text: string): Address {
   const host = match?.[1] ?? match?.[2]
   const port = Number(match?.[3])
   if (host !== undefined && port <= 65_535) return { host, port }
-  throw new ClustorError('ERR_INVALID_ARGUMENT', `"${text}" is no address; write host:port`, {
-    fields: { address: text },
-  })
+  throw new ClustorError(
+    'ERR_INVALID_ARGUMENT',
+    `"${text}" is not a valid address; use host:port`,
+    {
+      fields: { address: text },
+    },
+  )
 }
 
 /** Whether parseAddress takes it. */

@@ -41,13 +41,13 @@ export function currentLogDirectory(directory: string): string {
 export function parseCurrent(bytes: Uint8Array, path: string): Current {
   const { format = 0, log = '', snapshot = null, ...volumes } = parseJson(bytes)
   if (format > currentFormats.withVolumes) {
-    const message = `${path} has format ${format}, known is ${currentFormats.withVolumes}; update clustor`
+    const message = `${path} has format ${format}, but this version supports ${currentFormats.withVolumes}; update clustor`
     throw new ClustorError('ERR_FORMAT_NEWER', message, { fields: { path } })
   }
   const isNamed = /^wal(-\d+)?$/.test(log) && (snapshot === null || /^\d+-\d+$/.test(snapshot))
   const isPlaced = Object.entries(volumes).every(isVolume)
   if (format > 0 && isNamed && isPlaced) return { log, snapshot, ...volumes }
-  throw new ClustorError('ERR_LOG_CORRUPT', `${path} does not have its form`, { fields: { path } })
+  throw new ClustorError('ERR_LOG_CORRUPT', `${path} is malformed`, { fields: { path } })
 }
 
 const isVolume = ([field, path]: readonly [string, unknown]): boolean =>

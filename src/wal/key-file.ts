@@ -229,7 +229,7 @@ function exposed(path: string, mode: number): ClustorError {
   const octal = (mode & 0o777).toString(8).padStart(3, '0')
   return new ClustorError(
     'ERR_KEY_FILE_EXPOSED',
-    `key file ${path} has mode ${octal}, so that others than its owner may use it; run: chmod 600 ${path}`,
+    `key file ${path} has mode ${octal}, which gives other users access; run: chmod 600 ${path}`,
     { fields: { path, mode: octal } },
   )
 }

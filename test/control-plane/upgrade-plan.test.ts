@@ -49,7 +49,7 @@ const cases: readonly {
     name: 'who leads comes last, and hands over',
     given: view(['1', '2', '2']),
     next: 'n1',
-    why: 'it hands over what it leads (1) when it is stopped, and n2, n3 are in step',
+    why: 'it transfers its leaderships (1) when it is stopped, and n2, n3 are in step',
   },
   {
     name: 'the way back is the same',
@@ -82,7 +82,7 @@ const cases: readonly {
     name: 'at the end the way back is still open',
     given: view(['2', '2', '2']),
     next: null,
-    why: 'every node runs 2; the version before can come back until `clustor upgrade finalize`',
+    why: 'every node runs 2; a downgrade is possible until `clustor upgrade finalize`',
   },
   {
     name: 'after the end nothing is left',

@@ -102,7 +102,7 @@ test('an address that another node answers is named', (t) => {
 test('a node that is to join founds nothing', (t) => {
   const step = stepAfter(empty(2), empty(3), { mayFound: false })
 
-  t.regex(step.kind === 'wait' ? step.why : '', /joins when a cluster answers/)
+  t.regex(step.kind === 'wait' ? step.why : '', /no cluster responds/)
 })
 
 test('a node with a control plane and one without do not mix', (t) => {

@@ -53,7 +53,7 @@ test('M09: a peer is known by its log from its first channel on, over restarts t
   for (const each of [register, await open(directory)]) {
     t.throws(() => each.admit(two, said(1, 11)), {
       code: 'ERR_REPLICA_REPLACED',
-      message: /replica 2 has log 11 in partition p, known is 10: it began anew/,
+      message: /replica 2 has log 11 in partition p, expected 10: its log was recreated/,
     })
     await each.admit(two, said(1, 10))
     await each.admit(three, said(1, 11))
@@ -69,7 +69,7 @@ test('M09: a replica that began anew hears no peer that knows it by its old log'
   const anew = await open(temporaryDirectory(t))
   t.throws(() => anew.admit(three, said(1, 1, 2)), {
     code: 'ERR_REPLICA_REPLACED',
-    message: /replica 1 has log 1 in partition p, known is 2/,
+    message: /replica 1 has log 1 in partition p, expected 2/,
   })
   await anew.admit(three, said(1, 1, 1))
 
@@ -85,7 +85,7 @@ test('M09: a removed peer may come back with a newer log, once, and never with a
   register.noteMembership(configuration([1, 3]), asIndex(5))
   t.throws(() => register.admit(two, said(1, 9)), {
     code: 'ERR_REPLICA_REPLACED',
-    message: /an older directory was put back/,
+    message: /an older directory was restored/,
   })
   register.noteMembership(configuration([1, 3], [2]), asIndex(6))
   await register.admit(two, said(1, 11))

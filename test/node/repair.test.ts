@@ -102,7 +102,7 @@ test('S14: without a majority of others the damaged log stays where it is, and t
   const { repairs } = cluster.node(rotten)
   await eventually(() => (repairs.list()[0]?.obstacle ?? null) !== null)
   t.like(repairs.list()[0], { state: 'waiting' })
-  t.regex(repairs.list()[0]?.obstacle ?? '', /takes a majority/)
+  t.regex(repairs.list()[0]?.obstacle ?? '', /a majority (is required|of the members must)/)
   t.deepEqual(await repairs.damagedFiles(), [])
 
   await cluster.start(other ?? '')

@@ -91,13 +91,13 @@ test('curl and openssl hear why they are refused, and curl is served with a cert
   t.regex(await curl('/livez', '--tls-max', '1.2'), /alert protocol version/)
   const plain = (to: string): Promise<string> => printed('curl', '-s', `127.0.0.1:${port}${to}`)
   t.is(await plain('/livez'), '{"status":"ok"}')
-  t.regex(await plain('/v1/status'), /only probes and metrics without https/)
+  t.regex(await plain('/v1/status'), /without HTTPS.*only probes and metrics/)
   const { listen, clientListen } = node.status()
   for (const address of [listen, clientListen]) {
     const refusal = { code: 'ERR_CERTIFICATE', message: /--identity/ }
     await t.throwsAsync(Client.connect({ endpoints: [address] }), refusal)
     const words = ['s_client', '-connect', address, '-CAfile', at('ca.pem'), '-quiet']
-    t.regex(await printed('openssl', ...words), /the caller showed no certificate/)
+    t.regex(await printed('openssl', ...words), /the caller presented no certificate/)
     t.regex(await printed('openssl', ...words, '-tls1_2'), /alert protocol version/)
   }
 })

@@ -46,7 +46,7 @@ browserTest(
     await headline(page, 'default takes writes.')
 
     await cluster.kill('n3')
-    await reason(page, /does not reach n3/, 'on n3clustor start')
+    await reason(page, /cannot reach n3/, 'on n3clustor start')
     await headline(page, 'default takes writes.')
     t.is(await page.locator('.reasons .now', { hasText: 'gets no answer from n3' }).count(), 0)
     await assertReadable(t, page, 'node-killed')
@@ -54,7 +54,7 @@ browserTest(
 
     await headline(page, 'Nothing takes writes.')
     await reason(page, /n1 knows no leader of default/, 'clustor status')
-    await reason(page, /n1 does not reach n2/, 'clustor start')
+    await reason(page, /n1 cannot reach n2/, 'clustor start')
     await assertReadable(t, page, 'no-quorum')
     await cluster.startNode('n2')
     await headline(page, 'default takes writes.')
@@ -114,10 +114,10 @@ browserTest(
     await cluster.start('n1', { identity, admin })
     await open(page, cluster.node('n1').admin?.addresses[0])
 
-    await reason(page, /The certificate of n1 has ended/, 'clustor security issue')
+    await reason(page, /The certificate of n1 has expired/, 'clustor security issue')
     await assertReadable(t, page, 'certificate-ended')
     await issue(30 * 86_400_000)
-    await over(page, /The certificate of n1 has ended/)
+    await over(page, /The certificate of n1 has expired/)
   },
 )
 
@@ -189,13 +189,13 @@ browserTest(
 
     await reason(page, /default refused \d+ writes.*the state machine/, 'clustor partitions create')
     await reason(page, /of them for the state machine/, 'clustor partitions create')
-    await reason(page, /trial has used up its rate/, '--validate')
+    await reason(page, /trial has exceeded its rate/, '--validate')
     await page.locator('.worst', { hasText: 'apply' }).waitFor()
     clearInterval(load)
     await assertReadable(t, page, 'overload')
     await go(page, 'partition/default')
     await reason(page, /default refused/, 'clustor partitions create')
-    await reason(page, /trial has used up its rate/, '--validate')
+    await reason(page, /trial has exceeded its rate/, '--validate')
     await assertReadable(t, page, 'overload-partition')
   },
 )

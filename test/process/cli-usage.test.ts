@@ -166,5 +166,5 @@ test('status says why a node is unreachable', async (t) => {
   const { stdout } = await clustor(['status', '--endpoints=127.0.0.1:1,http://127.0.0.1:2'])
 
   t.regex(stdout, /ECONNREFUSED/)
-  t.regex(stdout, /write host:port/)
+  t.regex(stdout, /use host:port/)
 })

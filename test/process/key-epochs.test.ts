@@ -50,7 +50,7 @@ test('a cluster changes its keys while it runs, and only when every node holds t
   await start('n4')
   await poll(async () =>
     (await nodes.command(['why', 'key-epoch-missing'], ['n1'])).stdout.startsWith(
-      'n4 does not write',
+      'n4 cannot use the active key',
     ),
   )
   copyFileSync(file('n1'), file('n4'))

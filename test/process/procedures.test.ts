@@ -56,7 +56,7 @@ const situations: Readonly<Record<string, Situation>> = {
       await Promise.all([nodes.kill('n2'), nodes.kill('n3')])
       t.regex(
         await follow(),
-        /\(ERR_CONTROL_UNAVAILABLE\).*no leader of the control plane.*does not reach n3/s,
+        /\(ERR_CONTROL_UNAVAILABLE\).*no contact with a control plane leader.*cannot reach n3/s,
       )
       t.regex(await follow(), /n2 leads nothing/)
     },

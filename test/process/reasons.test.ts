@@ -31,7 +31,7 @@ test('a node that waits for its cluster is not ready, and says so', async (t) =>
 
   await told('starting', node)
   t.is(waited.code, 3)
-  t.regex(waited.stderr, /n1 has not started: it waits for the other nodes/)
+  t.regex(waited.stderr, /n1 has not started: it is waiting for the other nodes/)
 })
 
 test('what operators did is told through any one address, and the command of each reason ends it', async (t) => {

@@ -89,7 +89,7 @@ async function letMeshIn(
   copyFileSync(at('ca/ca.pem'), at('web/ca.pem'))
   const ask = () => clustor('get', 'greeting', endpoints, `--identity=${at('web')}`)
 
-  t.regex((await ask()).stderr, /gave that name no role/)
+  t.regex((await ask()).stderr, /has no role for that name/)
   const home = `--data-dir=${at('n1')}`
   t.is((await clustor('roles', 'set', 'spiffe://mesh/web', 'observer', home)).code, 0)
   t.regex((await ask()).stdout, /good day/)

@@ -84,7 +84,7 @@ test.serial(
     t.is(contentsOf(snapshots), 'incoming,snapshots')
     t.regex(
       (await nodes.command(['status'], ['n3'])).stdout,
-      /n3.*: log kept: entries behind the snapshot/,
+      /n3.*: log kept: entries after the snapshot/,
     )
     await nodes.kill('n3')
     const directory = join(nodes.dataDir('n3'), 'default')

@@ -78,11 +78,11 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'snapshots-paused': [
     orders({ snapshotsPaused: 'a sale' }),
-    'Snapshots of orders are paused on n1, and its log grows: a sale.',
+    'Snapshots of orders are paused on n1, so its log keeps growing: a sale.',
   ],
   'strict-fallback': [
     { proofs: [unproven, { ...unproven, partition: 'stock' }] },
-    'n1 gets no durability proof of orders and 1 more stored; writes go on, and so do reads.',
+    'n1 cannot store a durability proof of orders and 1 more; writes continue, and so do reads.',
   ],
   'history-lost': [
     { proofs: [{ ...unproven, loss: 'entry 9 is gone' }] },
@@ -90,7 +90,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'key-epoch-missing': [
     { keyProblem: 'its keys lack epoch 2' },
-    'n1 does not write with the keys of the cluster: its keys lack epoch 2.',
+    'n1 cannot use the active key epoch of the cluster: its keys lack epoch 2.',
   ],
   'upgrade-unfinished': [
     { closedGates: ['proofs'] },
@@ -104,7 +104,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { barriers: [{ id: 'b1', state: 'Pending', missing: ['orders'] }] },
     'The activation barrier b1 is Pending; not warm: orders.',
   ],
-  'node-idle': [{ state: 'drained' }, 'n1 is drained, and leads nothing.'],
+  'node-idle': [{ state: 'drained' }, 'n1 is drained and takes no leaderships.'],
   frozen: [orders({ frozen: 3 }), 'orders refuses all writes: it is frozen with fence epoch 3.'],
   stopping: [{ isStopping: true }, 'n1 is stopping and transferring leadership.'],
   'partition-opening': [
@@ -113,7 +113,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'partition-repairing': [
     { repairing: [{ partition: 'orders', damage: 'a bit flipped', obstacle: 'nobody leads' }] },
-    'n1 is repairing its replica of orders (a bit flipped), and waits: nobody leads.',
+    'n1 is repairing its replica of orders (a bit flipped), but is blocked: nobody leads.',
   ],
   'partition-stopped': [
     orders({ role: 'stopped', stopped: 'the disk failed' }),
@@ -150,11 +150,11 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'tenant-over-rate': [
     { refusedWrites: [{ ...refused, reason: 'TenantQuota', tenant: 'acme' }] },
-    'acme has used up its rate on orders: 7 writes were refused.',
+    'acme has exceeded its rate limit on orders: 7 writes were refused.',
   ],
   'control-plane-silent': [
     { controlAgeMs: 72_000 },
-    'n1 has heard no leader of the control plane for 72 s (its copy is Cached); nodes, partitions, keys and roles cannot be changed.',
+    'n1 has had no contact with a control plane leader for 72 s (its copy is Cached); nodes, partitions, keys and roles cannot be changed.',
   ],
   'state-machine-behind': [
     orders({ unapplied: 50_000 }),
@@ -166,7 +166,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'node-unreachable': [
     { unreachable: [{ node: 'n2', address: 'h:1', error: 'refused' }] },
-    'n1 does not reach n2 at h:1: refused.',
+    'n1 cannot reach n2 at h:1: refused.',
   ],
   'replica-silent': [
     orders({ silent: ['n2', 'n3'] }),
@@ -174,18 +174,18 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'replica-behind': [
     orders({ behind: [{ node: 'n3', entries: 12_000, bytes: 1e6, needsSnapshot: true }] }),
-    'n3 lacks 12000 entries of orders (lag class Structural).',
+    'n3 is 12000 entries behind in orders (lag class Structural).',
   ],
   'snapshot-failed': [
     orders({ snapshotError: 'no space' }),
-    'No snapshot of orders could be taken on n1, and its log grows: no space.',
+    'No snapshot of orders could be taken on n1, so its log keeps growing: no space.',
   ],
   'backup-failed': [orders({ backupError: 'no bucket' }), 'n1 cannot back up orders: no bucket.'],
   'event-loop-lag': [
     { eventLoopLagMs: 300 },
     'The event loop of n1 was up to 300 ms late within the last minute.',
   ],
-  'certificate-ends': [{ certificateMs: 50 * hourMs }, 'The certificate of n1 ends in 2 days.'],
+  'certificate-ends': [{ certificateMs: 50 * hourMs }, 'The certificate of n1 expires in 2 days.'],
   'no-certificates': [
     { isInsecure: true },
     'n1 accepts connections without authentication: insecure is set.',

@@ -50,7 +50,7 @@ export const transportRows = {
     1_024,
     1,
     1_000_000,
-    'Subscriptions that the client port serves. Each holds up to one page of 256 KiB in memory.',
+    'Subscriptions that the client port serves. Each one that lags holds a page of entries, about 512 KiB.',
   ),
   adminRequestsMax: count(
     'transport',

@@ -70,7 +70,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     if (node === members.own.node) return
     const isGone = (): boolean =>
       !control.state.nodes.some(({ replica }) => replica === leaving?.replica)
-    await until(isGone, timeoutMs, () => `${node} is leaving; some partition still counts on it`)
+    await until(isGone, timeoutMs, () => `${node} is leaving; it is still a member of a partition`)
   }
 
   async replaceNode({

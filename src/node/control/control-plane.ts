@@ -379,7 +379,7 @@ const hasNoCluster = (): ClustorError =>
 const leaves = (node: string): ClustorError =>
   new ClustorError(
     'ERR_NODE_UNKNOWN',
-    `node ${node} leaves the cluster; stop it when clustor nodes list does not show it any more`,
+    `node ${node} is leaving the cluster; stop it once clustor nodes list no longer shows it`,
   )
 
 /** What was seen of the nodes meanwhile does not make a repetition another request. */

@@ -143,6 +143,6 @@ function failed(what: string, cause: unknown): ClustorError {
 
 function unknownMachine({ name, machine }: ControlPartition, machines: Machines): ClustorError {
   const known = Object.keys(machines).join(', ')
-  const message = `partition ${name} wants machine ${machine}; this node has ${known}`
+  const message = `partition ${name} needs the state machine ${machine}; this node has ${known}`
   return new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name, machine } })
 }

@@ -60,7 +60,7 @@ export class LeaderCalls {
     { signal, onWait }: ReleaseOptions,
   ): Promise<ControlMap> {
     for (;;) {
-      let why = `no leader of ${partition} answers; it takes a majority of the members without this node`
+      let why = `no leader of ${partition} responds; a majority of the members must be running, not counting this node`
       for (const { address } of this.#ports.members.peers) {
         try {
           return await this.#ports.call(address, { ...request, partition }, elsewhereTimeoutMs)
@@ -97,7 +97,7 @@ export class LeaderCalls {
 
   #unanswered(partition: string, timeoutMs: number, cause: ClustorError): ClustorError {
     const ageMs = Math.round(this.#ports.partition(partition)?.status().leaderlessMs ?? 0)
-    const message = `no leader of ${partition} has answered within ${timeoutMs} ms: ${cause.message}; a majority of its nodes has to run, and clustor why names those that do not`
+    const message = `no leader of ${partition} has answered within ${timeoutMs} ms: ${cause.message}; a majority of its nodes must be running; clustor why shows which are down`
     const fields = { partition, ageMs, retryAfterMs }
     return new ClustorError('ERR_CONTROL_UNAVAILABLE', message, {
       cause,
@@ -125,7 +125,7 @@ export class LeaderCalls {
 
   /** One of them leads, or the next round finds one that does. */
   async #askHolders(name: string, request: ControlMap, timeoutMs: number): Promise<ControlMap> {
-    let last = new ClustorError('ERR_NOT_LEADER', `nobody is known to lead ${name}`)
+    let last = new ClustorError('ERR_NOT_LEADER', `no leader is known for ${name}`)
     for (const address of this.#ports.holdersOf(name)) {
       try {
         return await this.#ports.call(address, request, timeoutMs)

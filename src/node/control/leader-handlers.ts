@@ -69,7 +69,7 @@ function assertMajorityWithout(status: PartitionStatus, replica: ReplicaId): voi
     id === self || peers.some((peer) => peer.replica === id && peer.isActive)
   const count = incoming.filter((id) => id !== replica && isThere(id)).length
   if (count > incoming.length / 2) return
-  const message = `partition ${status.partition} has ${incoming.length} voters, and ${count} of them are there besides replica ${replica}: it takes a majority`
+  const message = `partition ${status.partition} has ${incoming.length} voters, and ${count} of them are reachable besides replica ${replica}: a majority is required`
   throw new ClustorError('ERR_MEMBERSHIP_BUSY', message)
 }
 

@@ -237,7 +237,7 @@ export async function until(
   const endMs = performance.now() + timeoutMs
   while (!(await holds())) {
     if (performance.now() > endMs) {
-      const message = `${await whatIsMissing()} after ${timeoutMs} ms; it goes on`
+      const message = `${await whatIsMissing()} after ${timeoutMs} ms; the operation continues in the background`
       throw new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown' })
     }
     await pause(lookMs)

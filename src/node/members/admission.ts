@@ -144,7 +144,7 @@ export class Admission implements MembershipSource, StewardSource {
     if (members.isRetired(member.replica))
       throw new ClustorError(
         'ERR_MEMBERSHIP_REFUSED',
-        `node ${member.node} was removed for good: start it with an empty directory to let it join again`,
+        `node ${member.node} was removed permanently: start it with an empty directory to let it join again`,
       )
     assertNameIsFree(member, members, isConnected)
     await members.learn(member)
@@ -172,7 +172,7 @@ export function assertNameIsFree(
     .named(node)
     .find((each) => each.directory !== directory && isConnected(each.replica))
   if (other === undefined) return
-  const message = `node ${node} runs with another directory: stop that one first, or give this one another name`
+  const message = `node ${node} is already running with another data directory: stop that one first, or give this one another name`
   throw new ClustorError('ERR_REPLICA_REPLACED', message, {
     fields: { node, replica: other.replica },
   })

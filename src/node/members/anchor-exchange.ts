@@ -79,7 +79,7 @@ export class AnchorExchange {
     const isSame = anchor?.incarnation === incarnation && anchor.epoch === epoch
     if (!isSame || holdsAnchor(entries, anchor)) return
     const { index, term } = anchor
-    const message = `partition ${partition} of ${config.nodeId} once held entry ${index} of term ${term}, and its log ends with ${entries.lastIndex}: an older copy of the data directory was put back. It takes no part, for what it had voted and acknowledged since is lost`
+    const message = `partition ${partition} of ${config.nodeId} once held entry ${index} of term ${term}, and its log ends with ${entries.lastIndex}: the data directory was restored from an older copy. The replica stays offline, because its later votes and acknowledgements are lost`
     throw new ClustorError('ERR_LOG_ROLLED_BACK', message, {
       fields: { replica: members.self, partition, index, lastIndex: entries.lastIndex },
     })

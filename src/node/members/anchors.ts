@@ -114,6 +114,6 @@ function readFile(file: string): AnchorRow[] {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
   }
-  const message = `${file} does not have its form; without it this node starts, and tells nobody that an old copy is one`
+  const message = `${file} is malformed; the node can start without it, but then cannot detect that a peer was rolled back`
   throw new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: file } })
 }

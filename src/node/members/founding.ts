@@ -64,7 +64,7 @@ export function nextFoundingStep(view: FoundingView): FoundingStep {
 function silent({ answers }: FoundingView): string | undefined {
   const names = [...answers].filter(([, answer]) => answer === null).map(([name]) => name)
   if (names.length === 0) return undefined
-  return `a new cluster begins when all its members have answered; ${names.join(', ')} did not`
+  return `all members must respond before a new cluster can form; ${names.join(', ')} did not`
 }
 
 function stranger({ answers }: FoundingView): string | undefined {
@@ -115,8 +115,8 @@ const controlDiffers = (name: string, { hasControl }: FoundingView): string =>
 function whomItWaitsFor({ answers }: FoundingView): string {
   const names = [...answers.keys()].join(', ')
   return names === ''
-    ? 'it joins when it is invited (clustor nodes add HOST:PORT)'
-    : `it joins when a cluster answers at ${names}`
+    ? 'it needs an invitation (clustor nodes add HOST:PORT)'
+    : `no cluster responds at ${names}`
 }
 
 const twoOf = ({ answers }: FoundingView): string =>

@@ -152,7 +152,7 @@ export class MembershipSteward {
       this.#delays.set(partition, { why, sinceMs: this.#ports.timers.now(), told: false })
     } else if (!known.told && this.#ports.timers.now() - known.sinceMs > patienceMs) {
       known.told = true
-      const message = `the members of partition ${partition} are not as wanted: ${why}`
+      const message = `the members of partition ${partition} have not reached their target: ${why}`
       this.#ports.onProblem(new ClustorError('ERR_MEMBERSHIP_BUSY', message))
     }
   }
@@ -176,7 +176,7 @@ function progressOf(
       const name = node ?? `replica ${replica}`
       if (!recentActive && state !== 'snapshot') return `${name} does not answer`
       return state === 'snapshot'
-        ? `${name} receives the snapshot of entry ${pendingSnapshotIndex}`
+        ? `${name} is receiving the snapshot of entry ${pendingSnapshotIndex}`
         : `${name} has ${matchIndex} of ${lastIndex} entries`
     })
   return sentences.length === 0 ? null : sentences.join('; ')

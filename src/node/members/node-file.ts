@@ -113,7 +113,7 @@ function parse(file: string): NodeRecord {
     }
   } catch (cause) {
     if (cause instanceof ClustorError && cause.code === 'ERR_FORMAT_NEWER') throw cause
-    const message = `${file} does not have its form`
+    const message = `${file} is malformed`
     throw new ClustorError('ERR_LOG_CORRUPT', message, { cause, fields: { path: file } })
   }
 }
@@ -148,5 +148,5 @@ const readHeld = (value: unknown): HeldPartitions =>
 const newer = (found: number): ClustorError =>
   new ClustorError(
     'ERR_FORMAT_NEWER',
-    `node.json has format ${found}, known is ${formats.withGates}`,
+    `node.json has format ${found}, but this version supports ${formats.withGates}`,
   )

@@ -187,7 +187,7 @@ export class PeerRegister implements PeerAdmission {
     if (own === epoch || own === 0 || epoch === 0) return
     const what = `partition ${this.#partition} was recovered by force and is in epoch ${Math.max(own, epoch)}`
     const older = own < epoch ? this.#replica : replica
-    const message = `${what}; replica ${older} is of epoch ${Math.min(own, epoch)}, and its log may contradict what the others went on with. Keep its directory aside and let it join with an empty one (docs/explanation/replica-loss.md)`
+    const message = `${what}; replica ${older} is of epoch ${Math.min(own, epoch)}, and its log may conflict with the recovered one. Move its directory aside and let it join with an empty one (docs/explanation/replica-loss.md)`
     throw new ClustorError('ERR_EPOCH_MISMATCH', message, {
       fields: { replica: older, epoch: Math.min(own, epoch), epochNow: Math.max(own, epoch) },
     })
@@ -211,9 +211,9 @@ export class PeerRegister implements PeerAdmission {
   #replaced(replica: ReplicaId, { incarnation, known }: { incarnation: number; known: number }) {
     const what =
       incarnation > known
-        ? 'it began anew, and what it had voted and acknowledged is lost'
-        : 'an older directory was put back'
-    const message = `replica ${replica} has log ${incarnation} in partition ${this.#partition}, known is ${known}: ${what}. Remove the replica from the partition, start it empty, add it as a learner (docs/explanation/replica-loss.md)`
+        ? 'its log was recreated, so its votes and acknowledgements are lost'
+        : 'an older directory was restored'
+    const message = `replica ${replica} has log ${incarnation} in partition ${this.#partition}, expected ${known}: ${what}. Remove the replica from the partition, start it empty, add it as a learner (docs/explanation/replica-loss.md)`
     return new ClustorError('ERR_REPLICA_REPLACED', message, {
       fields: { partition: this.#partition, replica, incarnation, known },
     })

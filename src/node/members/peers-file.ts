@@ -37,7 +37,7 @@ export function readPeersFile(path: string): PeersFile {
     return parse(JSON.parse(text) as Written)
   } catch (cause) {
     if (cause instanceof ClustorError) throw cause
-    throw new ClustorError('ERR_LOG_CORRUPT', `${path} does not have its form`, {
+    throw new ClustorError('ERR_LOG_CORRUPT', `${path} is malformed`, {
       cause,
       fields: { path },
     })
@@ -73,7 +73,10 @@ interface Written {
 
 function parse({ format: found, epoch, peers }: Written): PeersFile {
   if (found > format) {
-    throw new ClustorError('ERR_FORMAT_NEWER', `peers.json has format ${found}, known is ${format}`)
+    throw new ClustorError(
+      'ERR_FORMAT_NEWER',
+      `peers.json has format ${found}, but this version supports ${format}`,
+    )
   }
   const rows = Object.entries(peers).map(([replica, { incarnation, since, released }]) => {
     const known = {

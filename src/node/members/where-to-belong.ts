@@ -40,7 +40,7 @@ export async function whereToBelong(
     const why = [step.why, ...refusals.sort()].join('; ')
     if (round >= quietRounds && why !== told) {
       told = why
-      ports.onWait(new ClustorError('ERR_UNAVAILABLE', `node ${ports.self} waits: ${why}`))
+      ports.onWait(new ClustorError('ERR_UNAVAILABLE', `node ${ports.self} is waiting: ${why}`))
     }
     await pause(pauseMs, undefined, { signal: ports.signal })
   }

@@ -168,12 +168,12 @@ function bytesOfResult(result: unknown): Uint8Array | null {
 const cannotTravel = (index: LogIndex): ClustorError =>
   new ClustorError(
     'ERR_RESULT_GONE',
-    `the proposal was applied at index ${index}, but its result is neither bytes nor anything that JSON can hold, so it cannot travel`,
+    `the proposal was applied at index ${index}, but its result cannot be sent: it is neither bytes nor JSON-serializable`,
     { outcome: 'unknown', fields: { appliedIndex: index } },
   )
 
 /** One for all: such refusals come by the thousand. */
 const clogged = new ClustorError(
   'ERR_BUSY',
-  'too many answers wait for this client to read them; send fewer reads at a time',
+  'this client has too many unread responses; send fewer reads at a time',
 )

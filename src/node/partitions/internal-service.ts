@@ -13,7 +13,6 @@ export const internalService = (service: PartitionService): PartitionService => 
 })
 
 function refuse(reply: Reply): void {
-  const message =
-    'this partition belongs to the nodes: clustor nodes and clustor partitions change what it says'
+  const message = 'this partition is internal: change it with clustor nodes and clustor partitions'
   reply.fail(new ClustorError('ERR_INVALID_ARGUMENT', message))
 }

@@ -165,10 +165,10 @@ export class PartitionHost {
       const message =
         open === undefined
           ? `this node runs no partition ${name}`
-          : `there are no other nodes that could give the data back: without this one ${name} has no majority`
+          : `the data cannot be restored from other nodes: without this one ${name} has no majority`
       throw new ClustorError('ERR_NOT_FOUND', message, { fields: { partition: name } })
     }
-    const damage = new ClustorError('ERR_LOG_CORRUPT', 'somebody asked for a new copy')
+    const damage = new ClustorError('ERR_LOG_CORRUPT', 'an operator requested a new copy')
     this.repairs.announce(name, damage)
     this.#reopen(name, open, damage)
   }

@@ -172,6 +172,6 @@ async function assertLogThere(
   { hasLog }: StorageHost,
 ): Promise<void> {
   if (newest === null || (await hasLog(logDirectory))) return
-  const message = `${logDirectory} is missing, and with it the log behind the snapshot of entry ${newest.index}`
+  const message = `${logDirectory} is missing, and with it the log after the snapshot of entry ${newest.index}`
   throw new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: logDirectory } })
 }

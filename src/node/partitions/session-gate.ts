@@ -56,13 +56,17 @@ export class SessionGate {
 }
 
 const foreign = ({ session }: RequestStamp): ClustorError =>
-  new ClustorError('ERR_FORBIDDEN', `session ${session} belongs to somebody else; open one`, {
-    fields: { session },
-  })
+  new ClustorError(
+    'ERR_FORBIDDEN',
+    `session ${session} belongs to another identity; open a new session`,
+    {
+      fields: { session },
+    },
+  )
 
 const unknown = ({ session, sequence }: RequestStamp): ClustorError =>
   new ClustorError(
     'ERR_SESSION_EXPIRED',
-    `session ${session} is not in the table; open another one`,
+    `session ${session} is unknown or has expired; open a new session`,
     { fields: { session, sequence } },
   )

@@ -87,6 +87,6 @@ export class PartitionProof {
 const historyLost = (partition: string, { index }: DurabilityProof): ClustorError =>
   new ClustorError(
     'ERR_LOG_ROLLED_BACK',
-    `partition ${partition} once committed an entry ${index} that its log does not hold: older copies of a majority of its replicas were put back`,
+    `partition ${partition} once committed an entry ${index} that its log does not hold: older copies of a majority of its replicas were restored`,
     { outcome: 'not-applied', fields: { partition, index } },
   )

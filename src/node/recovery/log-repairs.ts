@@ -196,6 +196,6 @@ const begins = (partition: string, damage: ClustorError): ClustorError =>
 const notWhole = ({ partition }: LogRepair): ClustorError =>
   new ClustorError(
     'ERR_BUSY',
-    `partition ${partition} has not got everything back yet; what was put aside stays until then`,
+    `partition ${partition} is still being repaired; the files that were set aside are kept until then`,
     { fields: { partition } },
   )

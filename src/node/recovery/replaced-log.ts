@@ -64,7 +64,7 @@ const write = (files: Files, directory: string, replaced: ReplacedLog): Promise<
 function parse(bytes: Buffer, path: string): ReplacedLog {
   const found = parseJson(bytes)
   if (found.format !== undefined && found.format > format) {
-    const message = `${path} has format ${found.format}, known is ${format}; update clustor`
+    const message = `${path} has format ${found.format}, but this version supports ${format}; update clustor`
     throw new ClustorError('ERR_FORMAT_NEWER', message, { fields: { path } })
   }
   const { votesFrom, moving = null } = found
@@ -72,7 +72,7 @@ function parse(bytes: Buffer, path: string): ReplacedLog {
   if (isAside && Number.isSafeInteger(votesFrom)) {
     return { votesFrom: asIndex(votesFrom ?? 0), moving }
   }
-  throw new ClustorError('ERR_LOG_CORRUPT', `${path} does not have its form`, { fields: { path } })
+  throw new ClustorError('ERR_LOG_CORRUPT', `${path} is malformed`, { fields: { path } })
 }
 
 function parseJson(bytes: Buffer): Partial<ReplacedLog & { readonly format: number }> {

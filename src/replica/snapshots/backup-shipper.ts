@@ -186,7 +186,7 @@ export class BackupShipper {
 
   #assertLeader(): void {
     if (this.#parts.isLeader()) return
-    throw new ClustorError('ERR_NOT_LEADER', 'the leader of the partition makes its backup')
+    throw new ClustorError('ERR_NOT_LEADER', 'only the leader of the partition can back it up')
   }
 
   async #markWhole(): Promise<void> {

@@ -103,7 +103,8 @@ export class LogCutter {
 
   /** What stays although the newest snapshot covers it: a part of a sentence. */
   toString(): string {
-    if (this.#keptBy === 'transfer') return 'those that a member needs which pulls an older one'
+    if (this.#keptBy === 'transfer')
+      return 'those needed by a member that is catching up from an older one'
     if (this.#keptBy === 'backup') return 'those that are not in the backup yet'
     return this.#retention.toString()
   }

@@ -194,7 +194,10 @@ export class Snapshots {
    *  @throws ERR_INVALID_ARGUMENT without `backupTo`, or on a replica that does not lead; what the archive says. */
   async backUp(): Promise<BackupStatus> {
     if (this.#shipper !== null) return await this.#shipper.ship()
-    throw new ClustorError('ERR_INVALID_ARGUMENT', 'this node makes no backup: set backupTo')
+    throw new ClustorError(
+      'ERR_INVALID_ARGUMENT',
+      'no backup is configured on this node: set backupTo',
+    )
   }
 
   async list(): Promise<readonly SnapshotSummary[]> {
@@ -385,7 +388,7 @@ export class Snapshots {
     if (newest === null) {
       return `there is no snapshot yet; the first comes after ${mebibytes(snapshotLogBytes)} of log`
     }
-    return `entries behind the snapshot of ${newest.index}, and ${this.#cutter.toString()}`
+    return `entries after the snapshot of ${newest.index}, and ${this.#cutter.toString()}`
   }
 }
 

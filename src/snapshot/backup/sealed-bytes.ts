@@ -37,7 +37,7 @@ export async function openSealed(
   const form = bytes.subarray(0, magic.length)
   const isBound = form.equals(boundMagic)
   if (!(isBound || form.equals(magic)) || bytes.length < headBytes) {
-    throw corrupt('it does not have its form', {})
+    throw corrupt('it is malformed', {})
   }
   const epoch = bytes.readUInt32LE(magic.length)
   const { activeDek, trusted } = await snapshotKeys(ring)
@@ -50,7 +50,10 @@ export async function openSealed(
   const cipher = await cipherOf(ring, epoch, salt, isBound ? name : '')
   const plain = cipher.decrypt(0, bytes.subarray(headBytes))
   if (plain !== null) return plain
-  throw corrupt('it does not verify: it is damaged or was renamed, or these are not its keys', {})
+  throw corrupt(
+    'authentication failed: it is corrupt, was renamed, or was encrypted with other keys',
+    {},
+  )
 }
 
 async function cipherOf(
