@@ -1,4 +1,5 @@
 /** `clustor/admin`: what a product needs to hang its routes on the admin listener of a node. */
+export { limitBodies } from './admin/body-budget.js'
 export { httpErrorOf, type HttpError } from './admin/http-error.js'
 export type {
   AdminApp,
