@@ -62,14 +62,17 @@ export const canonicalText = (event: CloudEvent): string => canonicalJson(event)
 
 /** Reads JSON, and refuses numbers that would come out as other numbers. @throws invalid_request. */
 export function parseJson(text: string): unknown {
-  if (/\d{16}/.test(text)) refuseInexact(text)
+  let value: unknown
   try {
-    return JSON.parse(text) as unknown
+    value = JSON.parse(text)
   } catch (error) {
     throw new CratonError('invalid_request', `this is no JSON: ${(error as Error).message}`)
   }
+  if (/\d{16}/.test(text)) refuseInexact(text)
+  return value
 }
 
+/** @param text valid JSON: the pattern takes exponential time on a string that is never closed. */
 function refuseInexact(text: string): void {
   for (const [token] of text.matchAll(/"(?:[^"\\]+|\\.)*"|-?\d[\d.eE+-]*/g)) {
     if (token.startsWith('"') || !/^-?\d{16,}$/.test(token)) continue

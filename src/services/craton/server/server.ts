@@ -94,8 +94,18 @@ async function serve(
   }
 }
 
-function countConnections(server: Server, { metrics, config }: Services): void {
+function countConnections(server: Server, { metrics, config, logger }: Services): void {
   server.maxConnections = config.server.max_connections
+  let quietUntilMs = 0
+  server.on('drop', () => {
+    metrics.errors.inc({ type: 'max_connections' })
+    if (performance.now() < quietUntilMs) return
+    quietUntilMs = performance.now() + 10_000
+    logger.warn(
+      { max: server.maxConnections },
+      'A connection was refused: server.max_connections are open',
+    )
+  })
   server.on('connection', (socket) => {
     metrics.connections.inc()
     metrics.connectionsActive.inc()

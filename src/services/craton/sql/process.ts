@@ -1,9 +1,13 @@
 // The process that holds one tenant's tables: PostgreSQL as WebAssembly, fed and asked by the server. It is a process of its own, so
 // that a query without end can be ended, and never holds up the log.
+import { serialize } from 'node:v8'
 import { messages } from '@electric-sql/pglite'
 import { CratonError } from '../core/errors.js'
 import type { Failure, Reply, Request } from './messages.js'
 import { TenantDatabase } from './tenant-database.js'
+
+/** The server holds a result in memory whole, in the thread of Raft. */
+const replyBytesMax = 64 * 1024 * 1024
 
 const [directory = ''] = process.argv.slice(2)
 let database: TenantDatabase | undefined
@@ -14,7 +18,7 @@ process.on('message', (request: Request) => {
       (value): Reply => ({ value }),
       (error: unknown): Reply => ({ failure: toFailure(error) }),
     )
-    .then((reply) => process.send?.(reply))
+    .then((reply) => process.send?.(encode(reply)))
     .catch((error: unknown) => {
       console.error(error instanceof Error ? error.message : JSON.stringify(error))
       process.exit(1)
@@ -29,6 +33,13 @@ async function answer(request: Request): Promise<unknown> {
   if (request.kind !== 'open') return database?.answer(request)
   database = await TenantDatabase.open(directory, request.key)
   return database.progress
+}
+
+function encode(reply: Reply): Buffer {
+  const bytes = serialize(reply)
+  if (bytes.length <= replyBytesMax) return bytes
+  const message = `the result has ${bytes.length} bytes, and at most ${replyBytesMax} are sent; fetch it in parts with WHERE or LIMIT`
+  return encode({ failure: { code: 'limit_exceeded', message, fields: { sqlstate: '54000' } } })
 }
 
 /** What PostgreSQL says, with its SQLSTATE. @throws what broke the WebAssembly instance, which is of no use after it. */

@@ -177,8 +177,8 @@ export class EventLog implements StateMachine, Log {
     this.#segments.seal(segment)
   }
 
-  read(from: number, count: number): RawRecord[] {
-    return this.#segments.read(from, count)
+  read(from: number, count: number, bytesMax?: number): RawRecord[] {
+    return this.#segments.read(from, count, bytesMax)
   }
 
   /** Where records stand, for who repairs them. */

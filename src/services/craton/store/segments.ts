@@ -102,16 +102,16 @@ export class Segments {
   }
 
   /** Records from a position on: at most `count` of them, or some megabytes, but always one when there is one. */
-  read(from: number, count: number): RawRecord[] {
+  read(from: number, count: number, bytesMax?: number): RawRecord[] {
     const wanted = Math.min(count, this.#size - from)
     if (wanted <= 0) return []
-    const { segment, start, end } = this.pageAt(from, wanted)
+    const { segment, start, end } = this.pageAt(from, wanted, bytesMax)
     return toRecords(from, this.readBytes(segment, start, end))
   }
 
   /** Where records stand: `wanted` of them, or as many as one segment and some megabytes have.
    *  @param wanted at least one, and no more than there are. */
-  pageAt(position: number, wanted: number): LogPage {
+  pageAt(position: number, wanted: number, bytesMax = readBytesMax): LogPage {
     const places = this.#places.read(position * placeBytes, (wanted + 1) * placeBytes)
     const segment = places.readUInt32LE(0)
     const start = places.readUInt32LE(4)
@@ -122,7 +122,7 @@ export class Segments {
       const next = count * placeBytes
       const isSame = next < places.length && places.readUInt32LE(next) === segment
       end = isSame ? places.readUInt32LE(next + 4) : null
-      if (end === null || end - start > readBytesMax) break
+      if (end === null || end - start > bytesMax) break
     }
     if (end === null && segment === this.#segment) end = this.#current.bytes
     return { position, count, segment, start, end }

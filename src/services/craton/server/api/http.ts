@@ -1,3 +1,4 @@
+import { limitBodies } from 'clustor/admin'
 import type {
   FastifyError,
   FastifyInstance,
@@ -31,6 +32,8 @@ declare module 'fastify' {
 
 /** An append as JSON is larger than its events. */
 const bodyFactor = 2
+/** A client that vanishes in the middle of a body holds its memory until then. */
+const uploadMsMax = 300_000
 
 /** The HTTP API. */
 export async function createApi(services: Services): Promise<FastifyInstance> {
@@ -38,10 +41,12 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
   const app = fastify({
     bodyLimit: limits.max_batch_size * bodyFactor + 65_536,
     forceCloseConnections: true,
+    requestTimeout: uploadMsMax,
     // The name of a stream has up to 1024 bytes, three characters each in a path.
     routerOptions: { maxParamLength: 3072 },
     ...(services.tls === null ? {} : { https: services.tls }),
   }) as unknown as FastifyInstance
+  limitBodies(app)
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => {
     done(null, body)

@@ -20,6 +20,8 @@ export interface EventQuery {
   /** Positions above this one. */
   readonly after: number
   readonly limit: number
+  /** A page ends early once its events take so much. */
+  readonly bytesMax?: number
 }
 
 /** Events, and the position up to which everything was looked at. */
@@ -29,6 +31,7 @@ export interface Page {
 }
 
 const scanRecords = 1000
+const scanBytes = 256 * 1024
 
 /** Reads events of a tenant. Those of erased streams are left out. */
 export class Reader {
@@ -47,17 +50,28 @@ export class Reader {
       : this.#stream(tenant, tenantKeys, tenantKeys.streamId(query.stream), query)
   }
 
-  async #all(tenant: number, tenantKeys: TenantKeys, { after, limit }: EventQuery): Promise<Page> {
+  async #all(
+    tenant: number,
+    tenantKeys: TenantKeys,
+    { after, limit, bytesMax = Infinity }: EventQuery,
+  ): Promise<Page> {
     const events: ReadEvent[] = []
     let next = after + 1
-    for (let count = Math.min(limit, scanRecords); events.length < limit; count = scanRecords) {
-      const records = this.#log.read(next, count)
+    let bytes = 0
+    for (
+      let count = Math.min(limit, scanRecords);
+      events.length < limit && bytes < bytesMax;
+      count = scanRecords
+    ) {
+      const records = this.#log.read(next, count, scanBytes)
       if (records.length === 0) break
       for (const record of records) {
         if (events.length === limit) break
         const event = this.#open(record, tenant, tenantKeys)
-        if (event !== null) events.push(event)
         next += 1
+        if (event === null) continue
+        events.push(event)
+        bytes += record.stored.length
       }
       // A small tenant's events may be far apart, and Raft shares this thread.
       await setImmediate()
@@ -70,17 +84,22 @@ export class Reader {
     tenant: number,
     tenantKeys: TenantKeys,
     stream: string,
-    { after, limit }: EventQuery,
+    { after, limit, bytesMax = Infinity }: EventQuery,
   ): Page {
     const last = readHead(this.#log.state, tenant, stream)?.version ?? 0
     const positionOf = (version: number): number =>
       Number(this.#log.state.get(keys.version(tenant, stream, version)))
     let version = firstAbove(after, last, positionOf)
     const events: ReadEvent[] = []
-    for (; version <= last && events.length < limit; version += 1) {
+    for (
+      let bytes = 0;
+      version <= last && events.length < limit && bytes < bytesMax;
+      version += 1
+    ) {
       const [record] = this.#log.read(positionOf(version), 1)
       const event = record === undefined ? null : this.#open(record, tenant, tenantKeys)
       if (event !== null) events.push(event)
+      bytes += record?.stored.length ?? 0
     }
     const next = version > last ? this.#log.size - 1 : positionOf(version - 1)
     return { events, next: Math.max(next, after) }

@@ -44,6 +44,9 @@ interface Sealed {
   readonly lastSalt: Buffer
 }
 
+/** An append is encrypted and applied in the thread of Raft, which must not pause for an election timeout. */
+const eventsMax = 10_000
+
 /** Takes events from clients: completes, seals and proposes them. Works on the leader. */
 export class Writer {
   readonly #config: Config
@@ -219,6 +222,8 @@ export class Writer {
   }
 
   async #propose(command: Command, options: ProposeOptions = {}): Promise<Outcome> {
+    for (const [stream, key] of Object.entries(command.keys ?? {}))
+      this.#newKeys.set(`${command.tenant}/${stream}`, key)
     try {
       return await this.#replica.propose(command, options)
     } finally {
@@ -281,9 +286,7 @@ export class Writer {
     const known = this.#replica.log.state.get(keys.streamKeys(tenant, stream))
     if (known === erasedMark) throw refuse({ kind: 'erased', stream }, new Map([[stream, name]]))
     if (known !== undefined) return known.split(' ').at(-1) ?? null
-    const pending = `${tenant}/${stream}`
-    const key = this.#newKeys.get(pending) ?? tenantKeys.createStreamKey()
-    this.#newKeys.set(pending, key)
+    const key = this.#newKeys.get(`${tenant}/${stream}`) ?? tenantKeys.createStreamKey()
     newKeys[stream] = key
     return key
   }
@@ -330,7 +333,9 @@ function refuseUnknownFields(request: AppendRequest): void {
 function readEvents(given: unknown): readonly unknown[] {
   if (given === undefined) return []
   if (!Array.isArray(given)) throw new CratonError('invalid_request', 'events must be a list')
-  return given
+  if (given.length <= eventsMax) return given
+  const message = `the append has ${given.length} events; send at most ${eventsMax} at a time`
+  throw new CratonError('limit_exceeded', message, { max: eventsMax })
 }
 
 function readExpect(given: unknown): Record<string, Expected> {

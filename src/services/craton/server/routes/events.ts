@@ -1,15 +1,20 @@
 import type { ServerResponse } from 'node:http'
+import { Readable } from 'node:stream'
+import { setImmediate } from 'node:timers/promises'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CratonError } from '../../core/errors.js'
 import { parseJson } from '../../core/event.js'
 import { readCursor } from '../../core/state.js'
 import type { Services } from '../services.js'
+import type { EventQuery } from '../events/reader.js'
 import type { AppendRequest } from '../events/writer.js'
 import { eventually, readBody, tenantOf } from './parameters.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
 
 const limitDefault = 100
 const limitMax = 10_000
+/** What is read ahead for a client, however large its events are and however slowly it reads. */
+const bytesMax = 256 * 1024
 
 interface EventsQuery extends ReadQuery {
   readonly stream?: string
@@ -108,13 +113,43 @@ async function readEvents(
   }
   await eventually(services, request.query)
   if (request.headers.accept?.includes('text/event-stream') !== true) {
-    const { events, next } = await services.reader.events(tenant, { stream, after, limit })
-    return { events, next: String(next) }
+    return reply
+      .type('application/json; charset=utf-8')
+      .send(await list(services, tenant, { stream, after, limit, bytesMax }))
   }
   reply.hijack()
   feeds.add(reply.raw)
   await follow(services, reply.raw, { tenant, stream, after })
   return reply
+}
+
+/** The JSON of up to `limit` events. A large answer is streamed rather than cut, since clients take a short one for the end. */
+async function list(
+  { reader, replica }: Services,
+  tenant: number,
+  query: EventQuery,
+): Promise<string | Readable> {
+  const last = replica.log.size - 1
+  let page = await reader.events(tenant, query)
+  let limit = query.limit - page.events.length
+  const isComplete = (): boolean => limit === 0 || page.next >= last
+  if (isComplete()) return JSON.stringify({ events: page.events, next: String(page.next) })
+
+  async function* parts(): AsyncGenerator<string> {
+    yield '{"events":['
+    for (let comma = ''; ;) {
+      if (page.events.length > 0) {
+        yield comma + JSON.stringify(page.events).slice(1, -1)
+        comma = ','
+      }
+      if (isComplete()) break
+      await setImmediate()
+      page = await reader.events(tenant, { ...query, after: page.next, limit })
+      limit -= page.events.length
+    }
+    yield `],"next":"${page.next}"}`
+  }
+  return Readable.from(parts(), { objectMode: false })
 }
 
 /** Answers without an end. A server that stops waits for its answers, so it breaks these off. */
@@ -144,7 +179,12 @@ async function follow(
   response.write(': following\n\n')
   let position = after
   while (!response.closed) {
-    const page = await reader.events(tenant, { stream, after: position, limit: limitDefault })
+    const page = await reader.events(tenant, {
+      stream,
+      after: position,
+      limit: limitDefault,
+      bytesMax,
+    })
     for (const event of page.events) {
       response.write(`id: ${event.position}\ndata: ${JSON.stringify(event)}\n\n`)
     }

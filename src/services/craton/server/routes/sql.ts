@@ -29,7 +29,12 @@ export function sqlRoutes(services: Services): (app: FastifyInstance) => Promise
         const asked = typeof consistency === 'string' ? { consistency } : request.query
         const position = await eventually(services, asked)
         const { traceparent } = request.headers
-        return runQuery(services, tenant, { kind: 'query', sql, params }, { position, traceparent })
+        return runQuery(
+          services,
+          tenant,
+          { kind: 'query', sql, params },
+          { position, traceparent, isAbandoned: () => request.socket.destroyed },
+        )
       },
     )
     app.post<{ Params: TenantParameters }>(

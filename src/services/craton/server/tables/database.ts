@@ -1,6 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { deserialize } from 'node:v8'
 import { CratonError } from '../../core/errors.js'
 import { parseHead } from '../../core/record.js'
 import { keys } from '../../core/state.js'
@@ -28,6 +29,8 @@ export interface Limits {
   /** Counts from the moment that it is this request's turn. */
   readonly runMsMax?: number
   readonly signal?: AbortSignal | undefined
+  /** Asked when it is this request's turn. Unlike the signal it never ends the process, which others share. */
+  readonly isAbandoned?: () => boolean
 }
 
 /** The process ended through no fault of this request, so the next process may be asked the same. */
@@ -69,8 +72,8 @@ export class Database {
     this.#child.stderr?.on('data', (words: Buffer) => {
       logger.warn({ tenant }, words.toString().trim())
     })
-    this.#child.on('message', (reply: Reply) => {
-      this.#onReply(reply)
+    this.#child.on('message', (bytes: Buffer) => {
+      this.#onReply(deserialize(bytes) as Reply)
     })
     this.#child.on('error', () => {
       this.#kill()
@@ -144,7 +147,8 @@ export class Database {
     clearTimeout(timer)
   }
 
-  async #run(request: Request, { runMsMax, signal }: Limits): Promise<unknown> {
+  async #run(request: Request, { runMsMax, signal, isAbandoned }: Limits): Promise<unknown> {
+    if (isAbandoned?.() === true) throw cancelled('its client has left')
     if (signal?.aborted === true) throw cancelled('its client asked for that')
     let reason: CratonError | undefined
     const end = (why: string) => (): void => {

@@ -3,12 +3,12 @@ import { parseHead } from '../../core/record.js'
 import type { Answers, Query, Request } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { Services } from '../services.js'
+import type { Limits } from './database.js'
 
-interface QueryOptions {
+interface QueryOptions extends Pick<Limits, 'signal' | 'isAbandoned'> {
   /** The tables must show the log up to here. */
   readonly position: number
   readonly traceparent?: unknown
-  readonly signal?: AbortSignal
 }
 
 const asOfPattern =
@@ -21,7 +21,7 @@ export async function runQuery<Asked extends Query>(
   { config, databases, metrics, replica, tracer }: Services,
   tenant: number,
   query: Asked,
-  { position, traceparent, signal }: QueryOptions,
+  { position, traceparent, ...limits }: QueryOptions,
 ): Promise<Answers[Asked['kind']]> {
   const end = metrics.querySeconds.startTimer()
   const span = tracer.start('craton.query', traceparent)
@@ -31,7 +31,7 @@ export async function runQuery<Asked extends Query>(
     const answer = await databases.ask(tenant, request, {
       position: Math.max(position, Math.min(asOf ?? -1, replica.log.size - 1)),
       runMsMax: config.projections.query_timeout,
-      signal,
+      ...limits,
     })
     return answer as Answers[Asked['kind']]
   } finally {

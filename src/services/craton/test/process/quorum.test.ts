@@ -55,6 +55,25 @@ test('a leader that is stopped hands over at once; a silent one is replaced afte
   t.true(ms > 3500 && ms < 16_000, `${ms} ms`)
 })
 
+test('a leader that is stopped in its first moment hands over all the same', async (t) => {
+  const settings = {
+    CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '4s',
+    CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '5s',
+  }
+  const cluster = await Cluster.start(await Bench.create(t), 5, settings)
+  const { leader: first } = await cluster.untilHealthy()
+  const witness = cluster.client(t, (first % 5) + 1)
+
+  const stopping = cluster.stop(first, 'SIGTERM')
+  // Asked without a pause, since the engine refuses a transfer only in the first 750 ms.
+  let second = first
+  while ([0, first].includes(second))
+    second = (await witness.call<{ leader: number }>('GET', '/status')).leader
+  await Promise.all([stopping, cluster.stop(second, 'SIGTERM')])
+
+  t.false([0, first, second].includes((await cluster.status()).leader))
+})
+
 test('the status of the cluster names a node whose records have another root', async (t) => {
   const bench = await Bench.create(t)
   const cluster = await Cluster.start(bench)
