@@ -2,19 +2,22 @@ import type { FastifyInstance } from 'fastify'
 import { CaxtonError } from '../base/errors.js'
 import { isRecord } from '../base/json.js'
 import type { Host } from '../host/host.js'
-import { readMessages, readQuestion } from '../messages/intake.js'
+import { readId, readMessages, readQuestion } from '../messages/intake.js'
+
+/** A request stays in memory for so long, even if its client has left. */
+const timeoutMsMax = 600_000
 
 /** Messages from outside: sent, or asked and waited for. */
 export function messageRoutes(host: Host, app: FastifyInstance): void {
   app.post('/v1/messages', async ({ body }, reply) => {
     const isBatch = isRecord(body) && 'messages' in body
     const messages = readMessages(isBatch ? body.messages : [body])
-    const receipt = await host.delivery.router.send(messages)
+    const receipt = await host.delivery.router.send(messages, readAfter(body))
     const ids = messages.map(({ message_id, conversation_id }) => ({ message_id, conversation_id }))
     return reply.status(202).send({ ...(isBatch ? { messages: ids } : ids[0]), ...receipt })
   })
   app.post<{ Body: { timeout_ms?: unknown } }>('/v1/ask', ({ body }) =>
-    host.delivery.router.ask(readQuestion(body), readTimeout(body.timeout_ms)),
+    host.delivery.router.ask(readQuestion(body), readTimeout(body.timeout_ms), readAfter(body)),
   )
   app.get<{ Params: { id: string } }>('/v1/answers/:id', ({ params }) => {
     const answer = host.machine.post.answers.get(params.id)
@@ -23,7 +26,15 @@ export function messageRoutes(host: Host, app: FastifyInstance): void {
   })
 }
 
+const readAfter = (body: unknown): string | undefined =>
+  isRecord(body) && body.after !== undefined ? readId('after', body.after) : undefined
+
 function readTimeout(given: unknown): number | undefined {
-  if (given === undefined || typeof given === 'number') return given
-  throw new CaxtonError('ERR_DURATION', 400, 'timeout_ms must be a number of milliseconds')
+  if (given === undefined || (typeof given === 'number' && given <= timeoutMsMax)) return given
+  throw new CaxtonError(
+    'ERR_DURATION',
+    400,
+    `timeout_ms must be a number of milliseconds, at most ${timeoutMsMax}`,
+    { help: 'fetch a later reply with GET /v1/answers/ID' },
+  )
 }

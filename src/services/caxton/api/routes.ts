@@ -1,8 +1,10 @@
+import { limitBodies } from 'clustor/admin'
 import type { AdminRoutes } from 'clustor/admin'
 import { ClustorError } from 'clustor'
 import type { FastifyInstance } from 'fastify'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
+import { contentBytesMax } from '../state/types.js'
 import { a2aRoutes } from './a2a.js'
 import { agentRoutes } from './agents.js'
 import { backupRoutes } from './backups.js'
@@ -15,10 +17,11 @@ import { operationRoutes } from './operations.js'
 import { peerRoutes } from './peer.js'
 import { securityRoutes } from './security.js'
 
-/** The largest request: a piece of code, or a batch of forwarded commands. */
-const bodyBytesMax = 150 * 1024 * 1024
+/** A body is parsed in the thread of Raft, so only routes that carry code or forwarded commands take more than a message needs. */
+const bodyLimitOf = (url: string): number =>
+  /\/v1\/(agents$|replay$|peer\/)/.test(url) ? 150 * 1024 * 1024 : 2 * contentBytesMax
 
-const all = [
+const forClients = [
   agentRoutes,
   messageRoutes,
   clusterRoutes,
@@ -27,7 +30,6 @@ const all = [
   observeRoutes,
   backupRoutes,
   securityRoutes,
-  peerRoutes,
   mcpRoutes,
   a2aRoutes,
 ]
@@ -39,15 +41,20 @@ export const apiRoutes =
     const app = instance as FastifyInstance
     answerErrors(app)
     app.addHook('onRoute', (route) => {
-      route.bodyLimit = bodyBytesMax
+      route.bodyLimit = bodyLimitOf(route.url)
     })
     app.addHook('onRequest', (_request, reply, done) => {
       if (host.isOpen && !host.delivery.hasMajority) reply.header('caxton-stale', 'true')
       if (host.isOpen) done()
       else done(new CaxtonError('ERR_STARTING', 503, `${host.id} starts; try again in a moment`))
     })
-    for (const add of all) add(host, app)
-    await Promise.resolve()
+    // Other nodes are exempt from the limit: the requests that fill it wait for their turns.
+    peerRoutes(host, app)
+    await app.register((scope, _options, done) => {
+      limitBodies(scope)
+      for (const add of forClients) add(host, scope)
+      done()
+    })
   }
 
 /** Every refusal has a code, a sentence, and what helps. */
@@ -72,5 +79,11 @@ function describe(error: unknown): {
     return { status: error.retryable ? 503 : 500, code: error.code }
   }
   const { statusCode, code } = error as { statusCode?: number; code?: string }
+  if (statusCode === 413)
+    return {
+      status: 413,
+      code: 'ERR_TOO_LARGE',
+      help: `send at most ${contentBytesMax} bytes of messages at a time`,
+    }
   return { status: statusCode ?? 500, code: code ?? 'ERR_INTERNAL' }
 }

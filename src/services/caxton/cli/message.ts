@@ -58,8 +58,16 @@ async function send(
   let messages = 0
   let lines = 0
   let queued = 0
+  let after: string | undefined
   for await (const content of contents) {
-    const receipt = await sendOne(api, { receiver: agent, content, conversation_id: conversation })
+    const receipt = await sendOne(api, {
+      receiver: agent,
+      content,
+      conversation_id: conversation,
+      after,
+    })
+    // The next request goes to another node if this one dies, and must not overtake what is queued here.
+    after = receipt.queued === true ? receipt.message_id : undefined
     if (receipt.queued === true) queued += 1
     messages += 1
     lines += isStream ? String(content).split('\n').length : 1
@@ -79,7 +87,10 @@ async function send(
 const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? '' : 's'}`
 
 /** Repeats what met a full mailbox or a change of leader, under the same id: it is taken once. */
-async function sendOne(api: ApiClient, message: Partial<Message>): Promise<{ queued?: true }> {
+async function sendOne(
+  api: ApiClient,
+  message: object,
+): Promise<{ message_id: string; queued?: true }> {
   const body = { ...message, message_id: randomUUID() }
   for (let tries = 0; ; tries += 1) {
     try {

@@ -1,6 +1,8 @@
-import { Readable } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
+import type { ServerResponse } from 'node:http'
+import { finished } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
+
+const backlogBytesMax = 1024 * 1024
 
 /** A request as the web standard has it, for libraries that speak only that. */
 export function toWebRequest(request: FastifyRequest): Request {
@@ -25,9 +27,25 @@ export async function sendWebResponse(
   reply.hijack()
   // A stream of events may stay silent for long, and its client waits for the head.
   reply.raw.writeHead(status, Object.fromEntries(headers)).flushHeaders()
-  // It fails when the client has gone, which cancels the stream.
-  await pipeline(
-    body === null ? Readable.from([]) : Readable.fromWeb(body as never),
-    reply.raw,
-  ).catch(() => undefined)
+  if (body === null) reply.raw.end()
+  else await pump(body.getReader(), reply.raw).catch(() => reply.raw.destroy())
+}
+
+/** The library queues events without a limit while its stream is not read. So all are taken from it at once, and a client that falls
+ *  too far behind is disconnected. */
+async function pump(
+  reader: ReadableStreamDefaultReader<Uint8Array>,
+  response: ServerResponse,
+): Promise<void> {
+  finished(response, () => {
+    reader.cancel().catch(() => undefined)
+  })
+  let backlogBytes = 0
+  for (let read = await reader.read(); !read.done; read = await reader.read()) {
+    if (!response.writableNeedDrain) backlogBytes = 0
+    else if (backlogBytes > backlogBytesMax) throw new Error('the client does not read')
+    else backlogBytes += read.value.length
+    response.write(read.value)
+  }
+  response.end()
 }

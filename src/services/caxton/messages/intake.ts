@@ -4,9 +4,13 @@ import { depthMax, idCharactersMax, isId, isRecord, isTooDeep, weightOf } from '
 import { contentBytesMax, isPerformative, performatives } from '../state/types.js'
 import type { Message } from '../state/types.js'
 
+const batchMax = 10_000
+
 /** Checks a caller's messages and fills in what is missing; only the receiver is needed. @throws CaxtonError that names the field. */
 export function readMessages(given: unknown): Message[] {
   if (!Array.isArray(given)) throw invalid('messages must be a list')
+  if (given.length > batchMax)
+    throw invalid(`the batch has ${given.length} messages; send at most ${batchMax} at a time`)
   const messages = given.map((one: unknown) =>
     readMessage(one, isRecord(one) && one.ask === true ? true : undefined),
   )
@@ -44,7 +48,7 @@ function assertFits(what: string, value: unknown): void {
     throw invalid(`${what} takes ${bytes} bytes; send at most ${contentBytesMax} at a time`)
 }
 
-function readId(field: string, given: unknown): string {
+export function readId(field: string, given: unknown): string {
   if (isId(given)) return given
   throw invalid(`${field} must be text of 1 to ${idCharactersMax} characters`)
 }

@@ -31,10 +31,11 @@ export class Outbox {
   readonly #ports: OutboxPorts
   /** The first entry that is not replayed. */
   #next = 1
-  /** Messages in entries from there on, in all and by conversation. */
+  /** Messages in entries from there on, in all, by conversation and by id. */
   #waiting = 0
   #waitingBytes = 0
   readonly #conversations = new Map<string, number>()
+  readonly #ids = new Map<string, number>()
   #appending: Promise<unknown> = Promise.resolve()
   #replaying: Promise<Replayed> | null = null
 
@@ -70,6 +71,10 @@ export class Outbox {
 
   get isFull(): boolean {
     return this.#waiting >= waitingMax || this.#waitingBytes >= waitingBytesMax
+  }
+
+  has(id: string): boolean {
+    return this.#ids.has(id)
   }
 
   /** Whether something of the message's conversation waits here. */
@@ -131,13 +136,18 @@ export class Outbox {
 
   #count(messages: readonly Message[], step: 1 | -1): void {
     this.#waiting += step * messages.length
-    for (const { conversation_id: id, content } of messages) {
+    for (const { conversation_id: conversation, message_id: id, content } of messages) {
       this.#waitingBytes += step * weightOf(content)
-      const count = (this.#conversations.get(id) ?? 0) + step
-      if (count === 0) this.#conversations.delete(id)
-      else this.#conversations.set(id, count)
+      tally(this.#conversations, conversation, step)
+      tally(this.#ids, id, step)
     }
   }
+}
+
+function tally(counts: Map<string, number>, key: string, step: number): void {
+  const count = (counts.get(key) ?? 0) + step
+  if (count === 0) counts.delete(key)
+  else counts.set(key, count)
 }
 
 const write = (entry: Entry): Buffer => Buffer.from(JSON.stringify(entry))

@@ -34,8 +34,10 @@ export class Router {
     this.#ports = ports
   }
 
-  /** @throws the first refusal; what was taken stays taken, and durable messages may be sent again under the same ids. */
-  async send(messages: readonly Message[]): Promise<Receipt> {
+  /** @param after the id of an earlier message of the conversation, which may wait in the outbox of another node.
+   *  @throws the first refusal; what was taken stays taken, and durable messages may be sent again under the same ids. */
+  async send(messages: readonly Message[], after?: string): Promise<Receipt> {
+    this.#assertArrived(after)
     const durable = messages.filter((message) => !this.#takeFast(message))
     if (durable.length === 0) return {}
     const { outbox, queuesWrites, hasMajority } = this.#ports
@@ -54,7 +56,8 @@ export class Router {
 
   /** Sends a message that has `ask` set, and waits for its answer.
    *  @throws ERR_NO_ANSWER when none came in time; a durable one can be fetched later under the message's id. */
-  async ask(message: Message, timeoutMs = askTimeoutMs): Promise<Message> {
+  async ask(message: Message, timeoutMs = askTimeoutMs, after?: string): Promise<Message> {
+    this.#assertArrived(after)
     const { outbox, answers, answerTo } = this.#ports
     const id = message.message_id
     const isFast = this.#takeFast(message)
@@ -67,6 +70,19 @@ export class Router {
       `${message.receiver} has not answered within ${timeoutMs} ms`,
       {
         help: `GET /v1/answers/${id} later, or look at \`caxton agent list\``,
+      },
+    )
+  }
+
+  #assertArrived(id: string | undefined): void {
+    const { machine, outbox } = this.#ports
+    if (id === undefined || machine.post.known.has(id) || outbox.has(id)) return
+    throw new CaxtonError(
+      'ERR_OUT_OF_ORDER',
+      503,
+      `the earlier message ${id} has not reached this node`,
+      {
+        help: 'send to the node that queued it, or try again when that node has rejoined the cluster',
       },
     )
   }

@@ -13,7 +13,7 @@ const faultCount = 3
 /** The SHA-256 of no bytes: the scripts need no code. */
 const code = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855'
 
-/** A client at each of three nodes sends numbers, while nodes are killed and cut off, leaders change and agents move. */
+/** Three clients send numbers, mostly each to its own node, while nodes are killed and cut off, leaders change and agents move. */
 export class Scenario {
   readonly #world: World
   readonly #nodes = new Map<string, SimulatedNode>()
@@ -98,6 +98,7 @@ export class Scenario {
   /** Repeats what was not acknowledged, and sometimes what was. */
   async #send(name: string): Promise<void> {
     const { random, chance } = this.#world
+    let after: string | undefined
     for (let next = 0; next < numbers.length;) {
       const batch = numbers.slice(next, next + Math.ceil(4 * random()))
       const messages = readMessages(
@@ -108,15 +109,18 @@ export class Scenario {
           content,
         })),
       )
-      const { isAlive, delivery } = this.#node(name)
+      const { isAlive, delivery } = this.#node(chance(0.2) ? this.#world.pick(names) : name)
       const receipt = isAlive
         ? await within(
             this.#world.pick([500, 2_000, 20_000]),
-            delivery.router.send(messages),
+            delivery.router.send(messages, after),
           ).catch(() => null)
         : null
       if (receipt?.queued === true) this.#queued += batch.length
-      if (receipt !== null && !chance(0.1)) next += batch.length
+      if (receipt !== null && !chance(0.1)) {
+        next += batch.length
+        after = receipt.queued === true ? messages.at(-1)?.message_id : undefined
+      }
       await pause(random() * 3_000)
     }
   }
