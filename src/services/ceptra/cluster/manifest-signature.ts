@@ -1,14 +1,14 @@
 import { verify, X509Certificate } from 'node:crypto'
 import { messageOf } from '../errors.js'
 
-/** Checks the signature of `/features`. A manifest that names no signer passes: it may be from a node without certificates.
+/** Checks the signature of `/features`. Only a node without certificates takes an unsigned manifest: otherwise a forger would leave the signature out.
  *  @returns what is wrong with it, or null. */
 export function signatureProblem(
   manifest: object,
   authorities: readonly X509Certificate[],
 ): string | null {
   const { signature, ...signed } = manifest as { signature: string; certificates?: string[] }
-  if (signed.certificates === undefined) return null
+  if (signed.certificates === undefined) return authorities.length === 0 ? null : 'it is not signed'
   try {
     const [signer, ...issuers] = signed.certificates.map((pem) => new X509Certificate(pem))
     if (signer === undefined || !isTrusted(signer, issuers, authorities))

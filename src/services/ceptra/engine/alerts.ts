@@ -19,11 +19,15 @@ export interface Alert {
 /** The alerts of a rule with `hold`: one for each lane, however often it matches, until it has not matched for that long. */
 export class Alerts {
   readonly #holdMs: number
+  readonly #countMax: number
   #active = new Map<string, Alert>()
   /** No alert ends before this moment. */
   #earliestEnd = Infinity
+  /** Alerts that fired without being held, because too many went on. */
+  overflows = 0
 
-  constructor(holdMs: number) {
+  constructor(holdMs: number, countMax: number) {
+    this.#countMax = countMax
     this.#holdMs = holdMs
   }
 
@@ -44,6 +48,10 @@ export class Alerts {
   }
 
   start(alert: Alert): void {
+    if (this.#active.size >= this.#countMax) {
+      this.overflows++
+      return
+    }
     this.#active.set(alert.lane, alert)
     this.#earliestEnd = Math.min(this.#earliestEnd, alert.last + this.#holdMs)
   }
@@ -70,7 +78,8 @@ export class Alerts {
     return [...this.#active.values()]
   }
 
-  load(alerts: readonly Alert[]): void {
+  load(alerts: readonly Alert[], overflows: number): void {
+    this.overflows = overflows
     this.#active = new Map(alerts.map((alert) => [alert.lane, { ...alert }]))
     this.#findEarliest()
   }

@@ -1,10 +1,13 @@
 import { createHash } from 'node:crypto'
 
+import { readLongLists, writeJsonLines } from './json-lines.js'
 import type { Partition, PartitionState } from './partition.js'
 
-const format = 3
+const format = 4
+/** It has all its JSON in the first line. */
+const previousFormat = 3
 
-/** The state of a partition: a line of JSON, then the records of the ids that it knows. Numbers are written so that they read
+/** The state of a partition: lines of JSON, then the records of the ids that it knows. Numbers are written so that they read
  *  back as the same doubles, and maps in the order of their insertion, which the log decides: replicas with the same state write the
  *  same bytes. Later entries do not change the parts. */
 export function encodeState(partition: Partition): Uint8Array[] {
@@ -13,17 +16,24 @@ export function encodeState(partition: Partition): Uint8Array[] {
     parts.push(records as Uint8Array)
     return (records as Uint8Array).length
   })
-  return [Buffer.from(`${JSON.stringify({ format, ...state })}\n`), ...parts]
+  return [...writeJsonLines({ format, ...state }), ...parts]
 }
 
 /** Replaces the state of a partition by what `encodeState` wrote, however it was cut into chunks. */
 export function decodeState(partition: Partition, chunks: readonly Uint8Array[]): void {
   const bytes = Buffer.concat(chunks)
-  let offset = bytes.indexOf('\n') + 1
-  const saved = JSON.parse(bytes.toString('utf8', 0, offset)) as PartitionState & { format: number }
-  if (saved.format !== format) {
+  let offset = 0
+  const nextLine = (): string => {
+    const rest = bytes.subarray(offset)
+    const length = rest.indexOf('\n')
+    offset += length + 1
+    return rest.toString('utf8', 0, length)
+  }
+  const saved = JSON.parse(nextLine()) as PartitionState & { format: number }
+  if (saved.format === format) readLongLists(saved, nextLine)
+  else if (saved.format !== previousFormat) {
     throw new Error(
-      `the snapshot has format ${saved.format}; this version of ceptra reads ${format}`,
+      `the snapshot has format ${saved.format}; this version of ceptra reads ${previousFormat} and ${format}`,
     )
   }
   const state = mapRecords(saved, (length) => {

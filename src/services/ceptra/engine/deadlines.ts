@@ -19,15 +19,19 @@ const pendingMax = 1_000
  *  in any order: what prevents is remembered for as long as a late match could need it. */
 export class Deadlines<What> {
   readonly #withinMs: number
+  /** Of lanes, and of deadlines in all of them. */
+  readonly #countMax: number
+  #pendingCount = 0
   #lanes = new Map<string, LaneDeadlines<What>>()
   /** No deadline ends before this moment. */
   #earliest = Infinity
   /** When lanes without anything to remember are looked for again. */
   #sweepAt = -Infinity
-  /** Deadlines given up, because too many waited in a lane. */
+  /** Deadlines and preventing events that were given up for want of room. */
   overflows = 0
 
-  constructor(withinMs: number) {
+  constructor(withinMs: number, countMax: number) {
+    this.#countMax = countMax
     this.#withinMs = withinMs
   }
 
@@ -43,9 +47,11 @@ export class Deadlines<What> {
   /** An event of the kind that prevents. */
   prevent(lane: string, timeMs: number, watermark: number): void {
     const entry = this.#lane(lane)
+    if (entry === null) return
     insert(entry.seen, timeMs, (time) => time)
     this.#thin(entry, watermark)
     const kept = entry.pending.filter(({ since }) => !this.#prevents(since, timeMs))
+    this.#pendingCount -= entry.pending.length - kept.length
     entry.pending.splice(0, entry.pending.length, ...kept)
   }
 
@@ -53,13 +59,14 @@ export class Deadlines<What> {
   arm(deadline: Deadline<What>, watermark: number): void {
     if (deadline.since + this.#withinMs <= watermark) return
     const entry = this.#lane(deadline.lane)
-    if (entry.seen.some((timeMs) => this.#prevents(deadline.since, timeMs))) return
+    if (entry === null || entry.seen.some((timeMs) => this.#prevents(deadline.since, timeMs)))
+      return
     insert(entry.pending, deadline, ({ since }) => since)
     this.#earliest = Math.min(this.#earliest, deadline.since + this.#withinMs)
-    if (entry.pending.length > pendingMax) {
+    if (entry.pending.length > pendingMax || this.#pendingCount >= this.#countMax) {
       entry.pending.shift()
       this.overflows++
-    }
+    } else this.#pendingCount++
   }
 
   isDue(watermark: number): boolean {
@@ -80,6 +87,7 @@ export class Deadlines<What> {
       const isOld = (seen.at(-1) ?? -Infinity) <= watermark - this.#withinMs
       if (pending.length === 0 && isOld) this.#lanes.delete(lane)
     }
+    this.#pendingCount -= over.length
     return over.sort((a, b) => a.since - b.since || (a.lane < b.lane ? -1 : 1))
   }
 
@@ -97,15 +105,20 @@ export class Deadlines<What> {
     this.#sweepAt = state.sweepAt ?? -Infinity
     this.#earliest = state.earliest ?? Infinity
     this.#lanes = new Map(state.lanes.map(([lane, pending, seen]) => [lane, { pending, seen }]))
+    this.#pendingCount = state.lanes.reduce((sum, [, pending]) => sum + pending.length, 0)
   }
 
   #prevents(since: number, timeMs: number): boolean {
     return timeMs > since && timeMs <= since + this.#withinMs
   }
 
-  #lane(lane: string): LaneDeadlines<What> {
+  #lane(lane: string): LaneDeadlines<What> | null {
     const known = this.#lanes.get(lane)
     if (known !== undefined) return known
+    if (this.#lanes.size >= this.#countMax) {
+      this.overflows++
+      return null
+    }
     const made = { pending: [], seen: [] }
     this.#lanes.set(lane, made)
     return made

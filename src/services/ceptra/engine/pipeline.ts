@@ -5,6 +5,7 @@ import type { NamedQuery, Rule } from '../language/rules.js'
 import { Clock } from './clock.js'
 import type { ClockState } from './clock.js'
 import type { Event } from './event.js'
+import { derivedId } from './hash.js'
 import type { Lanes, LabelValues } from './lanes.js'
 import { LateSamples } from './late-samples.js'
 import type { QueryValues } from './query-values.js'
@@ -194,7 +195,7 @@ export class Pipeline {
       for (const { labels } of sources) {
         const expression = labels[position]
         const value = expression === undefined ? undefined : this.#evaluate(expression)
-        if (value !== undefined && value !== null) return asLabel(value)
+        if (value !== undefined && value !== null) return shortened(asLabel(value))
       }
       return ''
     })
@@ -300,6 +301,15 @@ function asLabel(value: unknown): string {
   const plain = toPlain(value)
   return typeof plain === 'string' ? plain : JSON.stringify(plain)
 }
+
+/** Every lane and alert keeps its labels. */
+const labelCharactersMax = 1_024
+
+/** The hash keeps long values apart. The clone is needed because a slice would keep the whole text alive. */
+const shortened = (label: string): string =>
+  label.length <= labelCharactersMax
+    ? label
+    : structuredClone(`${label.slice(0, labelCharactersMax)}…${derivedId([label])}`)
 
 /** No sum of such samples is infinite, which a snapshot could not hold. */
 const sampleMax = 1e290

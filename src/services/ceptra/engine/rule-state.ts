@@ -42,6 +42,11 @@ export interface Surroundings {
   readonly queries: readonly QueryValues[]
 }
 
+/** The alerts or deadlines that a rule may keep, unless `lane_domains` allows one of its labels more values. */
+const keptMaxDefault = 100_000
+/** A channel keeps thousands of payloads, and a sender decides how large they are. */
+const payloadCharactersMax = 8 * 1024
+
 /** A rule with what it remembers: alerts that go on, and absences that are not yet certain. */
 export class RuleState {
   readonly rule: Rule
@@ -65,12 +70,16 @@ export class RuleState {
       paneMs: windows.length === 0 ? 0 : Math.min(...windows.map(({ window }) => window.paneMs)),
       windowMs: Math.max(0, ...windows.map(({ windowMs }) => windowMs)),
     }
-    this.#alerts = rule.holdMs === null ? null : new Alerts(rule.holdMs)
-    this.#deadlines = rule.unless === null ? null : new Deadlines(rule.unless.withinMs)
+    const keptMax = Math.max(
+      keptMaxDefault,
+      ...rule.by.map((label) => bundle.laneDomains.get(label) ?? 0),
+    )
+    this.#alerts = rule.holdMs === null ? null : new Alerts(rule.holdMs, keptMax)
+    this.#deadlines = rule.unless === null ? null : new Deadlines(rule.unless.withinMs, keptMax)
   }
 
   get overflows(): number {
-    return this.#deadlines?.overflows ?? 0
+    return (this.#deadlines?.overflows ?? 0) + (this.#alerts?.overflows ?? 0)
   }
 
   get alertCount(): number {
@@ -143,11 +152,19 @@ export class RuleState {
   }
 
   save(): unknown {
-    return { alerts: this.#alerts?.save() ?? null, deadlines: this.#deadlines?.save() ?? null }
+    return {
+      alerts: this.#alerts?.save() ?? null,
+      unheld: this.#alerts?.overflows,
+      deadlines: this.#deadlines?.save() ?? null,
+    }
   }
 
-  load(state: { readonly alerts: readonly Alert[] | null; readonly deadlines: unknown }): void {
-    this.#alerts?.load(state.alerts ?? [])
+  load(state: {
+    readonly alerts: readonly Alert[] | null
+    readonly unheld?: number
+    readonly deadlines: unknown
+  }): void {
+    this.#alerts?.load(state.alerts ?? [], state.unheld ?? 0)
     if (state.deadlines !== null) this.#deadlines?.load(state.deadlines as never)
   }
 
@@ -181,13 +198,20 @@ export class RuleState {
     }
   }
 
-  /** A field whose expression has no value is left out. */
+  /** A field whose expression has no value is left out, and one that does not fit says so. */
   #payload(counts: { errors: number }): Record<string, unknown> {
     const data: Record<string, unknown> = {}
+    let room = payloadCharactersMax
     for (const { name, expression } of this.rule.payload) {
       const value = expression.attempt(this.variables)
-      if (value === undefined) counts.errors++
-      else data[name] = toPlain(value)
+      const plain = toPlain(value)
+      const length = lengthOf(plain)
+      if (value === undefined || length > room) counts.errors++
+      if (length > room) data[name] = `[omitted: ${length} characters]`
+      else if (value !== undefined) {
+        data[name] = plain
+        room -= length
+      }
     }
     return data
   }
@@ -235,4 +259,9 @@ export class RuleState {
   #id(parts: readonly (string | number)[]): string {
     return derivedId([...this.#identity, ...parts])
   }
+}
+
+function lengthOf(value: unknown): number {
+  if (typeof value === 'object') return JSON.stringify(value).length
+  return typeof value === 'string' ? value.length : 0
 }

@@ -8,6 +8,8 @@ import { bodyOf, invalid, wholeNumber } from './request.js'
 
 /** Most bytes of events in one request: it becomes one entry of each partition's log. */
 const bodyLimit = 1024 * 1024
+/** More than fit into a request if they are events. Each other line would cost every replica a refusal. */
+const linesMax = 100_000
 
 /** POST /append: events as CloudEvents (one, a batch, or in the headers), or as lines of JSON. */
 export function appendRoutes(app: FastifyInstance, services: () => Services): void {
@@ -100,6 +102,8 @@ function readLines(request: FastifyRequest): string[] {
     )
   }
   if (lines.length === 0) throw invalid('the request has no events')
+  if (lines.length > linesMax)
+    throw invalid(`the request has ${lines.length} items, too many to be JSON objects with an id`)
   return lines
 }
 

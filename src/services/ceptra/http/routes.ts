@@ -1,3 +1,4 @@
+import { limitBodies } from 'clustor/admin'
 import type { FastifyInstance } from 'fastify'
 import type { Services } from '../node/services.js'
 import { appendRoutes } from './append.js'
@@ -16,6 +17,7 @@ export const routes =
   (services: () => Services) =>
   (app: FastifyInstance): void => {
     app.setErrorHandler(sendError)
+    limitBodies(app)
     takeText(app)
     for (const add of [
       appendRoutes,

@@ -68,7 +68,7 @@ export const metricTable = {
   ),
   ceptra_rule_errors_total: counter('Expressions without a value.', 'partition_id', 'bundle'),
   ceptra_definition_lane_overflow_total: counter(
-    'Samples without a free lane, and deadlines beyond 1,000 in a lane.',
+    'Samples, alerts and deadlines beyond the limits of a query or rule.',
     'partition_id',
     'bundle',
   ),

@@ -92,6 +92,7 @@ test('the manifest of features is signed, and one from another authority ends th
 
   t.is(signatureProblem(manifest, authorities), null)
   t.is(signatureProblem({ ...manifest, features: [] }, authorities), 'its signature is wrong')
+  t.is(signatureProblem({ ...manifest, certificates: undefined }, authorities), 'it is not signed')
   const { stderr } = await stranger.run(
     'n1',
     `CEPTRA_CONTROL_PLANE_URL=${cluster.url()} ceptra start`,
