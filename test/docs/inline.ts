@@ -1,4 +1,4 @@
-import { readProjectFile } from '../house/project.js'
+import { projectFiles, readProjectFile } from '../house/project.js'
 
 const programs = [
   ...[
@@ -14,6 +14,7 @@ const programs = [
     'sudo',
     'kill',
   ],
+  ...['ceptra', 'dr_cutover', 'bootstrapper', 'telemetry_guard', 'spec_sync', 'caxton'],
   ...['systemctl', 'journalctl', 'systemd-analyze', 'apt', 'apt-get', 'dpkg', 'docker', 'podman'],
   ...['kubectl', 'promtool', 'openssl', 'psql', 'chmod', 'ulimit', 'nm'],
 ]
@@ -41,14 +42,32 @@ export const isOfCheckout = (line: string): boolean =>
     line,
   )
 
+/** The inline commands of some pages that no line of a journal begins with, each as `page: command`. */
+export function untypedIn(pages: readonly string[], journal: readonly string[]): string[] {
+  const typed = [...new Set(journal)].flatMap(simpleCommands)
+  const isTyped = (said: string): boolean => typed.some((line) => beginsWith(line, said))
+  return pages.flatMap((page) =>
+    [...new Set(inlineCommands(page))]
+      .filter((said) => !isOfCheckout(said) && !simpleCommands(said).every(isTyped))
+      .map((said) => `${page}: ${said}`),
+  )
+}
+
+/** The same for all pages of a product. @public Its tests import this by path. */
+export const untypedInProduct = (product: string, journal: readonly string[]): string[] =>
+  untypedIn(projectFiles([`src/services/${product}`], ['.md']), journal)
+
+const simpleCommands = (script: string): string[] => script.split(/\n *|; | && | \\?\| /)
+
 const wordsOf = (line: string): string[] =>
   line
     .replaceAll(/['"]/g, '')
+    .replaceAll(/\$\(.*?\)/g, (substitution) => substitution.replaceAll(' ', ''))
     .replace(/^(sudo |npx |\/usr\/bin\/)+/, '')
     .split(' ')
 
 /** Whether a typed line begins with what a page says. Capitals and … stand for any value. */
-export function beginsWith(typed: string, said: string): boolean {
+function beginsWith(typed: string, said: string): boolean {
   const words = wordsOf(typed)
   return wordsOf(said).every((word, at) => patternOf(word).test(words[at] ?? ''))
 }

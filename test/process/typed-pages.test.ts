@@ -8,7 +8,7 @@ import { ended } from '../cluster/command.js'
 import type { Ended } from '../cluster/command.js'
 import { blocksOf, isOutput, pages } from '../docs/blocks.js'
 import type { Block } from '../docs/blocks.js'
-import { beginsWith, inlineCommands, isOfCheckout } from '../docs/inline.js'
+import { untypedIn } from '../docs/inline.js'
 import { quotedIn, seedRows } from '../docs/seed-rows.js'
 import { packageRoot } from '../house/project.js'
 import { testNeeding } from '../support/needs.js'
@@ -42,7 +42,7 @@ for (const page of pages) {
   if (blocks.length > 0) typingTest(`what ${page} says to type works`, script, blocks)
 }
 typingTest("the examples in craton's help work", 'craton-help', [])
-for (const topic of ['cluster', 'storage', 'security']) {
+for (const topic of ['cluster', 'storage', 'security', 'craton']) {
   typingTest(`the ${topic} commands of prose and tables work`, `prose-${topic}`, [])
 }
 
@@ -65,14 +65,8 @@ testNeeding(
 function assertAllTyped(t: ExecutionContext): void {
   // seed-commands.test.ts types these.
   const ofSeed = seedRows(4).flatMap(([, , shown = '']) => quotedIn(shown))
-  const typed = [...new Set(journal), ...ofSeed]
-  const untyped = pages.flatMap((page) =>
-    inlineCommands(page)
-      .filter((said) => !isOfCheckout(said) && !typed.some((line) => beginsWith(line, said)))
-      .map((said) => `${page}: ${said}`),
-  )
 
-  t.deepEqual([...new Set(untyped)], [])
+  t.deepEqual(untypedIn(pages, [...journal, ...ofSeed]), [])
 }
 
 function typingTest(

@@ -1,8 +1,6 @@
-import { readFileSync, readdirSync } from 'node:fs'
 import test from 'ava'
 import type { Command } from 'commander'
 import { createProgram } from '../cli/program.js'
-import { inPackage } from './support/commands.js'
 
 const allOf = (command: Command): Command[] => [command, ...command.commands.flatMap(allOf)]
 
@@ -31,16 +29,5 @@ test('the help of every command explains it and its flags, and has examples that
       help,
     )
     for (const line of lines) t.notThrows(() => parse(line), line)
-  }
-})
-
-test('every command that a page mentions is accepted', (t) => {
-  for (const page of [
-    'README.md',
-    ...readdirSync(inPackage('docs')).map((name) => `docs/${name}`),
-  ]) {
-    for (const line of readFileSync(inPackage(page), 'utf8').match(/(?<=`(npx )?caxton )[^`]+/g) ??
-      [])
-      t.notThrows(() => parse(line), `${page}: ${line}`)
   }
 })

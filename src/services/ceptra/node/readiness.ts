@@ -41,7 +41,7 @@ export const reasonTable = {
   },
   backup_damaged: {
     blocks: false,
-    help: 'the last check of the backup failed; `clustor backup verify` shows where',
+    help: 'the last check of the backup failed; `clustor backup verify $CEPTRA_BACKUP_TO` shows where',
   },
   restart_pending: {
     blocks: false,

@@ -2,6 +2,7 @@ import { open, readFile, readdir, rm } from 'node:fs/promises'
 import { connect, createServer } from 'node:net'
 import { pipeline } from 'node:stream'
 import { inPackage, until } from '../support/commands.js'
+import { untyped } from '../support/pages.js'
 import { founders, siteTest } from '../support/site.js'
 import type { Site } from '../support/site.js'
 
@@ -194,6 +195,40 @@ const steps: readonly Step[] = [
   ['diff', /runs with what/],
 ]
 
+/** Its only message becomes a dead letter, since the agent is deleted while it waits. */
+async function buryMessage(site: Site): Promise<void> {
+  const source = `export default ({ content }, ctx) => ctx.log('heard', content)`
+  await site.deploy('diary', source)
+  await site.shell(
+    'node-1',
+    'caxton agent suspend diary; caxton send diary news; caxton agent delete diary',
+  )
+  await site.deploy('diary', source)
+}
+
+async function restartNode(site: Site): Promise<void> {
+  await site.kill('node-3')
+  site.start('node-3', 'caxton server start --config /etc/caxton/config.yaml')
+  await site.whole([...founders, 'new-node'])
+}
+
+/** The commands in prose and tables that the procedures lack. Each is given in full. */
+const proseSteps: readonly Step[] = [
+  ['caxton circuit-breaker reset', /closed/],
+  ['caxton agent delete processor-1', /processor-1/],
+  ['caxton queue replay', /replayed: 1\n/, { before: buryMessage }],
+  ['caxton agent logs diary', /heard news/, { before: says('/v1/agents/diary', /"messages":1/) }],
+  ['caxton send diary more', /sent, conversation/],
+  ['caxton cluster resolve-partition', /REPLAYED/],
+  ['caxton emergency stop', /--all-agents, --cluster, or --preserve-state/, { code: 1 }],
+  ['caxton emergency stop --cluster', /stands by/],
+  ['caxton cluster start', /node-1 +start +started/],
+  ['caxton emergency resume', /NODE +AGENTS/, { before: restartNode }],
+  ['caxton backup create --destination /var/lib/backup', /backup-\d{8}/],
+  ['caxton cluster upgrade start --version v1.2.0 --canary-duration 1h', /PROGRESS: 0\/4/],
+  ['caxton cluster upgrade', /PHASE: /],
+]
+
 /** The commands of a page in their order, also those that `watch` repeats. */
 function commandsOf(page: string): string[] {
   const script = [...page.matchAll(/```bash\n(.*?)```/gs)]
@@ -234,7 +269,8 @@ siteTest(
     const lines = commandsOf(
       await readFile(process.env.CAXTON_RUNBOOK ?? inPackage('docs/procedures.md'), 'utf8'),
     )
-    const left = [...steps]
+    lines.push(...proseSteps.map(([line]) => line))
+    const left = [...steps, ...proseSteps]
     let backup = ''
 
     for (const line of lines) {
@@ -252,5 +288,6 @@ siteTest(
       backup = /backup-\d{8}-\d{4}(-\d+)?/.exec(ran.output)?.[0] ?? backup
     }
     t.deepEqual(left, [])
+    t.deepEqual(await untyped('runbook', [...lines, ...site.started]), [])
   },
 )

@@ -45,6 +45,8 @@ export function siteTest(
  *  share /etc. So commands and configurations run as they are written. In place of systemd, a node that ends is started again. */
 export class Site {
   readonly log: string[] = []
+  /** The lines that nodes were started with. */
+  readonly started: string[] = []
   /** Of every command and node. The machines do not have this computer's certificates in /etc. */
   readonly environment: NodeJS.ProcessEnv = { NODE_EXTRA_CA_CERTS: undefined }
   readonly #folder: string
@@ -115,6 +117,7 @@ export class Site {
   }
 
   start(name: string, line = 'caxton server start'): void {
+    this.started.push(line)
     const command = this.#enter(name, `echo $$ >/var/lib/pid; exec ${line} --end-with-stdin`)
     const node = TestProcess.start(command, { env: { ...process.env, ...this.environment } })
     this.#running.set(name, node)

@@ -4,6 +4,7 @@ import path from 'node:path'
 import test from 'ava'
 import { Cluster } from '../support/cluster.js'
 import { failures, watchBundle } from '../support/logins.js'
+import { untyped } from '../support/pages.js'
 import { eventually, packageFolder } from '../support/run.js'
 
 const page = await readFile(`${packageFolder}docs/disaster_recovery.md`, 'utf8')
@@ -53,6 +54,8 @@ test('cold start: a standalone node grows to three voters with its events, and i
   await cluster.write('spec.json', spec)
   await cluster.write('plan.json', plan)
 
+  t.regex(await cluster.must('n1', 'bootstrapper plan spec.json'), /voters/)
+  t.regex(await cluster.must('n1', 'bootstrapper pre-stop spec.json n1 n1 41'), /n2[^]*42/)
   t.regex(await cluster.must('n1', blocksOf('Cold start').join('')), /"reconciled_epoch": 2/)
 
   const state = await cluster.client('n1').state()
@@ -149,6 +152,7 @@ test('another region takes over from what was shipped, and a damaged shipment is
   )
 
   await berlin.must('n1', fence)
+  t.log(await madrid.must('n1', `clustor backup verify ${backup}`))
   await madrid.must('n1', restore)
   await madrid.startNodes(['n1'], { peers: [] })
   t.like(
@@ -174,4 +178,8 @@ test('another region takes over from what was shipped, and a damaged shipment is
     /the log of p0 in .*backup/,
   )
   t.regex(await berlin.must('n1', 'dr_cutover plan --to madrid --route x'), /"verified": false/)
+})
+
+test('the tests above have run every command in the prose and tables of the page', async (t) => {
+  t.deepEqual(await untyped('recovery'), [])
 })

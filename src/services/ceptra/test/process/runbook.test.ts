@@ -1,11 +1,12 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import test from 'ava'
+import { examples } from '../../cli/help.js'
 import { metricTable } from '../../telemetry/metrics.js'
 import { Cluster } from '../support/cluster.js'
 import { failures, watchBundle } from '../support/logins.js'
-import { blocksIn, readPage } from '../support/pages.js'
-import { freePort, packageFolder, run } from '../support/run.js'
+import { blocksIn, readPage, untyped } from '../support/pages.js'
+import { freePort, packageFolder, run, startDev } from '../support/run.js'
 
 const page = await readFile(`${packageFolder}docs/operational_runbook.md`, 'utf8')
 
@@ -65,4 +66,58 @@ test('the first lines of the runbook start a node that gets ready, with its file
   )
 
   t.regex(stdout, /"ready":true[^]*snapshots\nwal/, stderr)
+  const standalone = `rm -r ca n1 target ready; ${lines.replace('export CEPTRA_CONTROL', 'CEPTRA_CONTROL')} --role=standalone`
+  t.regex(
+    (await run(`${standalone} --end-with-stdin < <(${probe}; true); cat ready`, { cwd, env }))
+      .stdout,
+    /"ready":true/,
+  )
+})
+
+test('every example of the help runs, and the commands of the prose that are not among them', async (t) => {
+  const cluster = await Cluster.prepare(t, { count: 1 })
+  Object.assign(cluster.env(), { CEPTRA_BACKUP_TO: `${cluster.folder}/backup` })
+  await cluster.startNodes(['n1'], { peers: [] })
+  await cluster.write(
+    'quakes-v2.yaml',
+    readPage('examples/quakes.yaml').replace('def_version: 1', 'def_version: 2'),
+  )
+  await cluster.write('spec.json', {
+    cp_quorum: 1,
+    partitions: ['p0'],
+    pods: [{ name: 'n1', ordinal: 0, ready: true }],
+  })
+  await cluster.must('n1', `ln -s "${packageFolder}telemetry" .`)
+
+  // These run until they are ended: the tests around this one start them.
+  const servers = ['ceptra dev', 'ceptra start', 'ceptra start --role=standalone']
+  for (const example of examples.filter((line) => !servers.includes(line))) {
+    const [alert] = await cluster.client().events(1)
+    await t.notThrowsAsync(cluster.must('n1', example.replace('ALERT_ID', alert?.event.id ?? '')))
+  }
+  await cluster.must('n1', 'ceptra status --json | grep maintenance')
+  await cluster.must('n1', `curl -s ${cluster.url()}/metrics | grep ceptra_applied_events_total`)
+  await cluster.must(
+    'n1',
+    'dr_cutover plan --backup $CEPTRA_BACKUP_TO --to madrid --route https://madrid.example:26020 | grep verified',
+  )
+  await cluster.must('n1', 'clustor backup verify $CEPTRA_BACKUP_TO | grep p0')
+  await cluster.must(
+    'n1',
+    'clustor roles set spiffe://mesh/ceptra/n4 node --endpoints unix:$CEPTRA_DATA_DIR/admin.sock',
+  )
+  t.like(await cluster.client().get('/clustor/v1/roles'), {
+    roles: { 'URI:spiffe://mesh/ceptra/n4': 'node' },
+  })
+})
+
+test('a development cluster needs no certificates', async (t) => {
+  const { server, child } = await startDev()
+  t.teardown(() => child.kill('SIGTERM'))
+
+  t.like(await run(`ceptra status --server ${server}`), { code: 0 })
+})
+
+test('the tests above have run every command in prose and tables', async (t) => {
+  t.deepEqual(await untyped('runbook'), [])
 })

@@ -12,14 +12,19 @@ const prelude = Object.entries(commands).map(
   ([name, file]) => `${name}() { node "${file}" "$@"; }\n`,
 )
 
+/** What has run successfully in this test file, with the address that the pages use. */
+export const journal: string[] = []
+
 /** Runs lines of shell to their end, with the commands and tools as an installation has them. */
-export function run(
+export async function run(
   script: string,
   { env = {}, cwd = '.' }: { env?: Environment; cwd?: string } = {},
 ): Promise<Ended> {
   const PATH = `${packageFolder}tools:${process.env['PATH'] ?? ''}`
   const flags = ['--norc', '-e', '-o', 'pipefail', '-c', prelude.join('') + script]
-  return TestProcess.run(['bash', ...flags], { env: { PATH, ...env }, cwd })
+  const ended = await TestProcess.run(['bash', ...flags], { env: { PATH, ...env }, cwd })
+  if (ended.code === 0) journal.push(script.replaceAll(/127\.0\.0\.1:\d+/g, '127.0.0.1:26020'))
+  return ended
 }
 
 /** A development cluster, once it has said that it is ready. */
@@ -33,6 +38,7 @@ export async function startDev(): Promise<{
     echo: true,
   })
   await child.printed(/ceptra load/)
+  journal.push('ceptra dev')
   return { server: `http://127.0.0.1:${port}`, child }
 }
 

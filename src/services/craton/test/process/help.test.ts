@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
@@ -27,21 +27,6 @@ for (const [asked, line, expected] of [
     t.is(execFileSync('bash', ['-c', script], { cwd: root, encoding: 'utf8' }).trim(), expected)
   })
 }
-
-test('every command and flag that the prose of a page names is in a help', (t) => {
-  const pages = ['../README.md', ...readdirSync(path.join(root, 'docs'))]
-  const text = pages.map((page) => readFileSync(path.join(root, 'docs', page), 'utf8')).join('\n')
-
-  for (const [, line = ''] of text.replaceAll(/\s+/g, ' ').matchAll(/`(craton-[a-z]+ [^`|]+)/g)) {
-    const [command = '', help = ''] =
-      [...helps].findLast(([each]) => `${line} `.startsWith(`${each} `)) ?? []
-    t.false(
-      help === '' || (help.includes('\nCommands:') && /^ [a-z]/.test(line.slice(command.length))),
-      line,
-    )
-    for (const [flag] of line.matchAll(/--[a-z-]+/g)) t.true(help.includes(`${flag} `), line)
-  }
-})
 
 function helpsBelow(command: string): (readonly [command: string, help: string])[] {
   const [program = '', ...words] = command.split(' ')

@@ -1,0 +1,89 @@
+import { constants } from 'node:buffer'
+import test from 'ava'
+import { decodeState, digestOf, encodeState } from '../../engine/codec.js'
+import { Partition } from '../../engine/partition.js'
+import { Cluster } from '../support/cluster.js'
+import { TestEngine } from '../support/engine.js'
+
+const bundleWith = (options: string): string => `
+bundle: {name: echo, def_version: 2}
+workflow:
+  name: echo
+  phases:
+    - {name: feed, type: source.events, options: {labels: {user: payload.user}, samples: {one: "true"}}}
+    - {name: judge, type: classify.cel, options: {rules: [{name: any, when: "true", by: [user], ${options}, emit: {payload: {user: payload.user, id: payload.id}}}]}}
+`
+
+for (const [options, expected] of [
+  ['hold: 24h', { alerts: 100_000, overflows: 7 }],
+  ['unless: {within: 1h, when: "false"}', { overflows: 7 }],
+] as const) {
+  test(`a rule with ${options} keeps a bounded number of lanes, also after a snapshot`, (t) => {
+    const [engine, copy] = [new TestEngine(), new TestEngine()]
+    engine.install(bundleWith(options))
+    engine.send(Array.from({ length: 100_006 }, (_, user) => ({ id: `e${user}`, user })))
+    decodeState(copy.partition, encodeState(engine.partition))
+
+    for (const each of [engine, copy]) {
+      t.is(each.send([{ id: 'last', user: 'last' }]).fired, 'alerts' in expected ? 1 : 0)
+      t.like(each.view.bundles, [expected])
+    }
+  })
+}
+
+test('huge values stay out of the state, and in lanes of their own', (t) => {
+  const engine = new TestEngine()
+  engine.install(bundleWith('hold: 24h'))
+
+  const { derived } = engine.send(['a', 'b'].map((id) => ({ id, user: 'x'.repeat(500_000) + id })))
+
+  t.true(Buffer.concat(encodeState(engine.partition)).length < 20_000)
+  t.deepEqual(
+    derived.map(({ data }) => data),
+    ['a', 'b'].map((id) => ({ id, user: '[omitted: 500001 characters]' })),
+  )
+})
+
+test('a state beyond the longest string is saved and restored', (t) => {
+  const [engine, copy] = [new TestEngine(), new Partition('p0')]
+  engine.send([{ id: 'a', amount: 1 }])
+  const { outbox } = engine.partition
+  const labels = { user: 'x'.repeat(constants.MAX_STRING_LENGTH / 1_000) }
+  for (const derived of outbox.latest(1))
+    while (outbox.sequence <= 1_001) outbox.add({ ...derived, labels }, () => [])
+
+  decodeState(copy, encodeState(engine.partition))
+
+  t.is(copy.outbox.backlog('none', 'alerts'), 1_002)
+})
+
+test('a snapshot of format 3 is read', (t) => {
+  const [engine, copy] = [new TestEngine(), new Partition('p0')]
+  engine.send([{ id: 'a', amount: 1 }])
+  const [line = [], , ...records] = encodeState(engine.partition)
+
+  decodeState(copy, [Buffer.from(String(line).replace('"format":4', '"format":3')), ...records])
+
+  t.is(digestOf(copy), digestOf(engine.partition))
+})
+
+test('a flood of large requests is refused by name, and what was acknowledged counts once', async (t) => {
+  const cluster = await Cluster.start(t, { count: 1 })
+  const post = async (body: string): Promise<string> =>
+    (
+      await fetch(`${cluster.url()}/append`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/x-ndjson' },
+        body,
+      })
+    ).text()
+
+  const answers = await Promise.all(
+    Array.from({ length: 100 }, (_, id) => post(`{"id":"${id}","text":"${'x'.repeat(900_000)}"}`)),
+  )
+
+  const taken = answers.filter((answer) => !answer.includes('TRANSIENT_BACKPRESSURE'))
+  t.true(taken.length > 0 && taken.every((answer) => answer.includes('"accepted":1')))
+  t.is(await cluster.taken(), taken.length)
+  t.regex((await post('x\n'.repeat(500_000))).slice(0, 200), /500000 items/)
+})
