@@ -119,8 +119,7 @@ function neededBy(folders) {
   const found = new Set()
   const waiting = [...folders]
   for (let folder = waiting.pop(); folder !== undefined; folder = waiting.pop()) {
-    const { dependencies = {}, optionalDependencies = {} } = readManifest(folder)
-    for (const needed of Object.keys({ ...dependencies, ...optionalDependencies })) {
+    for (const needed of namesNeededBy(readManifest(folder))) {
       const place = findPackage(folder, needed)
       if (place === null || found.has(place) || lstatSync(place).isSymbolicLink()) continue
       found.add(place)
@@ -128,6 +127,15 @@ function neededBy(folders) {
     }
   }
   return found
+}
+
+/** Of optional peers, the clients of AWS are shipped: nobody can add them to an installed package or to an image. */
+function namesNeededBy(manifest) {
+  const { dependencies, optionalDependencies, peerDependencies = {} } = manifest
+  const peers = Object.keys(peerDependencies).filter(
+    (name) => name.startsWith('@aws-sdk/') || !manifest.peerDependenciesMeta?.[name]?.optional,
+  )
+  return [...Object.keys({ ...dependencies, ...optionalDependencies }), ...peers]
 }
 
 function findPackage(from, wanted) {
@@ -140,7 +148,8 @@ function findPackage(from, wanted) {
 
 function copy(from, to) {
   mkdirSync(path.dirname(to), { recursive: true })
-  const filter = (file) => !file.slice(from.length).includes('/node_modules/')
+  // Declarations and source maps are thousands of files that nothing reads at run time.
+  const filter = (file) => !/\/node_modules\/|\.(d\.[cm]?ts|map)$/.test(file.slice(from.length))
   cpSync(from, to, { recursive: true, filter })
 }
 
