@@ -1,6 +1,6 @@
 // npm run test:upgrade -- [COMMIT]: three nodes with the package of a commit get that of the checkout, one after the other, go back, and get it
-// again, while clients write; then the upgrade is finalized, and the older version has to be refused. Without COMMIT: the last tag, else the last
-// commit from before there were gates. Its package is built once, into build/versions.
+// again, while clients write; then the upgrade is finalized, and the older version has to be refused. Without COMMIT: the last release tag, else the
+// last commit from before there were gates. Its package is built once, into build/versions.
 
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -18,7 +18,7 @@ const beforeGates = 'bfde3cd4c2d3ac8c6758f6ffcd4dbec8b930332a'
 const names = ['n1', 'n2', 'n3']
 const firstPort = 27_310
 
-const older = packageOfCommit(process.argv[2] ?? lastTag() ?? beforeGates)
+const older = packageOfCommit(process.argv[2] ?? lastRelease())
 const newer = packageOfCheckout()
 const directory = mkdtempSync(path.join(os.tmpdir(), 'clustor-upgrade-'))
 const running = new Map()
@@ -114,9 +114,20 @@ async function stop(name) {
   await gone
 }
 
-function lastTag() {
-  const tags = execFileSync('git', ['tag', '--sort=-creatordate'], { cwd: packageRoot })
-  return tags.toString().split('\n')[0] || undefined
+/** The highest version that was tagged before this commit, so that a release is not tested against itself. */
+function lastRelease() {
+  const words = [
+    'tag',
+    '--list',
+    'v[0-9]*',
+    '--merged=HEAD',
+    '--no-contains=HEAD',
+    '--sort=-v:refname',
+  ]
+  const [tag] = execFileSync('git', words, { cwd: packageRoot, encoding: 'utf8' }).split('\n')
+  if (tag) return tag
+  console.log('There is no earlier release tag: starting from the last commit without gates.')
+  return beforeGates
 }
 
 function mainOf({ folder }) {
