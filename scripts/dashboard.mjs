@@ -13,7 +13,10 @@ import {
   ThresholdsMode,
   VariableRefresh,
 } from '@grafana/grafana-foundation-sdk/dashboard'
-import { ReduceDataOptionsBuilder } from '@grafana/grafana-foundation-sdk/common'
+import {
+  ReduceDataOptionsBuilder,
+  VizLegendOptionsBuilder,
+} from '@grafana/grafana-foundation-sdk/common'
 import { DataqueryBuilder } from '@grafana/grafana-foundation-sdk/prometheus'
 import { PanelBuilder as StatBuilder } from '@grafana/grafana-foundation-sdk/stat'
 import { PanelBuilder as TimeSeriesBuilder } from '@grafana/grafana-foundation-sdk/timeseries'
@@ -102,11 +105,11 @@ const rows = {
 
 /** Title, unit, query, and from which value on it is not as it should be. */
 const stats = [
-  ['Nodes that are ready', 'short', 'sum(clustor_ready)'],
+  ['Nodes that are ready', 'short', 'sum(clustor_ready) or vector(0)'],
   [
     'Partitions without leader',
     'short',
-    'count(max by (partition) (clustor_partition_leader) == 0) or vector(0)',
+    'sum(max by (partition) (clustor_partition_leader) == bool 0)',
     1,
   ],
   ['Writes', 'wps', 'sum(rate(clustor_proposals_total[$__rate_interval]))'],
@@ -141,9 +144,14 @@ export function dashboard() {
     builder.withRow(new RowBuilder(title))
     for (const panel of panels) builder.withPanel(timeSeries(...panel))
   }
-  return `${JSON.stringify(builder.build(), null, 2)}\n`
+  const built = builder.build()
+  for (const [at, panel] of built.panels.entries()) panel.id = at + 1
+  // The builder gives every variable the fields of an interval, which Grafana's schema does not have.
+  const known = (key, value) => (/^auto(_min|_count)?$/.test(key) ? undefined : value)
+  return `${JSON.stringify(built, known, 2)}\n`
 }
 
+/** The query is an instant one: the last value of a range would go on showing a cluster that is gone as healthy. */
 function statPanel(title, unit, query, bad) {
   const steps = [
     { value: null, color: 'text' },
@@ -157,7 +165,7 @@ function statPanel(title, unit, query, bad) {
     .span(4)
     .thresholds(new ThresholdsConfigBuilder().mode(ThresholdsMode.Absolute).steps(steps))
     .reduceOptions(new ReduceDataOptionsBuilder().calcs(['lastNotNull']))
-    .withTarget(target(query, ''))
+    .withTarget(target(query, '').refId('A').instant())
 }
 
 function timeSeries(title, unit, queries) {
@@ -169,6 +177,7 @@ function timeSeries(title, unit, queries) {
     .height(8)
     .span(12)
     .fillOpacity(8)
+    .legend(new VizLegendOptionsBuilder().showLegend(true))
   for (const [at, [legend, query]] of Object.entries(queries).entries()) {
     panel.withTarget(target(query, legend).refId('AB'[at]))
   }

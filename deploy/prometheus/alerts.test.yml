@@ -175,6 +175,16 @@ tests:
           - { labels: '{alertname="ClustorElectionsOften"}', value: 1 }
           - { labels: '{alertname="ClustorReplicaBehind"}', value: 1 }
 
+  - name: 'A backup fails, and goes on failing under the next leader.'
+    interval: 1m
+    input_series:
+      - { series: 'clustor_backups_failing{job="clustor", instance="n1"}', values: '1x10 0x10' }
+      - { series: 'clustor_backups_failing{job="clustor", instance="n2"}', values: '0x10 1x10' }
+    promql_expr_test:
+      - eval_time: 18m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{alertname="ClustorBackupFails"}', value: 1 }]
+
   - name: 'A certificate has six days left, another one ninety.'
     interval: 1m
     input_series:

@@ -76,6 +76,14 @@ groups:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left.'
           description: 'When nothing is left it takes no more entries. clustor log compact cuts logs behind their snapshots.'
 
+      - alert: ClustorBackupFails
+        expr: sum by (job) (clustor_backups_failing) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} partitions of {{ $labels.job }} are not being backed up.'
+          description: 'clustor why names the partitions and the error. Writes continue meanwhile.'
+
       - alert: ClustorCertificateEnds
         expr: clustor_certificate_expiry_ms < 7 * 86400e3
         for: 5m

@@ -61,6 +61,7 @@ export const metricTable = {
     "Time until the node's certificate expires; absent without one.",
   ),
   clustor_disk_log_bytes: gauge('Bytes of all logs of this node.'),
+  clustor_backups_failing: gauge('Partitions led by this node whose last backup upload failed.'),
 } as const satisfies Record<string, MetricRow>
 
 export type MetricName = keyof typeof metricTable

@@ -1,6 +1,3 @@
-import { spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
-import path from 'node:path'
 import test from 'ava'
 import { validate } from 'dockerfile-utils'
 import type { StatefulSet } from 'kubernetes-types/apps/v1.js'
@@ -8,8 +5,8 @@ import type { EnvVar } from 'kubernetes-types/core/v1.js'
 import { parseAllDocuments } from 'yaml'
 import { environmentLayer } from '../../src/config/config-layers.js'
 import { resolveNodeConfig } from '../../src/config/node-config.js'
-import { packageRoot, readProjectFile } from '../house/project.js'
-import { temporaryDirectory } from '../support/temporary-directory.js'
+import { readProjectFile } from '../house/project.js'
+import { assertCompiles } from './tool.js'
 
 interface Manifest {
   readonly apiVersion: string
@@ -28,30 +25,23 @@ function typedProgram(): string {
     .map((manifest, at) => {
       const { apiVersion, kind } = manifest
       const group = apiVersion.includes('/') ? apiVersion : `core/${apiVersion}`
-      const module = path.join(packageRoot, 'node_modules', 'kubernetes-types', group)
-      return `export const manifest${at}: import('${module}').${kind} = ${JSON.stringify(manifest, null, 2)}`
+      return `export const manifest${at}: import('kubernetes-types/${group}').${kind} = ${JSON.stringify(manifest, null, 2)}`
     })
     .join('\n')
 }
 
 test('the manifests have the shapes and fields of Kubernetes', (t) => {
-  const cwd = temporaryDirectory(t)
-  writeFileSync(path.join(cwd, 'manifests.ts'), typedProgram())
-
-  const compiler = path.join(packageRoot, 'node_modules', 'typescript', 'bin', 'tsc')
-  const words = [compiler, '--noEmit', '--strict', '--skipLibCheck', 'manifests.ts']
-  const { stdout } = spawnSync(process.execPath, words, { cwd, encoding: 'utf8' })
-
   t.is(manifests.length, 4)
-  t.is(stdout, '')
+  assertCompiles(t, typedProgram())
 })
 
 /** The variables of a pod as Kubernetes fills them in. */
 function environmentOf(name: string): Record<string, string> {
   const environment: Record<string, string> = {}
   const variables: readonly EnvVar[] = pod?.containers[0]?.env ?? []
-  for (const { name: variable, value = name } of variables) {
-    environment[variable] = value.replaceAll(
+  for (const { name: variable, value, valueFrom } of variables) {
+    const field = valueFrom?.fieldRef?.fieldPath === 'metadata.name' ? name : 'default'
+    environment[variable] = (value ?? field).replaceAll(
       /\$\((\w+)\)/g,
       (_, other: string) => environment[other] ?? '',
     )

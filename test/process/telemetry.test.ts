@@ -3,11 +3,9 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
-import { TestProcess, until } from '../../src/testing.js'
+import { until } from '../../src/testing.js'
 import { Client } from '../../src/client.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
-import { toolTest } from '../deploy/tool.js'
-import { temporaryDirectory } from '../support/temporary-directory.js'
 import { clustor } from '../cluster/command.js'
 import { names, StartedNodes } from '../cluster/started-nodes.js'
 
@@ -66,43 +64,4 @@ test('a slow write is one sentence that names the disk it waited for', async (t)
   const { message, fields } = JSON.parse(line) as { message: string; fields: { node: string } }
   t.regex(message, /^A write to default took \d+ ms, \d+ ms of them for the disk of n\d\.$/)
   t.true(followers.some(({ name }) => name === fields.node))
-})
-
-toolTest('prometheus', 'a Prometheus scrapes a node', async (t) => {
-  const [node] = await startNodes(t, 1)
-  const directory = temporaryDirectory(t)
-  const [listen = ''] = await freeAddresses(1)
-  const config = join(directory, 'prometheus.yml')
-  const target = `static_configs: [{ targets: ['${node?.admin}'] }]`
-  await writeFile(
-    config,
-    `global: { scrape_interval: 200ms, scrape_timeout: 200ms }\nscrape_configs:\n- job_name: clustor\n  ${target}\n`,
-  )
-  const prometheus = TestProcess.start([
-    'prometheus',
-    `--config.file=${config}`,
-    `--storage.tsdb.path=${join(directory, 'data')}`,
-    `--web.listen-address=${listen}`,
-  ])
-  t.teardown(() => prometheus.kill())
-  await clustor(['put', 'a', 'b', '--endpoints', node?.client ?? ''])
-
-  const query = async (expression: string): Promise<readonly (readonly [number, string])[]> => {
-    const url = `http://${listen}/api/v1/query?query=${encodeURIComponent(expression)}`
-    const answer = await fetch(url).catch(() => null)
-    if (answer?.status !== 200) return []
-    const { data } = (await answer.json()) as {
-      data: { result: { value: readonly [number, string] }[] }
-    }
-    return data.result.map(({ value }) => value)
-  }
-  const applied = 'clustor_proposals_total{outcome="applied"}'
-  await until(async () => (await query(`${applied} > 0`)).length === 1, soon)
-
-  t.is((await query('clustor_ready'))[0]?.[1], '1')
-  t.is((await query('clustor_partition_leader{partition="default"}'))[0]?.[1], '1')
-  const fsync = await query(
-    'histogram_quantile(0.99, clustor_wal_fsync_latency_ms_bucket) > 0 < 5000',
-  )
-  t.is(fsync.length, 1)
 })

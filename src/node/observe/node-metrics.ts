@@ -35,11 +35,15 @@ export function nodeSamples(parts: MetricParts): Samples {
     clustor_disk_free_bytes: parts.diskFreeBytes === null ? [] : single(parts.diskFreeBytes),
     clustor_disk_log_bytes: single(logBytes),
     clustor_certificate_expiry_ms: parts.certificateMs === null ? [] : single(parts.certificateMs),
+    clustor_backups_failing: single(partitions.filter(isBackupFailing).length),
     ...partitionSamples(parts.shown),
   }
 }
 
 const single = (value: number | Histogram): readonly Sample[] => [{ labels: {}, value }]
+
+const isBackupFailing = ({ snapshots }: PartitionStatus): boolean =>
+  typeof snapshots?.backup?.lastError === 'string'
 
 function partitionSamples(shown: readonly PartitionStatus[]): Samples {
   const each = (value: (status: PartitionStatus) => number): readonly Sample[] =>
