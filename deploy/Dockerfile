@@ -1,15 +1,20 @@
-# An image with the command clustor, from a checkout:
+# An image with the files of the Debian package, from a checkout:
 #   docker build -f deploy/Dockerfile -t clustor:0.1.0 .
-FROM node:22-bookworm AS build
+FROM docker.io/library/node:22-bookworm AS build
 WORKDIR /checkout
-COPY . .
+COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
-RUN node scripts/install-program.mjs /opt/clustor
+# The addon takes minutes to compile, so a change elsewhere must not invalidate its layer.
+COPY native native
+COPY scripts/build-native.cjs scripts/
+RUN node scripts/build-native.cjs
+COPY . .
+RUN node scripts/compile.mjs . && dpkg-deb --extract "$(node scripts/package-deb.mjs)" /package
 
-FROM node:22-bookworm-slim
-COPY --from=build /opt/clustor /opt/clustor
-RUN ln -s /opt/clustor/node_modules/.bin/clustor /usr/local/bin/clustor \
-  && install --directory --owner=node --group=node /var/lib/clustor
+FROM docker.io/library/debian:bookworm-slim
+RUN useradd --uid 1000 --user-group --home-dir /var/lib/clustor clustor \
+  && install --directory --owner=clustor --group=clustor /var/lib/clustor
+COPY --from=build /package/usr /usr
 ENV NODE_ENV=production CLUSTOR_DATA_DIR=/var/lib/clustor
 VOLUME /var/lib/clustor
 # Nodes, clients, administration.

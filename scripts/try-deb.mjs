@@ -1,8 +1,7 @@
-// npm run test:deb -- [clustor|craton|ceptra|caxton …]: installs each Debian package, runs the command of its unit, gets a newer
+// npm run test:deb -- [clustor|craton|ceptra|caxton …]: installs each Debian package, has systemd run it, gets a newer
 // version, goes back, removes and purges it, and looks each time at what is there. It needs root, and leaves the machine as it was.
 
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
+import { spawnSync } from 'node:child_process'
 import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -59,45 +58,33 @@ async function tryOne(service) {
   }
   appendFileSync(configuration, ownLine)
   trial.prepare?.()
-  await serve(service, trial, () => trial.write(run))
-  for (const [what, file] of [
-    ['a newer version', newer],
-    ['and the one before', older],
+  const property = (key) => run('systemctl', 'show', '--value', '--property', key, service)
+  says('installing starts nothing', property('ActiveState') === 'inactive')
+  run('systemctl', 'enable', '--now', service)
+  says('the node becomes ready', await comesTrue(async () => (await fetch(trial.ready)).ok))
+  await trial.write(run)
+  for (const [what, ...command] of [
+    ['a newer version', 'dpkg', '--install', newer],
+    ['the one before', 'dpkg', '--install', older],
+    ['SIGKILL', 'systemctl', 'kill', '--signal=KILL', '--kill-who=main', service],
   ]) {
-    run('dpkg', '--install', file)
-    const isKept = readFileSync(configuration, 'utf8').endsWith(ownLine)
-    says(`${what} keeps the configuration`, isKept)
-    await serve(service, trial, async () => {
-      says(`${what} has the data`, await comesTrue(() => trial.isThere(run)))
-    })
+    const before = property('InvocationID')
+    run(...command)
+    const isBack = () => property('InvocationID') !== before && trial.isThere(run)
+    says(`${what}: the node is restarted and has its data`, await comesTrue(isBack))
   }
+  says('the configuration is kept', readFileSync(configuration, 'utf8').endsWith(ownLine))
+  run('systemctl', 'stop', service)
+  says('stopped: it ends without a failure', property('ActiveState') === 'inactive')
+  run('systemctl', 'start', service)
   run('dpkg', '--remove', name)
+  says('removed: the node is stopped', property('MainPID') === '0')
   says('removed: the configuration stays', existsSync(configuration))
   run('dpkg', '--purge', name)
   says(
     'purged: the configuration is gone, the data stays',
     !existsSync(configuration) && existsSync(dataDir),
   )
-}
-
-/** Runs the node with the command and the user of the unit, until the work is done. */
-async function serve(service, { ready }, work) {
-  const node = spawn('bash', [script('run-unit.sh'), service], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-  })
-  const exited = once(node, 'exit')
-  try {
-    says('the node becomes ready', await isReady(ready))
-    await work()
-  } finally {
-    node.kill('SIGTERM')
-    const [code] = await exited
-    says('SIGTERM ends it with exit code 0', code === 0)
-  }
-}
-
-async function isReady(address) {
-  return comesTrue(async () => (await fetch(address)).ok)
 }
 
 /** Looks for a minute; what refuses is asked again. */

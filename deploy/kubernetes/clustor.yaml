@@ -1,4 +1,4 @@
-# Three nodes of clustor. docs/guide/deploy.md says how to make the certificates that they read from the secret clustor-identity.
+# Three nodes of clustor. docs/guide/containers.md says how to make the certificates that they read from the secret clustor-identity.
 apiVersion: v1
 kind: Service
 metadata:
@@ -78,9 +78,12 @@ spec:
               value: clustor
             - name: CLUSTOR_NODE_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            # Clients are sent to the second address of the leader, so it must resolve in their namespace too.
             - name: CLUSTOR_MEMBERS
               value: >-
-                clustor-0=clustor-0.clustor:26021/clustor-0.clustor:26031,clustor-1=clustor-1.clustor:26021/clustor-1.clustor:26031,clustor-2=clustor-2.clustor:26021/clustor-2.clustor:26031
+                clustor-0=clustor-0.clustor:26021/clustor-0.clustor.$(NAMESPACE).svc:26031,clustor-1=clustor-1.clustor:26021/clustor-1.clustor.$(NAMESPACE).svc:26031,clustor-2=clustor-2.clustor:26021/clustor-2.clustor.$(NAMESPACE).svc:26031
             - name: CLUSTOR_LISTEN
               value: 0.0.0.0:26021
             - name: CLUSTOR_CLIENT_LISTEN

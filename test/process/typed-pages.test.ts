@@ -1,31 +1,24 @@
 // Every block of every page is typed as it stands, unless it shows output. test/docs/typed has what happens between the blocks.
-import { spawn, spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
 
-import { ended } from '../cluster/command.js'
-import type { Ended } from '../cluster/command.js'
 import { blocksOf, isOutput, pages } from '../docs/blocks.js'
 import type { Block } from '../docs/blocks.js'
 import { untypedIn } from '../docs/inline.js'
 import { quotedIn, seedRows } from '../docs/seed-rows.js'
-import { packageRoot } from '../house/project.js'
+import { asRoot, asUser, type } from '../docs/typing.js'
 import { testNeeding } from '../support/needs.js'
-import { temporaryDirectory } from '../support/temporary-directory.js'
 
-/** The languages that another test reads from a page, because the commands go to several machines. */
+/** The languages that another test reads from a page, because the commands go to several machines or take long. */
 const typedElsewhere: Partial<Record<string, readonly string[]>> = {
+  // containers.test.ts
+  'docs/guide/containers.md': ['sh'],
   // procedures.test.ts
   'docs/specification.md': ['sh'],
   // guide.test.ts of craton
   'src/services/craton/docs/walkthrough.md': ['bash', 'toml', 'yaml'],
 }
 
-const asUser = ['unshare', '--map-root-user', '--net', '--pid', '--mount-proc', '--kill-child']
-const asRoot = ['bash', path.join(packageRoot, 'scripts', 'private-system.sh'), 'system']
-const canIsolate = spawnSync('env', [...asUser, 'ip', 'link']).status === 0
-const limit = { timeout: 5 * 60_000, killSignal: 'SIGKILL' } as const
 const needsRoot = (blocks: readonly Block[]): boolean =>
   blocks.some(({ text }) => /^sudo /m.test(text))
 
@@ -75,34 +68,14 @@ function typingTest(
   blocks: readonly Block[],
   expected = 'works',
 ): void {
-  const isPossible = canIsolate && (!needsRoot(blocks) || process.getuid?.() === 0)
-  const needs = needsRoot(blocks) ? 'root' : 'user namespaces'
+  const isolation = needsRoot(blocks) ? asRoot : asUser
+  const { needs, isPossible } = isolation
   if (!isPossible) skipped.push(title)
-  testNeeding(`${needs} and iproute2`, isPossible, title, async (t) => {
-    const { code, stdout, stderr } = await type(t, script, blocks)
+  testNeeding(needs, isPossible, title, async (t) => {
+    const { code, stdout, report, typed } = await type(t, { script, blocks, isolation })
+    if (code === 0) journal.push(...typed)
 
     for (const [line] of stdout.matchAll(/^not typed: .*/gm)) t.log(line)
-    t.is(
-      code === 0 ? 'works' : 'fails',
-      expected,
-      `${stdout.slice(-1_500)}\n${stderr.slice(-1_500)}`,
-    )
+    t.is(code === 0 ? 'works' : 'fails', expected, report)
   })
-}
-
-async function type(t: ExecutionContext, script: string, blocks: readonly Block[]): Promise<Ended> {
-  const cwd = temporaryDirectory(t)
-  mkdirSync(path.join(cwd, 'blocks'))
-  for (const [at, { language, text }] of blocks.entries()) {
-    writeFileSync(path.join(cwd, 'blocks', `${String(at).padStart(2, '0')}.${language}`), text)
-  }
-  const files = ['prelude', script].map((name) =>
-    path.join(packageRoot, 'test/docs/typed', `${name}.sh`),
-  )
-  const env = { PATH: process.env['PATH'], ROOT: packageRoot }
-  const isolation = needsRoot(blocks) ? asRoot : asUser
-  const end = await ended(spawn('env', [...isolation, 'bash', ...files], { cwd, env, ...limit }))
-  const typed = readFileSync(path.join(cwd, 'journal'), 'utf8').split('\n')
-  if (end.code === 0) journal.push(...typed)
-  return { ...end, stderr: `${end.stderr}\nThe last commands:\n${typed.slice(-6).join('\n')}` }
 }

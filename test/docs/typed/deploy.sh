@@ -1,32 +1,67 @@
 ln -s "$ROOT/deploy" deploy
-sudoedit() { [[ -w $1 ]]; }
+clustor() { /usr/bin/clustor "$@"; }
+sudoedit() { sed -Ei 's/^cluster = .*/cluster = "shop"/; s/^# (\[tls|\w+File)/\1/' "$1"; }
+as_admin() { clustor "$@" --identity admin; }
+has() { [[ $(systemctl show --property "${1%=*}" clustor) == "$1" ]]; }
+has_data() { retry prints hello as_admin get greeting; }
+
+# systemctl opens its editor only on a terminal.
+systemctl() {
+  if [[ $1 == edit ]]; then script --quiet --return --command "systemctl $*" /dev/null; else command systemctl "$@"; fi
+}
+
 type_yaml() {
   cp "$1" prometheus.yml
-  if hash promtool; then promtool check config prometheus.yml; else echo 'not typed: rule_files: it needs promtool on the PATH'; fi
+  promtool check config prometheus.yml
 }
-type_until 'docker build'
-/usr/bin/clustor put greeting hello
-runuser -u clustor -- /usr/bin/clustor security status /etc/clustor/identity
-stop_nodes
-leave_out 'docker build' 'it needs a container engine and a registry'
-if ! hash kube-apiserver kubectl etcd; then
-  leave_out 'kubectl apply' 'it needs kube-apiserver, kubectl and etcd on the PATH'
-  return
-fi
 
-# A real API server validates the manifests. Its warnings, such as those of the strictest pod security level, count as errors.
-rm -r ca
-openssl genrsa -out accounts.key 2048
-echo 'token,admin,admin,system:masters' >tokens.csv
-etcd --data-dir etcd &>etcd.log &
-kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir api --token-auth-file tokens.csv --advertise-address 10.0.0.1 \
-  --service-cluster-ip-range 10.96.0.0/16 --service-account-issuer https://api.test \
-  --service-account-key-file accounts.key --service-account-signing-key-file accounts.key &>api.log &
-kubectl() {
-  command kubectl --server https://127.0.0.1:6443 --insecure-skip-tls-verify --token token --warnings-as-errors "$@"
-}
-until kubectl get service kubernetes &>/dev/null; do
-  kill -0 $! || { cat api.log && false; }
-  sleep 1
-done
-kubectl label namespace default pod-security.kubernetes.io/warn=restricted
+type_until 'npm install --global'
+clustor security issue --ca ca --as admin/maria --out admin
+retry as_admin put greeting hello
+retry prints 127.0.0.1:26031 journalctl -u clustor
+process=$(systemctl show --value --property MainPID clustor)
+grep -P '^Seccomp:\t2' "/proc/$process/status"
+
+systemctl reload clustor
+retry prints 'no new certificates' journalctl -u clustor
+has "MainPID=$process"
+
+# The sandbox keeps the node from a directory that its user owns, until the unit names it.
+install -d -o clustor /var/backups/clustor
+echo CLUSTOR_BACKUP_TO=/var/backups/clustor >/etc/default/clustor
+systemctl restart clustor
+has_data
+prints 'read-only' fails as_admin backup create
+printf '[Service]\nReadWritePaths=/var/backups/clustor\n' >override.conf
+SYSTEMD_EDITOR="cp $PWD/override.conf" systemctl edit clustor
+systemctl restart clustor
+has_data
+as_admin backup create
+
+# The package has the S3 client, so this gets as far as the network.
+AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret AWS_REGION=us-east-1 \
+  prints ECONNREFUSED fails clustor backup list 's3://backups?endpoint=http://127.0.0.1:9'
+
+# A wrong configuration is reported once instead of being tried forever.
+echo CLUSTOR_DURABILITY=hope >/etc/default/clustor
+systemctl restart clustor
+retry has ActiveState=failed
+has NRestarts=0
+rm /etc/default/clustor
+dpkg -i artifacts/clustor_*.deb
+systemctl start clustor
+has_data
+
+apt remove --yes clustor
+has MainPID=0
+apt purge --yes clustor
+userdel clustor
+
+# The registry supplies the dependencies. clustor is this checkout's tarball, with the addon that is compiled already.
+tar -xf "$(command npm pack --ignore-scripts --silent "$ROOT")"
+install -D "$ROOT/build/Release/clustor.node" "package/prebuilds/linux-$(node -p process.arch)/clustor.glibc.node"
+tar -cf clustor.tar package
+npm() { online npm "${@/#clustor/./clustor.tar}"; }
+type_next
+type_sh "$(grep -l sudoedit blocks/*)"
+has_data

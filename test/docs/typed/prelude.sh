@@ -49,7 +49,9 @@ retry() { until "$@"; do sleep 0.2; done; }
 
 npx() { "$@"; }
 sudo() { "$@"; }
-systemctl() { keep_running bash "$ROOT/scripts/run-unit.sh" "${@: -1}"; }
+
+# Pages that need root run in scripts/private-system.sh, which has a real systemd and lends the machine's network to a package manager.
+online() { NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt nsenter --net=/dev/fd/9 "$@"; }
 
 npm() {
   case $* in
