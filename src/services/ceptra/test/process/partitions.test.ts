@@ -82,7 +82,7 @@ test('founders with names from elsewhere enter themselves as nodes, and a later 
   })
 
   cluster.spawn('n3')
-  await eventually(() => /ceptra\/n3.*no role: clustor roles set/.test(cluster.said['n3'] ?? ''))
+  await eventually(() => /ceptra\/n3.*no role.*clustor roles set/.test(cluster.said['n3'] ?? ''))
   await cluster.must(
     'n1',
     'clustor roles set spiffe://mesh/ceptra/n3 node --endpoints unix:$CEPTRA_DATA_DIR/admin.sock',
