@@ -103,7 +103,7 @@ export class CeptraClient {
         },
       )
       this.#hasAnswered ||= answer !== null
-      if (answer !== null && (attempt >= attemptsMax || ![307, 503].includes(answer.status)))
+      if (answer !== null && (attempt >= attemptsMax || ![307, 429, 503].includes(answer.status)))
         return answer
       const location = answer?.location ?? null
       if (location === null && server === this.#servers[0])

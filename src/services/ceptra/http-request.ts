@@ -54,7 +54,7 @@ export class RequestError extends Error {
     this.name = 'RequestError'
     this.code = code ?? 'ERR_INTERNAL'
     this.status = status
-    this.retryable = status === 503
+    this.retryable = status === 429 || status === 503
   }
 }
 

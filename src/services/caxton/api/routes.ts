@@ -4,6 +4,7 @@ import { ClustorError } from 'clustor'
 import type { FastifyInstance } from 'fastify'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
+import { limitClients } from '../network/client-limit.js'
 import { contentBytesMax } from '../state/types.js'
 import { a2aRoutes } from './a2a.js'
 import { agentRoutes } from './agents.js'
@@ -21,17 +22,15 @@ import { securityRoutes } from './security.js'
 const bodyLimitOf = (url: string): number =>
   /\/v1\/(agents$|replay$|peer\/)/.test(url) ? 150 * 1024 * 1024 : 2 * contentBytesMax
 
-const forClients = [
+const forClients = [messageRoutes, mcpRoutes, a2aRoutes]
+const forOperators = [
   agentRoutes,
-  messageRoutes,
   clusterRoutes,
   operationRoutes,
   controlRoutes,
   observeRoutes,
   backupRoutes,
   securityRoutes,
-  mcpRoutes,
-  a2aRoutes,
 ]
 
 /** The API of a node: a plugin for its admin listener. */
@@ -48,9 +47,15 @@ export const apiRoutes =
       if (host.isOpen) done()
       else done(new CaxtonError('ERR_STARTING', 503, `${host.id} starts; try again in a moment`))
     })
-    // Other nodes are exempt from the limit: the requests that fill it wait for their turns.
+    // Other nodes are exempt from the limits: the requests that reach them wait for their turns.
     peerRoutes(host, app)
     await app.register((scope, _options, done) => {
+      limitBodies(scope)
+      for (const add of forOperators) add(host, scope)
+      done()
+    })
+    await app.register((scope, _options, done) => {
+      limitClients(scope)
       limitBodies(scope)
       for (const add of forClients) add(host, scope)
       done()

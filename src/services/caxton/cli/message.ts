@@ -96,7 +96,8 @@ async function sendOne(
     try {
       return await api.post('/v1/messages', body)
     } catch (error) {
-      if (!(error instanceof ApiError) || error.status !== 503 || tries >= 100) throw error
+      if (!(error instanceof ApiError) || ![429, 503].includes(error.status) || tries >= 100)
+        throw error
       await new Promise((resolve) => setTimeout(resolve, 200))
     }
   }

@@ -21,6 +21,7 @@ import type { Config } from '../config/config.js'
 import { Digests } from '../observe/digests.js'
 import { EndedNodes } from '../network/ended-nodes.js'
 import { EventBoard } from '../observe/event-board.js'
+import { adminRequestsMax } from '../network/client-limit.js'
 import { FrontDoor, callerOf } from '../network/front-door.js'
 import type { MemberMeta } from '../membership/member.js'
 import { Gossip } from '../membership/gossip.js'
@@ -125,6 +126,7 @@ export class Host {
         routes,
         authenticate: (request) => callerOf(request.raw, values['security.api.keys']),
       },
+      adminRequestsMax,
       registry,
       proposalBytesMax,
       ...elections,

@@ -53,17 +53,18 @@ const shownMax = 9
 
 /** Adds shell completion to a program that has all its commands, and examples to every help. */
 export function finishHelp(program: Command): Command {
-  const description = 'print a shell completion script'
   const print = (shell: Shell): void => console.log(completionScript(program, shell))
   if (program.commands.length > 0) {
     program
       .command('completion')
-      .description(description)
+      .description('print a shell completion script')
       .addArgument(new Argument('<SHELL>', 'the shell').choices(shells))
       .action(print)
   } else {
     // As the only command it would be what Tab completes to. Like --version, the flag exits before required flags are checked.
-    program.addOption(new Option('--completion <SHELL>', description).choices(shells))
+    program.addOption(
+      new Option('--completion <SHELL>', 'Print a shell completion script').choices(shells),
+    )
     program.on('option:completion', (shell: Shell) => {
       print(shell)
       process.exit()

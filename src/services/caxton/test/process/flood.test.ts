@@ -1,6 +1,6 @@
 import { once } from 'node:events'
-import { get } from 'node:http'
-import type { IncomingMessage } from 'node:http'
+import { get, request } from 'node:http'
+import type { ClientRequest, IncomingMessage } from 'node:http'
 import test from 'ava'
 import { until as eventually } from 'clustor/testing'
 import { until } from '../support/commands.js'
@@ -82,4 +82,29 @@ test('an MCP subscriber that does not read is disconnected', async (t) => {
     },
     { timeoutMs: 30_000 },
   )
+})
+
+test('thousands of waiting questions lock out neither other nodes nor the operator', async (t) => {
+  await caxton('agent', 'suspend', 'counter')
+  const body = JSON.stringify({ receiver: 'counter', message_id: 'crowded', timeout_ms: 300_000 })
+  const statuses: (number | undefined)[] = []
+  const calls: ClientRequest[] = []
+  t.teardown(() => calls.forEach((call) => call.destroy()))
+  while (statuses.length === 0 && calls.length < 5_000) {
+    const call = request(
+      `${api}/v1/ask`,
+      { method: 'POST', headers: { 'content-type': 'application/json' } },
+      (answer) => statuses.push(answer.resume().statusCode),
+    )
+    calls.push(call.on('error', () => undefined).end(body))
+    // The node keeps up, so that no connection is dropped before its request is read.
+    if (calls.length % 50 === 0) await (await fetch(`${api}/healthz`)).text()
+  }
+
+  t.is((await post('/v1/peer/ping', {})).status, 200)
+  t.is((await post('/v1/agents/counter/resume', {})).status, 200)
+
+  await until(() => statuses.length === calls.length)
+  t.deepEqual([...new Set(statuses)], [503, 200])
+  t.regex(await send('/v1/ask', {}), /"content":\d/)
 })

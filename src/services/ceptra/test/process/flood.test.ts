@@ -1,5 +1,9 @@
 import { constants } from 'node:buffer'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import test from 'ava'
+import { CeptraClient } from '../../client.js'
 import { decodeState, digestOf, encodeState } from '../../engine/codec.js'
 import { Partition } from '../../engine/partition.js'
 import { Cluster } from '../support/cluster.js'
@@ -86,4 +90,16 @@ test('a flood of large requests is refused by name, and what was acknowledged co
   t.true(taken.length > 0 && taken.every((answer) => answer.includes('"accepted":1')))
   t.is(await cluster.taken(), taken.length)
   t.regex((await post('x\n'.repeat(500_000))).slice(0, 200), /500000 items/)
+})
+
+test('the client repeats a request that a node has no room for', async (t) => {
+  const statuses = [429, 200]
+  const server = createServer((_request, response) =>
+    response.writeHead(statuses.shift() ?? 500).end('{"accepted":1}'),
+  )
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close().closeAllConnections())
+  const client = new CeptraClient([`http://127.0.0.1:${(server.address() as AddressInfo).port}`])
+
+  t.like(await client.append(['{"id":"a"}']), { accepted: 1 })
 })
