@@ -1,9 +1,10 @@
 # The commands in craton's prose that neither a block nor an example of its help types.
 printf '127.0.0.1 localhost node1\n127.0.0.2 node2\n127.0.0.3 node3\n' >hosts
 mount --bind hosts /etc/hosts
-mount -t tmpfs none /var/lib
+mkdir lib
+mount --bind lib /var/lib
 prints --cluster-peers craton-server --help
-prints 'is valid' craton-server --validate
+CRATON_STORAGE_DATA_DIR=/var/lib/craton prints 'is valid' craton-server --validate
 
 craton-server() { keep_running env craton-server "$@"; }
 craton-server --data-dir /var/lib/craton

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import { attempt, inPackage, run } from '../support/commands.js'
-import { scriptOf } from '../support/pages.js'
+import { scriptOf, untyped } from '../support/pages.js'
 
 const tools =
   'command -v sudo && command -v dpkg-scanpackages && command -v systemctl && command -v dbus-daemon'
@@ -12,7 +12,7 @@ const canRun = (await attempt(['unshare', '--mount', 'sh', '-c', tools])).code =
 /** Users other than root reach systemd through D-Bus. */
 const machine = `cd "$0"; chmod 755 .; mkdir data; PATH=/usr/sbin:/usr/bin; systemctl start dbus
 dpkg-scanpackages --multiversion . >Packages; rm -f /etc/apt/sources.list.d/*
-echo "deb [trusted=yes] file:$PWD ./" >/etc/apt/sources.list; apt-get update; apt-get install --yes caxton=1.1.0
+echo "deb [trusted=yes] file:$PWD ./" >/etc/apt/sources.list; apt-get update; apt-get install caxton=1.1.0 --yes
 echo "{ node: { data_dir: $PWD/data }, api: { listen: '127.0.0.1:8080' }, metrics: { listen: '127.0.0.1:9090' },
   coordination: { cluster: { bind_addr: '127.0.0.1:7946' } } }" >/etc/caxton/config.yaml; chown caxton data
 echo CAXTON_START=--bootstrap >/etc/default/caxton; systemctl start caxton
@@ -43,6 +43,7 @@ declare(
       scriptOf('docs/operations.md'),
       'caxton cluster upgrade start --version v1.2.0; show Completed',
       `caxton cluster upgrade rollback; show 'Rolled back'`,
+      `systemctl restart caxton; show 'Rolled back'`,
     ]
 
     const isolate = ['bash', inPackage('../../../scripts/private-system.sh'), `${folder}/system`]
@@ -50,7 +51,8 @@ declare(
 
     t.regex(
       printed,
-      /cannot upgrade.*sudo.*Completed.*runs 1\.2\.0, total 1.*Rolled back.*runs 1\.1\.0, total 2/s,
+      /cannot upgrade.*sudo.*Completed.*runs 1\.2\.0, total 1.*Rolled back.*runs 1\.1\.0, total 2.*total 3/s,
     )
+    t.deepEqual(await untyped('upgrade-apt', steps), [])
   },
 )
