@@ -1,5 +1,5 @@
-// npm run bench:console -- [--tls] [--partitions 7] [--seconds 10]: what the console costs. Three node processes are left alone and watched
-// in turn; the difference in processor time is the console's. Then Chromium loads the page with an empty cache.
+// npm run bench:console -- [--tls] [--nodes 3] [--partitions 7] [--loads 9] [--updates 120]: what the console costs. Chromium loads the page
+// with an empty cache; then the processor time of the node processes is read around single updates.
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,10 +16,15 @@ const { values: flags } = parseArgs({
   options: {
     tls: { type: 'boolean', default: false },
     partitions: { type: 'string', default: '7' },
-    seconds: { type: 'string', default: '10' },
+    nodes: { type: 'string', default: '3' },
+    loads: { type: 'string', default: '9' },
+    updates: { type: 'string', default: '120' },
   },
 })
-const rounds = 3
+/** Two of these are not quite a second, so that the nodes' own timers fall into both equally often. */
+const windowMs = 470
+/** V8 collects the garbage of a node's start within its first half minute, which takes as long as many updates. */
+const warmUpRounds = 30
 /** Runs in the page: a timer that is set in an animation frame fires when that frame has been drawn. */
 const markContent = `new MutationObserver((_, observer) => {
   if (document.querySelector('.matrix') === null) return
@@ -28,7 +33,7 @@ const markContent = `new MutationObserver((_, observer) => {
 }).observe(document, { childList: true, subtree: true })`
 const main = path.join(packageRoot, 'dist/src/cli/main.js')
 const cwd = mkdtempSync(path.join(packageRoot, 'build', 'bench-console-'))
-const numbers = [1, 2, 3]
+const numbers = Array.from({ length: Number(flags.nodes) }, (_, at) => at + 1)
 const origin = 'http://127.0.0.1:19641'
 const clustor = (line) => execFileSync(process.execPath, [main, ...line.split(' ')], { cwd })
 
@@ -38,8 +43,8 @@ try {
   await Promise.all(nodes.map(({ stdout }) => once(stdout, 'data')))
   for (let at = 1; at < Number(flags.partitions); at++)
     clustor(`partitions create p${at} --data-dir n1`)
-  await measureLoading()
-  await measureWatching()
+  if (flags.loads !== '0') await measureLoading()
+  if (flags.updates !== '0') await measureUpdates()
 } finally {
   const running = nodes.filter((node) => node.kill('SIGKILL'))
   await Promise.all(running.map((node) => once(node, 'exit')))
@@ -69,7 +74,7 @@ async function measureLoading() {
     args: ['--disable-gpu', '--disable-background-networking'],
   })
   const loads = []
-  for (let round = 0; round < 9; round++) {
+  for (let round = 0; round < Number(flags.loads); round++) {
     const page = await browser.newPage()
     await page.addInitScript(markContent)
     await page.goto(`${origin}/console`)
@@ -91,30 +96,34 @@ async function measureLoading() {
   }
 }
 
-async function measureWatching() {
-  const costs = []
-  for (let round = 0; round < rounds; round++) {
-    const alone = await percentOfCore()
-    const closed = new AbortController()
-    const { body } = await fetch(`${origin}/v1/cluster/live`, { signal: closed.signal })
-    const read = body.pipeTo(new WritableStream()).catch(() => undefined)
-    const watched = await percentOfCore()
-    closed.abort()
-    await read
-    costs.push(watched.map((percent, at) => percent - alone[at]))
+/** An open console causes one update a second. Each is compared with an idle window right after it, which cancels the machine's drift. */
+async function measureUpdates() {
+  const update = async () => (await fetch(`${origin}/v1/cluster`)).json()
+  const costsMs = []
+  for (let round = -warmUpRounds; round < Number(flags.updates); round++) {
+    const [watched, alone] = [await processorMsOf(update), await processorMsOf(() => undefined)]
+    if (round >= 0) costsMs.push(watched.map((ms, at) => ms - alone[at]))
   }
   for (const [at, n] of numbers.entries()) {
-    const own = costs.map((round) => round[at])
-    const all = own.map((percent) => percent.toFixed(2)).join(', ')
-    console.log(`a console open on n1 costs n${n} ${median(own).toFixed(2)} % of a core (${all})`)
+    const percents = costsMs.map((round) => round[at] / 10)
+    const mean = meanOf(percents)
+    const variance = meanOf(percents.map((each) => (each - mean) ** 2))
+    const margin = 2 * Math.sqrt(variance / (percents.length - 1))
+    const [cost, error, middle] = [mean, margin, median(percents)].map((each) => each.toFixed(2))
+    console.log(
+      `a console open on n1 costs n${n} ${cost} ± ${error} % of a core (median ${middle})`,
+    )
   }
 }
 
-async function percentOfCore() {
-  const ms = Number(flags.seconds) * 1_000
+function meanOf(values) {
+  return values.reduce((sum, each) => sum + each, 0) / values.length
+}
+
+async function processorMsOf(work) {
   const before = nodes.map(processorMs)
-  await delay(ms)
-  return nodes.map((node, at) => (100 * (processorMs(node) - before[at])) / ms)
+  await Promise.all([work(), delay(windowMs)])
+  return nodes.map((node, at) => processorMs(node) - before[at])
 }
 
 /** From the scheduler's nanoseconds: the ticks of /proc/PID/stat are too coarse for a fraction of a percent. */

@@ -5,9 +5,12 @@ export type Answer<Value> = { readonly value: Value } | { readonly refusal: stri
 export async function askPage<Value>(
   path: string,
   parameters: Record<string, string>,
+  signal: AbortSignal | null = null,
 ): Promise<Answer<Value>> {
   try {
-    const answer = await fetch(`clustor/v1/pages/${path}?${new URLSearchParams(parameters)}`)
+    const answer = await fetch(`clustor/v1/pages/${path}?${new URLSearchParams(parameters)}`, {
+      signal,
+    })
     const body: unknown = await answer.json()
     if (answer.ok) return { value: body as Value }
     return { refusal: (body as { error: { message: string } }).error.message }

@@ -1,6 +1,6 @@
 /** What the pages say and draw, worked out of the facts. Pure: the tests hold it against tables. */
 import type { ClusterFacts, MemberFacts, NodeFacts, PartitionFacts } from './facts.js'
-import { clock, count, milliseconds, share, spelled } from './words.js'
+import { count, milliseconds, moment, share, spelled } from './words.js'
 
 /** A partition on all nodes. */
 export interface PartitionView {
@@ -8,6 +8,8 @@ export interface PartitionView {
   /** From the node that leads it in the newest term; null while nobody does. */
   readonly leader: PartitionFacts | null
   readonly leaderNode: string | null
+  /** Why it takes no writes, to follow "It"; null while it does. */
+  readonly obstacle: string | null
   /** By the order of the cluster's nodes; null where the partition does not live. */
   readonly members: readonly (MemberView | null)[]
 }
@@ -34,10 +36,12 @@ const stepMax = 5_000
 /** A disk that takes so many times as long as the leader's, and at least so long, holds writes up. */
 const slowFactor = 4
 const slowMsMin = 5
+/** A longer second sentence would take a line of its own, and move the page. */
+const headlineCharactersMax = 40
 
-export function partitionsOf({ nodes }: ClusterFacts): PartitionView[] {
+export function partitionsOf({ nodes, atMs }: ClusterFacts): PartitionView[] {
   const names = new Set(nodes.flatMap((node) => node.partitions.map(({ partition }) => partition)))
-  const views = [...names].sort().map((name) => partitionView(name, nodes))
+  const views = [...names].sort().map((name) => partitionView(name, nodes, atMs))
   return views.filter((view) => !isLeftOut(view, nodes))
 }
 
@@ -55,19 +59,25 @@ function isLeftOut({ leader, members }: PartitionView, nodes: readonly NodeFacts
 }
 
 /** How many partitions there are, with those that no node lists. */
-export function partitionCount({ nodes }: ClusterFacts, views: readonly PartitionView[]): number {
+export const partitionCount = (facts: ClusterFacts, views: readonly PartitionView[]): number =>
+  facts.partitionCount === 0
+    ? views.length + unlistedCount(facts)
+    : Math.max(facts.partitionCount, views.length)
+
+/** Partitions that have a leader which has no room to list them. */
+function unlistedCount({ nodes }: ClusterFacts): number {
   const unlisted = ({ leads, partitions, silentSinceMs }: NodeFacts): number =>
     leads === undefined || silentSinceMs !== null
       ? 0
       : leads - partitions.filter(({ role }) => role === 'leader').length
-  return nodes.reduce((sum, node) => sum + unlisted(node), views.length)
+  return nodes.reduce((sum, node) => sum + unlisted(node), 0)
 }
 
 /** Whether a member gives a reason to look at the partition. */
 export const isIll = ({ members }: PartitionView): boolean =>
   members.some((member) => member !== null && !['leads', 'votes', 'learns'].includes(member.state))
 
-function partitionView(name: string, nodes: readonly NodeFacts[]): PartitionView {
+function partitionView(name: string, nodes: readonly NodeFacts[], atMs: number): PartitionView {
   const parts = nodes.map((node) => ({
     node,
     here: node.partitions.find(({ partition }) => partition === name) ?? null,
@@ -76,23 +86,34 @@ function partitionView(name: string, nodes: readonly NodeFacts[]): PartitionView
     .filter(({ node, here }) => node.silentSinceMs === null && here?.role === 'leader')
     .sort((a, b) => (b.here?.term ?? 0) - (a.here?.term ?? 0))[0]
   const leader = leading?.here ?? null
-  return {
-    name,
-    leader,
-    leaderNode: leading?.node.node ?? null,
-    members: parts.map(({ node, here }) => memberView(node, here, leader, leading?.node.node)),
-  }
+  const leaderNode = leading?.node.node ?? null
+  const members = parts.map(({ node, here }) => memberView(node, here, leader, atMs))
+  return { name, leader, leaderNode, members, obstacle: obstacleOf(leader, members) }
+}
+
+/** Followers with full disks keep their leader in office, although it can commit nothing. */
+function obstacleOf(
+  leader: PartitionFacts | null,
+  members: PartitionView['members'],
+): string | null {
+  if (leader === null) return 'has no leader'
+  const refusing = members.flatMap((member) => (member?.state === 'refuses' ? member.node : []))
+  const voters = leader.members.filter(({ learns }) => !learns)
+  const able = voters.filter(({ node, isActive }) => isActive && !refusing.includes(node))
+  const hasQuorum = able.length > voters.length / 2
+  return leader.refuses ?? (hasQuorum ? null : 'has no quorum that can write')
 }
 
 function memberView(
   node: NodeFacts,
   here: PartitionFacts | null,
   leader: PartitionFacts | null,
-  leaderNode: string | undefined,
+  atMs: number,
 ): MemberView | null {
   const known = leader?.members.find((member) => member.node === node.node) ?? null
-  if (here === null && known === null) return null
-  const learns = known?.learns ?? false
+  const isMember = leader === null ? here !== null : known !== null
+  if (!isMember) return null
+  const learns = known?.learns ?? here?.role === 'learner'
   const view = (state: MemberState, seen: string, said: string): MemberView => ({
     node: node.node,
     learns,
@@ -105,16 +126,14 @@ function memberView(
   })
   const as = learns ? 'learns' : 'votes'
   if (node.silentSinceMs !== null) {
-    return view('gone', '✕', `${as}, no answer since ${clock(node.silentSinceMs)}`)
+    return view('gone', '✕', `${as}, no answer since ${moment(node.silentSinceMs, atMs)}`)
   }
   const refuses = here?.refuses ?? null
   if (refuses !== null) return view('refuses', 'refuses', `${as}, ${refuses}`)
-  if (node.node === leaderNode) {
-    const rate = count(leader?.writesPerSecond ?? 0)
-    return view('leads', rate === '0' ? 'leads' : rate, `leads, ${rate} writes a second`)
-  }
-  if (leader === null) return view('behind', 'waits', `${as}, knows no leader`)
-  return follower(view, as, { here, known, leader })
+  if (leader === null) return view('behind', 'waits', `${as}, has no leader`)
+  if (known !== null && here !== leader) return follower(view, as, { here, known, leader })
+  const rate = count(leader.writesPerSecond)
+  return view('leads', rate === '0' ? 'leads' : rate, `leads, ${rate} writes a second`)
 }
 
 function timesOf(
@@ -143,14 +162,14 @@ function follower(
     here,
     known,
     leader,
-  }: { here: PartitionFacts | null; known: MemberFacts | null; leader: PartitionFacts },
+  }: { here: PartitionFacts | null; known: MemberFacts; leader: PartitionFacts },
 ): MemberView {
-  if ((known?.snapshotIndex ?? null) !== null)
-    return view('behind', 'snapshot', `${as}, gets its snapshot`)
-  const missing = leader.commitIndex - (known?.matchIndex ?? here?.durableIndex ?? 0)
+  if (known.snapshotIndex !== null) return view('behind', 'snapshot', `${as}, gets its snapshot`)
+  if (!known.isActive) return view('gone', '✕', `${as}, does not answer its leader`)
+  const missing = leader.commitIndex - known.matchIndex
   if (missing > stepMax) return view('behind', count(missing), `${as}, ${count(missing)} behind`)
   const diskMs = timesOf(here, known).diskMs ?? 0
-  if (diskMs >= slowMsMin && diskMs > slowFactor * (timesOf(leader, null).diskMs ?? 0)) {
+  if (diskMs >= slowMsMin && diskMs > slowFactor * (ownDiskMs(leader) ?? Infinity)) {
     return view(
       'slow',
       `${milliseconds(diskMs)} ms`,
@@ -162,35 +181,36 @@ function follower(
 
 /** The two sentences over the Overview: how it is, and what is not right. */
 export function headline(facts: ClusterFacts): { readonly state: string; readonly wrong: string } {
-  const partitions = partitionsOf(facts)
-  const dead = partitions.filter(({ leader }) => leader === null || leader.refuses !== null)
-  const { length } = facts.reasons
-  const wrong =
-    length === 1
-      ? 'One thing is not as it should be.'
-      : `${spelled(length)} things are not as they should be.`
-  return {
-    state: stateOf(partitions, dead, partitionCount(facts, partitions)),
-    wrong: length === 0 ? '' : wrong,
-  }
+  const views = partitionsOf(facts)
+  const total = partitionCount(facts, views)
+  const dead = views.filter(({ obstacle }) => obstacle !== null)
+  const unlisted = unlistedCount(facts)
+  const deadCount = total - unlisted - (views.length - dead.length)
+  if (deadCount <= 0) return { state: wellState(views, total), wrong: reasonsInShort(facts) }
+  const wrong = silenceOf(facts) ?? reasonsInShort(facts)
+  if (deadCount === total) return { state: 'Nothing takes writes.', wrong }
+  if (deadCount === 1 && dead[0]) return { state: `${dead[0].name} takes no writes.`, wrong }
+  const many = unlisted > 0 ? `At least ${count(deadCount)}` : spelled(deadCount)
+  const take = deadCount === 1 ? 'takes' : 'take'
+  return { state: `${many} of ${spelled(total).toLowerCase()} partitions ${take} no writes.`, wrong }
 }
 
-function stateOf(
-  partitions: readonly PartitionView[],
-  dead: readonly PartitionView[],
-  total: number,
-): string {
-  const [first] = dead
-  if (partitions.length === 0) return 'No partition is open yet.'
-  if (dead.length === total) return 'Nothing takes writes.'
-  if (first !== undefined) {
-    return dead.length === 1
-      ? `${first.name} takes no writes.`
-      : `${spelled(dead.length)} of ${count(total)} partitions take no writes.`
-  }
-  return total === 1
-    ? `${partitions[0]?.name ?? ''} takes writes.`
-    : `All ${count(total)} partitions take writes.`
+function wellState([first]: readonly PartitionView[], total: number): string {
+  if (first === undefined) return 'No partition is open yet.'
+  return total === 1 ? `${first.name} takes writes.` : `All ${count(total)} partitions take writes.`
+}
+
+/** It names the node that looks: that may be the one which is cut off, while the others go on. */
+function silenceOf({ nodes, seenThrough }: ClusterFacts): string | null {
+  const { length } = nodes.filter(({ silentSinceMs }) => silentSinceMs !== null)
+  if (length === 0) return null
+  return `${spelled(length)} of ${spelled(nodes.length).toLowerCase()} nodes ${length === 1 ? 'does' : 'do'} not answer ${seenThrough}.`
+}
+
+function reasonsInShort({ reasons }: ClusterFacts): string {
+  if (reasons.length > 1) return `${spelled(reasons.length)} things are not as they should be.`
+  const sentence = reasons[0]?.sentence ?? ''
+  return sentence.length > headlineCharactersMax ? 'One thing is not as it should be.' : sentence
 }
 
 /** The foot of the matrix. */

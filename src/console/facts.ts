@@ -7,6 +7,8 @@ export interface ClusterFacts {
   readonly seenThrough: string
   readonly atMs: number
   readonly nodes: readonly NodeFacts[]
+  /** As the control plane has it, with those that no node lists; 0 without one. */
+  readonly partitionCount: number
   readonly reasons: readonly ReasonFacts[]
   readonly operations: readonly OperationFacts[]
   /** Those that the program around the node adds to the menu. */
@@ -45,11 +47,11 @@ export interface PartitionFacts {
   readonly writesPerSecond: number
   /** Average time of a sync here within the last second; null when there was none. */
   readonly diskMs: number | null
-  /** Why it takes no writes here: its disk is full, it stopped. */
+  /** Why it takes no writes here: its disk is full or hangs, it stopped. */
   readonly refuses: string | null
   /** What a write waits for, on the leader; null while nobody writes. */
   readonly stages: StageFacts | null
-  /** The others as their leader sees them; empty elsewhere. */
+  /** All members as their leader sees them, itself among them; empty elsewhere. */
   readonly members: readonly MemberFacts[]
 }
 
@@ -81,15 +83,20 @@ export interface PastFacts {
 }
 
 export interface ReasonFacts {
+  /** Stays the same for as long as the reason lasts. */
+  readonly id: string
+  readonly toldBy: string
   readonly code: string
   readonly subject: string
   readonly sentence: string
   /** What helps, and the command in it; null when there is none to type. */
   readonly help: string
   readonly command: string | null
+  /** The node on whose machine the command is to be typed, when that matters. */
+  readonly on?: string
   readonly sinceMs: number
   /** Whether it does not act on writes or copies yet. */
-  readonly canWait?: boolean
+  readonly canWait: boolean
 }
 
 /** Work that takes its time, as `node.operations` tells it. */

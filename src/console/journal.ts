@@ -49,12 +49,12 @@ function memberChanges(old: PartitionView, view: PartitionView): string[] {
   })
 }
 
-function leaderChanges({ leader: old }: PartitionView, view: PartitionView): string[] {
+function leaderChanges({ leader: old, obstacle }: PartitionView, view: PartitionView): string[] {
   const { leader, leaderNode } = view
   if (leader === null) return old === null ? [] : ['No node leads']
   if (leader.term !== old?.term) return [`${leaderNode ?? ''} leads in term ${leader.term}`]
-  if ((leader.refuses === null) !== (old.refuses === null)) {
-    return [leader.refuses === null ? 'Writes are taken again' : 'Writes are refused']
+  if ((view.obstacle === null) !== (obstacle === null)) {
+    return [view.obstacle === null ? 'Writes are taken again' : 'Writes are refused']
   }
   return leader.snapshot?.index === old.snapshot?.index ? [] : ['Snapshot taken']
 }

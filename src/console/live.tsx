@@ -35,7 +35,7 @@ export const silentSeconds = signal(0)
 
 /** Listens to the node for as long as the page is open. */
 export function listen(): void {
-  recall().catch(() => undefined)
+  begin().catch(() => undefined)
   let source = connect()
   let connectedAt = performance.now()
   setInterval(() => {
@@ -52,8 +52,6 @@ export function listen(): void {
 function connect(): EventSource {
   const source = new EventSource('clustor/v1/cluster/live')
   source.addEventListener('message', ({ data }: MessageEvent<string>) => {
-    heardAt = performance.now()
-    showSilence()
     take(JSON.parse(data) as ClusterFacts)
   })
   return source
@@ -66,6 +64,22 @@ function showSilence(): void {
 }
 
 function take(found: ClusterFacts): void {
+  // Nothing is known of the time in which the node was silent: neither that it was calm, nor when something changed.
+  if (performance.now() - heardAt > staleMs) {
+    const gap = { atMs: found.atMs - 1, stages: {} }
+    newest = { ...newest, views: [], past: [...newest.past, gap], calmSinceMs: null }
+  }
+  heardAt = performance.now()
+  showSilence()
+  // A wall outlives upgrades, and a new version has neither the files nor the facts of the old one.
+  if (versionOf(found) !== versionOf(facts.value ?? found)) location.reload()
+  else remember(found)
+}
+
+const versionOf = ({ nodes, seenThrough }: ClusterFacts): unknown =>
+  nodes.find(({ node }) => node === seenThrough)?.version
+
+function remember(found: ClusterFacts): void {
   const { atMs } = found
   const views = partitionsOf(found)
   const stages = views.map(({ name, leader }) => [name, leader?.stages ?? undefined] as const)
@@ -85,8 +99,11 @@ function take(found: ClusterFacts): void {
   })
 }
 
-/** The charts begin with what the node still knows. */
-async function recall(): Promise<void> {
+/** The page has asked for the first facts beside its scripts, so they are here before the stream opens. The charts begin with what the node still knows. */
+async function begin(): Promise<void> {
+  const first = await fetch('clustor/v1/cluster')
+  const found = (await first.json()) as ClusterFacts
+  if (first.ok && facts.value === null) take(found)
   const answer = await fetch('clustor/v1/cluster/past')
   const { past } = (await answer.json()) as { readonly past: readonly PastFacts[] }
   const firstMs = newest.past[0]?.atMs ?? Infinity

@@ -4,19 +4,17 @@ import type { JSX } from 'preact'
 import { facts, listen, silentSeconds } from './live.js'
 import { listenToKeys, page } from './navigation.js'
 import { onDemand } from './on-demand.js'
-import { Operations } from './pages/operations.js'
 import { Overview } from './pages/overview.js'
-import { Partition } from './pages/partition.js'
 import { Dialogs } from './parts/dialogs.js'
 import { Rail } from './parts/rail.js'
 import { Say } from './parts/say.js'
 
-const productPages = onDemand(() => import('./pages/product.js'))
+const otherPages = onDemand(() => import('./pages/others.js'))
 
 function Console(): JSX.Element {
   return (
     <>
-      <Rail facts={facts.value} />
+      {facts.value ? <Rail facts={facts.value} /> : <nav class="rail" />}
       <main>{currentPage()}</main>
       <Dialogs />
     </>
@@ -25,20 +23,18 @@ function Console(): JSX.Element {
 
 function currentPage(): JSX.Element | null {
   if (facts.value === null) return <Waiting />
-  const { name, subject } = page.value
-  if (name === 'partition') return <Partition name={subject} facts={facts.value} />
-  if (name === 'operations') return <Operations facts={facts.value} />
+  const { name } = page.value
   if (name === 'overview') return <Overview facts={facts.value} />
-  const loaded = productPages()
+  const loaded = otherPages()
   if (loaded === 'loading') return null
   if (loaded === 'failed')
     return (
       <Say
         title={`${name} cannot be shown.`}
-        wrong="The node has stopped or has a new version: load the page again."
+        wrong="The node did not send it: load the page again."
       />
     )
-  return <loaded.Product key={name} name={name} about={subject} />
+  return <loaded.OtherPage page={page.value} facts={facts.value} />
 }
 
 /** Takes over from the same words in index.html. */
@@ -51,5 +47,7 @@ const Waiting = (): JSX.Element => (
 
 listen()
 listenToKeys()
+// Whoever is at the console may want the other pages when the node has stopped.
+addEventListener('pointerover', otherPages, { once: true })
 document.body.replaceChildren()
 render(<Console />, document.body)

@@ -10,10 +10,14 @@ export interface Page {
 
 const read = (): Page => {
   const [, name = '', subject = ''] = location.hash.split('/')
-  return { name: name || 'overview', subject: decodeURIComponent(subject) }
+  // Unlike decodeURIComponent, this does not throw for a link that was cut short.
+  const decoded = new URLSearchParams(`s=${subject}`).get('s') ?? ''
+  return { name: name || 'overview', subject: decoded }
 }
 
 export const page = signal(read())
+/** It stands in the address, so that a display without a keyboard can have it, and a reload keeps it. */
+export const isWall = signal(false)
 export const dialog = signal<'none' | 'keys' | 'find'>('none')
 
 export const actions = {
@@ -23,7 +27,8 @@ export const actions = {
     localStorage.setItem('theme', dataset.theme)
   },
   wall: (): void => {
-    document.documentElement.toggleAttribute('data-wall')
+    isWall.value = document.documentElement.toggleAttribute('data-wall')
+    history.replaceState(null, '', `console${isWall.value ? '?wall' : ''}${location.hash}`)
   },
   hold: (): void => {
     isHeld.value = !isHeld.value
@@ -56,6 +61,7 @@ const goTo: Record<string, string> = { o: 'overview', p: 'partition', r: 'operat
 let isGoing = false
 
 export function listenToKeys(): void {
+  if (location.search === '?wall') actions.wall()
   addEventListener('hashchange', () => {
     page.value = read()
     requestAnimationFrame(focusHeadline)

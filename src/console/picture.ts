@@ -73,26 +73,54 @@ export const scaleFor = (longestMs: number): number =>
 export const timeTicks = (fromMs: number, toMs: number): Picture['ticks'] =>
   [fromMs, (fromMs + toMs) / 2, toMs].map((at) => ({ at, label: clock(at) }))
 
+/** Without the role before a comma, and without what stands behind a colon: that is for the list of reasons, which has the room. */
+export const inShort = (said: string): string => said.replace(/^\w+, |: .*/g, '')
+
 /** What the picture of a write is made of. */
-export function writeCaption({ leader }: PartitionView): string {
-  if (leader === null) return 'it ends here: nobody leads'
-  if (leader.refuses !== null) return 'it ends here: the leader refuses it'
-  return leader.stages === null
+export function writeCaption({ name, leader, obstacle }: PartitionView): string {
+  if (obstacle !== null) return `it ends here: ${name} ${inShort(obstacle)}`
+  return leader?.stages === null
     ? 'an example: nobody writes now'
     : 'the median of the last 10 s, drawn to scale'
 }
 
 /** The median write of a partition; without one a write as it would be, so that a newcomer sees how to read it. */
 export function writePicture(view: PartitionView): Picture {
-  const queueMs = view.leader?.stages?.queue.medianMs ?? 0.1
-  const members = view.members.filter((member) => member !== null)
-  return drawn(
-    members.map((member) => partOf(member, view, queueMs)),
-    queueMs,
-  )
+  const picture = drawn(partsOf(view), queueMsOf(view))
+  return view.leader?.stages ? picture : withoutTimes(picture)
 }
 
-function partOf(member: MemberView, view: PartitionView, queueMs: number): Part {
+/** The follower whose answer completes the quorum of the median write. */
+export function awaitedNode(view: PartitionView): string | undefined {
+  const last = quorumOf(partsOf(view)).at(-1)
+  return view.leader?.stages && last?.why === null && !last.isLeader ? last.name : undefined
+}
+
+/** Nobody has measured the times of an example, so it shows none. */
+function withoutTimes({ tracks, line, ticks, ...picture }: Picture): Picture {
+  const bare = (text: string): string => text.replace(/( after)? [<\d. ]+ ms$/, '')
+  const bareMark = (mark: Mark): Mark => (mark.text ? { ...mark, text: bare(mark.text) } : mark)
+  return {
+    ...picture,
+    ticks: ticks.map(({ at }) => ({ at, label: '' })),
+    tracks: tracks.map((track) => ({ ...track, marks: track.marks.map(bareMark) })),
+    line: line && { ...line, says: bare(line.says) },
+  }
+}
+
+const queueMsOf = ({ leader }: PartitionView): number => leader?.stages?.queue.medianMs ?? 0.1
+
+const partsOf = (view: PartitionView): Part[] =>
+  view.members.flatMap((member) => (member === null ? [] : partOf(member, view)))
+
+/** The majority of the voters that is heard first, in that order. */
+function quorumOf(parts: readonly Part[]): Part[] {
+  const voters = parts.filter(({ counts }) => counts).sort((a, b) => a.heardMs - b.heardMs)
+  return voters.slice(0, Math.floor(voters.length / 2) + 1)
+}
+
+function partOf(member: MemberView, view: PartitionView): Part {
+  const queueMs = queueMsOf(view)
   const isLeader = member.node === view.leaderNode
   const diskMs = member.diskMs ?? view.leader?.stages?.disk.medianMs ?? 0.8
   // Two machines share no clock, so the way there and the way back each get half of the network's time.
@@ -113,31 +141,33 @@ function partOf(member: MemberView, view: PartitionView, queueMs: number): Part 
 
 /** Why a write does not get onto a member's disk. */
 function obstacleOf({ state, said }: MemberView, { leader }: PartitionView): string | null {
-  // What stands behind a colon is for the list of reasons, which has the room.
-  if (['gone', 'refuses', 'behind'].includes(state)) return said.replace(/^\w+, |: .*/g, '')
+  if (['gone', 'refuses', 'behind'].includes(state)) return inShort(said)
   return leader?.refuses === null ? null : 'is sent nothing'
 }
 
 function drawn(parts: readonly Part[], queueMs: number): Picture {
   const voters = parts.filter(({ counts }) => counts)
-  const quorum = Math.floor(voters.length / 2) + 1
-  const heard = voters.map(({ heardMs }) => heardMs).sort((a, b) => a - b)
+  const quorum = quorumOf(parts)
   const lead = parts.findIndex(({ isLeader, why }) => isLeader && why === null)
-  const atMs = lead === -1 ? Infinity : (heard[quorum - 1] ?? Infinity)
+  const atMs = lead === -1 ? Infinity : (quorum.at(-1)?.heardMs ?? Infinity)
   const longest = Math.max(...parts.map(({ heardMs }) => heardMs).filter(Number.isFinite), 1)
   const to = scaleFor(longest * 1.1)
+  const steps = /^[15]/.test(String(to)) ? 5 : 4
   return {
     from: 0,
     to,
-    ticks: [0, 1, 2, 3, 4].map((step) => ({
-      at: (to * step) / 4,
-      label: `${String((to * step) / 4)}${step === 4 ? ' ms' : ''}`,
+    ticks: Array.from({ length: steps + 1 }, (_, step) => ({
+      at: (to * step) / steps,
+      label: `${String((to * step) / steps)}${step === steps ? ' ms' : ''}`,
     })),
     tracks: parts.map((part) => ({ name: part.name, note: part.note, marks: marksOf(part, to) })),
     messages:
       lead === -1 ? [] : parts.flatMap((part, at) => messagesOf(part, at, { lead, queueMs, to })),
     line: Number.isFinite(atMs)
-      ? { at: atMs, says: `on ${quorum} of ${voters.length} disks after ${milliseconds(atMs)} ms` }
+      ? {
+          at: atMs,
+          says: `on ${quorum.length} of ${voters.length} disks after ${milliseconds(atMs)} ms`,
+        }
       : null,
   }
 }
@@ -152,7 +182,7 @@ function marksOf(part: Part, to: number): Mark[] {
   }
   const says = `disk ${milliseconds(diskMs)} ms`
   const endMs = startMs + diskMs
-  const isNarrow = diskMs < to / 5
+  const isNarrow = diskMs < to / 6
   const work: Mark = { kind: isSlow ? 'slow' : 'work', from: startMs, to: endMs }
   return [
     { kind: 'pencil', from: 0, to: startMs },

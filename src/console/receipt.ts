@@ -29,8 +29,12 @@ export async function checkReceipt({ receipt, verifier, text }: ReceiptFacts): P
   const place = { index: Number(index.slice('index '.length)), last: told.size - 1 }
   const isThere = toBase64(await rootOf(leaf, path.map(fromBase64), place)) === root
   if (!isText || !isThere) return { ...told, holds: false }
-  return { ...told, holds: await isSigned(note, verifier).catch(() => null) }
+  return { ...told, holds: await isSigned(note, verifier).catch(unlessUnsupported) }
 }
+
+/** A signature or key that cannot be read is a forgery, not a lack of the browser. */
+const unlessUnsupported = (error: unknown): false | null =>
+  error instanceof Error && error.name === 'NotSupportedError' ? null : false
 
 /** From a leaf up to the root. Source: RFC 9162 §2.1.3.2. */
 async function rootOf(

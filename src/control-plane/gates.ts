@@ -13,6 +13,8 @@ export const gateTable = {
   'bound-backups': 'An encrypted log object of a backup opens only under its own name.',
   placement:
     'Partitions have nodes of their own, move, can be frozen, and come back after they were deleted; nodes have zones.',
+  'report-channel':
+    'Nodes send their reports for the console over the connections that carry Raft.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -43,7 +43,10 @@ import { checkHealth } from './observe/readiness.js'
 import { WriteTelemetry } from './observe/write-telemetry.js'
 
 /** What the node shows of itself. */
-export interface NodeView extends Pick<ClusterWatchPorts, 'cluster' | 'call' | 'wanted'> {
+export interface NodeView extends Pick<
+  ClusterWatchPorts,
+  'cluster' | 'call' | 'channel' | 'mayUse' | 'wanted'
+> {
   readonly node: string
   readonly dataDir: string
   /** That one, and those on other volumes. */
@@ -116,20 +119,22 @@ export class Administration {
       node,
       disk: this.#disk,
       knownGates: view.members.knownGates,
-      partitions: () => view.status().partitions,
+      partitions: () => this.#status().partitions,
       recentOf: (partition) => this.writes.recentOf(partition),
       reasons: () => this.why.reasons(),
       work: () => this.operations.list(),
       wanted: () => view.wanted(),
       peers: () => view.members.peers,
       call: (address, request) => view.call(address, request),
+      channel: (name, listener) => view.channel(name, listener),
+      mayUse: (gate) => view.mayUse(gate),
     })
     for (const check of checkNames) {
       this.health.add(check, () => checkHealth(check, this.#facts()))
     }
     this.why.add('clustor', () => this.reasons())
     this.operations.add('clustor', () => {
-      const { partitions } = view.status()
+      const { partitions } = this.#status()
       return [
         ...partitions.flatMap((each) => partitionWork(node, each, nameOf)),
         ...partitionMoves(partitions, view.wanted(), (name) => view.whyNotSettled(name)),

@@ -204,6 +204,8 @@ export class Node {
       wanted: () => this.#membership.control?.state ?? emptyControlState,
       whyNotSettled: (partition) => this.#membership.whyNotSettled(partition),
       call: (address, request) => this.#membership.call(address, request),
+      channel: (name, listener) => this.#transport.datagrams.open(name, listener),
+      mayUse: (gate) => this.#membership.control?.gates.includes(gate) ?? true,
       standing: () => ({ ...this.#membership.standing(), keyProblem: this.#keys.problem }),
       isInsecure: config.insecure && config.tls === null,
       options: config.options,

@@ -3,6 +3,7 @@ import { headline, partitionsOf } from '../../src/console/cluster.js'
 import type { ClusterFacts, NodeFacts, PartitionFacts } from '../../src/console/facts.js'
 import { happenings, nextSpans } from '../../src/console/journal.js'
 import { writePicture } from '../../src/console/picture.js'
+import { clusterWork } from '../../src/node/observe/cluster-work.js'
 import { encodeReport } from '../../src/node/observe/node-report.js'
 import type { Report } from '../../src/node/observe/node-report.js'
 
@@ -37,7 +38,7 @@ const leader: PartitionFacts = {
   role: 'leader',
   writesPerSecond: 1_305,
   stages,
-  members: [member('n2'), member('n3')],
+  members: [member('n1'), member('n2'), member('n3')],
 }
 const node = (name: string, part: PartitionFacts, more: Partial<NodeFacts> = {}): NodeFacts => ({
   node: name,
@@ -53,9 +54,11 @@ const cluster = (...nodes: NodeFacts[]): ClusterFacts => ({
   seenThrough: 'n1',
   atMs: 0,
   nodes,
+  partitionCount: 0,
   reasons: [],
   operations: [],
 })
+const full = { ...follower, refuses: 'refuses entries until there is space' }
 const silent = { silentSinceMs: Date.UTC(2026, 0, 1, 14, 21, 8) }
 
 const clusters = [
@@ -90,6 +93,7 @@ const clusters = [
       node('n1', {
         ...leader,
         members: [
+          member('n1'),
           { ...member('n2'), write: { diskMs: 2, heardMs: 7 } },
           { ...member('n3'), write: { diskMs: 30, heardMs: 31 } },
         ],
@@ -111,6 +115,49 @@ const clusters = [
     states: ['refuses', 'votes', 'votes'],
     says: 'Nothing takes writes.',
     line: null,
+  },
+  {
+    name: 'the disks of both followers are full',
+    facts: cluster(node('n1', leader), node('n2', full), node('n3', full)),
+    states: ['leads', 'refuses', 'refuses'],
+    says: 'Nothing takes writes.',
+    line: null,
+  },
+  {
+    name: 'a voter answers the console, but not its leader',
+    facts: cluster(
+      node('n1', {
+        ...leader,
+        members: [member('n1'), member('n2'), { ...member('n3'), isActive: false }],
+      }),
+      node('n2', follower),
+      node('n3', follower),
+    ),
+    states: ['leads', 'votes', 'gone'],
+    says: 'orders takes writes.',
+    line: 'on 2 of 3 disks after 2.2 ms',
+  },
+  {
+    name: 'a node still has a copy, but is no member',
+    facts: cluster(
+      node('n1', { ...leader, members: [member('n1'), member('n2')] }),
+      node('n2', follower),
+      node('n3', follower),
+    ),
+    states: ['leads', 'votes', undefined],
+    says: 'orders takes writes.',
+    line: 'on 2 of 2 disks after 2.2 ms',
+  },
+  {
+    name: 'nobody writes',
+    facts: cluster(
+      node('n1', { ...leader, stages: null, diskMs: null }),
+      node('n2', { ...follower, diskMs: 6 }),
+      node('n3', follower),
+    ),
+    states: ['leads', 'votes', 'votes'],
+    says: 'orders takes writes.',
+    line: 'on 2 of 3 disks',
   },
   {
     name: 'a disk is slow',
@@ -156,6 +203,28 @@ test('a partition that its leader has no room to list is counted, and not taken 
   t.is(headline(cluster(crowded, node('n2', follower))).state, 'All 300 partitions take writes.')
 })
 
+test('a partition whose nodes were gone before the console was opened takes no writes', (t) => {
+  const facts = { ...cluster(node('n1', leader), node('n2', follower)), partitionCount: 2 }
+
+  t.is(headline(facts).state, 'One of two partitions takes no writes.')
+})
+
+test('a console whose node is cut off says whose view it shows', (t) => {
+  const alone = node('n1', { ...follower, leader: null })
+  const facts = cluster(alone, node('n2', leader, silent), node('n3', follower, silent))
+
+  t.is(headline(facts).wrong, 'Two of three nodes do not answer n1.')
+})
+
+test('a silence that began on another day is told with its date', (t) => {
+  const facts = cluster(node('n1', leader), node('n2', follower, silent))
+  const saidAfter = (ms: number) =>
+    partitionsOf({ ...facts, atMs: silent.silentSinceMs + ms })[0]?.members[1]?.said
+
+  t.is(saidAfter(60_000), 'votes, no answer since 14:21:08')
+  t.is(saidAfter(86_460_000), 'votes, no answer since 2026-01-01 14:21:08')
+})
+
 test('a report with very many reasons is cut to what an answer between nodes holds', (t) => {
   const reason = { code: 'no-leader', subject: 'p', sentence: 'ä'.repeat(100), help: '' }
 
@@ -189,4 +258,16 @@ test('an operation is remembered from its first look until half an hour after it
 
   t.like(spans, { 0: { fromMs: 1, endedMs: 3 }, length: 1 })
   t.deepEqual(nextSpans(spans, { ...cluster(), atMs: 31 * 60_000 }), [])
+})
+
+test('the third node of a cluster is told as becoming a voter while it learns', (t) => {
+  const members = [member('n1'), member('n2'), { ...member('n3'), learns: true }]
+  const nodes = members.map((each) => ({ node: each.node, state: 'active' as const }))
+
+  const work = clusterWork([node('n1', { ...leader, members })], { nodes, partitions: [] })
+
+  t.deepEqual(
+    work.map(({ title }) => title),
+    ['n3 becomes a voter'],
+  )
 })

@@ -19,11 +19,12 @@ const forgeries = {
   'another place': { ...quakeReceipt, receipt: receipt.replace('index 5', 'index 6') },
   'another hash beside it': { ...quakeReceipt, receipt: receipt.replace('TmsC', 'TmsD') },
   'another size of the log': { ...quakeReceipt, receipt: receipt.replace('\n1707\n', '\n1708\n') },
+  'a signature that cannot be read': { ...quakeReceipt, receipt: `${receipt.trimEnd()}!\n` },
   'another key': { ...quakeReceipt, verifier: verifier.replace('cq', 'cr') },
 }
 
 for (const [what, forged] of Object.entries(forgeries)) {
   test(`${what} does not hold`, async (t) => {
-    t.not((await checkReceipt(forged)).holds, true)
+    t.false((await checkReceipt(forged)).holds)
   })
 }

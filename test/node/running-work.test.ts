@@ -17,7 +17,12 @@ const member = (node: string, more: Partial<PartitionFacts['members'][number]> =
 })
 
 const led = (partition: string, ...members: PartitionFacts['members'][number][]) =>
-  ({ partition, role: 'leader', commitIndex: 1_000, members }) as unknown as PartitionFacts
+  ({
+    partition,
+    role: 'leader',
+    commitIndex: 1_000,
+    members: [member('n1'), ...members],
+  }) as unknown as PartitionFacts
 
 const node = (name: string, partitions: PartitionFacts[], version = '1'): NodeFacts => ({
   node: name,

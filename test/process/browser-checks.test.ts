@@ -4,7 +4,7 @@ import type { Page } from 'playwright-core'
 import type { ClusterFacts } from '../../src/console/facts.js'
 import { LoopbackCluster, machines, putCommand } from '../cluster/loopback-cluster.js'
 import { assertReadable, browserTest, go } from '../support/browser.js'
-import { ConsoleStage, harbor, sampleStates } from '../support/console-stage.js'
+import { ConsoleStage, crowded, harbor, sampleStates } from '../support/console-stage.js'
 
 // Made-up facts stand for a cluster larger than a test can run; browser-states.test.ts brings the states about on live ones.
 const places = ['overview', 'partition/orders', 'operations', 'craton']
@@ -94,15 +94,86 @@ browserTest(
   },
 )
 
-browserTest('on the wall there is nothing to scroll', async (t, page) => {
-  await open(t, page, harbor())
-  await page.setViewportSize({ width: 1_920, height: 1_080 })
-  await page.keyboard.press('w')
+browserTest(
+  'on the wall there is nothing to scroll, however much there is to tell',
+  async (t, page) => {
+    await open(t, page, crowded())
+    await page.setViewportSize({ width: 1_920, height: 1_080 })
+    await page.keyboard.press('w')
 
-  const more = await page.evaluate<number>(hiddenHeight)
+    const more = await page.evaluate<number>(hiddenHeight)
 
-  t.true(more <= 0, `${more} pixels`)
+    t.true(more <= 0, `${more} pixels`)
+  },
+)
+
+browserTest(
+  'a wall loads the console of a new version by itself, and stays a wall',
+  async (t, page) => {
+    const stage = await open(t, page, harbor())
+    await page.keyboard.press('w')
+    const loaded = page.waitForEvent('load')
+
+    stage.show({
+      ...harbor(),
+      nodes: harbor().nodes.map((node) => ({ ...node, version: '1.5.0' })),
+    })
+
+    await loaded
+    await page.locator('[data-wall] .matrix').getByText('1.5.0').first().waitFor()
+  },
+)
+
+browserTest('a wall does not call a time calm in which it heard nothing', async (t, page) => {
+  const stage = await open(t, page, harbor())
+  await page.getByText('Nothing, since 14:32:00.').waitFor()
+
+  stage.fallSilent()
+  await page.locator('[data-stale]').waitFor()
+  stage.show(harbor(30))
+
+  await page.getByText('Nothing, since 14:32:30.').waitFor()
 })
+
+browserTest('the memory of a wall stops growing once its charts are full', async (t, page) => {
+  const stage = await open(t, page, harbor())
+  const session = await page.context().newCDPSession(page)
+  let minute = 0
+  const heapAfter = async (updates: number): Promise<number> => {
+    for (const end = minute + updates; minute < end; minute++) {
+      const { reasons, operations } = crowded(minute)
+      stage.show({
+        ...harbor(60 * minute),
+        reasons: reasons.slice(0, 2),
+        operations,
+        cluster: `c${minute}`,
+      })
+      if (minute % 50 === 49) await page.getByText(`c${minute}`, { exact: true }).waitFor()
+    }
+    await session.send('HeapProfiler.collectGarbage')
+    return (await session.send('Runtime.getHeapUsage')).usedSize
+  }
+
+  const full = await heapAfter(1_000)
+  const grown = (await heapAfter(1_000)) - full
+
+  t.log(`${full} bytes, then ${grown} more`)
+  t.true(grown < 500_000)
+})
+
+browserTest(
+  'markup in a name stays text, and a broken link still opens the console',
+  async (t, page) => {
+    const markup = '<img src=x onerror=alert(1)>'
+    const facts = JSON.stringify(sampleStates['a node is gone']).replaceAll(/n5|carts/g, markup)
+    const stage = await open(t, page, JSON.parse(facts) as ClusterFacts)
+
+    await page.getByText(`does not reach ${markup}`).waitFor()
+    t.is(await page.locator('img').count(), 0)
+    await page.goto(`${stage.url}?again#/partition/50%`)
+    await page.getByText('No node lists 50%.').waitFor()
+  },
+)
 
 browserTest(
   'each key does what the list of keys says, and a change of page puts the focus on its headline',
@@ -142,6 +213,12 @@ browserTest(
         `document.activeElement.matches('main a, main button, main select')`,
       ),
     )
+    const focused = () => page.locator(':focus').boundingBox()
+    const first = await focused()
+    await page.keyboard.press('j')
+    t.notDeepEqual(await focused(), first)
+    await page.keyboard.press('k')
+    t.is(await page.locator('main a').first().and(page.locator(':focus')).count(), 1)
     await page.keyboard.press('/')
     await page.keyboard.type('default')
     await page.keyboard.press('Enter')
@@ -152,6 +229,14 @@ browserTest(
     t.is(await page.locator('dialog').count(), 0)
   },
 )
+
+browserTest('the page of a product says when writes are not taken', async (t, page) => {
+  await open(t, page, sampleStates['no leader'] as ClusterFacts)
+
+  await go(page, 'craton')
+
+  t.regex(await page.locator('.say').innerText(), /take no writes/)
+})
 
 browserTest('who wants no motion gets none', async (t, page) => {
   const animation = `getComputedStyle(document.querySelector('.hero .field')).animationName`

@@ -8,7 +8,14 @@ import type { StateMachine } from '../../src/index.js'
 import { createAuthority, issueCertificate } from '../../src/security.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { LoopbackCluster, machines } from '../cluster/loopback-cluster.js'
-import { assertReadable, browserTest, go, headline } from '../support/browser.js'
+import {
+  assertCommandsHelp,
+  assertReadable,
+  browserTest,
+  go,
+  headline,
+} from '../support/browser.js'
+import { mountingTest } from '../support/mounting.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { poll } from '../support/told.js'
 import { DevCluster } from '../cluster/command.js'
@@ -33,8 +40,10 @@ browserTest('the first start has something to try', async (t, page) => {
 
   await headline(page, 'default takes writes.')
   await page.getByText('an example: nobody writes now').waitFor()
+  t.is(await page.locator('.matrix .cell.leads').count(), 1)
   t.is(await page.locator('.try .do').count(), 3)
   await assertReadable(t, page, 'first-start')
+  await assertCommandsHelp(t, page)
 })
 
 browserTest(
@@ -55,7 +64,9 @@ browserTest(
     await headline(page, 'Nothing takes writes.')
     await reason(page, /n1 knows no leader of default/, 'clustor status')
     await reason(page, /n1 cannot reach n2/, 'clustor start')
+    await page.getByText('Two of three nodes do not answer n1.').waitFor()
     await assertReadable(t, page, 'no-quorum')
+    await assertCommandsHelp(t, page)
     await cluster.startNode('n2')
     await headline(page, 'default takes writes.')
     await over(page, /n[12] knows no leader of default/)
@@ -67,19 +78,10 @@ browserTest(
 browserTest(
   'a full disk is told with the node whose it is, and is over when there is space',
   async (t, page) => {
-    const disk = SmallDisk.mount(path.join(temporaryDirectory(t), 'disk'))
-    if (disk === null) {
-      t.log('mounting is not possible here; browser-checks.test.ts has a made-up full disk')
-      t.pass()
-      return
-    }
-    t.teardown(() => {
-      disk.unmount()
-    })
+    const disk = smallDisk(t)
     const cluster = await LoopbackCluster.create()
     t.teardown(() => cluster.remove())
-    const small = { dataDir: path.join(disk.directory, 'n2'), unsafeFileSystem: true }
-    const starts = { n1: { admin }, n2: small, n3: {} }
+    const starts = { n1: { admin }, n2: on(disk, 'n2'), n3: {} }
     await Promise.all(Object.entries(starts).map(([name, more]) => cluster.start(name, more)))
     await open(page, cluster.node('n1').admin?.addresses[0])
     await headline(page, 'default takes writes.')
@@ -91,9 +93,45 @@ browserTest(
     await page.getByText('refuses', { exact: true }).first().waitFor()
     await headline(page, 'default takes writes.')
     await assertReadable(t, page, 'disk-full')
+    await assertCommandsHelp(t, page)
     disk.free()
     await over(page, /default takes no writes on n2/)
   },
+  mountingTest,
+)
+
+browserTest(
+  'with the disks of two of three nodes full nothing takes writes, although one leads',
+  async (t, page) => {
+    const disk = smallDisk(t)
+    const cluster = await LoopbackCluster.create()
+    t.teardown(() => cluster.remove())
+    const starts = { n1: { admin }, n2: on(disk, 'n2'), n3: on(disk, 'n3') }
+    await Promise.all(Object.entries(starts).map(([name, more]) => cluster.start(name, more)))
+    await open(page, cluster.node('n1').admin?.addresses[0])
+    await headline(page, 'default takes writes.')
+
+    // A leadership that is too young is not handed over.
+    await poll(async () => {
+      await (
+        await cluster.leader()
+      )
+        .transferLeadership(cluster.node('n1').status().replica)
+        .catch(() => undefined)
+      return cluster.partition('n1').status().role === 'leader' || undefined
+    })
+    disk.fill()
+    writeMuch(t, cluster).catch(() => undefined)
+
+    for (const text of [/no writes on n2/, /no writes on n3/])
+      await reason(page, text, 'clustor log compact')
+    await page.getByText('it ends here: default has no quorum that can write').waitFor()
+    await headline(page, 'Nothing takes writes.')
+    await assertReadable(t, page, 'disks-full')
+    disk.free()
+    await headline(page, 'default takes writes.')
+  },
+  mountingTest,
 )
 
 browserTest(
@@ -116,6 +154,7 @@ browserTest(
 
     await reason(page, /The certificate of n1 has expired/, 'clustor security issue')
     await assertReadable(t, page, 'certificate-ended')
+    await assertCommandsHelp(t, page)
     await issue(30 * 86_400_000)
     await over(page, /The certificate of n1 has expired/)
   },
@@ -150,6 +189,8 @@ browserTest(
 
     await cluster.stop('n1')
     await page.getByText(/n1 has not answered this console for [56] s/).waitFor()
+    t.is(await page.locator('html[data-stale]').count(), 1)
+    page.on('load', () => t.fail('the page was loaded again'))
     await assertReadable(t, page, 'cut-off')
     // After such an answer, of a proxy or of a node that starts, a browser does not try again by itself.
     await page.route('**/live', (route) => route.fulfill({ status: 503 }), { times: 1 })
@@ -227,12 +268,24 @@ browserTest(
     )
     await page.locator('.running .waits', { hasText: to }).first().waitFor()
     await assertReadable(t, page, 'placement')
+    await assertCommandsHelp(t, page)
     await go(page, 'operations')
     await assertReadable(t, page, 'placement-operations')
     await cluster.start(to, { machines })
     await page.getByRole('cell', { name: /pair/ }).first().waitFor()
   },
 )
+
+function smallDisk(t: ExecutionContext): SmallDisk {
+  const disk = SmallDisk.mount(path.join(temporaryDirectory(t), 'disk')) as SmallDisk
+  t.teardown(() => disk.unmount())
+  return disk
+}
+
+const on = ({ directory }: SmallDisk, node: string) => ({
+  dataDir: path.join(directory, node),
+  unsafeFileSystem: true,
+})
 
 /** Where a node shows its console. */
 async function consoleOf(endpoint: string): Promise<string | undefined> {

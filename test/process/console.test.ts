@@ -1,3 +1,5 @@
+import { readdirSync } from 'node:fs'
+import test from 'ava'
 import type { PageCount, PageFacts } from '../../src/admin.js'
 import { LoopbackCluster } from '../cluster/loopback-cluster.js'
 import { browserTest } from '../support/browser.js'
@@ -7,7 +9,7 @@ import { quakeReceipt } from '../support/receipt-fixture.js'
 const loadedBytes = `performance.getEntries().filter(({ name }) => name.includes('/console')).reduce((sum, each) => sum + each.decodedBodySize, 0)`
 
 browserTest(
-  'the console loads less than 80 KB, shows the page of a product, and checks a proof on it',
+  'the Overview loads less than 80 KB uncompressed; the console shows the page of a product, and checks a proof on it',
   async (t, page) => {
     const cluster = await LoopbackCluster.create(['n1'])
     t.teardown(() => cluster.remove())
@@ -39,7 +41,29 @@ browserTest(
     await page.getByText('This is not what was written').waitFor()
     await page.getByRole('link', { name: 'six' }).click()
     await page.getByRole('heading', { name: 'Event 6 is here.' }).waitFor()
+    await page.route('**/pages/quakes?*', (route) => route.abort())
+    await page.getByRole('heading', { name: 'This page is out of date.' }).waitFor()
     await page.evaluate(`location.hash = '#/nothing'`)
     await page.getByText('there is no page nothing').waitFor()
   },
 )
+
+test('everything that a browser can load of the console is less than 80 KB as a node sends it', async (t) => {
+  const cluster = await LoopbackCluster.create(['n1'])
+  t.teardown(() => cluster.remove())
+  await cluster.start('n1', { admin: { listen: '127.0.0.1:0' } })
+  const address = cluster.node('n1').admin?.addresses[0] ?? ''
+  let [sent, plain] = [0, 0]
+
+  for (const name of readdirSync(new URL('../../console', import.meta.url))) {
+    const answer = await fetch(`http://${address}/console/${name}`)
+    const { byteLength } = await answer.arrayBuffer()
+    t.is(answer.ok, !/\.(gz|txt)$/.test(name), name)
+    if (!answer.ok) continue
+    sent += Number(answer.headers.get('content-length') ?? NaN)
+    plain += byteLength
+  }
+
+  t.log(`${sent} bytes sent, ${plain} uncompressed`)
+  t.true(sent > 0 && sent < 80_000)
+})

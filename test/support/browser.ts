@@ -3,21 +3,24 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { chromium } from 'playwright-core'
 import type { Browser, Page } from 'playwright-core'
+import { clustor } from '../cluster/command.js'
 import { findProgram } from './find-program.js'
 
 const executablePath = findProgram('chromium') ?? ''
-const withChromium = executablePath === '' ? test.skip : test
 const args = ['--disable-gpu', '--disable-background-networking', '--disable-component-update']
 const viewport = { width: 1_440, height: 900 }
 let browser: Promise<Browser> | undefined
 
 test.after.always(async () => (await browser)?.close())
 
-/** A test with a page of Chromium. It also fails when a script throws, or a request leaves the page's origin. */
+/** A test with a page of Chromium. It also fails when a script throws, or a request leaves the page's origin.
+ *  @param declare is for a test that needs more than a browser, such as `mountingTest`. */
 export function browserTest(
   title: string,
   run: (t: ExecutionContext, page: Page) => Promise<void>,
+  declare: (title: string, run: (t: ExecutionContext) => Promise<void>) => void = test,
 ): void {
+  const withChromium: typeof declare = executablePath === '' ? test.skip : declare
   withChromium(
     executablePath === '' ? `${title} (needs chromium on the PATH)` : title,
     async (t) => {
@@ -109,5 +112,20 @@ const findUnreadable = `(() => {
   for (const bad of document.querySelectorAll('.bad')) if (!bad.textContent.trim()) found.push('an empty .bad')
   return found
 })()`
+
+/** Each reason on the page has one command, and its `--help` exits 0. */
+export async function assertCommandsHelp(t: ExecutionContext, page: Page): Promise<void> {
+  const commands = await page.evaluate<string[][]>(
+    `[...document.querySelectorAll('.reasons > :not(.over, .none), .try > li')].map((item) => [...item.querySelectorAll('.do code')].map((code) => code.textContent))`,
+  )
+  t.deepEqual([...new Set(commands.map(({ length }) => length))], [1])
+  for (const command of new Set(commands.flat())) {
+    const words = command.replace(/^(npx )?clustor /, '').split(' ')
+    const { code, stdout } = await clustor([...words, '--help'])
+    t.is(code, 0, command)
+    // An unknown command would get the help of the whole program.
+    t.true(stdout.startsWith(`Usage: clustor ${words[0] ?? ''}`), command)
+  }
+}
 
 const isWide = `document.documentElement.scrollWidth - document.documentElement.clientWidth`

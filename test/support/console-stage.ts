@@ -49,8 +49,13 @@ export class ConsoleStage {
     for (const reader of this.#readers) reader.write(`data: ${JSON.stringify(facts)}\n\n`)
   }
 
-  close(): void {
+  /** From here on it sends only what `show` is given. */
+  fallSilent(): void {
     clearInterval(this.#beat)
+  }
+
+  close(): void {
+    this.fallSilent()
     this.#server.close()
     this.#server.closeAllConnections()
   }
@@ -61,9 +66,10 @@ export class ConsoleStage {
       this.#readers.add(response)
       response.write(`data: ${JSON.stringify(this.#facts)}\n\n`)
     } else if (url.endsWith('/past')) response.end('{"past":[]}')
+    else if (url.endsWith('/cluster')) response.end(JSON.stringify(this.#facts))
     else if (url.includes('/pages/')) response.end(JSON.stringify(productPage))
     else {
-      const name = url === '/console' ? 'index.html' : path.basename(url)
+      const name = url.startsWith('/console/') ? path.basename(url) : 'index.html'
       response.setHeader('content-type', types[path.extname(name)] ?? 'text/plain')
       response.end(readFileSync(path.join(files, name)))
     }
@@ -82,6 +88,7 @@ export function harbor(beat = 0): ClusterFacts {
     seenThrough: 'n1',
     atMs: Date.UTC(2026, 3, 16, 14, 32, beat),
     nodes: names.map((name, at) => nodeFacts(name, at, beat)),
+    partitionCount: partitions.length,
     reasons: [],
     operations: [],
     pages: [{ name: 'craton', key: 'c', open: { count: 12, of: 'alerts firing' } }],
@@ -113,7 +120,7 @@ function partitionFacts(partition: string, { at, isLeader, order, beat }: Seat):
     ...{ queue: latency(0.2), disk: latency(0.9 + (beat % 7) / 10), quorum: latency(0.7) },
     ...{ apply: latency(0.1), write: latency(2.1) },
   }
-  const others = [1, 2].map((step) => names[(at + step) % names.length] ?? '')
+  const members = [0, 1, 2].map((step) => names[(at + step) % names.length] ?? '')
   return {
     partition,
     role: isLeader ? 'leader' : 'follower',
@@ -126,7 +133,7 @@ function partitionFacts(partition: string, { at, isLeader, order, beat }: Seat):
     refuses: null,
     stages: isLeader ? stages : null,
     members: isLeader
-      ? others.map((node) => ({
+      ? members.map((node) => ({
           ...{ node, learns: false, isActive: true, matchIndex: commitIndex },
           ...{ roundTripMs: 0.4, snapshotIndex: null },
         }))
@@ -135,6 +142,9 @@ function partitionFacts(partition: string, { at, isLeader, order, beat }: Seat):
 }
 
 const reason = {
+  id: 'n5 is gone',
+  toldBy: 'n1',
+  canWait: false,
   code: 'node-unreachable',
   subject: 'n5',
   sentence: 'n1 does not reach n5 at 10.0.0.5:26021: connection refused.',
@@ -146,6 +156,7 @@ const reason = {
 /** One that no command mends. */
 const advice = {
   ...reason,
+  id: 'n2 is short',
   code: 'disk-space',
   sentence: 'n2 has 512 MiB left for its data.',
   help: 'Make space before writes are refused by `ERR_DISK_FULL`; the longest of all advice is about this long, and wraps.',
@@ -174,7 +185,7 @@ export const sampleStates: Readonly<Record<string, ClusterFacts>> = {
       node.node === 'n2' ? { ...each, refuses: fullDisk } : each,
     ),
   })),
-  'first start': { ...harbor(), nodes: [], pages: [] },
+  'first start': { ...harbor(), nodes: [], partitionCount: 0, pages: [] },
   'much to do': {
     ...harbor(),
     operations: [
@@ -188,6 +199,29 @@ export const sampleStates: Readonly<Record<string, ClusterFacts>> = {
     ],
   },
 }
+
+/** A bad day in a large cluster: more of everything than a screen holds. */
+export const crowded = (beat = 0): ClusterFacts => ({
+  ...harbor(beat),
+  partitionCount: 10 * partitions.length,
+  nodes: harbor(beat).nodes.map((node) => ({
+    ...node,
+    partitions: node.partitions.flatMap((each) =>
+      tenOf((at) => ({ ...each, partition: `${each.partition}${at}` })),
+    ),
+  })),
+  reasons: tenOf((at) => ({ ...reason, id: `${beat + at}`, sentence: `orders${at} ${fullDisk}.` })),
+  operations: tenOf((at) => ({
+    id: `${beat + at}`,
+    title: `carts${at} moves to n4`,
+    done: 0.5,
+    progress: '1 of 2 copies',
+    waitsFor: 'its snapshot',
+  })),
+})
+
+const tenOf = <Item>(make: (at: number) => Item): Item[] =>
+  Array.from({ length: 10 }, (_, at) => make(at))
 
 const productPage: PageFacts = {
   state: '1,707 events, every one in a signed log.',

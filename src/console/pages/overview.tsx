@@ -5,6 +5,8 @@ import { headline } from '../cluster.js'
 import type { PartitionView } from '../cluster.js'
 import type { ClusterFacts } from '../facts.js'
 import { partitions } from '../live.js'
+import { isWall } from '../navigation.js'
+import { Head } from '../parts/head.js'
 import { Matrix } from '../parts/matrix.js'
 import { Command, Reasons } from '../parts/reasons.js'
 import { Running } from '../parts/running.js'
@@ -41,6 +43,7 @@ export function Overview({ facts }: { facts: ClusterFacts }): JSX.Element {
         <div>
           {isNew && !facts.pages?.length && <FirstSteps />}
           <Reasons facts={facts} />
+          {hasNoMajority(facts) && !isWall.value && <Meanwhile />}
           <Running operations={facts.operations} />
         </div>
       </div>
@@ -50,7 +53,7 @@ export function Overview({ facts }: { facts: ClusterFacts }): JSX.Element {
 
 /** One that takes no writes, else the busiest. The one that is shown stays while it is written to, so that the picture does not jump. */
 const mostTelling = (views: PartitionView[], shown: string): PartitionView | undefined =>
-  views.find(({ leader }) => leader?.refuses !== null) ??
+  views.find(({ obstacle }) => obstacle !== null) ??
   views.find(({ name, leader }) => name === shown && leader?.stages !== null) ??
   views.toSorted((a, b) => rateOf(b) - rateOf(a))[0]
 const rateOf = ({ leader }: PartitionView): number => leader?.writesPerSecond ?? 0
@@ -110,6 +113,25 @@ const Legend = (): JSX.Element => (
       not in step
     </span>
   </span>
+)
+
+const hasNoMajority = ({ nodes }: ClusterFacts): boolean =>
+  nodes.filter(({ silentSinceMs }) => silentSinceMs === null).length <= nodes.length / 2
+
+const Meanwhile = (): JSX.Element => (
+  <section>
+    <Head title="Meanwhile" />
+    <ol class="try">
+      <li>
+        <p>Ask the other nodes directly. If only this one is cut off, they go on without it.</p>
+        <Command command="clustor status --endpoints HOST:26031" />
+      </li>
+      <li>
+        <p>Only if they are lost for good: go on without them. What they alone had is lost then.</p>
+        <Command command="clustor recover --help" />
+      </li>
+    </ol>
+  </section>
 )
 
 /** What a newcomer can do first: three commands to type. */

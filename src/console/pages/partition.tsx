@@ -11,8 +11,8 @@ import { Section } from '../parts/section.js'
 import { StageCharts } from '../parts/stages.js'
 import { Tracks } from '../parts/tracks.js'
 import type { Mark, Picture } from '../picture.js'
-import { writeCaption, writePicture } from '../picture.js'
-import { bytes, clock, count, figure, milliseconds } from '../words.js'
+import { inShort, writeCaption, writePicture } from '../picture.js'
+import { bytes, count, figure, milliseconds, moment } from '../words.js'
 
 const happeningsMax = 12
 
@@ -56,21 +56,23 @@ export function Partition({ name, facts }: { name: string; facts: ClusterFacts }
         </div>
         <div>
           {reasons.length > 0 && <Reasons key={view.name} facts={{ ...facts, reasons }} />}
-          {view.leader !== null && <Section section={logFacts(view.leader)} />}
-          <Section section={happened(view.name)} />
+          {view.leader !== null && <Section section={logFacts(view.leader, facts.atMs)} />}
+          <Section section={happened(view.name, facts.atMs)} />
         </div>
       </div>
     </section>
   )
 }
 
-function sentences({ name, leader, members }: PartitionView): { title: string; wrong: string } {
-  if (leader === null) return { title: `${name} takes no writes.`, wrong: 'No node leads it.' }
-  if (leader.refuses !== null)
-    return { title: `${name} takes no writes.`, wrong: `It ${leader.refuses}.` }
-  const { stages } = leader
+function sentences({ name, leader, members, obstacle }: PartitionView): {
+  title: string
+  wrong: string
+} {
+  if (obstacle !== null)
+    return { title: `${name} takes no writes.`, wrong: `It ${inShort(obstacle)}.` }
+  const stages = leader?.stages ?? null
   const ill = members.find((member) => member !== null && isWrong(member))
-  const wrong = ill ? `${ill.node}: ${ill.said.replace(/^\w+, |: .*/g, '')}.` : ''
+  const wrong = ill ? `${ill.node}: ${inShort(ill.said)}.` : ''
   if (stages === null) return { title: `${name} takes writes.`, wrong }
   return { title: `${name} takes a write in ${milliseconds(stages.write.medianMs)} ms.`, wrong }
 }
@@ -102,9 +104,7 @@ function logPicture(leader: PartitionFacts, members: readonly MemberView[]): Pic
     from: firstIndex,
     to: end,
     ticks: [
-      ...(snapshot === null
-        ? []
-        : [{ at: snapshot.index, label: `snapshot ${clock(snapshot.atMs)}` }]),
+      ...(snapshot === null ? [] : [{ at: snapshot.index, label: 'snapshot' }]),
       { at: end, label: '' },
     ],
     tracks: members.map((member) => ({
@@ -133,26 +133,29 @@ function memberTable(members: readonly MemberView[], leader: PartitionFacts | nu
   return { title: 'Members', table: { head, rows } }
 }
 
-function logFacts(facts: PartitionFacts): SectionFacts {
+function logFacts(facts: PartitionFacts, nowMs: number): SectionFacts {
   const { leader, term, logBytes, firstIndex, snapshot, backup } = facts
   return {
     title: 'Log and snapshot',
     facts: [
       ['leader', `${leader ?? ''}, term ${term}`],
       ['log', `${bytes(logBytes)}, from ${count(firstIndex)}`],
-      ['snapshot', snapshot ? `${clock(snapshot.atMs)}, at ${count(snapshot.index)}` : 'none yet'],
+      [
+        'snapshot',
+        snapshot ? `${moment(snapshot.atMs, nowMs)}, at ${count(snapshot.index)}` : 'none yet',
+      ],
       ['backup', backup ? `up to ${count(backup.index ?? 0)}` : 'none'],
     ],
   }
 }
 
-function happened(name: string): SectionFacts {
+function happened(name: string, nowMs: number): SectionFacts {
   const own = memory.value.happened.filter(({ partition }) => partition === name)
   const newest = own.slice(-happeningsMax).toReversed()
   return {
     title: 'What happened',
     aside: 'while this console was open',
     ...(own.length === 0 && { note: 'Nothing yet.' }),
-    facts: newest.map(({ atMs, says }) => [clock(atMs), says]),
+    facts: newest.map(({ atMs, says }) => [moment(atMs, nowMs), says]),
   }
 }

@@ -3,7 +3,9 @@ import { useEffect } from 'preact/hooks'
 import type { JSX } from 'preact'
 import { askPage } from '../ask.js'
 import type { Answer } from '../ask.js'
-import { isHeld } from '../live.js'
+import { headline } from '../cluster.js'
+import type { ClusterFacts } from '../facts.js'
+import { isHeld, partitions } from '../live.js'
 import type { PageFacts, SectionFacts } from '../page-facts.js'
 import { Proof } from '../parts/proof.js'
 import { Query } from '../parts/query.js'
@@ -11,14 +13,26 @@ import { Say } from '../parts/say.js'
 import { Section } from '../parts/section.js'
 
 const lookMs = 2_000
+/** A request that hangs must not leave an old page under a running clock. */
+const patienceMs = 15_000
 
 /** A page of the program around the node, asked for as long as it is open. */
-export function Product({ name, about }: { name: string; about: string }): JSX.Element | null {
+export function Product({
+  name,
+  about,
+  facts,
+}: {
+  name: string
+  about: string
+  facts: ClusterFacts
+}): JSX.Element | null {
   const answer = usePage(name, about)
   if (answer === null) return null
   if ('refusal' in answer) return <Say title={`${name} cannot be shown.`} wrong={answer.refusal} />
   const { state, wrong = '', note = '', isEven = false } = answer.value
   const { wide = [], broad = [], narrow = [] } = answer.value
+  // That no alert fires is no comfort while no event can be written.
+  const isStuck = partitions.value.some(({ obstacle }) => obstacle !== null)
   const sections = (those: readonly SectionFacts[]): JSX.Element[] =>
     those.map((section, at) => (
       <Section key={at} section={section} page={name}>
@@ -28,7 +42,11 @@ export function Product({ name, about }: { name: string; about: string }): JSX.E
     ))
   return (
     <section>
-      <Say title={state} wrong={wrong} note={note} />
+      <Say
+        title={state}
+        wrong={isStuck ? `${headline(facts).state} ${wrong}` : wrong}
+        note={note}
+      />
       <div class={isEven ? 'sheet even' : 'sheet'}>
         {wide.length > 0 && <div class="all">{sections(wide)}</div>}
         <div class="broad">{sections(broad)}</div>
@@ -44,7 +62,11 @@ function usePage(name: string, about: string): Answer<PageFacts> | null {
   useEffect(() => {
     let isOpen = true
     const look = async (): Promise<void> => {
-      const answer = await askPage<PageFacts>(name, { about })
+      const answer = await askPage<PageFacts>(
+        encodeURIComponent(name),
+        { about },
+        AbortSignal.timeout(patienceMs),
+      )
       if (isOpen) shown.value = withLastPage(shown.value, answer)
     }
     const follow = async (): Promise<void> => {
@@ -67,5 +89,7 @@ function withLastPage(
   answer: Answer<PageFacts>,
 ): Answer<PageFacts> {
   if ('value' in answer || last === null || 'refusal' in last) return answer
-  return { value: { ...last.value, wrong: answer.refusal, note: '' } }
+  return {
+    value: { ...last.value, state: 'This page is out of date.', wrong: answer.refusal, note: '' },
+  }
 }

@@ -2,9 +2,11 @@ import type { JSX } from 'preact'
 import type { MemberState, MemberView, PartitionView } from '../cluster.js'
 import { isIll, nodeFigures, partitionCount } from '../cluster.js'
 import type { ClusterFacts, NodeFacts } from '../facts.js'
+import { isWall } from '../navigation.js'
 import { milliseconds } from '../words.js'
 
-const rowsMax = 50
+const pageRowsMax = 50
+const wallRowsMax = 16
 const classes: Record<MemberState, string> = {
   leads: 'leads',
   votes: '',
@@ -56,7 +58,9 @@ export function Matrix({
       <tfoot>
         {more > 0 && (
           <tr>
-            <th scope="row">and {more} more</th>
+            <th scope="row" colSpan={2}>
+              and {more} more
+            </th>
           </tr>
         )}
         {nodeFigures(facts).map(({ label, values }) => (
@@ -111,9 +115,12 @@ const cell = ({ state, seen, said }: MemberView): JSX.Element => (
 
 /** Of very many: those with a reason to look at them, then the busiest. */
 function mostTelling(partitions: PartitionView[]): PartitionView[] {
+  const rowsMax = isWall.value ? wallRowsMax : pageRowsMax
   if (partitions.length <= rowsMax) return partitions
   const weight = (view: PartitionView): number =>
-    (isIll(view) ? 1e12 : 0) + (view.leader?.writesPerSecond ?? 0)
+    (view.obstacle === null ? 0 : 1e13) +
+    (isIll(view) ? 1e12 : 0) +
+    (view.leader?.writesPerSecond ?? 0)
   const chosen = new Set(partitions.toSorted((a, b) => weight(b) - weight(a)).slice(0, rowsMax))
   return partitions.filter((view) => chosen.has(view))
 }

@@ -18,8 +18,9 @@ export function Proof({ receipt }: { receipt: ReceiptFacts }): JSX.Element {
       (found) => {
         verdict.value = found
       },
+      // Where the browser can hash, what fails is a receipt that cannot be read.
       () => {
-        verdict.value = { holds: null, origin: '', size: 0, beside: [] }
+        verdict.value = { holds: isSecureContext ? false : null, origin: '', size: 0, beside: [] }
       },
     )
   }, [receipt.receipt, text])
@@ -28,7 +29,7 @@ export function Proof({ receipt }: { receipt: ReceiptFacts }): JSX.Element {
       <EventText text={text} isChanged={isChanged.value} />
       <div class="head">
         <h2>Its proof</h2>
-        <span class="aside">checked by this browser, not by the node</span>
+        <span class="aside">checked by this browser, with the key that the node names</span>
       </div>
       {verdict.value && <Tracks picture={pictureOf(verdict.value)} kind="proof" />}
       <p class="verdict" role="status">

@@ -3,8 +3,8 @@ import type { ClusterFacts } from '../facts.js'
 import { partitions } from '../live.js'
 import { actions, page } from '../navigation.js'
 
-export function Rail({ facts }: { facts: ClusterFacts | null }): JSX.Element {
-  const wrong = facts?.reasons.length ?? 0
+export function Rail({ facts }: { facts: ClusterFacts }): JSX.Element {
+  const wrong = facts.reasons.length
   const first = partitions.value[0]?.name ?? ''
   return (
     <nav class="rail" aria-label="Console">
@@ -44,7 +44,7 @@ export function Rail({ facts }: { facts: ClusterFacts | null }): JSX.Element {
             Operations<kbd>g r</kbd>
           </a>
         </li>
-        {facts?.pages?.map(({ name, key, open }, at) => (
+        {facts.pages?.map(({ name, key, open }, at) => (
           <li key={name} class={at === 0 ? 'part' : ''}>
             <a href={`#/${name}`} aria-current={page.value.name === name ? 'page' : undefined}>
               {name}{' '}
@@ -61,9 +61,9 @@ export function Rail({ facts }: { facts: ClusterFacts | null }): JSX.Element {
       <HowToRead />
       <div class="foot">
         <p>
-          cluster <b>{facts?.cluster ?? '…'}</b>
+          cluster <b>{facts.cluster}</b>
           <br />
-          seen through {facts?.seenThrough ?? '…'}
+          seen through {facts.seenThrough}
         </p>
         <FootButton run={actions.theme} text="light or dark" hint="t" />
         <FootButton run={actions.wall} text="for the wall" hint="w" />

@@ -2,42 +2,48 @@ import { useEffect, useState } from 'preact/hooks'
 import type { JSX } from 'preact'
 import type { ClusterFacts, ReasonFacts } from '../facts.js'
 import { memory } from '../live.js'
-import { clock } from '../words.js'
+import { isWall } from '../navigation.js'
+import { moment } from '../words.js'
 
 const solvedMs = 60_000
+const wallReasonsMax = 4
 
-/** One sentence and one command for each thing. New ones come last; a solved one stays for a minute, in pencil. */
+/** One sentence and one command for each thing. Those that can wait follow the others, and new ones the old; a solved one stays for a minute, in pencil. */
 export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
   const { reasons, atMs } = facts
-  const solved = useSolved(facts)
-  const sorted = reasons.toSorted((a, b) => a.sinceMs - b.sinceMs)
+  const room = isWall.value ? wallReasonsMax : Infinity
+  const solved = useSolved(facts).slice(0, Math.max(0, room - reasons.length))
+  const sorted = reasons.toSorted(
+    (a, b) => Number(a.canWait) - Number(b.canWait) || a.sinceMs - b.sinceMs,
+  )
   return (
     <section class="first">
       <div class="head">
         <h2>Not as it should be</h2>
         <span class="aside" data-v="reasons">
+          {reasons.length > room && `${room} of `}
           {reasons.length}
         </span>
       </div>
       <ol class="reasons" aria-live="polite">
-        {sorted.map((reason) => (
-          <li key={keyOf(reason)} class={reason.canWait ? '' : 'now'} title={reason.help}>
+        {sorted.slice(0, room).map((reason) => (
+          <li key={reason.id} class={reason.canWait ? '' : 'now'} title={reason.help}>
             <p>{reason.sentence}</p>
             {reason.command === null ? (
               <p class="help">{withCode(reason.help)}</p>
             ) : (
-              <Command command={reason.command} on={machineOf(reason, facts)} />
+              <Command command={reason.command} on={reason.on ?? ''} />
             )}
           </li>
         ))}
         {solved.map((reason) => (
-          <li key={`solved ${keyOf(reason)}`} class="over">
+          <li key={`solved ${reason.id}`} class="over">
             <p class="waits">It was: {reason.sentence}</p>
           </li>
         ))}
         {reasons.length === 0 && solved.length === 0 && (
           <li class="none">
-            <p>Nothing, since {clock(memory.value.calmSinceMs ?? atMs)}.</p>
+            <p>Nothing, since {moment(memory.value.calmSinceMs ?? atMs, atMs)}.</p>
           </li>
         )}
       </ol>
@@ -45,17 +51,9 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
   )
 }
 
-/** Most commands work from anywhere; these act on the machine where they are typed. */
-const machineOf = ({ command, subject }: ReasonFacts, { nodes }: ClusterFacts): string =>
-  /^clustor (start|bench) /.test(command ?? '') && nodes.some(({ node }) => node === subject)
-    ? subject
-    : ''
-
 /** What stands between backticks is code. */
 const withCode = (text: string): (JSX.Element | string)[] =>
   text.split('`').map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))
-
-const keyOf = ({ code, subject }: ReasonFacts): string => `${code} ${subject}`
 
 /** Those of the last minute that are gone, as they were told last. */
 function useSolved({ reasons, nodes, atMs }: ClusterFacts): ReasonFacts[] {
@@ -66,14 +64,15 @@ function useSolved({ reasons, nodes, atMs }: ClusterFacts): ReasonFacts[] {
       const kept = [...before].filter(([, { seenMs }]) => atMs - seenMs < solvedMs)
       return new Map([
         ...kept,
-        ...reasons.map((reason) => [keyOf(reason), { reason, seenMs: atMs }] as const),
+        ...reasons.map((reason) => [reason.id, { reason, seenMs: atMs }] as const),
       ])
     })
   }, [atMs])
   // A node that does not answer has solved nothing.
   const silent = nodes.flatMap(({ node, silentSinceMs }) => (silentSinceMs === null ? [] : node))
-  const gone = [...past].filter(([key]) => !reasons.some((reason) => keyOf(reason) === key))
-  return gone.flatMap(([, { reason }]) => (silent.includes(reason.subject) ? [] : reason))
+  const present = new Set(reasons.map(({ id }) => id))
+  const gone = [...past].filter(([id]) => !present.has(id))
+  return gone.flatMap(([, { reason }]) => (silent.includes(reason.toldBy) ? [] : reason))
 }
 
 /** The console changes nothing: it shows the command, and copies it. */

@@ -1,6 +1,9 @@
 import type { JSX } from 'preact'
 import type { OperationFacts, StepFacts } from '../facts.js'
+import { isWall } from '../navigation.js'
 import { Command } from './reasons.js'
+
+const wallOperationsMax = 2
 
 /** How far operations are, and what they wait for. */
 export function Running({ operations }: { operations: readonly OperationFacts[] }): JSX.Element {
@@ -13,7 +16,7 @@ export function Running({ operations }: { operations: readonly OperationFacts[] 
         </span>
       </div>
       <ol class="running">
-        {operations.map((operation) => (
+        {operations.slice(0, isWall.value ? wallOperationsMax : Infinity).map((operation) => (
           <li key={operation.id}>
             <a href="#/operations">{operation.title}</a>
             <span class="n" data-v="progress">

@@ -4,7 +4,7 @@ import type { PartitionView } from '../cluster.js'
 import { stageNames } from '../facts.js'
 import type { StageFacts, StageName } from '../facts.js'
 import { memory } from '../live.js'
-import { scaleFor, timeTicks } from '../picture.js'
+import { awaitedNode, scaleFor, timeTicks } from '../picture.js'
 import { clock, count, figure } from '../words.js'
 import { Chart } from './chart.js'
 import { Head } from './head.js'
@@ -16,12 +16,13 @@ const worstMsMin = 5
 /** Queue, disk, quorum, apply: always in this order, and on one scale. */
 export function Stages({ view }: { view: PartitionView }): JSX.Element {
   const stages = view.leader?.stages ?? undefined
+  const awaited = worstOf(stages) === 'quorum' && awaitedNode(view)
   const { chartOf } = historyOf(view.name, smallLooks)
   return (
     <dl class="stages">
       {stageNames.map((name) => (
         <div key={name} class={worstOf(stages) === name ? 'worst' : ''}>
-          <dt>{name}</dt>
+          <dt>{name === 'quorum' && awaited ? `quorum: ${awaited}` : name}</dt>
           <dd data-v="stage">
             {figure(stages?.[name].medianMs)}
             <small>ms</small>

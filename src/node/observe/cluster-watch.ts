@@ -6,15 +6,18 @@ import { packageVersion } from '../../telemetry/package-version.js'
 import type { Operation } from '../../telemetry/running-work.js'
 import type { RecentWrites } from '../../telemetry/recent-writes.js'
 import type { ControlMap } from '../../transport/control-codec.js'
+import { clusterReasons } from './cluster-reasons.js'
 import { clusterWork } from './cluster-work.js'
-import { PartitionReporter, encodeReport } from './node-report.js'
+import { PartitionReporter, encodeReport, pauseMsMax } from './node-report.js'
 import type { Report } from './node-report.js'
+import { ReportExchange } from './report-exchange.js'
+import type { ReportPorts, ReportingPeer } from './report-exchange.js'
 import { StageHistory } from './stage-history.js'
 import { freeShareOf } from '../disk-space.js'
 import type { DiskSpace } from '../disk-space.js'
 
 /** What the watch of a cluster needs from the node that it runs in. */
-export interface ClusterWatchPorts {
+export interface ClusterWatchPorts extends ReportPorts {
   readonly cluster: string
   readonly node: string
   readonly disk: DiskSpace
@@ -26,9 +29,7 @@ export interface ClusterWatchPorts {
   work(): Promise<readonly Operation[]>
   /** What `_control` wants; empty without one. */
   wanted(): Pick<ControlState, 'nodes' | 'partitions'>
-  /** The other nodes of the cluster, and where they listen for their peers. */
-  peers(): readonly { readonly node: string; readonly address: string }[]
-  call(address: string, request: ControlMap): Promise<ControlMap>
+  peers(): readonly ReportingPeer[]
 }
 
 const freshMs = 900
@@ -37,6 +38,7 @@ const freshMs = 900
 export class ClusterWatch {
   readonly #ports: ClusterWatchPorts
   readonly #reporter = new PartitionReporter((partition) => this.#ports.recentOf(partition))
+  readonly #exchange: ReportExchange
   readonly #history = new StageHistory()
   readonly #silentSince = new Map<string, number>()
   readonly #lastReports = new Map<string, Report>()
@@ -46,13 +48,17 @@ export class ClusterWatch {
 
   constructor(ports: ClusterWatchPorts) {
     this.#ports = ports
+    this.#exchange = new ReportExchange(ports, async () => encodeReport(await this.#ownReport()))
   }
 
   /** The cluster as it is now. Whoever asks within a second gets the same answer. */
   facts(): Promise<ClusterFacts> {
-    const atMs = Date.now()
-    if (this.#newest === null || Math.abs(atMs - this.#newest.atMs) > freshMs) {
-      this.#newest = { atMs, facts: this.#gather(atMs) }
+    const atMs = performance.now()
+    const ageMs = atMs - (this.#newest?.atMs ?? 0)
+    // A node may have come back and gone again while nobody looked.
+    if (ageMs > pauseMsMax) this.#silentSince.clear()
+    if (this.#newest === null || ageMs > freshMs) {
+      this.#newest = { atMs, facts: this.#gather(Date.now()) }
     }
     return this.#newest.facts
   }
@@ -79,6 +85,7 @@ export class ClusterWatch {
       seenThrough: node,
       atMs,
       nodes,
+      partitionCount: this.#ports.wanted().partitions.length,
       reasons: this.#reasonsOf(reports, atMs),
       operations: [...told, ...clusterWork(nodes, this.#ports.wanted())],
     }
@@ -86,10 +93,9 @@ export class ClusterWatch {
     return facts
   }
 
-  async #reportOf(peer: { node: string; address: string }, atMs: number): Promise<Report> {
+  async #reportOf(peer: ReportingPeer, atMs: number): Promise<Report> {
     try {
-      const { report } = await this.#ports.call(peer.address, { call: 'facts' })
-      const found = JSON.parse(String(report)) as Report
+      const found = JSON.parse(await this.#exchange.fetch(peer)) as Report
       this.#silentSince.delete(peer.node)
       this.#lastReports.set(peer.node, found)
       return found
@@ -124,32 +130,14 @@ export class ClusterWatch {
   }
 
   #reasonsOf(reports: readonly Report[], atMs: number): ReasonFacts[] {
-    const found = new Map<string, ReasonFacts>()
-    const told = withoutEchoes(reports.flatMap(({ reasons }) => reasons))
-    for (const { code, subject, sentence, help, canWait = false } of told) {
-      const key = `${code} ${subject}`
-      const sinceMs = this.#since.get(key) ?? atMs
-      found.set(key, { code, subject, sentence, help, command: commandIn(help), sinceMs, canWait })
-    }
-    this.#since = new Map([...found].map(([key, { sinceMs }]) => [key, sinceMs]))
-    return [...found.values()]
+    const reasons = clusterReasons(reports, this.#ports.node).map((reason) => ({
+      ...reason,
+      sinceMs: this.#since.get(reason.id) ?? atMs,
+    }))
+    this.#since = new Map(reasons.map(({ id, sinceMs }) => [id, sinceMs]))
+    return reasons
   }
 }
-
-/** A node that is gone is one reason, not one more for each of its partitions: the matrix shows those. */
-function withoutEchoes(reasons: readonly Reason[]): Reason[] {
-  const gone = reasons.flatMap(({ code, subject }) => (code === 'node-unreachable' ? subject : []))
-  const isEcho = ({ code, evidence }: Reason): boolean =>
-    code === 'replica-silent' &&
-    String(evidence?.['value'])
-      .split(' and ')
-      .every((node) => gone.includes(node))
-  return reasons.filter((reason) => !isEcho(reason))
-}
-
-/** The first code in a help that is a program with arguments; a product names its own program. */
-const commandIn = (help: string): string | null =>
-  help.split('`').find((part, at) => at % 2 === 1 && /^[a-z][a-z-]* [a-z-]/.test(part)) ?? null
 
 const unknownNode = (node: string): NodeFacts => ({
   node,

@@ -74,7 +74,7 @@ function leave(node: string, led: readonly Led[]): readonly Operation[] {
 function join(node: string, led: readonly Led[], voterCount: number): readonly Operation[] {
   const late = led.flatMap(({ facts }) => {
     const member = facts.members.find((each) => each.node === node)
-    const voters = 1 + facts.members.filter(({ learns }) => !learns).length
+    const voters = facts.members.filter(({ learns }) => !learns).length
     return member?.learns === true && voters < voterCount ? [{ facts, member }] : []
   })
   const [first] = late

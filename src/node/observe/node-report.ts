@@ -17,11 +17,15 @@ export interface Report {
 const partitionsMax = 50
 /** An answer of a call has at most 60 KiB. */
 const reportBytesMax = 58 * 1024
+/** What was seen before a longer pause between two looks says nothing about now. */
+export const pauseMsMax = 5_000
+/** Consoles on two nodes may look within a moment of each other, which is too short for a rate. */
+const rateMsMin = 500
 
 /** Describes the partitions of a node. Rates are those since the previous look. */
 export class PartitionReporter {
   readonly #recentOf: (partition: string) => RecentWrites | undefined
-  #before = new Map<string, Counters>()
+  #before = new Map<string, Counters & Rates>()
 
   constructor(recentOf: (partition: string) => RecentWrites | undefined) {
     this.#recentOf = recentOf
@@ -32,9 +36,9 @@ export class PartitionReporter {
     const before = this.#before
     this.#before = new Map()
     const rated = statuses.map((status) => {
-      const now = countersOf(status)
+      const now = withRates(countersOf(status), before.get(status.partition))
       this.#before.set(status.partition, now)
-      return { status, rank: rankOf(status), ...ratesOf(before.get(status.partition) ?? now, now) }
+      return { status, rank: rankOf(status), ...now }
     })
     return rated
       .sort((a, b) => a.rank - b.rank || b.writesPerSecond - a.writesPerSecond)
@@ -73,11 +77,16 @@ function countersOf({ commitIndex, log }: PartitionStatus): Counters {
   return { atMs: performance.now(), commitIndex, syncs: count, syncUs: totalUs }
 }
 
-function ratesOf(before: Counters, now: Counters): Rates {
+function withRates(now: Counters, before?: Counters & Rates): Counters & Rates {
+  if (before === undefined || now.atMs - before.atMs > pauseMsMax) {
+    return { ...now, writesPerSecond: 0, diskMs: null }
+  }
+  if (now.atMs - before.atMs < rateMsMin) return before
   const seconds = (now.atMs - before.atMs) / 1_000
   const writes = now.commitIndex - before.commitIndex
   const syncs = now.syncs - before.syncs
   return {
+    ...now,
     writesPerSecond: writes > 0 ? Math.round(writes / seconds) : 0,
     diskMs: syncs > 0 ? Math.round((now.syncUs - before.syncUs) / syncs) / 1_000 : null,
   }
@@ -88,10 +97,10 @@ function rankOf(status: PartitionStatus): number {
   return status.role === 'leader' ? 1 : 2
 }
 
-function refusalOf({ role, log, why, fence }: PartitionStatus): string | null {
-  const isIll = role === 'stopped' || log.poisoned !== null || log.quarantined !== null
-  const refusal = why.find((sentence) => sentence.startsWith('refuses') || isIll)
-  return refusal ?? (role === 'leader' && fence.isFrozen ? 'is frozen' : null)
+function refusalOf({ role, log, troubles: [trouble], fence }: PartitionStatus): string | null {
+  if (trouble !== undefined) return trouble
+  if (log.poisoned !== null || log.quarantined !== null) return 'has a damaged log'
+  return role === 'leader' && fence.isFrozen ? 'is frozen' : null
 }
 
 function partitionFacts(

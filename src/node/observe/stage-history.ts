@@ -1,16 +1,15 @@
 import type { ClusterFacts, PastFacts } from '../../console/facts.js'
+import { pauseMsMax } from './node-report.js'
 
 /** As many as a chart of the console has. */
 const looksMax = 90
-/** After a longer pause the charts begin anew: a value stands for a second. */
-const pauseMsMax = 5_000
 
 /** What writes waited for in the last looks at the cluster, so that a page that is opened, or loaded again, does not begin with nothing. */
 export class StageHistory {
   #past: readonly PastFacts[] = []
 
   get past(): readonly PastFacts[] {
-    return this.#past
+    return Date.now() - (this.#past.at(-1)?.atMs ?? 0) > pauseMsMax ? [] : this.#past
   }
 
   note({ atMs, nodes }: ClusterFacts): void {
@@ -19,9 +18,7 @@ export class StageHistory {
     const stages = heard.flatMap(({ partitions }) =>
       partitions.flatMap((each) => (each.stages === null ? [] : [[each.partition, each.stages]])),
     )
-    const last = this.#past.at(-1)?.atMs ?? 0
-    const kept = atMs - last > pauseMsMax ? [] : this.#past
     const look = { atMs, stages: Object.fromEntries(stages) as PastFacts['stages'] }
-    this.#past = [...kept, look].slice(-looksMax)
+    this.#past = [...this.past, look].slice(-looksMax)
   }
 }
