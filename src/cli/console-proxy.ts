@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { createServer } from 'node:http'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { request as ask } from 'node:https'
+import { pipeline } from 'node:stream/promises'
 import type { ConnectionOptions } from 'node:tls'
 import type { AddressInfo } from 'node:net'
 
@@ -9,11 +10,16 @@ import type { AddressInfo } from 'node:net'
 export interface ConsolePlace {
   readonly host: string
   readonly port: number
-  readonly tls: ConnectionOptions
+  /** Asked for each request, since a wall outlives certificates. */
+  readonly tls: () => Promise<ConnectionOptions>
 }
 
-/** What the console asks for; nothing that changes anything. */
-const shown = /^\/(console|clustor\/v1)(\/|$|\?)/
+/** What the console asks for, and no more: the certificate may be an admin's. */
+const shown =
+  /^\/(console(\/[\w.-]+\.js)?|clustor\/v1\/(cluster(\/live|\/past)?|pages\/\w[\w.%-]*(\/query)?))(\?|$)/
+/** A page whose name was pointed at this machine (DNS rebinding) sends that name. */
+const ownHost = /^(127\.0\.0\.1|localhost):\d+$/
+const passedHeaders = ['accept', 'accept-encoding', 'sec-fetch-site']
 
 /** A way for the browsers of this machine to a console behind certificates: requests go on with that of the caller. Its address holds a secret, since
  *  other accounts reach the port as well.
@@ -21,10 +27,13 @@ const shown = /^\/(console|clustor\/v1)(\/|$|\?)/
 export async function proxyConsole(place: ConsolePlace, signal: AbortSignal): Promise<string> {
   const secret = `/${randomBytes(12).toString('hex')}`
   const server = createServer((incoming, outgoing) => {
-    const { url = '', method } = incoming
+    const { url = '', method, headers } = incoming
     const path = url.slice(secret.length)
-    if (method === 'GET' && url.startsWith(secret) && shown.test(path)) {
-      forward(place, path, incoming, outgoing)
+    const isInvited = ownHost.test(headers.host ?? '') && url.startsWith(secret)
+    if (isInvited && method === 'GET' && shown.test(path)) {
+      forward(place, path, incoming, outgoing).catch((error: unknown) => {
+        refuse(place, error as Error, outgoing)
+      })
     } else outgoing.writeHead(404).end()
   })
   await listen(server)
@@ -35,23 +44,27 @@ export async function proxyConsole(place: ConsolePlace, signal: AbortSignal): Pr
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}${secret}/console`
 }
 
-function forward(
+async function forward(
   { host, port, tls }: ConsolePlace,
   path: string,
   incoming: IncomingMessage,
   outgoing: ServerResponse,
-): void {
-  const { accept = '*/*', 'accept-encoding': encoding = 'identity' } = incoming.headers
-  const headers = { accept, 'accept-encoding': encoding }
-  const asked = ask({ ...tls, host, port, path, headers }, (answer) => {
-    outgoing.writeHead(answer.statusCode ?? 502, answer.headers)
-    answer.pipe(outgoing)
-    answer.on('error', () => outgoing.destroy())
-  })
-  // The browser sees a node that does not answer, and says so.
-  asked.on('error', () => outgoing.destroy())
+): Promise<void> {
+  const passed = Object.entries(incoming.headers).filter(([name]) => passedHeaders.includes(name))
+  const asked = ask({ ...(await tls()), host, port, path, headers: Object.fromEntries(passed) })
   outgoing.on('close', () => asked.destroy())
-  asked.end()
+  const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+    asked.on('response', resolve).on('error', reject).end()
+  })
+  await pipeline(answer, outgoing.writeHead(answer.statusCode ?? 502, answer.headers))
+}
+
+function refuse({ host, port }: ConsolePlace, cause: Error, outgoing: ServerResponse): void {
+  // An answer that broke off has taken its connection with it.
+  if (outgoing.headersSent) return
+  const message = `${host}:${port} cannot be asked (${cause.message}): check the node and --identity with clustor status`
+  outgoing.writeHead(502, { 'content-type': 'application/json' })
+  outgoing.end(JSON.stringify({ error: { code: 'ERR_UNAVAILABLE', message } }))
 }
 
 const listen = (server: Server): Promise<void> =>

@@ -63,7 +63,7 @@ async function findConsole(flags: ClientFlags, context: CommandContext): Promise
   return {
     host: isAnywhere ? hostOf(own) : hostOf(remote),
     port: Number(remote.slice(remote.lastIndexOf(':') + 1)),
-    tls: await clientTls(identity, cluster),
+    tls: () => clientTls(identity, cluster),
   }
 }
 
