@@ -1,4 +1,4 @@
-import { execFile, spawn } from 'node:child_process'
+import { execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
@@ -8,7 +8,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { packageRoot } from '../house/project.js'
-import { assertReadable, browserTest, headline } from '../support/browser.js'
+import { assertReadable, browserTest, go, headline } from '../support/browser.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 /** The products take ranges of ports; these lie below those that the system hands out. */
@@ -75,6 +75,11 @@ browserTest(
     await page.getByRole('cell', { name: '1707 quakes' }).waitFor()
     await page.getByRole('slider').fill('853')
     await page.getByRole('cell', { name: '853 quakes' }).waitFor()
+    await go(page, 'overview')
+    await page
+      .locator('.reasons li', { hasText: 'Projection mild' })
+      .getByText('craton-admin')
+      .waitFor()
 
     const query = new URL('clustor/v1/pages/craton/query?about=1&text=SELECT+1', address)
     t.is((await fetch(query)).status, 200)
@@ -100,8 +105,8 @@ test('craton: where the API asks this machine for a key, the console gives no da
   t.is((await fetch(drain, { method: 'POST' })).status, 403)
 })
 
-browserTest('ceptra: an alert with its evidence', async (t, page) => {
-  const address = await serve(t, 'ceptra', 'dev', '--nodes', '1', '--port', '19720')
+browserTest('ceptra: an alert with its evidence, and the replicas compared', async (t, page) => {
+  const address = await serve(t, 'ceptra', 'dev', '--nodes', '3', '--port', '19720')
   const server = `--server=${new URL(address).origin}`
   await run('ceptra', 'define', 'examples/quakes.yaml', server)
   await run('ceptra', 'load', quakes, server)
@@ -110,6 +115,9 @@ browserTest('ceptra: an alert with its evidence', async (t, page) => {
 
   await page.getByText('judged for good: 3 events').waitFor()
   await page.getByRole('cell', { name: 'us1000cfmu', exact: true }).waitFor()
+  await page.getByText('not compared lately').waitFor()
+  await run('ceptra', 'digest', server)
+  await page.getByText(/^3 of 3 equal at entry \d+$/).waitFor()
   await assertReadable(t, page, 'ceptra')
 })
 
@@ -146,6 +154,7 @@ browserTest(
     await page.locator('.who').getByText('limit 20').waitFor()
     for (const mark of ['.level', '.pane.open', '.pane:not(.open)'])
       await page.locator(mark).last().waitFor()
+    t.is(await page.locator('tr:has(.over) td').last().innerText(), '1', 'fired today')
     await assertReadable(t, page, 'ceptra-live')
   },
 )
@@ -163,4 +172,12 @@ browserTest('caxton: a conversation over time', async (t, page) => {
   await headline(page, /^5 agents run/)
   await page.locator('.who').getByText('notify').waitFor()
   await assertReadable(t, page, 'caxton')
+
+  const hostile = `'; echo $(id) #`
+  await run('caxton', 'send', 'intake', 'a line', '--conversation-id', hostile)
+  const command = await page.locator('.do code', { hasText: 'echo' }).innerText()
+  const pasted = spawnSync('sh', ['-c', `caxton() { printf %s "$3"; }; ${command}`])
+  t.is(pasted.stdout.toString(), hostile)
+  await run('caxton', 'agent', 'suspend', 'notify')
+  await headline(page, /^4 of 5 agents run/)
 })

@@ -12,7 +12,7 @@ const recentMs = 30 * 60_000
 const lastBytes = 1024 * 1024
 const conversationsMax = 12
 /** A picture of more messages shows nothing; the table has them all. */
-const drawnMax = 12
+const drawnMax = 9
 const rowsMax = 50
 const cellCharactersMax = 36
 const titleCharactersMax = 60
@@ -37,10 +37,8 @@ async function consolePage(host: Host, queues: ConsoleQueues, about: string): Pr
   const newest = [...recent].slice(-conversationsMax).toReversed()
   const [id, events = []] = [...recent].find(([each]) => each === about) ?? newest[0] ?? []
   const steps = events.toSorted((a, b) => timeOf(a) - timeOf(b)).map(stepOf)
-  const agents = host.machine.agents()
-  const nodes = new Set(agents.flatMap(({ node }) => node ?? []))
   return {
-    state: `${agents.length} ${agents.length === 1 ? 'agent runs' : 'agents run'} on ${nodes.size} ${nodes.size === 1 ? 'node' : 'nodes'}.`,
+    state: stateOf(host),
     note:
       id === undefined ? 'Nobody has talked for half an hour.' : 'Each message takes effect once.',
     ...(id === undefined ? {} : { wide: [pictured(id, steps)], broad: [messages(id, steps)] }),
@@ -50,6 +48,17 @@ async function consolePage(host: Host, queues: ConsoleQueues, about: string): Pr
       conversations(newest, id),
     ],
   }
+}
+
+function stateOf(host: Host): string {
+  const all = host.machine.agents()
+  const running = all.filter(
+    ({ wanted, node, brokenUntil }) =>
+      wanted === 'running' && node !== null && brokenUntil <= Date.now(),
+  )
+  const { size } = new Set(running.map(({ node }) => node))
+  const many = running.length < all.length ? `${running.length} of ${all.length}` : all.length
+  return `${many} ${many === 1 ? 'agent runs' : 'agents run'} on ${size} ${size === 1 ? 'node' : 'nodes'}.`
 }
 
 function pictured(id: string, steps: readonly Step[]): SectionFacts {
@@ -128,7 +137,7 @@ function messages(id: string, steps: readonly Step[]): SectionFacts {
         ],
       })),
     },
-    command: `caxton trace --conversation-id ${id}`,
+    command: `caxton trace --conversation-id ${shellWord(id)}`,
   }
 }
 
@@ -162,6 +171,10 @@ const shortOf = (step: Pick<Step, 'content' | 'performative'> | undefined): stri
 
 const cut = (text: string, charactersMax: number): string =>
   text.length > charactersMax ? `${text.slice(0, charactersMax)}…` : text
+
+/** A sender chooses the id, and an operator pastes it into a shell. A terminal acts on control characters even within quotes. */
+const shellWord = (text: string): string =>
+  /^[\w.:-]+$/.test(text) ? text : `'${text.replace(/\p{Cc}/gu, '?').replace(/['\\]/g, "'\\$&'")}'`
 
 const idOf = (id: string): string => id.slice(0, idCharacters)
 

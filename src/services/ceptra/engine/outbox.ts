@@ -95,6 +95,21 @@ export class Outbox {
     return newest.sort((a, b) => a.sequence - b.sequence).slice(-limit)
   }
 
+  /** How often each rule of a bundle has fired from a moment of event time on; incomplete when a channel does not reach back so far. */
+  firedSince(bundle: string, fromMs: number): { byRule: Map<string, number>; isComplete: boolean } {
+    const channels = [...this.#channels.values()]
+    const byRule = new Map<string, number>()
+    for (const events of channels) {
+      for (const { at, event, bundle: own } of events) {
+        if (at < fromMs || own !== bundle || event.status !== 'firing') continue
+        byRule.set(event.rule, (byRule.get(event.rule) ?? 0) + 1)
+      }
+    }
+    const reachesBack = (events: Derived[]): boolean =>
+      events.length < channelMax || (events[0]?.at ?? 0) < fromMs
+    return { byRule, isComplete: channels.every(reachesBack) }
+  }
+
   cursor(sink: string): number {
     return this.#cursors.get(sink) ?? 0
   }

@@ -134,9 +134,9 @@ export class Ceptra {
   }
 
   #show(): void {
-    const { node, partitions } = this.services
+    const { node } = this.services
     node.health.add('ceptra', () => healthOf(readinessOf(this.services)))
-    const page = new ConsolePage(partitions)
+    const page = new ConsolePage(this.services)
     node.pages.add(
       { name: 'ceptra', key: 'e' },
       (about) => page.show(about),

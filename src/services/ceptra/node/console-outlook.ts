@@ -12,6 +12,9 @@ type Outlook = ReturnType<Queries['outlook']>
 const openPaneCount = 8
 const dayMs = 86_400_000
 
+/** In UTC, like every time of the console. */
+export const startOfDay = (atMs: number): number => atMs - (atMs % dayMs)
+
 export const figure = (value: number): string =>
   value.toLocaleString('en-US', { maximumFractionDigits: 3 })
 
@@ -21,16 +24,26 @@ export function ruleLimits(outlook: Outlook): SectionFacts {
   const isOneBundle = new Set(all.map(({ bundle }) => bundle)).size === 1
   const nameOf = ({ bundle, rule }: RuleStanding): string =>
     isOneBundle ? rule : `${bundle}/${rule}`
-  const rows = [...new Set(all.map(nameOf))].map((name) => ({
-    cells: [name, ...limitCells(all.filter((each) => nameOf(each) === name))],
+  const rows = [...new Map(all.map((each) => [nameOf(each), each]))].map(([name, rule]) => ({
+    cells: [
+      name,
+      ...limitCells(all.filter((each) => nameOf(each) === name)),
+      firedCell(rule, outlook),
+    ],
   }))
   const isCut = all.some(({ lanes }) => lanes > searchedLanesMax)
   return {
     title: 'Rules',
     aside: `the value that is nearest to its limit${isCut ? `, of the first ${figure(searchedLanesMax)} lanes of a partition` : ''}`,
-    table: { head: ['rule', 'nearest', 'now', '#value', '#limit', '#lanes'], rows },
+    table: { head: ['rule', 'nearest', 'now', '#value', '#limit', '#lanes', '#fired today'], rows },
     ...(rows.length === 0 && { command: 'ceptra define examples/quakes.yaml' }),
   }
+}
+
+function firedCell({ bundle, rule }: RuleStanding, outlook: Outlook): string {
+  const parts = outlook.flatMap((each) => (each.bundle === bundle ? each.fired : []))
+  const total = figure(parts.reduce((sum, { byRule }) => sum + (byRule.get(rule) ?? 0), 0))
+  return parts.every(({ isComplete }) => isComplete) ? total : `≥ ${total}`
 }
 
 function limitCells(parts: readonly RuleStanding[]): CellFacts[] {

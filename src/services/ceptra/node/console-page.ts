@@ -7,11 +7,13 @@ import { explainDerived } from '../partition/explainer.js'
 import type { Partitions } from '../partition/partitions.js'
 import type { BundleStatus } from '../partition/queries.js'
 import { latestEvents, totalsOf } from '../partition/totals.js'
-import { figure, ruleLimits, watermarkOf } from './console-outlook.js'
+import { figure, ruleLimits, startOfDay, watermarkOf } from './console-outlook.js'
+import { ConsoleReplicas } from './console-replicas.js'
+import type { Services } from './services.js'
 
 const alertsMax = 30
 const listedMax = 8
-const evidenceMax = 6
+const evidenceMax = 3
 /** Numbers of more events would stand on each other. */
 const numberedMax = 12
 const payloadCharactersMax = 52
@@ -21,10 +23,12 @@ const keptMax = 20
 /** What the console of a node says about alerts: which there are, and one of them with its evidence. */
 export class ConsolePage {
   readonly #partitions: Partitions
+  readonly #replicas: ConsoleReplicas
   readonly #explained = new Map<string, Promise<DerivedExplanation | null>>()
 
-  constructor(partitions: Partitions) {
-    this.#partitions = partitions
+  constructor(services: Services) {
+    this.#partitions = services.partitions
+    this.#replicas = new ConsoleReplicas(services)
   }
 
   /** How many alerts fire, as of the last look. */
@@ -35,7 +39,8 @@ export class ConsolePage {
   /** @param about the id of an alert; the newest one when it is empty. */
   async show(about: string): Promise<PageFacts> {
     const partitions = await this.#partitions.forReading()
-    const outlook = (await Promise.all(partitions.map((each) => each.ask('outlook', null)))).flat()
+    const today = startOfDay(Date.now())
+    const outlook = (await Promise.all(partitions.map((each) => each.ask('outlook', today)))).flat()
     const alerts = (await latestEvents(partitions, alertsMax)).toReversed()
     const chosen =
       alerts.find(({ event }) => event.id === about) ??
@@ -52,6 +57,7 @@ export class ConsolePage {
       narrow: [
         alertList(alerts, chosen),
         ...this.#bundles.map((each) => watermarkOf(each, outlook)),
+        await this.#replicas.show(partitions),
       ],
     }
   }

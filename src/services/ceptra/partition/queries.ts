@@ -50,11 +50,12 @@ export const queries = {
     })),
   }),
 
-  /** For the console: how near each rule is to firing, and the events around the watermark. */
-  outlook: (partition: Partition, _: null) =>
+  /** For the console: how near each rule is to firing, how often it has since a moment, and the events around the watermark. */
+  outlook: (partition: Partition, fromMs: number) =>
     [...partition.active.values()].map(({ bundle, pipeline }) => ({
       bundle: bundle.name,
       rules: bundle.rules.map((rule) => nearestLane(pipeline, rule)),
+      fired: partition.outbox.firedSince(bundle.name, fromMs),
       panes: pipeline.recentPanes.list(),
     })),
 
@@ -93,6 +94,8 @@ export const queries = {
     [...active].flatMap(([bundle, { pipeline }]) =>
       pipeline.late.latest.map((sample) => ({ partition, bundle, ...sample })),
     ),
+
+  lastDigest: ({ digests }: Partition, _: null) => [...digests].at(-1) ?? null,
 
   digestAt: (partition: Partition, index: number) => partition.digests.get(index) ?? null,
 

@@ -1,5 +1,6 @@
 import test from 'ava'
 import { Partition } from '../engine/partition.js'
+import { verdictOf } from '../node/console-replicas.js'
 import { queries } from '../partition/queries.js'
 
 const leaderMs = Date.UTC(2024, 0, 1)
@@ -31,7 +32,7 @@ workflow:
       },
       partition.appliedIndex + 1,
     )
-  return { spend, look: () => queries.outlook(partition, null)[0] }
+  return { spend, look: (fromMs = 0) => queries.outlook(partition, fromMs)[0] }
 }
 
 for (const [when, expected] of [
@@ -68,4 +69,23 @@ test('a replica whose limits are looked at judges like one that is left alone', 
     watched.look()
     t.deepEqual(watched.spend(...event), alone.spend(...event))
   }
+})
+
+test('alerts are counted from a moment on, without their ends', (t) => {
+  const { spend, look } = partitionWith('w.sum.value >= 100')
+  spend('ada', 100)
+  spend('bob', 100, 600_000)
+  spend('eve', 1, 1_200_000)
+
+  t.is(look()?.fired.byRule.get('much'), 2)
+  t.is(look(leaderMs + 300_000)?.fired.byRule.get('much'), 1)
+})
+
+test('replicas are called equal only as far as their digests are known', (t) => {
+  const verdict = (digests: Record<string, string>) =>
+    verdictOf({ index: 7, digests: new Map(Object.entries(digests)) }, 3)
+
+  t.is(verdict({ n1: 'a' }), 'no other digest at entry 7')
+  t.is(verdict({ n1: 'a', n2: 'a' }), '2 of 3 equal at entry 7')
+  t.like(verdict({ n1: 'a', n2: 'a', n3: 'b' }), { isWrong: true })
 })

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { NodeOptions, Partition, PartitionStatus, ProposeResult } from 'clustor'
-import type { HealthChecks, ConsolePages } from 'clustor/admin'
+import type { HealthChecks, ConsolePages, Explanations } from 'clustor/admin'
 import { ClustorError, Node } from 'clustor'
 import type { Command, Outcome } from '../../core/command.js'
 import { encodeCommand } from '../../core/command.js'
@@ -112,6 +112,10 @@ export class Replica {
   /** Where the console answers, `host:port`. */
   get consoleAddress(): string {
     return this.#node.admin?.addresses[0] ?? ''
+  }
+
+  get why(): Explanations {
+    return this.#node.why
   }
 
   get pages(): ConsolePages {

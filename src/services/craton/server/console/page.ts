@@ -1,4 +1,4 @@
-import type { ConsolePages, PageFacts, RowFacts, SectionFacts } from 'clustor/admin'
+import type { ConsolePages, PageFacts, Reason, RowFacts, SectionFacts } from 'clustor/admin'
 import { canonicalText } from '../../core/event.js'
 import type { ReadEvent } from '../events/reader.js'
 import { trustsLoopback } from '../config/config.js'
@@ -18,15 +18,24 @@ export function addConsolePage(pages: ConsolePages, services: Services): void {
     pages.add(link, () => ({ state: 'Events are not shown here.', note }))
     return
   }
+  services.replica.why.add('craton', () => stoppedProjections(services))
   pages.add(
     { ...link, query: (question) => answerQuery(services, question) },
     (about) => consolePage(services, about),
-    () => ({ count: stoppedCount(services), of: 'projections stand still' }),
+    () => ({ count: stoppedProjections(services).length, of: 'projections stand still' }),
   )
 }
 
-const stoppedCount = ({ databases }: Services): number =>
-  databases.opened().flatMap(({ failed }) => failed).length
+const stoppedProjections = ({ databases }: Services): Reason[] =>
+  databases.opened().flatMap(({ tenant, failed }) =>
+    failed.map((name) => ({
+      code: 'projection-stopped',
+      subject: `${tenant}/${name}`,
+      sentence: `Projection ${name} of tenant ${tenant} stands still, because its rule failed.`,
+      help: `\`craton-admin projection status --tenant ${tenant}\` shows the error.`,
+      canWait: true,
+    })),
+  )
 
 /** What the console of a node says about its events: the newest ones, one of them with its proof, and the tables.
  *  @param about `TENANT/POSITION`, or a tenant alone: the newest event then. */
@@ -43,7 +52,7 @@ async function consolePage(services: Services, about: string): Promise<PageFacts
     ? await eventAt(services, tenant.id, wanted)
     : events.at(-1)
   const position = Number(event?.position)
-  const stopped = stoppedCount(services)
+  const stopped = stoppedProjections(services).length
   const wrong =
     stopped === 1 ? 'One projection stands still.' : `${stopped} projections stand still.`
   return {
