@@ -192,7 +192,10 @@ export function headline(facts: ClusterFacts): { readonly state: string; readonl
   if (deadCount === 1 && dead[0]) return { state: `${dead[0].name} takes no writes.`, wrong }
   const many = unlisted > 0 ? `At least ${count(deadCount)}` : spelled(deadCount)
   const take = deadCount === 1 ? 'takes' : 'take'
-  return { state: `${many} of ${spelled(total).toLowerCase()} partitions ${take} no writes.`, wrong }
+  return {
+    state: `${many} of ${spelled(total).toLowerCase()} partitions ${take} no writes.`,
+    wrong,
+  }
 }
 
 function wellState([first]: readonly PartitionView[], total: number): string {
