@@ -1,5 +1,6 @@
 import type { Node } from 'clustor'
 import { warningsOf } from '../engine/budget.js'
+import { boundedGate } from '../engine/installed.js'
 import { assertNewer } from '../engine/partition.js'
 import type { Definition } from '../engine/partition.js'
 import { CeptraError, hasCode } from '../errors.js'
@@ -140,7 +141,11 @@ export class Versions {
       throw new CeptraError('ERR_UNREACHABLE', message)
     }
     const wanted = await partition.ask('startOfLast', reachMs(bundle))
-    const definition: Definition = { text: bundle.text, from: Math.max(wanted, ...firsts) }
+    const definition: Definition = {
+      text: bundle.text,
+      from: Math.max(wanted, ...firsts),
+      ...(this.#ports.node.usesGate(boundedGate) && { bounded: true }),
+    }
     await this.#ports.peers.propose(partition, 'define', JSON.stringify(definition))
     if (definition.from === wanted) return []
     return [

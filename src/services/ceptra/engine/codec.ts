@@ -12,12 +12,18 @@ const previousFormat = 3
  *  same bytes. Later entries do not change the parts. */
 export function encodeState(partition: Partition): Uint8Array[] {
   const parts: Uint8Array[] = []
-  const state = mapRecords(partition.save(), (records) => {
+  const saved = partition.save()
+  const state = mapRecords(saved, (records) => {
     parts.push(records as Uint8Array)
     return (records as Uint8Array).length
   })
-  return [...writeJsonLines({ format, ...state }), ...parts]
+  if (isPastGate(saved)) return [...writeJsonLines({ format, ...state }), ...parts]
+  return [Buffer.from(`${JSON.stringify({ format: previousFormat, ...state })}\n`), ...parts]
 }
+
+/** A bounded version proves that every node reads the new format. */
+const isPastGate = ({ active, staged }: PartitionState): boolean =>
+  [...active, ...staged.map(({ installed }) => installed)].some(({ bounded }) => bounded)
 
 /** Replaces the state of a partition by what `encodeState` wrote, however it was cut into chunks. */
 export function decodeState(partition: Partition, chunks: readonly Uint8Array[]): void {

@@ -10,13 +10,22 @@ import { Pipeline } from './pipeline.js'
 import type { Omitted } from './rereading.js'
 import { Rereader } from './rereading.js'
 
+/** Behind this gate new versions are `bounded`, and a partition that has one writes format 4. */
+export const boundedGate = 'ceptra-bounded-rules'
+
+/** A version of a bundle. Its proposer sets `bounded`, so that all replicas treat it alike. */
+export interface Version {
+  readonly text: string
+  readonly bounded?: true
+}
+
 /** A bundle at work in a partition, with what is needed to explain it later. */
 export class Installed {
   readonly pipeline: Pipeline
   readonly marks = new Marks()
 
-  constructor(partition: string, bundle: Bundle, emit: (firing: Firing) => void) {
-    this.pipeline = new Pipeline(partition, bundle, emit)
+  constructor(partition: string, { text, bounded }: Version, emit: (firing: Firing) => void) {
+    this.pipeline = new Pipeline(partition, compileBundle(text), emit, bounded === true)
   }
 
   get bundle(): Bundle {
@@ -34,7 +43,13 @@ export class Installed {
   }
 
   save(): InstalledState {
-    return { text: this.bundle.text, marks: this.marks.save(), pipeline: this.pipeline.save() }
+    const { bounded } = this.pipeline
+    return {
+      text: this.bundle.text,
+      ...(bounded && { bounded }),
+      marks: this.marks.save(),
+      pipeline: this.pipeline.save(),
+    }
   }
 
   load({ marks, pipeline }: InstalledState): void {
@@ -44,8 +59,7 @@ export class Installed {
 }
 
 /** An installed bundle as plain data. */
-export interface InstalledState {
-  readonly text: string
+export interface InstalledState extends Version {
   readonly marks: readonly (readonly [number, Mark])[]
   readonly pipeline: unknown
 }
@@ -61,9 +75,13 @@ export class Staged {
   live = false
   readonly reader: Rereader
 
-  constructor(partition: string, { text, from }: { text: string; from: number }, omitted: Omitted) {
+  constructor(
+    partition: string,
+    { from, ...version }: Version & { from: number },
+    omitted: Omitted,
+  ) {
     this.reader = new Rereader(omitted)
-    this.installed = new Installed(partition, compileBundle(text), () => undefined)
+    this.installed = new Installed(partition, version, () => undefined)
     this.from = from
     this.next = from
   }

@@ -8,7 +8,7 @@ import { derivedId } from './hash.js'
 import type { Stall } from './horizon.js'
 import { horizonOf, stallOf } from './horizon.js'
 import { Installed, Staged } from './installed.js'
-import type { InstalledState, StagedState } from './installed.js'
+import type { InstalledState, StagedState, Version } from './installed.js'
 import { Intake } from './intake.js'
 import type { Duplicate, IntakeState, Refusal } from './intake.js'
 import type { Mark } from './marks.js'
@@ -35,8 +35,7 @@ export interface EventsAnswer {
 }
 
 /** A definition in an entry. */
-export interface Definition {
-  readonly text: string
+export interface Definition extends Version {
   /** The first entry that matters to it. */
   readonly from: number
 }
@@ -171,12 +170,12 @@ export class Partition {
     this.settings.versions = state.settings
     this.intake.dedup.limits = this.settings.current.values
     this.active.clear()
-    for (const saved of active) this.#install(saved.text).load(saved)
+    for (const saved of active) this.#install(saved).load(saved)
     this.staged.clear()
     for (const saved of staged) {
       const version = new Staged(
         this.name,
-        { text: saved.installed.text, from: saved.from },
+        { ...saved.installed, from: saved.from },
         this.omissions.since(saved.next),
       )
       version.load(saved)
@@ -244,7 +243,8 @@ export class Partition {
     return { accepted: events.length, duplicates, refused, late: [...late], ...said }
   }
 
-  #define({ text, from }: Definition, index: number): unknown {
+  #define(definition: Definition, index: number): unknown {
+    const { text, from } = definition
     const bundle = compileBundle(text)
     const { name, version } = bundle
     const inForce = this.active.get(name)?.bundle.version ?? 0
@@ -252,7 +252,7 @@ export class Partition {
     this.#remember(`${name}@${version}`, text)
     const staged = new Staged(
       this.name,
-      { text, from: Math.min(from, index + 1) },
+      { ...definition, from: Math.min(from, index + 1) },
       this.omissions.since(from),
     )
     staged.live = staged.from > index
@@ -279,8 +279,9 @@ export class Partition {
     this.#derived = []
     const before = this.active.get(name)?.pipeline
     this.#startSinks(staged.installed.bundle, before?.bundle.sinks ?? [])
-    const installed = this.#install(staged.installed.bundle.text)
-    installed.load(staged.installed.save())
+    const saved = staged.installed.save()
+    const installed = this.#install(saved)
+    installed.load(saved)
     this.staged.delete(name)
     const known = new Set(before?.ongoing().map(alertKey))
     const now = installed.pipeline.ongoing()
@@ -313,10 +314,9 @@ export class Partition {
     }
   }
 
-  #install(text: string): Installed {
-    const bundle = compileBundle(text)
-    const installed = new Installed(this.name, bundle, (firing) => {
-      this.#emit(bundle, firing)
+  #install(version: Version): Installed {
+    const installed: Installed = new Installed(this.name, version, (firing) => {
+      this.#emit(installed.bundle, firing)
     })
     this.active.set(installed.bundle.name, installed)
     return installed

@@ -45,6 +45,8 @@ export interface Judged {
 /** One bundle at work: events in, firings out. A pure function of its events and of the leader's time. */
 export class Pipeline {
   readonly bundle: Bundle
+  /** Whether labels, payloads and the lanes of rules have limits. Versions defined before the gate opened have none. */
+  readonly bounded: boolean
   readonly recentPanes = new RecentPanes()
   readonly queries: readonly QueryValues[]
 
@@ -66,8 +68,9 @@ export class Pipeline {
   trace: Trace | null = null
 
   /** @param partition its name, which is part of the ids of what fires. */
-  constructor(partition: string, bundle: Bundle, emit: (firing: Firing) => void) {
+  constructor(partition: string, bundle: Bundle, emit: (firing: Firing) => void, bounded = true) {
     this.bundle = bundle
+    this.bounded = bounded
     this.#emit = emit
 
     this.clock = new Clock(bundle.time)
@@ -81,7 +84,7 @@ export class Pipeline {
     )
     this.#sources = planSources(bundle, queries)
     const judgement = new Judgement(bundle.labels, bundle.version, queries)
-    const surroundings = { partition, bundle, judgement, queries }
+    const surroundings = { partition, bundle, judgement, queries, bounded }
     this.#judgement = judgement
     this.#variables = variablesOf(judgement, new Map())
     this.#rules = bundle.rules.map((rule) => new RuleState(rule, surroundings))
@@ -195,7 +198,8 @@ export class Pipeline {
       for (const { labels } of sources) {
         const expression = labels[position]
         const value = expression === undefined ? undefined : this.#evaluate(expression)
-        if (value !== undefined && value !== null) return shortened(asLabel(value))
+        if (value === undefined || value === null) continue
+        return this.bounded ? shortened(asLabel(value)) : asLabel(value)
       }
       return ''
     })

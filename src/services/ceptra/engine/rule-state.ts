@@ -40,6 +40,7 @@ export interface Surroundings {
   readonly bundle: Bundle
   readonly judgement: Judgement
   readonly queries: readonly QueryValues[]
+  readonly bounded: boolean
 }
 
 /** The alerts or deadlines that a rule may keep, unless `lane_domains` allows one of its labels more values. */
@@ -56,10 +57,11 @@ export class RuleState {
   readonly variables: object
   readonly #positions: readonly number[]
   readonly #window: RuleWindow
+  readonly #payloadRoom: number
   readonly #alerts: Alerts | null
   readonly #deadlines: Deadlines<Match> | null
 
-  constructor(rule: Rule, { partition, bundle, judgement, queries }: Surroundings) {
+  constructor(rule: Rule, { partition, bundle, judgement, queries, bounded }: Surroundings) {
     this.rule = rule
     this.#identity = [partition, bundle.name, bundle.version, rule.name]
     this.#judgement = judgement
@@ -70,8 +72,9 @@ export class RuleState {
       paneMs: windows.length === 0 ? 0 : Math.min(...windows.map(({ window }) => window.paneMs)),
       windowMs: Math.max(0, ...windows.map(({ windowMs }) => windowMs)),
     }
+    this.#payloadRoom = bounded ? payloadCharactersMax : Infinity
     const keptMax = Math.max(
-      keptMaxDefault,
+      bounded ? keptMaxDefault : Infinity,
       ...rule.by.map((label) => bundle.laneDomains.get(label) ?? 0),
     )
     this.#alerts = rule.holdMs === null ? null : new Alerts(rule.holdMs, keptMax)
@@ -152,9 +155,10 @@ export class RuleState {
   }
 
   save(): unknown {
+    const unheld = this.#alerts?.overflows ?? 0
     return {
       alerts: this.#alerts?.save() ?? null,
-      unheld: this.#alerts?.overflows,
+      ...(unheld > 0 && { unheld }),
       deadlines: this.#deadlines?.save() ?? null,
     }
   }
@@ -201,7 +205,7 @@ export class RuleState {
   /** A field whose expression has no value is left out, and one that does not fit says so. */
   #payload(counts: { errors: number }): Record<string, unknown> {
     const data: Record<string, unknown> = {}
-    let room = payloadCharactersMax
+    let room = this.#payloadRoom
     for (const { name, expression } of this.rule.payload) {
       const value = expression.attempt(this.variables)
       const plain = toPlain(value)

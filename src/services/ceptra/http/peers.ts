@@ -20,7 +20,15 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
       const partition = services().partitions.get(name)
       if (['events', 'activate', 'abort', 'thaw', 'digest'].includes(kind))
         return partition.propose(kind, bodyOf(request))
-      const fields = new Fields(request, ['text', 'from', 'epoch', 'routes', 'patch', 'rollback'])
+      const fields = new Fields(request, [
+        'text',
+        'from',
+        'bounded',
+        'epoch',
+        'routes',
+        'patch',
+        'rollback',
+      ])
 
       return partition.propose(kind, JSON.stringify(checked(kind, fields)))
     },
@@ -29,7 +37,14 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
 
 /** An entry that the engine cannot read would stop every replica. */
 function checked(kind: EntryKind, fields: Fields): object {
-  if (kind === 'define') return { text: fields.text('text') ?? '', from: fields.number('from') }
+  if (kind === 'define') {
+    const bounded = fields.any('bounded') === true
+    return {
+      text: fields.text('text') ?? '',
+      from: fields.number('from'),
+      ...(bounded && { bounded }),
+    }
+  }
   // The engine checks a patch itself.
   if (kind === 'settings')
     return fields.any('patch') === undefined

@@ -9,6 +9,7 @@ import { Identity, NodeNames, nodeOf } from '../cluster/identity.js'
 import { Peers } from '../cluster/peers.js'
 import { Versions } from '../cluster/versions.js'
 import { CeptraError, hasCode } from '../errors.js'
+import { boundedGate } from '../engine/installed.js'
 import { routes } from '../http/routes.js'
 import { startDuties } from '../partition/duties.js'
 import { Partitions } from '../partition/partitions.js'
@@ -65,6 +66,7 @@ export class Ceptra {
       retainLogMs: bootSettings.values.log_retention_ms,
       retainLogBytes: Math.floor(bootSettings.values.log_retention_bytes / partitionCount),
       ...options.node,
+      gates: [boundedGate],
       machines: { ceptra: partitions.makeMachine },
       partitions: partitions.names,
       admin: { listen: adminBind, routes: [(app) => routes(services)(app as never)] },

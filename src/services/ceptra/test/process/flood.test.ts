@@ -61,14 +61,36 @@ test('a state beyond the longest string is saved and restored', (t) => {
   t.is(copy.outbox.backlog('none', 'alerts'), 1_002)
 })
 
-test('a snapshot of format 3 is read', (t) => {
-  const [engine, copy] = [new TestEngine(), new Partition('p0')]
-  engine.send([{ id: 'a', amount: 1 }])
-  const [line = [], , ...records] = encodeState(engine.partition)
+test('a version from before the gate has no limits, and its partition writes format 3', (t) => {
+  const [partition, copy] = [new Partition('p0'), new Partition('p0')]
+  const user = 'x'.repeat(10_000)
+  const entries = [
+    ['define', JSON.stringify({ text: bundleWith('hold: 24h'), from: 2 })],
+    ['activate', 'echo'],
+    ['events', JSON.stringify({ id: 'a', user })],
+  ] as const
+  entries.forEach(([kind, body], at) => partition.apply({ kind, body, leaderMs: 1 }, at + 1))
 
-  decodeState(copy, [Buffer.from(String(line).replace('"format":4', '"format":3')), ...records])
+  decodeState(copy, encodeState(partition))
 
-  t.is(digestOf(copy), digestOf(engine.partition))
+  t.regex(String(encodeState(copy)[0]), /^\{"format":3,/)
+  t.like(copy.ongoing(), [{ labels: { user }, event: { data: { user } } }])
+  t.is(digestOf(copy), digestOf(partition))
+})
+
+test('a new cluster has the gate open, whichever node takes the definition', async (t) => {
+  const cluster = await Cluster.start(t, { count: 3 })
+  const post = (node: string, path: string, type: string, body: string): Promise<Response> =>
+    fetch(cluster.url(node) + path, { method: 'POST', headers: { 'content-type': type }, body })
+  for (const node of ['n1', 'n2', 'n3']) {
+    const text = bundleWith('hold: 24h').replaceAll('echo', `echo${node}`)
+    await post(node, '/v1/definitions', 'application/yaml', text)
+  }
+
+  const event = JSON.stringify({ id: 'a', user: 'x'.repeat(10_000) })
+  const answer = await (await post('n1', '/append', 'application/x-ndjson', event)).text()
+
+  t.is(answer.match(/omitted: 10000/g)?.length, 3, answer.slice(0, 500))
 })
 
 test('a flood of large requests is refused by name, and what was acknowledged counts once', async (t) => {

@@ -27,7 +27,7 @@ workflow:
         bindings: {w: phase.w.metrics}
         rules: [{name: echo, when: "true", emit: {payload: {value: 'w["q"].value', user: payload.user}}}]
 `
-    this.apply('define', JSON.stringify({ text: this.text, from: 2 }), 0)
+    this.apply('define', JSON.stringify({ text: this.text, from: 2, bounded: true }), 0)
     this.apply('activate', 'echo', 0)
   }
 
@@ -42,7 +42,7 @@ workflow:
 
   /** Stages a text that begins with the next entry, and activates it. */
   install(text: string): void {
-    this.apply('define', JSON.stringify({ text, from: this.log.length + 2 }))
+    this.apply('define', JSON.stringify({ text, from: this.log.length + 2, bounded: true }))
     this.apply('activate', compileBundle(text).name)
   }
 
