@@ -108,6 +108,26 @@ browserTest(
 )
 
 browserTest(
+  'on the wall, many reasons of one kind do not hide a newer one of another',
+  async (t, page) => {
+    const reasons = ['slow', 'slow', 'slow', 'slow', 'gone'].map((code, at) => ({
+      ...crowded().reasons[0]!,
+      id: String(at),
+      code,
+      sentence: `It is ${code}.`,
+      canWait: false,
+      sinceMs: at,
+    }))
+    await open(t, page, { ...harbor(), reasons })
+
+    await page.keyboard.press('w')
+
+    await page.getByText('4 of 5').waitFor()
+    t.is(await page.locator('.reasons').getByText('It is gone.').count(), 1)
+  },
+)
+
+browserTest(
   'a wall loads the console of a new version by itself, and stays a wall',
   async (t, page) => {
     const stage = await open(t, page, harbor())

@@ -5,6 +5,7 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import test from 'ava'
+import type { Page } from 'playwright-core'
 import type { ExecutionContext } from 'ava'
 
 import { packageRoot } from '../house/project.js'
@@ -49,6 +50,15 @@ function serve(t: ExecutionContext, name: string, ...words: string[]): Promise<s
       reject(new Error(lines.join('\n')))
     })
   })
+}
+
+/** Leaves a product's page for the Overview, and comes back with `g` and the product's key. */
+async function returnByKey(page: Page, key: string): Promise<void> {
+  const address = page.url()
+  await page.locator('.rail').getByText(`g ${key}`).waitFor()
+  await go(page, 'overview')
+  await page.keyboard.type(`g${key}`)
+  await page.waitForURL(address)
 }
 
 browserTest(
@@ -112,6 +122,7 @@ browserTest('ceptra: an alert with its evidence, and the replicas compared', asy
   await run('ceptra', 'load', quakes, server)
 
   await page.goto(address)
+  await returnByKey(page, 'e')
 
   await page.getByText('judged for good: 3 events').waitFor()
   await page.getByRole('cell', { name: 'us1000cfmu', exact: true }).waitFor()
@@ -162,6 +173,7 @@ browserTest(
 browserTest('caxton: a conversation over time', async (t, page) => {
   const address = await serve(t, 'caxton', 'dev', '--api-port', '19740')
   await page.goto(address)
+  await returnByKey(page, 'x')
   await page.getByRole('row', { name: /^intake .* 0\.0 0\.0$/ }).waitFor()
 
   await Promise.all([

@@ -26,7 +26,7 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
         </span>
       </div>
       <ol class="reasons" aria-live="polite">
-        {sorted.slice(0, room).map((reason) => (
+        {chosen(sorted, room).map((reason) => (
           <li key={reason.id} class={reason.canWait ? '' : 'now'} title={reason.help}>
             <p>{reason.sentence}</p>
             {reason.command === null ? (
@@ -49,6 +49,15 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
       </ol>
     </section>
   )
+}
+
+/** Where room is short, each urgent code gets a place first: many slow writes must not hide a node that is gone. */
+function chosen(sorted: readonly ReasonFacts[], room: number): ReasonFacts[] {
+  const firsts = sorted.filter(
+    (reason) => !reason.canWait && sorted.find(({ code }) => code === reason.code) === reason,
+  )
+  const kept = new Set([...new Set([...firsts, ...sorted])].slice(0, room))
+  return sorted.filter((reason) => kept.has(reason))
 }
 
 /** What stands between backticks is code. */
