@@ -64,7 +64,7 @@ const wordsOf = (line: string): string[] =>
     .replaceAll(/['"]/g, '')
     .replaceAll(/\$\(.*?\)/g, (substitution) => substitution.replaceAll(' ', ''))
     .replace(/^(sudo |npx |\/usr\/bin\/)+/, '')
-    .split(' ')
+    .split(/\s+/)
 
 /** Whether a typed line begins with what a page says. Capitals and … stand for any value. */
 function beginsWith(typed: string, said: string): boolean {
