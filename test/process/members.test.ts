@@ -35,6 +35,8 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
   t.is(unknown.code, 1)
   t.regex(unknown.stderr, /no node n9; it has n1, n2, n3, n4/)
   await run('nodes', 'replace', 'n1', 'n4')
+  const atRemoved = await nodes.command(['nodes', 'remove', 'n3', '--timeout', '1s'], ['n1'])
+  t.regex(atRemoved.stderr, /n1 is leaving the cluster/)
   await nodes.kill('n1')
   const rest = await nodes.command(['members', '--json'], ['n4'])
   const { members } = JSON.parse(rest.stdout) as { members: MemberRow[] }

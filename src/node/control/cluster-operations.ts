@@ -63,6 +63,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   }: { readonly node: string } & AdministrationOptions): Promise<void> {
     const { members } = this.#ports
     const control = this.control()
+    if (node !== members.own.node) this.#assertStaying()
     const leaving = control.state.nodes.filter((each) => each.node === node).at(-1)
     const views = await this.#ports.views.nodes()
     await control.decide({ kind: 'remove-node', node, views }, { ...options, timeoutMs })
@@ -187,6 +188,18 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     ...options
   }: Parameters<ClusterAdministration['revokeCertificate']>[0]): Promise<void> {
     await this.control().decide({ kind: 'revoke', serial: readSerial(serial), untilMs }, options)
+  }
+
+  /** A node that leaves stops hearing from `_control`, so it would wait in vain. The refusal sends a client to its next endpoint. */
+  #assertStaying(): void {
+    const { self, own } = this.#ports.members
+    const { version, nodes } = this.control().state
+    const state = nodes.find(({ replica }) => replica === self)?.state ?? 'leaving'
+    if (version === 0 || state !== 'leaving') return
+    throw new ClustorError(
+      'ERR_UNAVAILABLE',
+      `${own.node} is leaving the cluster, or has not finished joining; use another node`,
+    )
   }
 
   #rowOf({ node, replica, state, listen, clientListen, zone }: ControlNode): NodeRow {
