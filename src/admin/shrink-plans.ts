@@ -43,11 +43,12 @@ export class ShrinkPlans {
 
   /** Lets its nodes leave, one after the other; resolves when they are gone. Armed again, a plan goes on where it was.
    *  @throws as removeNode; ERR_NOT_FOUND; ERR_PLACEMENT_REFUSED for one that was cancelled */
-  async arm(id: string, cluster: ClusterAdministration): Promise<ShrinkPlan> {
+  async arm(id: string, cluster: ClusterAdministration, self: string): Promise<ShrinkPlan> {
     const { state, leaving, armedAtMs } = this.#get(id)
     if (state !== 'Draft' && state !== 'Armed') throw refused(`plan ${id} was cancelled`)
     this.#put({ ...this.#get(id), state: 'Armed', armedAtMs: armedAtMs ?? Date.now() })
-    for (const node of leaving) {
+    // This node goes last, since it can remove no other once it is leaving.
+    for (const node of leaving.toSorted((a, b) => Number(a === self) - Number(b === self))) {
       const isThere = (await cluster.nodes()).some((each) => each.node === node)
       if (isThere && this.#get(id).state === 'Armed') await cluster.removeNode({ node })
     }

@@ -8,7 +8,8 @@ import type { ShrinkPlan, ShrinkTarget } from './shrink-plans.js'
 import type { AdminSubject } from './subject.js'
 
 /** `/admin/shrink-plan…` as scripts of an earlier system call it. */
-export function shrinkRoutes({ administration }: AdminSubject): readonly Route[] {
+export function shrinkRoutes(subject: AdminSubject): readonly Route[] {
+  const { administration } = subject
   const plans = new ShrinkPlans()
   const path = '/admin/shrink-plan'
   const answer = async (plan: ShrinkPlan | Promise<ShrinkPlan>): Promise<object> => ({
@@ -32,7 +33,10 @@ export function shrinkRoutes({ administration }: AdminSubject): readonly Route[]
       ...{ method: 'post', path: `${path}/arm`, role: 'admin', call: 'removeNode' },
       summary: "Removes a plan's nodes, and responds when they have left.",
       refusal: seedRefusal,
-      handle: (request) => answer(plans.arm(text(request, 'plan_id'), administration)),
+      handle: (request) =>
+        answer(
+          plans.arm(text(request, 'plan_id'), administration, String(subject.status()['node'])),
+        ),
     },
     {
       ...{ method: 'post', path: `${path}/cancel`, role: 'admin', call: 'resumeNode' },
