@@ -163,9 +163,14 @@ test.serial('the console goes on when the clock is set back', async (t) => {
   const { address } = await start(t)
   const first = await ask(address, '/v1/cluster')
   const { now } = Date
-  t.teardown(() => (Date.now = now))
+  const monotonic = performance.now.bind(performance)
+  t.teardown(() => {
+    Date.now = now
+    Reflect.deleteProperty(performance, 'now')
+  })
 
   Date.now = () => now() - 3_600_000
+  performance.now = () => monotonic() + 1_000
 
   t.not((await ask(address, '/v1/cluster')).json['atMs'], first.json['atMs'])
 })

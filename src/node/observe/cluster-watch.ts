@@ -65,7 +65,7 @@ export class ClusterWatch {
 
   /** What the charts of a page begin with. */
   get past(): readonly PastFacts[] {
-    return this.#history.past
+    return this.#history.pastAt(Date.now())
   }
 
   /** What another node's watch asks for. */

@@ -8,8 +8,9 @@ const looksMax = 90
 export class StageHistory {
   #past: readonly PastFacts[] = []
 
-  get past(): readonly PastFacts[] {
-    return Date.now() - (this.#past.at(-1)?.atMs ?? 0) > pauseMsMax ? [] : this.#past
+  /** After a pause the charts begin anew, since each value stands for a second. */
+  pastAt(nowMs: number): readonly PastFacts[] {
+    return nowMs - (this.#past.at(-1)?.atMs ?? 0) > pauseMsMax ? [] : this.#past
   }
 
   note({ atMs, nodes }: ClusterFacts): void {
@@ -19,6 +20,6 @@ export class StageHistory {
       partitions.flatMap((each) => (each.stages === null ? [] : [[each.partition, each.stages]])),
     )
     const look = { atMs, stages: Object.fromEntries(stages) as PastFacts['stages'] }
-    this.#past = [...this.past, look].slice(-looksMax)
+    this.#past = [...this.pastAt(atMs), look].slice(-looksMax)
   }
 }
