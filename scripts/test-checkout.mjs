@@ -15,6 +15,7 @@ writeFileSync(path.join(scratch, 'app', 'package.json'), '{}')
 
 const prelude = `
   set -eu -o pipefail
+  exec > >(tee "$LOG") 2>&1
   clustor() { node dist/src/cli/main.js "$@"; }
   # A user's project, with the packed checkout in place of the registry's package.
   enter_app() {
@@ -41,10 +42,15 @@ const lines = [...new Set(pages.flatMap(inlineCommands))].filter(
 )
 if (lines.length === 0) throw new Error(`No page has a command that matches ${wanted}.`)
 
+// The logs outlive the run, since they hold the benchmarks' figures and name the tests that were skipped.
+const logs = mkdtempSync(path.join(os.tmpdir(), 'clustor-checkout-logs-'))
+console.log(`Typing ${lines.length} of the pages' commands. Their output is in ${logs}.`)
+
 await runSteps(
   lines.map((line) => {
     const completed = completions.reduce((text, each) => text.replace(...each), line)
     const command = ['bash', '-c', `${prelude}\n${completed}`]
-    return { name: line, command, environment: { SCRATCH: scratch }, quiet: true, single: true }
+    const environment = { SCRATCH: scratch, LOG: path.join(logs, line.replaceAll(/\W+/g, '-')) }
+    return { name: line, command, environment, quiet: true, single: true }
   }),
 )
