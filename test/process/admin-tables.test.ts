@@ -145,7 +145,7 @@ test('every route that reads tells the least role that may call it what the node
   }
 })
 
-test('every route refuses each role below its own, and no other', async (t) => {
+test('O04: every route refuses each role below its own, and no other', async (t) => {
   const { call } = await stage(t)
 
   for (const { method, path: route, role: needed } of routes) {
@@ -182,7 +182,7 @@ test('so does every call of the client port', async (t) => {
   }
 })
 
-test('the audit log names what the path names, whatever the body claims', async (t) => {
+test('O04: the audit log names what the path names, whatever the body claims', async (t) => {
   const { call } = await stage(t)
   const body = { node: 'other', idempotencyKey: 'same' }
 
@@ -238,7 +238,7 @@ function wrongCertificates(cwd: string): Record<CertificateCheck, string | null>
   }
 }
 
-test('each check of a certificate is named to curl and openssl, on each listener', async (t) => {
+test('O03: each check of a certificate is named to curl and openssl, on each listener', async (t) => {
   const { node, directory: cwd, origin } = await stage(t)
   await node.cluster.revokeCertificate({ serial: '0A', untilMs: Date.now() + 60_000 })
   const { listen, clientListen } = node.status()

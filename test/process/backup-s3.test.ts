@@ -4,12 +4,16 @@ import test from 'ava'
 import { openArchive } from '../../src/snapshot/backup/archive.js'
 import { clustor } from '../cluster/command.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { testNeeding } from '../support/needs.js'
+import type { Declare } from '../support/needs.js'
 import { s3ServerMissing, startS3Server } from '../support/s3-server.js'
 import type { S3Server } from '../support/s3-server.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const names = ['n1', 'n2', 'n3'] as const
-const withServer = s3ServerMissing === null ? test.serial : test.serial.skip
+const withServer: Declare = (title, run) => {
+  testNeeding('SeaweedFS', s3ServerMissing === null, title, run)
+}
 let server: S3Server
 const placeOf = (prefix: string): string =>
   `s3://${server.bucket}/${prefix}?endpoint=${server.endpoint}`
@@ -20,7 +24,7 @@ if (s3ServerMissing === null) {
     Object.assign(process.env, server.environment)
   })
   test.after.always(() => server.stop())
-} else console.error(`skipped: ${s3ServerMissing}`)
+}
 
 withServer(
   'an encrypted backup in S3 outlives its leader, and is restored to a moment',

@@ -100,7 +100,7 @@ async function open(t: ExecutionContext): Promise<Shop> {
   return shop
 }
 
-test('certificates, their authority and each process are replaced under load, and no error reaches a caller', async (t) => {
+test('O03: certificates, their authority and each process are replaced under load, and no error reaches a caller', async (t) => {
   const shop = await open(t)
   await shop.issue('client', 'till', 10_000)
   const endpoints = names.map((name) => shop.nodes.endpoint(name))

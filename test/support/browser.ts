@@ -5,6 +5,8 @@ import { chromium } from 'playwright-core'
 import type { Browser, Page } from 'playwright-core'
 import { clustor } from '../cluster/command.js'
 import { findProgram } from './find-program.js'
+import { testNeeding } from './needs.js'
+import type { Declare } from './needs.js'
 
 const executablePath = findProgram('chromium') ?? ''
 const args = ['--disable-gpu', '--disable-background-networking', '--disable-component-update']
@@ -18,31 +20,28 @@ test.after.always(async () => (await browser)?.close())
 export function browserTest(
   title: string,
   run: (t: ExecutionContext, page: Page) => Promise<void>,
-  declare: (title: string, run: (t: ExecutionContext) => Promise<void>) => void = test,
+  declare?: Declare,
 ): void {
-  const withChromium: typeof declare = executablePath === '' ? test.skip : declare
-  withChromium(
-    executablePath === '' ? `${title} (needs chromium on the PATH)` : title,
-    async (t) => {
-      browser ??= chromium.launch({ executablePath, args })
-      const page = await (await browser).newPage({ viewport, reducedMotion: 'reduce' })
-      t.teardown(() => page.close())
-      page.setDefaultTimeout(90_000)
-      const errors: string[] = []
-      const origins = new Set<string>()
-      page.on('pageerror', ({ message }) => errors.push(message))
-      page.on('console', (message) => {
-        if (message.text().includes('Content Security Policy')) errors.push(message.text())
-      })
-      page.on('request', (request) => origins.add(new URL(request.url()).origin))
+  const inPage = async (t: ExecutionContext): Promise<void> => {
+    browser ??= chromium.launch({ executablePath, args })
+    const page = await (await browser).newPage({ viewport, reducedMotion: 'reduce' })
+    t.teardown(() => page.close())
+    page.setDefaultTimeout(90_000)
+    const errors: string[] = []
+    const origins = new Set<string>()
+    page.on('pageerror', ({ message }) => errors.push(message))
+    page.on('console', (message) => {
+      if (message.text().includes('Content Security Policy')) errors.push(message.text())
+    })
+    page.on('request', (request) => origins.add(new URL(request.url()).origin))
 
-      await run(t, page)
+    await run(t, page)
 
-      t.deepEqual(errors, [])
-      origins.delete(new URL(page.url()).origin)
-      t.deepEqual([...origins], [])
-    },
-  )
+    t.deepEqual(errors, [])
+    origins.delete(new URL(page.url()).origin)
+    t.deepEqual([...origins], [])
+  }
+  testNeeding('chromium on the PATH', executablePath !== '', title, inPage, declare)
 }
 
 export const headline = (page: Page, name: string | RegExp): Promise<void> =>

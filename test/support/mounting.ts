@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { tmpdir } from 'node:os'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
+import { testNeeding } from './needs.js'
 
 // The trial mount ends with its namespace.
 const mayMount =
@@ -9,6 +10,5 @@ const mayMount =
 
 /** A test that mounts a file system. */
 export function mountingTest(title: string, run: (t: ExecutionContext) => Promise<void>): void {
-  if (mayMount) test.serial(title, run)
-  else test.skip(`${title} (needs root, to mount a small disk)`, run)
+  testNeeding('root, to mount a small disk', mayMount, title, run, test.serial)
 }

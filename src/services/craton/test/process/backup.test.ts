@@ -10,7 +10,7 @@ const events = [{ subject: 'a', type: 'Added' }]
 const withS3 = s3ServerMissing === null ? test : test.skip
 
 withS3(
-  'segments are shipped to SeaweedFS, and a node serves the log that is restored from there [24]',
+  'segments are shipped to SeaweedFS, and a node serves the log that is restored from there (needs weed) [24]',
   async (t) => {
     const s3 = await startS3Server()
     t.teardown(() => s3.stop())

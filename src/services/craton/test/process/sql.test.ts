@@ -59,15 +59,14 @@ const toLines = (csv: string): string =>
     })
     .join('\n')
 
-/** Skipped where PostgreSQL 15 is not installed. */
 const judged = existsSync(programs) ? test : test.skip
 
 judged(
-  'migrations and questions have the answers of PostgreSQL 15, now and as of a position',
+  'migrations and questions have the answers of PostgreSQL 15, now and as of a position (needs postgresql)',
   (t) => compare(t, `${data}earthquakes.ndjson`),
 )
 
-judged('so they have over ten thousand reports of bird strikes', async (t) => {
+judged('so they have over ten thousand reports of bird strikes (needs postgresql)', async (t) => {
   // Wildlife strike reports to the U.S. Federal Aviation Administration, a work of the U.S. government, by way of vega-datasets.
   const reports = path.join(installed, 'test/process/birdstrikes.csv.gz')
   const bench = await Bench.create(t)
