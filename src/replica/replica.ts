@@ -445,7 +445,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return {
       log: this.#options.log,
       source: this.#loop.source,
-      skipped: this.#applier.skipped,
+      skipped: () => this.#applier.skipped,
       appliedIndex: () => this.#applier.appliedIndex,
       nextApplied: () => this.nextChange(),
       wake: () => {

@@ -19,7 +19,8 @@ export interface Change {
 export interface ChangeFeed {
   readonly log: ReplicaLog
   readonly source: FrameSource
-  readonly skipped: SkippedIndexes
+  /** Installing a snapshot replaces them, so ask again with each applied index. */
+  skipped(): SkippedIndexes
   appliedIndex(): LogIndex
   /** Resolves when the applied index has moved, the replica has stopped, or somebody called `wake`. */
   nextApplied(): Promise<void>
@@ -70,13 +71,14 @@ export async function* changePages(
         await feed.nextApplied()
         continue
       }
+      const skipped = feed.skipped()
       const batch =
         feed.source.recent(next, appliedIndex, pageBytesMax) ??
         (await feed.source.read(next, appliedIndex, pageBytesMax))
       await pace?.()
       // Frames in memory outlive a compaction, but the record of which ones were retries does not.
-      if (next < feed.skipped.knownFrom) throw compacted(next, feed.log)
-      const page = changesOf(batch, feed)
+      if (next < skipped.knownFrom) throw compacted(next, feed.log)
+      const page = changesOf(batch, feed.log, skipped)
       if (page.length > 0) yield page
       next = asIndex(batch.range.lastIndex + 1)
     }
@@ -85,7 +87,7 @@ export async function* changePages(
   }
 }
 
-function changesOf(batch: FrameBatch, { log, skipped }: ChangeFeed): readonly Change[] {
+function changesOf(batch: FrameBatch, log: ReplicaLog, skipped: SkippedIndexes): readonly Change[] {
   const page: Change[] = []
   let position = 0
   for (const { term, kind, count } of batch.range.runs) {

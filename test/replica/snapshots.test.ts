@@ -355,3 +355,28 @@ test('a subscriber whose page is compacted while it waits for its turn gets no r
 
   await t.throwsAsync(pages.next(), { code: 'ERR_INDEX_COMPACTED' })
 })
+
+test('a subscriber that waits while its replica installs a snapshot gets no retry as an entry', async (t) => {
+  const cluster = await clusterOf(t, 3)
+  const leader = await cluster.elect()
+  const behind = (leader % 3) + 1
+  cluster.isolate(behind)
+  const stamp = { session: await cluster.openSession(leader), sequence: 1, acknowledgedSequence: 0 }
+  await proposeAll(cluster, leader, letters)
+  await snapshot(cluster, leader)
+  const pages = cluster
+    .replica(behind)
+    .subscribePages({ from: cluster.status(leader).lastIndex + 1 })
+  for (const text of ['once', 'once']) await settled(cluster, cluster.propose(leader, text, stamp))
+  await proposeAll(cluster, leader, ['last'])
+
+  cluster.heal()
+  await cluster.until('caught up', () => cluster.node(behind).machine.texts.includes('last'))
+
+  const page = (await pages.next()).value ?? []
+  t.true(cluster.pulledPieces > 0)
+  t.deepEqual(
+    page.map(({ payload }) => Buffer.from(payload).toString()),
+    ['once', 'last'],
+  )
+})
