@@ -30,8 +30,9 @@ export function limitBodies(scope: AdminApp): void {
   })
 }
 
-/** fastify refuses a body that is declared too large without reading it. */
+/** fastify reads neither a body that is declared too large nor that of a GET, whose route may be open to everybody. */
 function isCounted(request: FastifyRequest): boolean {
+  if (request.method === 'GET' || request.method === 'HEAD') return false
   const { 'content-length': declared, 'transfer-encoding': encoding } = request.headers
   if (declared === undefined) return encoding !== undefined
   return Number(declared) > freeBytes && Number(declared) <= request.routeOptions.bodyLimit

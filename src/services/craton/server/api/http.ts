@@ -53,7 +53,9 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
   })
   app.addHook('onRequest', (request, reply, done) => {
     count(services, request, reply)
-    if (!request.is404) guard(services, request)
+    // Such a request needs no key, so its body must not be read.
+    if (request.is404) refuseUnknown(request)
+    guard(services, request)
     done()
   })
   const routes: RouteOptions[] = []
@@ -66,12 +68,7 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
     note(services, request, toRefusal(error))
     return answerError(error, request, reply)
   })
-  app.setNotFoundHandler(({ method, url }) => {
-    throw new CratonError(
-      'not_found',
-      `there is no ${method} ${url}; /openapi.json lists what there is`,
-    )
-  })
+  app.setNotFoundHandler(refuseUnknown)
   for (const routes of [
     eventRoutes,
     sqlRoutes,
@@ -85,6 +82,11 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
   addProbeRoutes(app, () => services)
   app.get('/openapi.json', { config: { access: 'public' } }, () => openApi(routes))
   return app
+}
+
+function refuseUnknown({ method, url }: FastifyRequest): never {
+  const message = `there is no ${method} ${url}; /openapi.json lists what there is`
+  throw new CratonError('not_found', message)
 }
 
 /** Lets a request pass that its caller may make, now. */

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { get } from 'node:http'
+import { get, request } from 'node:http'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { Bench, startServer, until } from './harness.js'
@@ -93,3 +93,24 @@ test('a connection beyond the limit is logged and counted', async (t) => {
   await until('a line in the log', () => server.stderr.includes('server.max_connections'))
   await subscriber.body?.cancel()
 })
+
+for (const [method, path, statusCode] of [
+  ['GET', '/status', 200],
+  ['POST', '/nowhere', 404],
+] as const) {
+  test(`unfinished bodies of ${method} ${path}, which needs no key, keep no append out`, async (t) => {
+    const { endpoint, url } = await start(t)
+    const part = Buffer.alloc(1024 * 1024)
+    const headers = { 'content-length': part.length + 1 }
+    const calls = Array.from({ length: 40 }, () =>
+      request(endpoint + path, { method, headers, signal: AbortSignal.timeout(30_000) }),
+    )
+    const answers = Promise.all(calls.map((call) => once(call, 'response')))
+    for (const call of calls) call.on('error', () => undefined).write(part)
+    const events = [{ subject: 'a', type: 'Large', data: 'x'.repeat(900_000) }]
+
+    t.like((await answers)[0], [{ statusCode }])
+    t.regex(await post(`${url}/events`, JSON.stringify({ events })), /"position"/)
+    for (const call of calls) call.destroy()
+  })
+}
