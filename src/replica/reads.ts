@@ -1,6 +1,7 @@
 import { ClustorError } from '../base/errors.js'
 import { Fifo } from '../base/fifo.js'
 import type { LogIndex } from '../base/ids.js'
+import { sliceMs } from '../base/timers.js'
 import type { ReadState } from '../raft/ready.js'
 
 /** A read: told once, when the state machine has applied enough, or that it will not be served. */
@@ -60,9 +61,6 @@ interface IndexedRead {
 /** Rounds that may wait for their quorum; later reads share the next one. Two would do on a fast network, more hide
  *  the latency of a slow one; a round costs a heartbeat to each follower. */
 const roundsInFlightMax = 4
-
-/** Reads are served for this long, and the rest in later turns of the event loop: heartbeats and writes must get through. */
-const sliceMs = 5
 
 interface ReadPorts {
   nowMs(): number

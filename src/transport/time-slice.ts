@@ -1,7 +1,5 @@
 import { Fifo } from '../base/fifo.js'
-
-/** What is taken in costs a few times as much again before the turn ends; all of it must stay well below a heartbeat. */
-const sliceMs = 5
+import { sliceMs } from '../base/timers.js'
 
 /** The part of each turn of the event loop in which requests of clients are taken in.
  *
