@@ -16,6 +16,52 @@ export const tables = {
   'docs/reference/reasons.md': reasonsTable,
 }
 
+/** Routes that another page describes. Their own summaries are for OpenAPI, which is read without the docs. */
+const describedElsewhere = {
+  'GET /v1/why': '`clustor why` for this node.',
+  'GET /v1/why/:subject': '`clustor why SUBJECT` for this node.',
+  'GET /v1/nodes': '`clustor nodes list`.',
+  'POST /v1/nodes': '`clustor nodes add`, with `address`.',
+  'DELETE /v1/nodes/:node': '`clustor nodes remove`.',
+  'POST /v1/nodes/:node:replace': '`clustor nodes replace`, with `by`.',
+  'POST /v1/nodes/:node:drain': '`clustor nodes drain`.',
+  'POST /v1/nodes/:node:resume': '`clustor nodes resume`.',
+  'GET /v1/partitions/:partition/members': '`clustor members`.',
+  'POST /v1/partitions/:partition:transfer': '`clustor transfer`, optionally with `to`.',
+  'GET /v1/placement': '`clustor partitions list`.',
+  'POST /v1/partitions':
+    '`clustor partitions create`, with `partition`, `machine` and `replicas` (0 means all).',
+  'POST /v1/partitions/:partition:move': '`clustor partitions move`, with `from` and `to`.',
+  'POST /v1/partitions/:partition:undelete': '`clustor partitions undelete`.',
+  'DELETE /v1/partitions/:partition': '`clustor partitions delete`.',
+  'POST /v1/partitions/:partition:freeze':
+    '`clustor partitions freeze`, optionally with `fenceEpoch`.',
+  'POST /v1/partitions/:partition:thaw': '`clustor partitions thaw`.',
+  'GET /v1/upgrade': '`clustor upgrade status`; `?to=VERSION` sets the target.',
+  'POST /v1/upgrade/finalize': '`clustor upgrade finalize`.',
+  'GET /v1/roles': '`clustor roles list`.',
+  'POST /v1/roles': '`clustor roles set`, with `name` and `role`.',
+  'DELETE /v1/roles/:name': '`clustor roles remove`.',
+  'POST /v1/revocations':
+    '`clustor security revoke`, with `serial` and its expiry `untilMs`, in ms since 1970.',
+  'GET /v1/keys': '`clustor keys status`.',
+  'POST /v1/keys/activate': '`clustor keys activate`, optionally with `epoch`.',
+  'GET /v1/audit': '`clustor audit list`, oldest first.',
+  'GET /v1/diagnostics': '`clustor diagnostics export` for this node.',
+  'POST /v1/partitions/:partition:snapshot': '`clustor snapshot create` for this node.',
+  'POST /v1/partitions/:partition:compact': '`clustor log compact` for this node.',
+  'POST /v1/partitions/:partition:verify-snapshots': '`clustor snapshot verify` for this node.',
+  'POST /v1/partitions/:partition:backup': '`clustor backup create`; call it on the leader.',
+  'GET /v1/partitions/:partition/snapshots': '`clustor snapshot list` for this node.',
+  'GET /v1/repairs': '`clustor repair` for this node.',
+  'POST /v1/partitions/:partition:repair': '`clustor repair NODE` for this node.',
+  'DELETE /v1/repairs/aside': '`clustor repair --forget` for this node.',
+  'GET /routing': 'A [feed](feeds.md).',
+  'GET /features': 'A [feed](feeds.md).',
+  'GET /warmup': 'A [feed](feeds.md).',
+  'GET /activation': 'A [feed](feeds.md).',
+}
+
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
   for (const page of Object.keys(tables))
     writeFileSync(path.join(packageRoot, page), withTable(page))
@@ -36,10 +82,16 @@ export function withTable(page) {
 
 function routeTable() {
   // Routes are made for a node, which they ask when they are called.
-  const rows = ownRoutes({}).map(
-    ({ method, path: route, role, summary }) =>
-      `| \`${method.toUpperCase()} ${route}\` | ${role} | ${summary} |`,
-  )
+  const routes = ownRoutes({}).map(({ method, path: route, role, summary }) => {
+    // The router writes a literal colon as two.
+    const name = `${method.toUpperCase()} ${route.replace('::', ':')}`
+    return { name, cells: `${role} | ${describedElsewhere[name] ?? summary}` }
+  })
+  // Routes with the same role and description share a row.
+  const rows = [...new Set(routes.map(({ cells }) => cells))].map((cells) => {
+    const names = routes.filter((route) => route.cells === cells).map(({ name }) => `\`${name}\``)
+    return `| ${names.join(', ')} | ${cells} |`
+  })
   return ['| Route | Role | Description |', ...rows]
 }
 

@@ -1,4 +1,4 @@
-# Alerts for Prometheus. The scrape job is called clustor, as in docs/reference/metrics.md; one job is one cluster.
+# Alerts for Prometheus. The scrape job is called clustor, as in docs/guide/deploy.md; one job is one cluster.
 groups:
   - name: clustor
     rules:

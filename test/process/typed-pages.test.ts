@@ -72,10 +72,9 @@ function typingTest(
   const { needs, isPossible } = isolation
   if (!isPossible) skipped.push(title)
   testNeeding(needs, isPossible, title, async (t) => {
-    const { code, stdout, report, typed } = await type(t, { script, blocks, isolation })
+    const { code, report, typed } = await type(t, { script, blocks, isolation })
     if (code === 0) journal.push(...typed)
 
-    for (const [line] of stdout.matchAll(/^not typed: .*/gm)) t.log(line)
     t.is(code === 0 ? 'works' : 'fails', expected, report)
   })
 }

@@ -37,7 +37,7 @@ const farewellTimeoutMs = 500
 const pageRows = 150
 
 /** Nodes tell each other how far their logs have come, and a node that starts asks them: so a data directory that was put back to
- *  an earlier state elects nobody (docs/guide/members.md). Whoever is up knows it, also without `_control` and its majority. */
+ *  an earlier state elects nobody (docs/explanation/proofs.md). Whoever is up knows it, also without `_control` and its majority. */
 export class AnchorExchange {
   readonly #ports: AnchorExchangePorts
   readonly #table: AnchorTable

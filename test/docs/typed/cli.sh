@@ -14,3 +14,7 @@ type_until 'log prove'
 cmp picture.png copy.png
 stop_nodes
 PUBLISHED_ROOT=$(clustor log prove data/n1/default 42 | node -p 'JSON.parse(fs.readFileSync(0)).root')
+type_next
+clustor recover compare data/n1 data/n3
+clustor recover force data/n1 --yes
+clustor start --config n1.toml

@@ -15,6 +15,9 @@ type_yaml() {
   promtool check config prometheus.yml
 }
 
+type_until sudoedit
+clustor security init-ca --cluster shop --out ca
+clustor security issue --ca ca --as node/n1 --host 10.0.0.1 --out n1-identity
 type_until 'npm install --global'
 clustor security issue --ca ca --as admin/maria --out admin
 retry as_admin put greeting hello

@@ -108,13 +108,6 @@ type_until() {
   until grep -qF -- "$1" "${blocks[0]}"; do type_next; done
 }
 
-# leave_out TEXT REASON
-leave_out() {
-  type_until "$1"
-  echo "not typed: $1: $2"
-  blocks=("${blocks[@]:1}")
-}
-
 # The test looks here for the commands of the prose.
 exec {BASH_XTRACEFD}>>journal
 PS4=
