@@ -4,6 +4,7 @@ import path from 'node:path'
 import { Client, ClustorError } from '../client.js'
 import type { TlsSettings } from '../security.js'
 import { fileLayer } from '../config/config-layers.js'
+import { knownNodes } from './known-nodes.js'
 
 /** Where packages of clustor put the configuration of a node; CLUSTOR_CONFIG names another file. */
 export const usualConfigFile = '/etc/clustor/clustor.toml'
@@ -65,7 +66,7 @@ async function configuredDirectory(environment: NodeJS.ProcessEnv): Promise<stri
 
 async function askForWay(socket: string, signal: AbortSignal): Promise<WayIn> {
   await using client = await Client.connect({ endpoints: [socket], signal })
-  const [status, nodes] = await Promise.all([client.status({ signal }), client.cluster.nodes()])
+  const [status, nodes] = await Promise.all([client.status({ signal }), knownNodes(client)])
   const { node: own, tls } = status as { readonly node: string; readonly tls: TlsSettings | null }
   const endpoints = nodes
     .toSorted((a, b) => a.node.localeCompare(b.node))

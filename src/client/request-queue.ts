@@ -119,6 +119,7 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
       next === 'nobody' ||
       request.isForOneNode ||
       hasGivenUp ||
+      request.hasTriedAll(error, connection) ||
       (request.isOnce && !isElsewhere(error))
     ) {
       request.end(error)
@@ -191,6 +192,8 @@ class Request implements PendingRequest {
   onEnd: (() => void) | null = null
   #connection: NodeConnection | null = null
   #request = 0
+  /** The nodes that have said that waiting for them is of no use. */
+  #refusedBy: Set<string> | null = null
 
   constructor(
     repeatable: RepeatableRequest,
@@ -221,6 +224,15 @@ class Request implements PendingRequest {
   /** Whether it may take effect although nobody waits for it any more. */
   get outcome(): Outcome {
     return this.isOnce && this.#connection !== null ? 'unknown' : 'not-applied'
+  }
+
+  /** Notes a failure. Endpoints are tried in turn, so a second lasting refusal by one node means that no other has answered. */
+  hasTriedAll({ fields }: ClustorError, { address }: NodeConnection): boolean {
+    if (fields['lasting'] !== true) return false
+    this.#refusedBy ??= new Set()
+    if (this.#refusedBy.has(address)) return true
+    this.#refusedBy.add(address)
+    return false
   }
 
   sendOver(connection: NodeConnection): void {

@@ -208,3 +208,6 @@ export const administrationCalls = {
 
 /** The name of a call. */
 export type AdministrationCall = keyof typeof administrationCalls
+
+export const isAdministrationCall = (name: string): name is AdministrationCall =>
+  Object.hasOwn(administrationCalls, name)

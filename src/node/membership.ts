@@ -20,6 +20,7 @@ import type { FoundLog } from './members/anchor-exchange.js'
 import type { AnchorTable } from './members/anchors.js'
 import type { ClusterMembers } from './members/cluster-members.js'
 import { ClusterSearch } from './members/cluster-search.js'
+import type { Phase } from './members/phase.js'
 import { ClusterOperations } from './control/cluster-operations.js'
 import { ControlPlane, decideHere } from './control/control-plane.js'
 import type { ControlPlanePorts } from './control/control-plane.js'
@@ -168,8 +169,17 @@ export class Membership {
     await this.control?.ready()
   }
 
-  get hasCluster(): boolean {
-    return this.#members.belonging !== null
+  get phase(): Phase {
+    const { belonging, knowsRules, self } = this.#members
+    if (belonging === null) return 'outside'
+    const nodes = this.control?.state.nodes ?? []
+    if (this.control?.isLeaving === true) {
+      // The nodes that stay close their connections to one that has left.
+      const staying = nodes.filter(({ state }) => state !== 'leaving')
+      return staying.some(({ replica }) => this.isConnected(replica)) ? 'leaving' : 'left'
+    }
+    const isReplaying = nodes.length > 0 && !nodes.some(({ replica }) => replica === self)
+    return knowsRules && !isReplaying ? 'member' : 'joining'
   }
 
   /** See MembershipSteward.whyNot. */

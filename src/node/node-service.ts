@@ -1,4 +1,3 @@
-import { ClustorError } from '../base/errors.js'
 import type { NodeConfig } from '../config/node-config.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
 import { proposalLimitBytes } from '../replica/settings.js'
@@ -8,7 +7,7 @@ import type { Administration } from './administration.js'
 import type { Membership } from './membership.js'
 import type { NodeStatus } from './node-status.js'
 import { plainNodeStatus } from './node-status.js'
-import { changesCluster, operate } from './operate.js'
+import { operate } from './operate.js'
 import { operateRepairs } from './operate-repairs.js'
 import type { RepairedNode } from './operate-repairs.js'
 import type { PartitionHost } from './partitions/partition-host.js'
@@ -23,7 +22,7 @@ interface ServiceParts {
   readonly administration: Administration
   readonly guard: CallGuard
   /** Knows where partitions are that this node does not hold. */
-  readonly membership: Pick<Membership, 'clientAddressOf' | 'routingEpochOf' | 'hasCluster'>
+  readonly membership: Pick<Membership, 'clientAddressOf' | 'routingEpochOf'>
 }
 
 /** A node as remote clients see it. */
@@ -50,11 +49,6 @@ export const nodeService = (
     if (operation.operation === 'diagnostics') {
       await guard.pass(caller, { call: 'diagnostics', needed: 'admin', arguments: {} })
       return administration.diagnostics()
-    }
-    // A client may already list a node that waits to be added. This refusal sends it on to the next endpoint.
-    if (!membership.hasCluster && changesCluster(operation)) {
-      const message = `${nodeId} has not joined a cluster yet; send ${operation.operation} to a member`
-      throw new ClustorError('ERR_UNAVAILABLE', message)
     }
     return operateRepairs(node, operation, entrance) ?? operate(node.cluster, operation, entrance)
   },

@@ -32,6 +32,7 @@ import { Administration } from './administration.js'
 import { ClientListeners } from './client-listeners.js'
 import { AnchorTable } from './members/anchors.js'
 import { ClusterMembers } from './members/cluster-members.js'
+import { assertServes } from './members/phase.js'
 import { prepareDataDirectory } from './data-directory.js'
 import { ControlFeeds } from './control/control-feeds.js'
 import type { Machines } from './control/keeper.js'
@@ -148,7 +149,10 @@ export class Node {
     this.#credentials = credentials
     this.#onProblem = onProblem
     this.#members = members
-    this.#guard = CallGuard.of(config, onProblem, () => members.knowsRules)
+    this.#guard = CallGuard.of(config, onProblem, {
+      knowsRules: () => members.knowsRules,
+      assertServes: (call) => assertServes(config.nodeId, this.#membership.phase, call),
+    })
     this.#leftBehind = leftBehind
     this.#partitions = new PartitionHost({
       config,

@@ -1,7 +1,7 @@
 /** The administration of the cluster as remote clients ask for it. */
 import { ClustorError } from '../base/errors.js'
 import type { AdministrationCall, ClusterAdministration } from '../control-plane/administration.js'
-import { administrationCalls } from '../control-plane/administration.js'
+import { administrationCalls, isAdministrationCall } from '../control-plane/administration.js'
 import { argumentsOf, typeOfArgument } from '../control-plane/call-arguments.js'
 import type { CallGuard } from '../security/call-guard.js'
 import type { Caller } from '../security/identity.js'
@@ -13,7 +13,7 @@ export async function operate(
   { operation, ...request }: Operation,
   { caller, guard }: { readonly caller: Caller; readonly guard: Pick<CallGuard, 'pass'> },
 ): Promise<unknown> {
-  if (!isCall(operation)) {
+  if (!isAdministrationCall(operation)) {
     throw new ClustorError('ERR_INVALID_ARGUMENT', `there is no operation ${operation} of a node`)
   }
   const needed = administrationCalls[operation]
@@ -23,12 +23,6 @@ export async function operate(
   const call = cluster[operation].bind(cluster) as (request: unknown) => Promise<unknown>
   return (await call(request)) ?? null
 }
-
-export const changesCluster = ({ operation }: Operation): boolean =>
-  isCall(operation) && administrationCalls[operation] !== 'observer'
-
-const isCall = (name: string): name is AdministrationCall =>
-  Object.hasOwn(administrationCalls, name)
 
 function assertArguments(call: AdministrationCall, request: Readonly<Record<string, unknown>>) {
   const missing = argumentsOf(call).required.find((name) => request[name] === undefined)

@@ -14,6 +14,16 @@ export interface GuardedCall {
   readonly arguments: Readonly<Record<string, unknown>>
 }
 
+/** What a guard asks its node, which may be joining or leaving its cluster. */
+interface GuardedNode {
+  /** Whether it knows the roles and revocations of its cluster. */
+  knowsRules(): boolean
+  /** @throws ERR_UNAVAILABLE for a call that another node must answer. */
+  assertServes(call: GuardedCall): void
+}
+
+const settledNode: GuardedNode = { knowsRules: () => true, assertServes: () => undefined }
+
 /** Who is refused again and again fills no disk: the same refusal is written once a minute. */
 const refusalMs = 60_000
 const refusalsMax = 1_000
@@ -22,7 +32,7 @@ const refusalsMax = 1_000
 export class CallGuard {
   readonly #open: () => Promise<OpenedAuditLog>
   readonly #onProblem: (error: ClustorError) => void
-  readonly #knowsRules: () => boolean
+  readonly #node: GuardedNode
   /** The log is opened for the first line: a node that nobody administers has none. */
   #opening: Promise<OpenedAuditLog> | null = null
   /** Serial of a used break-glass certificate → the call that it may repeat after a lost answer. */
@@ -34,17 +44,17 @@ export class CallGuard {
   static of(
     { dataDir, nodeId }: { readonly dataDir: string; readonly nodeId: string },
     onProblem: (error: ClustorError) => void,
-    knowsRules: () => boolean,
+    node: GuardedNode,
   ): CallGuard {
-    return new CallGuard(() => AuditLog.open(auditFileIn(dataDir), nodeId), onProblem, knowsRules)
+    return new CallGuard(() => AuditLog.open(auditFileIn(dataDir), nodeId), onProblem, node)
   }
 
   constructor(
     open: () => Promise<OpenedAuditLog>,
     onProblem: (error: ClustorError) => void,
-    knowsRules = (): boolean => true,
+    node = settledNode,
   ) {
-    this.#knowsRules = knowsRules
+    this.#node = node
     this.#open = open
     this.#onProblem = onProblem
   }
@@ -52,7 +62,7 @@ export class CallGuard {
   /** A node that joins forwards calls to its cluster before it can tell whether a certificate was revoked there.
    *  @throws ERR_UNAVAILABLE for a caller with a certificate, until it can. */
   assertVerified(caller: Caller): void {
-    if (!hasCertificate(caller) || this.#knowsRules()) return
+    if (!hasCertificate(caller) || this.#node.knowsRules()) return
     const message =
       'this node is still joining its cluster and cannot check certificate revocations yet: retry, or use another node'
     throw new ClustorError('ERR_UNAVAILABLE', message)
@@ -61,6 +71,8 @@ export class CallGuard {
   /** Lets a call pass that its caller may make. What only reads leaves no trace. @throws ERR_FORBIDDEN, ERR_TOO_LARGE, ERR_UNAVAILABLE */
   async pass(caller: Caller, call: GuardedCall): Promise<void> {
     const isAllowed = mayDo(caller.role, call.needed)
+    // A call that is sent elsewhere writes no audit record and uses up no break-glass certificate.
+    if (isAllowed || caller.breakGlass !== undefined) this.#node.assertServes(call)
     if (mayDo('observer', call.needed)) {
       if (!isAllowed) throw forbidden(caller, call)
       return

@@ -21,6 +21,9 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
   await nodes.untilWaiting('n4')
   const adding = ['nodes', 'add', nodes.listenOf('n4'), '--timeout', '1s']
   t.regex((await nodes.command(adding, ['n4'])).stderr, /n4 has not joined a cluster yet/)
+  t.regex((await nodes.command(['nodes', 'list'], ['n4'])).stderr, /n4 has not joined/)
+  t.regex((await nodes.command(['nodes', 'list'], ['n4', 'n1'])).stdout, /n3/)
+  t.regex((await clustor(['why', '--data-dir', nodes.dataDir('n4')])).stdout, /waiting/)
   const invited = JSON.parse(await run('nodes', 'add', nodes.listenOf('n4'), '--json')) as NodeRow
   await joined
   t.like(invited, { node: 'n4', replica: 4, state: 'active' })
@@ -34,9 +37,11 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
   const unknown = await nodes.command(['nodes', 'replace', 'n9', 'n4'])
   t.is(unknown.code, 1)
   t.regex(unknown.stderr, /no node n9; it has n1, n2, n3, n4/)
-  await run('nodes', 'replace', 'n1', 'n4')
-  const atRemoved = await nodes.command(['nodes', 'remove', 'n3', '--timeout', '1s'], ['n1'])
-  t.regex(atRemoved.stderr, /n1 is leaving the cluster/)
+  await nodes.ask(['n1'], ({ cluster }) => cluster.replaceNode({ node: 'n1', by: 'n4' }))
+  t.is((await nodes.ask(['n2'], ({ cluster }) => cluster.nodes())).length, 3)
+  for (const words of [['list'], ['remove', 'n3'], ['drain', 'n3']]) {
+    t.regex((await nodes.command(['nodes', ...words], ['n1'])).stderr, /n1 was removed/)
+  }
   await nodes.kill('n1')
   const rest = await nodes.command(['members', '--json'], ['n4'])
   const { members } = JSON.parse(rest.stdout) as { members: MemberRow[] }

@@ -7,6 +7,7 @@ import { proxyConsole } from '../console-proxy.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags } from '../flags.js'
+import { knownNodes } from '../known-nodes.js'
 
 /** What the status of a node says of its listeners. */
 interface Listening {
@@ -50,7 +51,7 @@ async function findConsole(flags: ClientFlags, context: CommandContext): Promise
   await using client = await connect(flags, context)
   const status = (await client.status({ signal: context.signal })) as Listening
   const { node, cluster, clientListen, adminListen } = status
-  const rows = await client.cluster.nodes()
+  const rows = await knownNodes(client)
   const own = rows.find((row) => row.node === node)?.clientListen ?? clientListen
   const isHere = isLocal(hostOf(own)) || flags.endpoints.some((each) => each.startsWith('unix:'))
   const local = adminListen.find((address) => isLocal(hostOf(address)))

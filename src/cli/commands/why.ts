@@ -5,6 +5,7 @@ import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags, defaultEndpoints } from '../flags.js'
+import { knownNodes } from '../known-nodes.js'
 
 /** One thing that is not as it should be, as a node tells it. */
 interface Told {
@@ -102,7 +103,7 @@ async function askNode(
     })
     const [status, members, reasons] = (await Promise.all([
       client.status(options),
-      client.operate(null, { operation: 'nodes' }, options),
+      knownNodes(client, options),
       // With the reasons of the program around the node. Older versions tell their own alone, in the status.
       client.operate(null, { operation: 'why' }, options).catch(() => null),
     ])) as [Pick<Answer, 'node' | 'reasons'>, NodeRow[], Told[] | null]

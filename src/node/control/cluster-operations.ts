@@ -11,6 +11,7 @@ import type {
 } from '../../control-plane/administration.js'
 import type { ControlNode } from '../../control-plane/control-state.js'
 import { readList } from '../../control-plane/known-member.js'
+import type { KnownMember } from '../../control-plane/known-member.js'
 import { certificateName, readSerial } from '../../security/certificate.js'
 import { readWhereabouts } from '../members/cluster-search.js'
 import { longTimeoutMs, PartitionOperations, until } from './partition-operations.js'
@@ -61,16 +62,14 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     timeoutMs = longTimeoutMs,
     ...options
   }: { readonly node: string } & AdministrationOptions): Promise<void> {
-    const { members } = this.#ports
     const control = this.control()
-    if (node !== members.own.node) this.#assertStaying()
     const leaving = control.state.nodes.filter((each) => each.node === node).at(-1)
     const views = await this.#ports.views.nodes()
     await control.decide({ kind: 'remove-node', node, views }, { ...options, timeoutMs })
-    // Who leaves does not hear the end of it.
-    if (node === members.own.node) return
-    const isGone = (): boolean =>
-      !control.state.nodes.some(({ replica }) => replica === leaving?.replica)
+    const isGone = async (): Promise<boolean> => {
+      const lists = await this.#memberLists()
+      return lists.length > 0 && !lists.flat().some(({ replica }) => replica === leaving?.replica)
+    }
     await until(isGone, timeoutMs, () => `${node} is leaving; it is still a member of a partition`)
   }
 
@@ -190,15 +189,21 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     await this.control().decide({ kind: 'revoke', serial: readSerial(serial), untilMs }, options)
   }
 
-  /** A node that leaves stops hearing from `_control`, so it would wait in vain. The refusal sends a client to its next endpoint. */
-  #assertStaying(): void {
-    const { self, own } = this.#ports.members
-    const { version, nodes } = this.control().state
-    const state = nodes.find(({ replica }) => replica === self)?.state ?? 'leaving'
-    if (version === 0 || state !== 'leaving') return
-    throw new ClustorError(
-      'ERR_UNAVAILABLE',
-      `${own.node} is leaving the cluster, or has not finished joining; use another node`,
+  /** Who belongs to the cluster. A node that leaves stops hearing from `_control`, so it asks those that stay. */
+  async #memberLists(): Promise<readonly (readonly KnownMember[])[]> {
+    const { members, call, signal } = this.#ports
+    const { state, isLeaving } = this.control()
+    if (signal.aborted)
+      throw new ClustorError('ERR_CLOSED', 'the node was closed', { outcome: 'unknown' })
+    if (!isLeaving) return [state.nodes]
+    const staying = state.nodes.filter((each) => each.state !== 'leaving')
+    const asked = members.peers
+      .filter((peer) => staying.some(({ replica }) => replica === peer.replica))
+      .map(({ address }) =>
+        call(address, { call: 'whereabouts' }).then(readWhereabouts, () => null),
+      )
+    return (await Promise.all(asked)).flatMap((each) =>
+      each?.belonging ? [each.belonging.members] : [],
     )
   }
 

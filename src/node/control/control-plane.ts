@@ -124,6 +124,11 @@ export class ControlPlane implements MembershipSource {
     return this.#isCurrent() ? this.state.gates : (this.#ports.members.belonging?.gates ?? [])
   }
 
+  /** Whether this node is leaving the cluster, or has left it: its copy of `_control` ends before it could tell which. */
+  get isLeaving(): boolean {
+    return this.#isLeaving
+  }
+
   /** Takes part in `_control`, and opens what it wanted last: for that a restarted node needs nobody. */
   async start(): Promise<void> {
     const { members, host } = this.#ports
@@ -289,8 +294,9 @@ export class ControlPlane implements MembershipSource {
       },
     )
     const own = this.state.nodes.find(({ replica }) => replica === members.self)
-    if (own?.state === 'leaving' && !this.#isLeaving) onProblem(leaves(own.node))
-    this.#isLeaving = own?.state === 'leaving'
+    if (own === undefined) return
+    if (own.state === 'leaving' && !this.#isLeaving) onProblem(leaves(own.node))
+    this.#isLeaving = own.state === 'leaving'
   }
 
   /** What follows by itself, one thing at a time. What fails is looked at again. */

@@ -33,6 +33,8 @@ export interface ClusterOperationsPorts {
   readonly keys: ClusterKeys
   readonly isConnected: (replica: ReplicaId) => boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
+  /** Ends with the node. */
+  readonly signal: AbortSignal
 }
 
 type Named = { readonly partition: string } & AdministrationOptions
