@@ -36,6 +36,7 @@ import type { PartitionHost } from './partitions/partition-host.js'
 import type { Partition, Replica } from '../replica/replica.js'
 import { Upgrades } from './control/upgrades.js'
 import type { StandingFacts } from '../telemetry/facts.js'
+import type { Logger } from '../telemetry/logger.js'
 import { ClusterKeys } from './keys/cluster-keys.js'
 import type { NodeKeys } from './keys/node-keys.js'
 
@@ -54,6 +55,7 @@ export interface MembershipPorts {
   readonly leftBehind: Pick<LeftBehind, 'note'>
   /** What every node says of itself. */
   readonly facts: () => Promise<ClusterFacts>
+  readonly logger: Logger | undefined
   readonly onProblem: (error: ClustorError) => void
 }
 
@@ -99,6 +101,7 @@ export class Membership {
       signal: this.#ending.signal,
       isConnected: (replica: ReplicaId): boolean => this.isConnected(replica),
       call: peerCaller(ports),
+      logger: ports.logger,
       onProblem,
     }
     this.call = common.call

@@ -32,7 +32,7 @@ import { Administration } from './administration.js'
 import { ClientListeners } from './client-listeners.js'
 import { AnchorTable } from './members/anchors.js'
 import { ClusterMembers } from './members/cluster-members.js'
-import { assertServes } from './members/phase.js'
+import { assertServes, isPartOfLeaving } from './members/phase.js'
 import { prepareDataDirectory } from './data-directory.js'
 import { ControlFeeds } from './control/control-feeds.js'
 import type { Machines } from './control/keeper.js'
@@ -113,7 +113,7 @@ export class Node {
       onPull,
       onProblem: (error) => {
         leftBehind.note(error, members.self, (name) => node.#partitions.repairs.wasReplaced(name))
-        onProblem(error)
+        if (!isPartOfLeaving(node.#membership.phase, error)) onProblem(error)
       },
       credentials,
     })
@@ -190,6 +190,7 @@ export class Node {
       host: this.#partitions,
       machines,
       leftBehind,
+      logger,
       facts: () => this.#administration.watch.facts(),
       onProblem,
     })

@@ -115,7 +115,11 @@ export function acceptPeer<Peer extends PeerConfig>(
   }
   const replica = readInteger(hello.map, 'replica')
   const peer = findPeer(replica)
-  if (peer === undefined) throw replicaMismatch(`replica ${replica} is not a peer of this node`)
+  if (peer === undefined) {
+    throw replicaMismatch(`replica ${replica} is not a peer of this node`, {
+      unknownReplica: replica,
+    })
+  }
   assertNode(peer, readText(hello.map, 'node'))
   const welcome = encodeGreeting('welcome', {
     ...identity,
@@ -162,5 +166,5 @@ function assertNode(peer: PeerConfig, node: string): void {
   )
 }
 
-const replicaMismatch = (message: string): ClustorError =>
-  new ClustorError('ERR_REPLICA_MISMATCH', message)
+const replicaMismatch = (message: string, fields = {}): ClustorError =>
+  new ClustorError('ERR_REPLICA_MISMATCH', message, { fields })

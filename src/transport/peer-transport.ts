@@ -11,6 +11,7 @@ import { admitOrRefuse, assertNode, assertSameNode, isNode } from './admit.js'
 import { ConnectionLimit } from './connection-limit.js'
 import { Datagrams } from './datagrams.js'
 import { FramedSocket, silentChecksMax } from './framed-socket.js'
+import { GracePeriod } from './grace-period.js'
 import { acceptPeer, purposeOf } from './handshake.js'
 import type { PeerConfig, PeerIdentity } from './handshake.js'
 import type { ControlMap } from './control-codec.js'
@@ -77,6 +78,9 @@ export class TcpPeerTransport implements PeerTransport {
   #context: PeerContext
   readonly #partitions = new Map<string, AttachedPartition>()
   readonly #peers = new Map<ReplicaId, Peer>()
+  /** A removed node keeps dialing until it is stopped, which is no problem. */
+  readonly #formerPeers = new Set<number>()
+  readonly #grace: GracePeriod
   readonly #greeting = new Set<FramedSocket>()
   readonly #onCall: CallHandler
   readonly #onPull: PullHandler
@@ -116,6 +120,7 @@ export class TcpPeerTransport implements PeerTransport {
     this.#onProblem = options.onProblem ?? (() => undefined)
     this.#onCall = options.onCall ?? (() => Promise.reject(takesNoCalls()))
     this.#onPull = options.onPull ?? (() => Promise.reject(takesNoCalls()))
+    this.#grace = new GracePeriod(this.#timers, settings.reconnectMsMax)
     this.#server = server
     this.#limit = limit
     this.#context = {
@@ -182,6 +187,7 @@ export class TcpPeerTransport implements PeerTransport {
   #dropPeer(replica: ReplicaId): void {
     this.#peers.get(replica)?.close()
     this.#peers.delete(replica)
+    this.#formerPeers.add(replica)
   }
 
   attach(
@@ -302,6 +308,8 @@ export class TcpPeerTransport implements PeerTransport {
     // A node that looks for its cluster, or for a leader, asks them all, again and again.
     const isSearch = error.code === 'ERR_UNAVAILABLE' || error.code === 'ERR_NOT_LEADER'
     if (this.#closed !== null || isSearch) return
+    if (this.#formerPeers.has(Number(error.fields['unknownReplica']))) return
+    if (this.#grace.hides(error)) return
     const from = socket.remoteAddress
     // Who is refused comes again and again.
     if (error.message === this.#lastRefusal) return

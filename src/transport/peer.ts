@@ -5,6 +5,7 @@ import type { Credentials } from '../security/credentials.js'
 import { Backoff } from './backoff.js'
 import type { Datagrams } from './datagrams.js'
 import { connectionLost, FramedSocket } from './framed-socket.js'
+import { GracePeriod } from './grace-period.js'
 import { checkPeerWelcome, peerHello, takesDatagrams } from './handshake.js'
 import type { PeerConfig, PeerIdentity } from './handshake.js'
 import type { DecodeFrames } from './message-codec.js'
@@ -34,6 +35,7 @@ export class Peer {
   #config: PeerConfig
   readonly #context: PeerContext
   readonly #backoff: Backoff
+  readonly #grace: GracePeriod
   /** The connection that this node dialed, the one that the peer dialed, and the one of them to send over. */
   #outgoing: PeerConnection | null = null
   #incoming: PeerConnection | null = null
@@ -61,6 +63,7 @@ export class Peer {
     this.#context = context
     const { reconnectMsMin, reconnectMsMax } = context.options
     this.#backoff = new Backoff({ msMin: reconnectMsMin, msMax: reconnectMsMax }, context.random)
+    this.#grace = new GracePeriod(context.timers, reconnectMsMax)
     this.#dial()
   }
 
@@ -252,9 +255,13 @@ export class Peer {
 
   #noteProblem(error: ClustorError): void {
     this.#lastError = error
-    const isUnreachable = error.code === 'ERR_CONNECTION_LOST' || error.code === 'ERR_TIMEOUT'
+    if (this.#grace.hides(error)) {
+      // The peer answers, so losing it again is news.
+      if (isUnreachable(this.#toldCode)) this.#toldCode = null
+      return
+    }
     const failures = Math.max(1, this.#failures)
-    if (isUnreachable && failures < this.#context.options.unreachableFailures) return
+    if (isUnreachable(error.code) && failures < this.#context.options.unreachableFailures) return
     const isNews = this.#toldCode !== error.code
     this.#toldCode = error.code
     if (!isNews || this.#closed || error.code === 'ERR_UNAVAILABLE') return
@@ -278,6 +285,9 @@ export class Peer {
     for (const partition of lost) partition.unreachable(this.#config.replica)
   }
 }
+
+const isUnreachable = (code: string | null): boolean =>
+  code === 'ERR_CONNECTION_LOST' || code === 'ERR_TIMEOUT'
 
 const tooSlow = ({ node, address }: { node: string; address: string }): ClustorError =>
   new ClustorError('ERR_TIMEOUT', `${node} at ${address} timed out while connecting`)

@@ -42,6 +42,9 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
   for (const words of [['list'], ['remove', 'n3'], ['drain', 'n3']]) {
     t.regex((await nodes.command(['nodes', ...words], ['n1'])).stderr, /n1 was removed/)
   }
+  for (const name of nodes.names) {
+    t.notRegex(nodes.process(name).stderr, /ERR_(PARTITION_UNKNOWN|REPLICA_MISMATCH|NODE_UNKNOWN)/)
+  }
   await nodes.kill('n1')
   const rest = await nodes.command(['members', '--json'], ['n4'])
   const { members } = JSON.parse(rest.stdout) as { members: MemberRow[] }

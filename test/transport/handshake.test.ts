@@ -40,7 +40,6 @@ const refusedHellos: { name: string; change: Record<string, unknown>; code: Erro
     change: { to: 3 },
     code: 'ERR_REPLICA_MISMATCH',
   },
-  { name: 'a replica that is no peer', change: { replica: 9 }, code: 'ERR_REPLICA_MISMATCH' },
   { name: 'a replica under another name', change: { node: 'n9' }, code: 'ERR_REPLICA_MISMATCH' },
   { name: 'a client', change: { purpose: 'client' }, code: 'ERR_PROTOCOL' },
   { name: 'a hello that lacks a key', change: { to: null }, code: 'ERR_PROTOCOL' },
@@ -61,6 +60,23 @@ for (const { name, change, code } of refusedHellos) {
     await one.transport.close()
   })
 }
+
+test('replicas that are no peers are refused, and told once if that lasts, unless they were removed', async (t) => {
+  const timers = new ManualTimers()
+  const one = await startNode(1, { timers })
+  t.teardown(() => one.transport.close())
+  introduce(one, { replica: 2, address: '127.0.0.1:1' })
+  one.transport.setPeers([])
+
+  for (const toldCount of [0, 0, 2, 2]) {
+    for (const replica of [2, 8, 9]) {
+      const hello = encodeGreeting('hello', { ...goodHello, replica })
+      t.is(await refusalTo(one.transport.address, hello), 'ERR_REPLICA_MISMATCH')
+    }
+    t.is(one.problems.length, toldCount)
+    timers.advance(5_000)
+  }
+})
 
 test('the listener refuses a message before the handshake', async (t) => {
   const one = await startNode(1)

@@ -243,6 +243,26 @@ test('a partition that the peer does not hold is refused, reported, and found wh
   await closeAll(one, two)
 })
 
+test('a partition that the peer does not hold is a problem only when that lasts', async (t) => {
+  const timers = new ManualTimers()
+  const settings = { timers, options: { peerSilenceMsMax: 600_000 } }
+  const [one, two] = [await startNode(1, settings), await startNode(2, settings)]
+  t.teardown(() => closeAll(one, two))
+  join(one, two)
+  await eventually(() => [one, two].every(bothWaysUp))
+  two.link.detach()
+  const toldCounts: number[] = []
+
+  for (const pauseMs of [0, 60_000, 5_000, 5_000, 5_000]) {
+    timers.advance(pauseMs)
+    one.link.send(heartbeatOf(1, fromOneToTwo))
+    await eventually(() => one.unreachable.length > toldCounts.length)
+    toldCounts.push(one.problems.length)
+  }
+
+  t.deepEqual(toldCounts, [0, 0, 0, 1, 1])
+})
+
 test('a partition of the same name and another id is refused', async (t) => {
   const [one, two] = await twoNodes(new ManualTimers())
   two.link.detach()

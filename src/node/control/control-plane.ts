@@ -21,6 +21,7 @@ import { membersOf } from '../../control-plane/wanted-members.js'
 import { memberIds } from '../../raft/membership.js'
 import { asClustorError } from '../../replica/stop-errors.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
+import type { Logger } from '../../telemetry/logger.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import { assertNameIsFree } from '../members/admission.js'
 import type { AdmissionPorts } from '../members/admission.js'
@@ -46,6 +47,7 @@ export interface ControlPlanePorts extends AdmissionPorts {
   readonly host: PartitionHost
   readonly machines: Machines
   readonly leaderCalls: LeaderCalls
+  readonly logger: Logger | undefined
   /** Roles and revoked certificates apply here from now on. */
   readonly obey: (rules: ClusterRules) => void
   readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
@@ -295,7 +297,7 @@ export class ControlPlane implements MembershipSource {
     )
     const own = this.state.nodes.find(({ replica }) => replica === members.self)
     if (own === undefined) return
-    if (own.state === 'leaving' && !this.#isLeaving) onProblem(leaves(own.node))
+    if (own.state === 'leaving' && !this.#isLeaving) this.#ports.logger?.info({}, leaves(own.node))
     this.#isLeaving = own.state === 'leaving'
   }
 
@@ -382,11 +384,8 @@ export async function decideHere(
 const hasNoCluster = (): ClustorError =>
   new ClustorError('ERR_UNAVAILABLE', 'this node has no cluster yet')
 
-const leaves = (node: string): ClustorError =>
-  new ClustorError(
-    'ERR_NODE_UNKNOWN',
-    `node ${node} is leaving the cluster; stop it once clustor nodes list no longer shows it`,
-  )
+const leaves = (node: string): string =>
+  `node ${node} is leaving the cluster; stop it once clustor nodes list no longer shows it`
 
 /** What was seen of the nodes meanwhile does not make a repetition another request. */
 const digestOf = (change: ControlChange): string =>

@@ -29,3 +29,8 @@ export function assertServes(
   const message = `${node} ${phrases[phase]}; use another node`
   throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { lasting } })
 }
+
+/** Whether a problem with a peer is only what a leaving node sees when the others let go of it. */
+export const isPartOfLeaving = (phase: Phase, { code }: ClustorError): boolean =>
+  (phase === 'leaving' || phase === 'left') &&
+  ['ERR_CONNECTION_LOST', 'ERR_REPLICA_MISMATCH', 'ERR_PARTITION_UNKNOWN'].includes(code)
