@@ -51,12 +51,13 @@ export class CommandContext {
   }
 
   /** A service that no terminal belongs to is told by SIGHUP to read its files again, and goes on.
-   *  @returns to be disposed of when the signal is to end the command again. */
+   *  @returns to be disposed of when the signal is to do what it did before. */
   onHangUp(act: () => void): Disposable {
+    const before = this.#hungUp
     this.#hungUp = act
     return {
       [Symbol.dispose]: () => {
-        this.#hungUp = null
+        this.#hungUp = before
       },
     }
   }

@@ -1,11 +1,21 @@
 #!/usr/bin/env node
-import { CommandContext } from './context.js'
-import { run } from './run.js'
+import { isatty } from 'node:tty'
 
 /** Words that run or list the benchmarks. Every other command starts sooner without their code. */
 const benchWords = new Set(['bench', 'completion', 'shell', 'help', '--help', '-h'])
 
 const words = process.argv.slice(2)
+// A service manager may ask for a reload while the node is still loading, which must not end it.
+const isService = words[0] === 'start' && !isatty(0)
+const ignore = (): void => undefined
+if (isService) process.on('SIGHUP', ignore)
+
+const [{ CommandContext }, { run }] = await Promise.all([
+  import('./context.js'),
+  import('./run.js'),
+])
 const needsBench = words.length === 0 || words.some((word) => benchWords.has(word))
 const plugins = needsBench ? [(await import('../../bench/command.js')).addBench] : []
-process.exitCode = await run(words, CommandContext.of(process), plugins)
+const context = CommandContext.of(process)
+if (isService) context.onHangUp(ignore)
+process.exitCode = await run(words, context, plugins)

@@ -1,4 +1,6 @@
+import { execFileSync } from 'node:child_process'
 import { cpSync, readdirSync, rmSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import test from 'ava'
 
 import type { MemberRow, NodeRow } from '../../src/client.js'
@@ -158,4 +160,19 @@ test('a node that waits for its cluster ends when it is told to', async (t) => {
   await nodes.kill('n1', 'SIGTERM')
 
   await started
+})
+
+test('SIGHUP does not end a node that is starting', async (t) => {
+  const nodes = await StartedNodes.create(t)
+  const config = `${nodes.dataDir('n1')}.toml`
+  execFileSync('mkfifo', [config])
+  const started = nodes.start('n1', ['n1'], [`--config=${config}`])
+  // A pipe opens when the node begins to read it, and holds the node there until it is closed.
+  const pipe = await open(config, 'w')
+
+  nodes.signal('n1', 'SIGHUP')
+  await pipe.close()
+
+  await started
+  t.is(await nodes.ask(['n1'], countRows), 0)
 })
