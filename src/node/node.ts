@@ -177,6 +177,7 @@ export class Node {
       },
       readGateOf: (name) => this.#membership.control?.proofs.gateOf(name),
       observerOf: (name) => this.#administration.writes.observerOf(name),
+      closed: (name) => this.#administration.writes.forget(name),
       release: (name, options) => this.#membership.release(name, options),
       onProblem,
     })

@@ -45,6 +45,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly restored?: RestoredSnapshot | undefined
   /** Where the leader brings snapshots and log; absent: nowhere. */
   readonly backup?: PartitionBackup | undefined
+  /** See BackupParts.onFailed. */
+  readonly onBackupFailed?: (error: ClustorError) => void
   /** Opens the snapshot of another replica, by its content hash or the newest; absent: this replica installs none. */
   pullSnapshot?(replica: ReplicaId, contentHash: string | null): Promise<PieceSource>
   /** A snapshot was installed, and this configuration is in force; the changes that led to it are not told. */

@@ -1,4 +1,12 @@
-import { cpSync, existsSync, readdirSync, rmSync, statfsSync, statSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  readdirSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 
 import test from 'ava'
@@ -13,6 +21,7 @@ import type { Partition } from '../../src/replica/replica.js'
 import { listBackup, verifyBackup } from '../../src/snapshot/backup/inspect-backup.js'
 import { openSealed } from '../../src/snapshot/backup/sealed-bytes.js'
 import { KeyRing } from '../../src/wal/key-ring.js'
+import { eventually } from '../support/eventually.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
 
@@ -253,4 +262,28 @@ test('an object from before the gate bound-backups stays readable', async (t) =>
   const plain = await openSealed(Buffer.from(stored, 'base64'), KeyRing.fromBytes(ring), 'any')
 
   t.is(Buffer.from(plain).toString(), 'entries')
+})
+
+test('a scheduled backup that keeps failing is reported once', async (t) => {
+  const directory = temporaryDirectory(t)
+  const backupTo = join(directory, 'backup')
+  const told: string[] = []
+  const { partition } = await start(t, {
+    dataDir: join(directory, 'data'),
+    cluster: 'shop',
+    backupTo,
+    backupLagMs: 100,
+    onProblem: ({ message }) => told.push(message),
+  })
+  await put(partition, 0, 1)
+  await partition.snapshots.backUp()
+  rmSync(backupTo, { recursive: true })
+  writeFileSync(backupTo, '')
+
+  await put(partition, 1, 2)
+  await eventually(() => told.length > 0)
+  await t.throwsAsync(partition.snapshots.backUp())
+
+  t.is(told.length, 1)
+  t.regex(told.join(), /the backup of partition orders failed/)
 })

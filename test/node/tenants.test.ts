@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 import { Client } from '../../src/client.js'
 import type { ClustorError } from '../../src/client.js'
@@ -42,6 +43,14 @@ test('a tenant has its rate, and the others do not notice', async (t) => {
   await t.throwsAsync(() => store.put('l', 'x', { tenant: 'a/b' }), {
     code: 'ERR_INVALID_ARGUMENT',
   })
+
+  // What was noted of a partition's writes goes with it.
+  const isTold = async (): Promise<boolean> =>
+    JSON.stringify(await node.why.reasons()).includes('trial')
+  t.true(await isTold())
+  await node.closePartition('default')
+  await nextTurn()
+  t.false(await isTold())
 })
 
 test('whose proposals they are says the certificate, if it is for a tenant', (t) => {

@@ -71,6 +71,15 @@ export class WriteTelemetry {
     }
   }
 
+  /** Drops the samples of a partition that is gone. The node's totals keep its writes. */
+  forget(partition: string): void {
+    this.#recent.delete(partition)
+    this.#slow.delete(partition)
+    for (const [key, refused] of this.#overloads) {
+      if (refused.partition === partition) this.#overloads.delete(key)
+    }
+  }
+
   /** The newest slow write of each partition within the last milliseconds. */
   slowWrites(withinMs: number): readonly SlowWriteFacts[] {
     const sinceMs = performance.now() - withinMs

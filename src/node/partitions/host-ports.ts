@@ -32,6 +32,8 @@ export interface PartitionHostPorts {
   readonly membershipRestored: (configuration: MembershipConfiguration) => void
   readonly readGateOf: (partition: string) => ReadGate | undefined
   readonly observerOf: (partition: string) => ReplicaObserver
+  /** A partition was closed, deleted or moved away, while the node goes on. */
+  readonly closed: (partition: string) => void
   readonly release: LogRepairPorts['release']
   readonly onProblem: (error: ClustorError) => void
 }

@@ -183,6 +183,7 @@ export class PartitionHost {
     await closeOne(open)
     this.#stateBudget.remove(open.machine)
     this.#open.delete(name)
+    this.#ports.closed(name)
   }
 
   /** Closes all, and opens none any more. Their last status stays. */
@@ -363,6 +364,7 @@ export class PartitionHost {
       voters: founders,
       ...stored,
       backup: this.#backupOf(name, created, register),
+      onBackupFailed: (error) => this.#ports.onProblem(backupFailed(name, error)),
       beforeCut: () => register.save(),
       disk: this.#disk,
       membershipRestored,
@@ -480,3 +482,8 @@ const stopped = (partition: string, error: ClustorError): ClustorError =>
     cause: error,
     fields: { ...error.fields, partition },
   })
+
+function backupFailed(partition: string, cause: ClustorError): ClustorError {
+  const message = `the backup of partition ${partition} failed and will be retried: ${cause.message}`
+  return new ClustorError(cause.code, message, { cause, fields: { partition } })
+}

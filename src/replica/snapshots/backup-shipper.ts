@@ -24,6 +24,8 @@ export interface BackupParts {
   /** Its last one, committed or not. */
   lastIndex(): LogIndex
   read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch>
+  /** Hears of a failure, once until a round succeeds or fails with another code. */
+  onFailed(error: ClustorError): void
 }
 
 /** How far the backup of a partition is, as this replica knows it. */
@@ -110,8 +112,12 @@ export class BackupShipper {
       await this.#markWhole()
       this.#lastError = null
     } catch (error) {
-      this.#lastError = asClustorError(error)
-      throw this.#lastError
+      const failure = asClustorError(error)
+      const isInterrupted = this.#closing.signal.aborted || !this.#parts.isLeader()
+      const isNews = failure.code !== this.#lastError?.code
+      this.#lastError = failure
+      if (isNews && !isInterrupted) this.#parts.onFailed(failure)
+      throw failure
     }
   }
 

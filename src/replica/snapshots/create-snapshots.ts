@@ -41,7 +41,7 @@ export function createSnapshots<Machine extends StateMachine>(
 }
 
 function createShipper<Machine extends StateMachine>(
-  { backup, snapshots: store, log, settings }: ReplicaOptions<Machine>,
+  { backup, onBackupFailed, snapshots: store, log, settings }: ReplicaOptions<Machine>,
   { applier, loop }: { readonly applier: Applier; readonly loop: ReplicaLoop },
 ): BackupShipper | null {
   if (backup === undefined || store === undefined) return null
@@ -53,6 +53,7 @@ function createShipper<Machine extends StateMachine>(
     firstIndex: () => log.status().firstIndex,
     lastIndex: () => log.status().lastIndex,
     read: (firstIndex, lastIndex, bytesMax) => loop.source.read(firstIndex, lastIndex, bytesMax),
+    onFailed: (error) => onBackupFailed?.(error),
   }
   return new BackupShipper(parts, settings.backupLagMs)
 }
