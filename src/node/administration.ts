@@ -218,6 +218,11 @@ export class Administration {
       .repairs()
       .list()
       .filter(({ state }) => state !== 'done')
+    const standing = this.#view.standing()
+    // The others refuse a node that has left, and nothing is wrong with them.
+    const peers = status.peers.filter(
+      ({ lastError }) => standing.state !== 'leaving' || lastError?.code !== 'ERR_REPLICA_MISMATCH',
+    )
     return {
       node,
       isInsecure,
@@ -226,8 +231,8 @@ export class Administration {
         .opening()
         .filter((name) => !repairing.some((each) => each.partition === name)),
       repairing,
-      ...factsOf(status, (name) => this.#view.whyNotSettled(name)),
-      ...this.#view.standing(),
+      ...factsOf({ ...status, peers }, (name) => this.#view.whyNotSettled(name)),
+      ...standing,
       readGate: this.#view.options.readGate,
       unsafeMounts: this.#unsafeMounts,
       slowWrites: this.writes.slowWrites(slowWritesMs),

@@ -95,6 +95,10 @@ export const controlReasons = {
     find: ({ state, node }) => when(state !== 'active', node, { state }),
     sentence: ({ state }, node) => `${node} is ${state} and takes no leaderships`,
     help: 'To return it to service, run `clustor nodes resume NODE`.',
+    helpOf: ({ state }) =>
+      state === 'leaving'
+        ? 'Stop it once `clustor nodes list` no longer shows it. Until then, `clustor nodes resume NODE` keeps it.'
+        : null,
   }),
   frozen: row({
     meaning: 'A partition is frozen.',
