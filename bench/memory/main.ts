@@ -20,10 +20,12 @@ const { values: flags } = parseArgs({
 const mebibyte = 2 ** 20
 const [gibibytes, payloadBytes] = [Number(flags.gib), Number(flags.payload)]
 const directory = await mkdtemp(join(flags.dir, 'clustor-memory-'))
+/** A log that is compacted would never reach the wanted size. */
+const withoutCompaction = ['--snapshot-log-bytes=1024GiB', '--snapshot-interval-ms=720h']
 const plan = {
   directory,
   addresses: await freeAddresses(3),
-  nodeFlags: ['--durability=group', '--admin-listen=none'],
+  nodeFlags: ['--durability=group', '--admin-listen=none', ...withoutCompaction],
   connections: 4,
   keyCount: 1_000,
 }
