@@ -12,14 +12,14 @@ export interface Terminal {
  *  @throws ERR_NOT_CONFIRMED when another one is typed, or nobody is there to type. */
 export async function confirm(word: string, { input, output, signal }: Terminal): Promise<void> {
   if (input.isTTY !== true)
-    throw notConfirmed('nobody is asked, since this is no terminal: add --yes')
+    throw notConfirmed('confirmation needs a terminal; add --yes to skip it')
   const asked = createInterface({ input, output, terminal: false })
   const ended = new AbortController()
   asked.once('close', () => {
     ended.abort()
   })
   try {
-    const typed = await asked.question(`Type ${word} to go on: `, {
+    const typed = await asked.question(`Type ${word} to continue: `, {
       signal: AbortSignal.any([signal, ended.signal]),
     })
     if (typed.trim() !== word) throw notConfirmed(`${word} was not typed`)

@@ -62,7 +62,7 @@ async function forward(
 function refuse({ host, port }: ConsolePlace, cause: Error, outgoing: ServerResponse): void {
   // An answer that broke off has taken its connection with it.
   if (outgoing.headersSent) return
-  const message = `${host}:${port} cannot be asked (${cause.message}): check the node and --identity with clustor status`
+  const message = `${host}:${port} is unreachable (${cause.message}): check the node and --identity with clustor status`
   outgoing.writeHead(502, { 'content-type': 'application/json' })
   outgoing.end(JSON.stringify({ error: { code: 'ERR_UNAVAILABLE', message } }))
 }

@@ -121,7 +121,7 @@ export function readChoices<Choice extends string>(
   const chosen = (word: string): Choice => {
     const choice = choices.find((each) => each === word)
     if (choice !== undefined) return choice
-    throw new InvalidArgumentError(`"${word}" is none of ${choices.join(', ')}.`)
+    throw new InvalidArgumentError(`"${word}" is not one of ${choices.join(', ')}.`)
   }
   return (text) => [...new Set(text.split(',').map(chosen))]
 }

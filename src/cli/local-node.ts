@@ -83,5 +83,5 @@ const notRunning = (directory: string): ClustorError =>
 const notYours = (directory: string): ClustorError =>
   new ClustorError(
     'ERR_FORBIDDEN',
-    `the node in ${directory} belongs to another user: run the command as he or as root, or show a certificate with --identity`,
+    `the node in ${directory} belongs to another user: run the command as that user or as root, or present a certificate with --identity`,
   )

@@ -51,7 +51,9 @@ async function serve(
     if (reason === null) return
     const aside = await setAside(config.dataDir)
     context.output.note(`${reason.message} (${reason.code})`)
-    context.output.note(`node ${config.nodeId} joins anew; what it had is in ${aside}`)
+    context.output.note(
+      `node ${config.nodeId} is rejoining the cluster; its old data is in ${aside}`,
+    )
   }
 }
 
@@ -91,7 +93,7 @@ async function readyOrOlder(
     return undefined
   } catch (error) {
     if (!(error instanceof ClustorError) || error.code !== 'ERR_LOG_ROLLED_BACK') throw error
-    output.note('it joins anew as soon as a majority of the others goes on without it')
+    output.note('it will rejoin as soon as the other nodes form a majority without it')
     return node.whenLeftBehind()
   }
 }

@@ -26,17 +26,17 @@ interface Check {
 const checks: readonly Check[] = [
   {
     name: 'catalogue',
-    requirement: 'the wire is the one that docs/catalog describes',
+    requirement: 'the wire protocol matches docs/catalog',
     run: compareCatalog,
   },
   {
     name: 'log',
-    requirement: 'what was appended is read again after a restart, and verifies',
+    requirement: 'appended entries survive a restart and pass verification',
     run: (directory) => writeAndVerify(join(directory, 'log'), undefined),
   },
   {
     name: 'encryption',
-    requirement: 'the same with keys',
+    requirement: 'encrypted entries survive a restart and pass verification',
     run: async (directory) => {
       const file = join(directory, 'keys.json')
       createKeyFile(file)
@@ -46,7 +46,7 @@ const checks: readonly Check[] = [
   },
   {
     name: 'node',
-    requirement: 'a node elects itself, and applies what is proposed',
+    requirement: 'a node elects itself and applies proposals',
     run: electAndApply,
   },
 ]

@@ -1,14 +1,14 @@
 import { ClustorError } from '../base/errors.js'
 
 /** Splits a line into words as a shell does: quotes keep spaces, a backslash the character behind it.
- *  @throws ERR_INVALID_ARGUMENT when a quote is left open. */
+ *  @throws ERR_INVALID_ARGUMENT when unclosed quote. */
 export function wordsOf(line: string): readonly string[] {
   const words: string[] = []
   let rest = line.trimStart()
   while (rest !== '') {
     const [found = ''] = /^(?:[^\s"'\\]|\\[^]|"(?:[^"\\]|\\[^])*"|'[^']*')+/.exec(rest) ?? []
     if (found === '' || /^["']/.test(rest.slice(found.length))) {
-      throw new ClustorError('ERR_INVALID_ARGUMENT', `a quote is left open: ${rest}`)
+      throw new ClustorError('ERR_INVALID_ARGUMENT', `unclosed quote: ${rest}`)
     }
     words.push(plain(found))
     rest = rest.slice(found.length).trimStart()

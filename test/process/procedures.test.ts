@@ -58,7 +58,7 @@ const situations: Readonly<Record<string, Situation>> = {
         await follow(),
         /\(ERR_CONTROL_UNAVAILABLE\).*no contact with a control plane leader.*cannot reach n3/s,
       )
-      t.regex(await follow(), /n2 leads nothing/)
+      t.regex(await follow(), /n2 is drained/)
     },
   },
   'Lost quorum': {

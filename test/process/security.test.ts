@@ -59,7 +59,7 @@ async function askAtHome(t: ExecutionContext, at: (name: string) => string): Pro
   const home = `--data-dir=${at('n2')}`
   t.is(statSync(at('n2/admin.sock')).mode & 0o777, 0o600)
   t.is((await clustor('put', 'greeting', 'good day', home)).stderr, '')
-  t.regex((await clustor('nodes', 'drain', 'n3', home)).stdout, /n3 leads nothing/)
+  t.regex((await clustor('nodes', 'drain', 'n3', home)).stdout, /n3 is drained/)
   t.regex((await clustor('status', home)).stdout, /n1[^]*n2[^]*n3/)
   writeFileSync(at('n2.toml'), `dataDir = "${at('n2')}"\n`)
   const configured = await command(['get', 'greeting'], {
@@ -120,7 +120,7 @@ async function breakGlass(
     (await clustor('audit', 'list', home)).stdout,
     /breakglass\/SnapshotOverride\/maria.*tickets\/7/,
   )
-  t.regex((await clustor('audit', 'verify', home)).stdout, /lines in order/)
+  t.regex((await clustor('audit', 'verify', home)).stdout, /lines verified/)
 }
 
 /** A node that gets SIGHUP shows its new certificate from then on. */
@@ -150,7 +150,7 @@ async function revoke(
 ): Promise<void> {
   const { serial } = await readCertificate(at('till/cert.pem'), Date.now())
   const home = `--data-dir=${at('n1')}`
-  t.regex((await clustor('security', 'revoke', serial, home)).stdout, /no node takes certificate/)
+  t.regex((await clustor('security', 'revoke', serial, home)).stdout, /is revoked on every node/)
   for (const endpoint of endpoints) {
     const words = ['get', 'greeting', `--endpoints=${endpoint}`, `--identity=${at('till')}`]
     // The other nodes hear of it a moment later.

@@ -38,7 +38,7 @@ export function addAudit(program: Command, context: CommandContext): void {
       if (brokenAt !== null) context.exitCode = exitCodes.failed
       if (flags.json) context.output.json({ file, lines, brokenAt, head })
       else if (brokenAt === null)
-        context.output.line(`${lines} lines in order; the last is ${head}`)
+        context.output.line(`${lines} lines verified; the last hash is ${head}`)
       else context.output.line(`line ${brokenAt} of ${file} does not follow from the one before`)
     })
 }

@@ -182,15 +182,15 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
   }
   const { output } = context
   output.line(`restored ${partition} up to entry ${replaced.index} in ${replaced.directory}`)
-  output.line(`what it held before is in ${replaced.aside}`)
-  output.line('start this node first, as always, then the others: they join it anew')
+  output.line(`its previous data is in ${replaced.aside}`)
+  output.line('start this node first, with its usual command; the others rejoin it when they start')
 }
 
 /** A node that has lost its disk gets from the backup what the others need not send it. */
 async function rejoin(place: string, flags: RestoreFlags, context: CommandContext): Promise<void> {
   assertOldCluster(flags)
   if (flags.index !== undefined || flags.at !== undefined) {
-    const message = 'who joins a cluster gets its newest state: leave --index and --at out'
+    const message = 'a rejoining node gets the latest state: omit --index and --at'
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
   const [{ cluster, partition }] = await choose(place, flags, context)
@@ -205,27 +205,27 @@ async function rejoin(place: string, flags: RestoreFlags, context: CommandContex
   }
   const { output } = context
   output.line(`the snapshot of entry ${restored.index} is in ${restored.directory}`)
-  output.line('start the node as before: it joins, and gets from the others what is missing')
+  output.line('start the node as before: it rejoins and fetches the rest from the other nodes')
 }
 
 function assertOldCluster({ cluster, as }: RestoreFlags): void {
   if (cluster === undefined) return
-  const message = `--cluster names a new cluster; with --as ${as} the old one goes on`
+  const message = `--cluster names a new cluster; with --as ${as} the cluster keeps its name`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message)
 }
 
 /** What is given up, before it is. */
 const consequences = ({ node, cluster, others }: StoppedMember, partition: string): string[] => [
-  `cluster ${cluster} will go on with what node ${node} has, and with the backup of ${partition}`,
+  `cluster ${cluster} will continue with the data of node ${node} and the backup of ${partition}`,
   ...others.map((other) => `  ${other.partition}: up to entry ${other.lastIndex}, as it is here`),
-  'The other nodes have to be stopped. When they start they put their data aside, and join anew.',
+  'The other nodes must be stopped. When they restart, they set their data aside and rejoin.',
 ]
 
 function confirmReplacing(
   { cluster }: StoppedMember,
   { output, signal }: CommandContext,
 ): Promise<void> {
-  output.note('Be sure that no other node has more of the partitions that are not restored.')
+  output.note('Be sure that no other node has newer data for the partitions that are not restored.')
   const { stdin: input, stderr } = process
   return confirm(cluster, { input, output: stderr, signal })
 }

@@ -32,7 +32,7 @@ export function addConsole(program: Command, context: CommandContext): void {
       return
     }
     say(await proxyConsole(place, signal), flags, context)
-    if (!flags.json) output.note('It is there until Ctrl-C.')
+    if (!flags.json) output.note('Press Ctrl-C to stop the proxy.')
     await context.stopped()
   })
 }
@@ -72,10 +72,10 @@ function hidden(node: string, host: string, local?: string, remote?: string): Cl
   const port = local?.slice(local.lastIndexOf(':') + 1) ?? ''
   const why =
     remote !== undefined
-      ? `${node} shows its console to certificates: add --identity DIR`
+      ? `${node} requires a certificate for its console: add --identity DIR`
       : local === undefined
         ? `${node} has no admin listener (adminListen)`
-        : `${node} shows its console on its own machine only: ssh -L ${port}:${local} ${host}, then http://localhost:${port}/console; or set adminListen there`
+        : `${node} serves its console on loopback only: ssh -L ${port}:${local} ${host}, then http://localhost:${port}/console; or set adminListen there`
   return new ClustorError('ERR_UNAVAILABLE', why)
 }
 

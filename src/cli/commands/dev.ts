@@ -14,7 +14,7 @@ import { freeAddresses, wellKnownOrFreeAddresses } from '../dev/free-ports.js'
 import { LocalCluster } from '../dev/local-cluster.js'
 import type { NodeAddresses } from '../dev/local-cluster.js'
 import type { Output } from '../output.js'
-import { runTour, tourFile } from '../dev/tour.js'
+import { runTour, sampleFile, tourFile } from '../dev/tour.js'
 
 interface DevFlags extends EncryptionFlags {
   readonly nodes: number
@@ -53,7 +53,7 @@ export function addDev(program: Command, context: CommandContext): void {
     .option('--json', 'print JSON')
   addEncryptionFlags(command).action(async (flags: DevFlags) => {
     if (flags.aead && flags.data !== undefined) {
-      const message = '--aead forgets its keys at the end; data that stays needs --keys FILE'
+      const message = '--aead discards its keys on exit; persistent data needs --keys FILE'
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
     }
     await withKeys(flags, (keysFile) => dev({ ...flags, keysFile }, context))
@@ -176,7 +176,7 @@ const consoleOf = (adminListen: string | null): string | null =>
 
 function describe(cluster: LocalCluster, directory: string, { output }: CommandContext): void {
   const count = String(cluster.addresses.length)
-  output.line(output.bold(`${count} nodes run, and partition ${partition} has a leader.`))
+  output.line(output.bold(`${count} nodes are running, and partition ${partition} has a leader.`))
   for (const { name, listen, clientListen, adminListen } of cluster.addresses) {
     const admin = adminListen === null ? '' : `  admin http://${adminListen}`
     output.line(`  ${name}  clients ${clientListen}  nodes ${listen}${admin}`)
@@ -192,7 +192,7 @@ function describe(cluster: LocalCluster, directory: string, { output }: CommandC
   for (const words of ['put greeting hello', 'get greeting', 'status --watch', 'tail']) {
     output.line(`  ${clustor} ${words}${endpoints}`)
   }
-  output.line(`  ${clustor} load data/earthquakes.ndjson --prefix quakes/${endpoints}`)
+  output.line(`  ${clustor} load ${shortest(sampleFile())} --prefix quakes/${endpoints}`)
   output.line(`  kill -9 ${cluster.pids[0]}`)
   output.line()
   output.line('Ctrl-C stops the cluster.')
@@ -202,9 +202,14 @@ function describe(cluster: LocalCluster, directory: string, { output }: CommandC
 function commandName(): string {
   const script = process.argv[1] ?? ''
   if (basename(script) === 'clustor') return 'clustor'
-  const path = relative(process.cwd(), script)
+  const path = shortest(script)
   // In a checkout npx finds the command that package.json names.
   return path === join('dist', 'src', 'cli', 'main.js') ? 'npx clustor' : `node ${path}`
+}
+
+function shortest(file: string): string {
+  const path = relative(process.cwd(), file)
+  return path.startsWith('..') ? file : path
 }
 
 async function rejected(signal: AbortSignal): Promise<never> {

@@ -20,7 +20,7 @@ export function addKeys(program: Command, context: CommandContext): void {
     .argument('<file>', file)
     .option('--json', 'print JSON')
     .action((path: string, flags: KeysFlags) => {
-      print('made', createKeyFile(path), flags, context)
+      print('created', createKeyFile(path), flags, context)
     })
   keys
     .command('rotate')
@@ -79,7 +79,8 @@ function print(
   }
   const { path, activeDek, activeMac, dekEpochs, macEpochs } = found
   output.line(`${done} ${path}: new segments use data key ${activeDek} and MAC key ${activeMac}`)
-  if (done === 'made') output.line('Keep a copy of it elsewhere: without its keys a log is lost.')
+  if (done === 'created')
+    output.line('Keep a copy of it elsewhere: without its keys a log is lost.')
   else {
     output.line(`It holds data keys ${dekEpochs.join(', ')} and MAC keys ${macEpochs.join(', ')}.`)
     output.line('For a cluster: copy it to every node, then run clustor keys activate.')

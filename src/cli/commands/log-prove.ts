@@ -55,7 +55,7 @@ async function check(
   context: CommandContext,
 ): Promise<void> {
   if (root === undefined || !/^[0-9A-Fa-f]{64}$/.test(root)) {
-    throw usage('--verify needs --root, 64 hexadecimal digits from where they can be believed')
+    throw usage('--verify needs --root, 64 hexadecimal digits from a trusted source')
   }
   const proof = await readProof(file)
   const proven = verifyProof(proof, root)

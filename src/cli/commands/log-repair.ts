@@ -98,15 +98,12 @@ async function salvage(
 function describeSalvage(out: string, report: SalvageReport): string[] {
   const { firstIndex, lastIndex, loss, strays, strayEntries } = report
   const lines = [`${out}: entries ${firstIndex} to ${lastIndex}`]
-  if (loss === null) return [...lines, 'nothing is lost: the log was whole']
+  if (loss === null) return [...lines, 'nothing is lost: the log was intact']
   lines.push(`the log breaks off in segment ${loss.segment} at offset ${loss.offset}: ${loss.why}`)
   if (loss.lastIndex > 0) lines.push(`lost: entries ${loss.firstIndex} to ${loss.lastIndex}`)
   if (strayEntries === 0) return lines
   const ranges = strays.map((stray) => `${stray.firstIndex} to ${stray.lastIndex}`).join(', ')
-  return [
-    ...lines,
-    `behind the break ${strayEntries} entries verify (${ranges}): they are not in it`,
-  ]
+  return [...lines, `${strayEntries} valid entries after the damage (${ranges}) were not copied`]
 }
 
 async function exportEntries(

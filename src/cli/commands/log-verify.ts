@@ -61,10 +61,12 @@ function printVerdict(directory: string, report: VerifyReport, output: Output): 
   const entries = lastIndex < firstIndex ? 'no entries' : `entries ${firstIndex} to ${lastIndex}`
   output.line(
     `  ${output.green(recovery.outcome)}: ${entries}, ledger proves ${provenIndex}, ` +
-      `${segmentCount} segments, ${mebibytes(scannedBytes)} read`,
+      `${segmentCount} segment${segmentCount === 1 ? '' : 's'}, ${mebibytes(scannedBytes)} read`,
   )
   if (droppedBytes > 0) {
-    output.line(`  opening it drops ${droppedBytes} bytes behind it, which nobody was promised`)
+    output.line(
+      `  opening it drops ${droppedBytes} bytes after that point, none of them acknowledged`,
+    )
   }
 }
 

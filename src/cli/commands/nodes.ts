@@ -100,7 +100,7 @@ const cellsOf = ({
 
 const addOne: Act = async (cluster, [address = ''], { timeout }) => {
   const row = await cluster.addNode({ address, timeoutMs: timeout })
-  return { line: `node ${row.node} belongs to the cluster, with id ${row.replica}`, json: row }
+  return { line: `node ${row.node} has joined the cluster with id ${row.replica}`, json: row }
 }
 
 const remove: Act = async (cluster, [node = ''], { timeout }) => {
@@ -110,16 +110,16 @@ const remove: Act = async (cluster, [node = ''], { timeout }) => {
 
 const replace: Act = async (cluster, [node = '', by = ''], { timeout }) => {
   await cluster.replaceNode({ node, by, timeoutMs: timeout })
-  return { line: `${by} has taken the place of node ${node}; stop that one`, json: { node, by } }
+  return { line: `${by} has replaced node ${node}; you can stop ${node}`, json: { node, by } }
 }
 
 const drain: Act = async (cluster, [node = ''], { timeout }) => {
   await cluster.drainNode({ node, timeoutMs: timeout })
-  const line = `node ${node} leads nothing; clustor nodes resume ${node} ends that`
+  const line = `node ${node} is drained; undo this with clustor nodes resume ${node}`
   return { line, json: { node, state: 'drained' } }
 }
 
 const resume: Act = async (cluster, [node = ''], { timeout }) => {
   await cluster.resumeNode({ node, timeoutMs: timeout })
-  return { line: `node ${node} may lead`, json: { node, state: 'active' } }
+  return { line: `node ${node} can lead partitions again`, json: { node, state: 'active' } }
 }

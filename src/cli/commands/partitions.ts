@@ -77,7 +77,7 @@ async function create(
     await cluster.createPartition({ partition, machine, ...options })
     const row = (await cluster.partitions()).find((each) => each.partition === partition)
     const nodes = row?.nodes ?? []
-    const line = `partition ${partition} is there, on ${nodes.join(', ')}`
+    const line = `created partition ${partition} on ${nodes.join(', ')}`
     return { line, json: { partition, machine, nodes } }
   })
 }
@@ -85,7 +85,7 @@ async function create(
 function readReplicas(text: string): number {
   if (text === 'all') return 0
   if (/^[1-7]$/.test(text)) return Number(text)
-  const message = `--replicas is a number from 1 to 7, or all; not ${text}`
+  const message = `--replicas must be a number from 1 to 7 or all, not ${text}`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message)
 }
 
@@ -98,7 +98,7 @@ async function move(
     using _progress = sayProgress(cluster, request.partition, context)
     await cluster.movePartition({ ...request, timeoutMs: flags.timeout })
     const { partition, from, to } = request
-    return { line: `${to} holds partition ${partition} in the place of ${from}`, json: request }
+    return { line: `${to} now holds partition ${partition} instead of ${from}`, json: request }
   })
 }
 
@@ -136,7 +136,7 @@ async function freeze(
   await administer(flags, context, async (cluster) => {
     const request = { partition, timeoutMs: flags.timeout, ...epochOf(epoch) }
     const { fenceEpoch } = await cluster.freezePartition(request)
-    const line = `partition ${partition} takes no writes; fence epoch ${fenceEpoch}`
+    const line = `partition ${partition} is frozen with fence epoch ${fenceEpoch}`
     return { line, json: { partition, fenceEpoch } }
   })
 }
@@ -148,7 +148,7 @@ async function thaw(
 ): Promise<void> {
   await administer(flags, context, async (cluster) => {
     await cluster.thawPartition({ partition, timeoutMs: flags.timeout, ...epochOf(epoch) })
-    return { line: `partition ${partition} takes writes`, json: { partition } }
+    return { line: `partition ${partition} accepts writes again`, json: { partition } }
   })
 }
 
@@ -157,7 +157,7 @@ function epochOf(text: string | undefined): { readonly fenceEpoch?: number } {
   const fenceEpoch = Number(text)
   if (/^\d+$/.test(text) && fenceEpoch > 0 && Number.isSafeInteger(fenceEpoch))
     return { fenceEpoch }
-  throw new ClustorError('ERR_INVALID_ARGUMENT', `--epoch is a number from 1 on; not ${text}`)
+  throw new ClustorError('ERR_INVALID_ARGUMENT', `--epoch must be a positive integer, not ${text}`)
 }
 
 async function undelete(
@@ -167,14 +167,14 @@ async function undelete(
 ): Promise<void> {
   await administer(flags, context, async (cluster) => {
     await cluster.undeletePartition({ partition, timeoutMs: flags.timeout })
-    return { line: `partition ${partition} is back`, json: { partition } }
+    return { line: `partition ${partition} is restored`, json: { partition } }
   })
 }
 
 async function remove(partition: string, flags: DeleteFlags, context: CommandContext) {
   const { output, signal } = context
   if (flags.yes === undefined) {
-    output.note(`Every row of partition ${partition} will be gone, on every node.`)
+    output.note(`Every row of partition ${partition} will be deleted on every node.`)
     await confirm(partition, { input: process.stdin, output: process.stderr, signal })
   }
   await administer(flags, context, async (cluster) => {

@@ -106,13 +106,13 @@ function describe(survivor: Survivor): string[] {
   if (isRecovered) return [head, `  recovered already, and not started since: nothing to do`]
   const counting =
     commitIndex < lastIndex
-      ? `  from entry ${commitIndex + 1} to its last one, what it holds will count as committed, whether it was acknowledged or not`
+      ? `  its entries from ${commitIndex + 1} on will count as committed, whether or not they were acknowledged`
       : '  every entry that it holds is known to be committed'
   return [
     head,
     `  term ${term}; the last entry is ${lastIndex}, of term ${lastTerm}; known to be committed up to ${commitIndex}`,
     counting,
-    `  lost: entries from ${lastIndex + 1} on, as far as others acknowledged any; how many they are cannot be known from here`,
+    `  lost: entries from ${lastIndex + 1} on, if other replicas acknowledged any; this log cannot tell how many`,
   ]
 }
 
@@ -121,7 +121,7 @@ async function confirmAll(
   { output, signal }: CommandContext,
 ): Promise<void> {
   output.note(
-    'This replica alone will decide, and every other one of today will be refused for ever.',
+    'This replica will be the only voter, and all other current replicas will be rejected permanently.',
   )
   output.note(
     'Be sure that no majority can come back, and that no survivor is more advanced (compare).',

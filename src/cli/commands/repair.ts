@@ -114,10 +114,11 @@ function print(
   const rows = reports.flatMap(({ node, repairs }) => repairs.map((each) => rowOf(node, each)))
   const head = ['node', 'partition', 'since', 'state', 'damage']
   if (rows.length > 0) output.line(formatTable(head, rows, output, ['since']))
-  else if (!forget && reports.length > 0) output.line('nothing was damaged since the nodes started')
+  else if (!forget && reports.length > 0)
+    output.line('no corruption was found since the nodes started')
   for (const { node, aside } of reports) {
     for (const { directory, bytes } of aside) {
-      const what = forget ? 'removed' : 'put aside'
+      const what = forget ? 'removed' : 'set aside'
       output.line(`${node}: ${formatSize(bytes)} ${what}: ${directory}`)
     }
   }

@@ -45,6 +45,7 @@ const set = (
 ): Promise<void> =>
   administer(flags, context, async (cluster) => {
     await cluster.setRole({ name, role, timeoutMs: flags.timeout })
-    const line = role === 'none' ? `${name} has no role any more` : `${name} is ${role}`
+    const line =
+      role === 'none' ? `${name} no longer has a role` : `${name} now has the role ${role}`
     return { line, json: { name, role } }
   })

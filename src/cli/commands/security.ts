@@ -56,7 +56,7 @@ function addAuthority(security: Command, context: CommandContext): void {
     .option('--json', 'print JSON')
     .action(async (flags: JsonFlag & { cluster: string; out: string; days: number }) => {
       const made = await createAuthority(flags.out, flags)
-      print(`made the authority of cluster ${flags.cluster}`, made, flags, context)
+      print(`created the CA of cluster ${flags.cluster}`, made, flags, context)
     })
   security
     .command('rotate')
@@ -67,16 +67,11 @@ function addAuthority(security: Command, context: CommandContext): void {
     .option('--json', 'print JSON')
     .action(async (flags: JsonFlag & { ca: string; days: number; finish?: true }) => {
       if (flags.finish) {
-        print(
-          'trusting only the new authority',
-          await finishAuthorityRotation(flags.ca),
-          flags,
-          context,
-        )
+        print('trusting only the new CA', await finishAuthorityRotation(flags.ca), flags, context)
         return
       }
       const made = await rotateAuthority(flags.ca, flags.days)
-      print('made a new authority', made, flags, context)
+      print('created a new CA', made, flags, context)
       if (!flags.json)
         context.output.line('Reissue every certificate, then run this command with --finish.')
     })
@@ -127,7 +122,7 @@ function issue(flags: IssueFlags, cluster: string): Promise<IssuedCertificate> {
     return issueCertificate(ca, out, { identity, hosts: flags.host, validMs: flags.days * dayMs })
   }
   if (ticket === undefined || !URL.canParse(ticket)) {
-    throw lacks('--ticket', 'the URL at which it is written down why')
+    throw lacks('--ticket', 'the URL of the ticket that justifies it')
   }
   return issueBreakGlass(ca, out, { cluster, scope, actor: as.name, ticket })
 }
@@ -170,7 +165,7 @@ const revokeInCluster = (
   administer(flags, context, async (cluster) => {
     const untilMs = Date.now() + revokedMs
     await cluster.revokeCertificate({ serial, untilMs, timeoutMs: flags.timeout })
-    return { line: `no node takes certificate ${serial} any more`, json: { serial, untilMs } }
+    return { line: `certificate ${serial} is revoked on every node`, json: { serial, untilMs } }
   })
 
 async function status(

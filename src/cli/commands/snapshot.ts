@@ -57,7 +57,7 @@ const verify: Run = async (flags, context) => {
   if (isDamaged) context.exitCode = exitCodes.failed
   const head = ['last entry', 'size', 'age', 'protection', 'verdict']
   const rows = (found: readonly Judged[]): string[][] =>
-    found.map((each) => [...rowOf(each), each.damage ?? 'whole'])
+    found.map((each) => [...rowOf(each), each.damage ?? 'intact'])
   printAnswers(answers, head, rows, { flags, output: context.output })
 }
 

@@ -75,7 +75,9 @@ async function start(flags: StartFlags, context: CommandContext): Promise<void> 
   } else {
     const { nodeId, cluster, members } = config
     const count = String(members.length)
-    context.output.line(`valid: node ${nodeId} of cluster ${cluster}, ${count} members`)
+    context.output.line(
+      `valid: node ${nodeId} of cluster ${cluster}, ${count} member${count === '1' ? '' : 's'}`,
+    )
   }
 }
 

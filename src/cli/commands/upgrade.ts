@@ -80,8 +80,8 @@ async function finalize(cluster: ClusterAdministration, { timeout }: ClientFlags
   const { gates } = await cluster.finalizeUpgrade({ timeoutMs: timeout })
   const line =
     gates.length === 0
-      ? 'nothing is new: the cluster uses everything that its nodes know'
-      : `the cluster uses ${gates.join(', ')}; versions that do not know that cannot come back`
+      ? 'nothing to finalize: all feature gates that the nodes support are open'
+      : `the cluster uses ${gates.join(', ')}; versions without these gates can no longer join`
   return { line, json: { gates } }
 }
 

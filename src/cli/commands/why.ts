@@ -53,7 +53,7 @@ async function why(
     output.json({ reasons })
     return
   }
-  if (all.length === 0) output.line('Everything is as it should be.')
+  if (all.length === 0) output.line('No problems found.')
   else if (reasons.length === 0)
     output.line(`Nothing is reported about ${subject}; clustor why lists ${all.length} more.`)
   for (const { sentence, help } of reasons) {

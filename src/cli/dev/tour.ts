@@ -65,10 +65,12 @@ export async function runTour(tour: Tour): Promise<void> {
 /** The file that the tour loads: the given one, else the one in the package.
  *  @throws ENOENT when the given file is not there. */
 export async function tourFile(given: string | undefined): Promise<string> {
-  const file = given ?? join(packageRoot(), 'data/earthquakes.ndjson')
+  const file = given ?? sampleFile()
   await access(file)
   return file
 }
+
+export const sampleFile = (): string => join(packageRoot(), 'data/earthquakes.ndjson')
 
 async function firstLoad(
   { file, partition, context }: Tour,
@@ -137,7 +139,7 @@ async function killLeader(
     `${report.newLeader} leads in term ${report.term}, seen ${report.electionMs.toFixed(0)} ms after the kill`,
   )
   say.say(`longest pause between two acknowledgements: ${report.longestPauseMs.toFixed(0)} ms`)
-  say.say(`the load went on by itself: ${report.linesAfter} lines acknowledged since`)
+  say.say(`the load resumed automatically: ${report.linesAfter} lines acknowledged since`)
   return report
 }
 
@@ -202,7 +204,8 @@ class Narrator {
   end(report: TourReport): void {
     const { output } = this.#tour.context
     if (this.#tour.json) output.json(report)
-    else if (report.ok) output.line(output.green('Nothing was lost, doubled or moved.'))
-    else output.line(output.red('Acknowledged lines were lost, doubled or moved: see above.'))
+    else if (report.ok) output.line(output.green('Nothing was lost, duplicated or reordered.'))
+    else
+      output.line(output.red('Acknowledged lines were lost, duplicated or reordered: see above.'))
   }
 }

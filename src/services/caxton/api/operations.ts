@@ -69,12 +69,12 @@ async function* stopAll(host: Host): Job {
   for (const { id } of host.nodes()) {
     if (id === host.id) continue
     const result = await host.peers.call(id, 'stand-by', {}).then(
-      () => 'stands by',
+      () => 'on standby',
       (error: unknown) => (error as Error).message,
     )
     yield { node: id, step: 'stop', result }
   }
-  yield { node: host.id, step: 'stop', result: 'stands by' }
+  yield { node: host.id, step: 'stop', result: 'on standby' }
   setTimeout(() => {
     host.life.standBy().catch(console.error)
   }, 200)

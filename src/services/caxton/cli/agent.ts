@@ -67,7 +67,7 @@ function steering(agent: Command): void {
         print(command, answer, ({ name: found, status }) => console.log(`${found} ${status}`))
         return
       }
-      if (flags.priority === undefined) command.error('error: suspend whom? A name or --priority')
+      if (flags.priority === undefined) command.error('error: specify an agent or --priority')
       const answer = await api.post<{ suspended: string[] }>('/v1/agents-suspend', flags)
       print(command, answer, ({ suspended }) => {
         console.log([`${suspended.length} agents suspended`, ...suspended].join('\n  '))

@@ -21,7 +21,7 @@ export function backupCommands(program: Command): void {
     .description('list the backups of this cluster')
     .action(async (_flags: unknown, command: Command) => {
       const answer = await ApiClient.of(command).get<{ rows: BackupManifest[] }>('/v1/backups')
-      print(command, answer, ({ rows }) => printBackups(rows, 'known'))
+      print(command, answer, ({ rows }) => printBackups(rows, 'recorded'))
     })
   backup
     .command('verify')
@@ -30,7 +30,7 @@ export function backupCommands(program: Command): void {
     .action(async ({ id }: { id: string }, command: Command) => {
       const route = `/v1/backups/${encodeURIComponent(id)}/verify`
       const answer = await ApiClient.of(command).post<BackupManifest>(route)
-      print(command, answer, (manifest) => printBackups([manifest], 'sound'))
+      print(command, answer, (manifest) => printBackups([manifest], 'verified'))
     })
   backup
     .command('restore')

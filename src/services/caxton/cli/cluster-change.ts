@@ -28,7 +28,7 @@ export function clusterChanges(cluster: Command): void {
   job('stop', 'put all nodes on standby until `cluster start`')
     .option('--all', 'confirm that every node is to stop (required)')
     .action(async ({ all }: { all?: boolean }, command: Command) => {
-      if (all !== true) command.error('error: this stops every node; say so with --all')
+      if (all !== true) command.error('error: this stops every node; confirm with --all')
       await runJob(command, 'stop', {})
     })
   job('start', 'start the nodes that are on standby')
@@ -84,14 +84,14 @@ async function startAll({ verify }: { verify?: boolean }, command: Command): Pro
       .post<{ sound: boolean; rows: { node: string; status: string }[] }>('/v1/cluster/verify')
       .catch(() => null)
     if (found?.sound === true && found.rows.length >= answer.rows.length) {
-      console.log(`verified: ${found.rows.length} nodes are equal`)
+      console.log(`verified: ${found.rows.length} nodes have the same state`)
       return
     }
     if (Date.now() > end)
       throw new ApiError(
         'ERR_NOT_SOUND',
         409,
-        'the nodes did not become equal within a minute',
+        'the nodes did not converge within a minute',
         'caxton cluster compare-state',
       )
     await new Promise((resolve) => setTimeout(resolve, 500))
@@ -115,7 +115,7 @@ function balancing(cluster: Command): void {
       print(command, answer, ({ rows }) => {
         const cells = rows.map(({ agent, from, to, result }) => [agent, from, to, result])
         printTable(['AGENT', 'FROM', 'TO', 'RESULT'], cells)
-        if (rows.length === 0) console.log('nothing to move: the nodes have as many agents each')
+        if (rows.length === 0) console.log('nothing to move: the agents are evenly distributed')
       })
     })
   cluster

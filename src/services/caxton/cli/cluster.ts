@@ -68,7 +68,7 @@ function printStatus(answer: ClusterStatus): void {
   const { status, operations, queued_writes, nodes, leader, notes } = answer
   console.log(`Status: ${status}`)
   if (status === 'STANDBY') {
-    console.log('Operations: none; `caxton cluster start` opens the nodes again')
+    console.log('Operations: none; `caxton cluster start` resumes the nodes')
     return
   }
   console.log(`Operations: ${operations}`)

@@ -71,5 +71,5 @@ function printHints(servers: readonly string[], pid: number | undefined): void {
     `kill -9 ${pid}                        # a node dies; ask again`,
     `# for an MCP client: {"mcpServers":{"caxton":{"type":"http","url":"${servers[0]}/mcp"}}}`,
   ]
-  console.log(`\nIn another terminal:\n  ${hints.join('\n  ')}\n\nCtrl-C ends all three nodes.`)
+  console.log(`\nIn another terminal:\n  ${hints.join('\n  ')}\n\nCtrl-C stops all three nodes.`)
 }

@@ -42,7 +42,7 @@ async function dump({ output }: { readonly output: string }, command: Command): 
   const archive = await packTar(entries)
   await pipeline(Readable.from([archive]), createGzip(), createWriteStream(output))
   print(command, { output, nodes: rows.map(({ node }) => node), silent }, () => {
-    console.log(`written: ${output}, with ${entries.length} files of ${rows.length} nodes`)
+    console.log(`written: ${output}, with ${entries.length} files from ${rows.length} nodes`)
     printSilent(silent)
   })
 }
@@ -63,7 +63,7 @@ async function diff({ baseline }: { readonly baseline: string }, command: Comman
   })
   print(command, rows, () => {
     if (rows.length === 0) {
-      console.log(`${node} runs with what ${baseline} says`)
+      console.log(`${node} matches ${baseline}`)
       return
     }
     printTable(

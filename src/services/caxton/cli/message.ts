@@ -50,7 +50,7 @@ async function send(
   const api = ApiClient.of(command)
   const conversation = flags.conversationId ?? randomUUID()
   if (flags.demo !== true && (text ?? flags.file) === undefined) {
-    command.error('error: what is to be sent? Give a text, - for standard input, --file or --demo')
+    command.error('error: specify a message: text, - for standard input, --file or --demo')
   }
   const isStream = flags.demo === true || text === '-'
   const input = flags.demo === true ? createReadStream(fileURLToPath(demoLog)) : process.stdin
@@ -110,7 +110,7 @@ async function ask(
   command: Command,
 ): Promise<void> {
   if ((text ?? flags.file) === undefined)
-    command.error('error: what is the question? Give a text, - for standard input, or --file')
+    command.error('error: specify a question: text, - for standard input, or --file')
   const conversation = flags.conversationId ?? randomUUID()
   const answer = await ApiClient.of(command).post<Message>('/v1/ask', {
     // The client tries the next node when one dies under the request, and the id makes that count once.

@@ -217,7 +217,7 @@ async function emergencyStop(flags: StopFlags, command: Command): Promise<void> 
   const api = ApiClient.of(command)
   const { allAgents, cluster, preserveState, dumpTo } = flags
   if (allAgents !== true && cluster !== true && preserveState !== true) {
-    command.error('error: stop what? --all-agents, --cluster, or --preserve-state --dump-to FOLDER')
+    command.error('error: specify --all-agents, --cluster, or --preserve-state --dump-to FOLDER')
   }
   // Agents first: a backup of agents at rest is one moment, and nothing goes on meanwhile.
   const answer = await api.post<Gathered<{ stopped: number }>>('/v1/emergency/stop')

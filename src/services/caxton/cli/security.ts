@@ -49,7 +49,7 @@ async function initAuthority({ output }: { readonly output: string }): Promise<v
   // `wx`: an authority that is overwritten leaves every node with a certificate of nobody.
   await writeNew(files.key, key, 0o600)
   await writeNew(files.certificate, certificate, 0o644)
-  console.log(`written: ${files.certificate}, and ${files.key}, which signs: keep it safe`)
+  console.log(`written: ${files.certificate} and ${files.key}; keep the key secret`)
 }
 
 async function writeNew(file: string, text: string, mode: number): Promise<void> {

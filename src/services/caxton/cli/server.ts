@@ -32,7 +32,7 @@ async function start(flags: StartFlags): Promise<void> {
   // A node takes a second to load, and no other command needs it.
   const { Server } = await import('../server/server.js')
   const server = await Server.start(config, { bootstrap: flags.bootstrap === true })
-  console.log(`${config.values['node.id']} answers at ${server.url}`)
+  console.log(`${config.values['node.id']} is listening on ${server.url}`)
   let ending = false
   const end = (): void => {
     if (ending) process.exit(1)

@@ -115,7 +115,7 @@ async function replay(
   })
   print(command, answer, ({ rows }) => {
     const equal = rows.filter(({ verdict }) => verdict === 'equal').length
-    console.log(`${equal} of ${rows.length} turns do the same`)
+    console.log(`${equal} of ${rows.length} turns match the recording`)
     const first = rows.find(({ verdict }) => verdict !== 'equal')
     if (first === undefined) return
     console.log(`\nfirst difference: ${first.agent}, message ${first.message_id}`)

@@ -50,7 +50,7 @@ export async function* addNode(host: Host, address: string): Job {
         .some(({ id, status, meta }) => id === node && status === 'alive' && meta !== null),
     joinTimeoutMs,
   )
-  yield { node, step: 'join', result: isThere ? 'a member' : 'not seen yet; see its log' }
+  yield { node, step: 'join', result: isThere ? 'joined' : 'not seen yet; see its log' }
 }
 
 /** Who belongs to the cluster, for a node that is to find it. */
@@ -91,7 +91,7 @@ export async function* removeNode(host: Host, node: string, { force }: { force: 
   const replicas = (await host.node.cluster.nodes())
     .filter((row) => row.node === node)
     .map(({ replica }) => replica)
-  yield { node, step: 'leave the log', result: await changeMember(host, node, 'remove') }
+  yield { node, step: 'leave Raft group', result: await changeMember(host, node, 'remove') }
   // While it is still known; one that does not answer has nothing to stop.
   await host.peers.call(node, 'stand-by', {}).catch(() => undefined)
   await host.proposals.settle({ kind: 'fence', at: Date.now(), node, fence: 'gone', replicas })
@@ -120,7 +120,7 @@ async function emptyOutbox(host: Host, node: string): Promise<JobRow> {
 export async function* isolateNode(host: Host, node: string): Job {
   assertKnown(host, node)
   yield await drain(host, node, 'isolated')
-  yield { node, step: 'take its vote', result: await changeMember(host, node, 'demote') }
+  yield { node, step: 'demote', result: await changeMember(host, node, 'demote') }
 }
 
 /** Puts the node's files aside and lets it fetch everything from the others. */
@@ -144,7 +144,7 @@ export async function* rebuildNode(host: Host, node: string): Job {
     async () => isNew() && (await statusOf(host, node)) === 'OK',
     joinTimeoutMs,
   )
-  yield { node, step: 'fetch from peers', result: isBack ? 'equal to the others' : 'still behind' }
+  yield { node, step: 'fetch from peers', result: isBack ? 'matches the others' : 'still behind' }
 }
 
 export async function* rejoinNode(host: Host, node: string): Job {
@@ -156,9 +156,9 @@ export async function* rejoinNode(host: Host, node: string): Job {
       help: `caxton cluster rebuild --node ${node} --from-peers`,
     })
   }
-  yield { node, step: 'give it a vote', result: await changeMember(host, node, 'promote') }
+  yield { node, step: 'promote', result: await changeMember(host, node, 'promote') }
   await fence(host, node, 'none')
-  yield { node, step: 'take agents', result: 'yes' }
+  yield { node, step: 'accept agents', result: 'enabled' }
 }
 
 async function statusOf(host: Host, node: string): Promise<string> {

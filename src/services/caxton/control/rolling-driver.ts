@@ -133,7 +133,7 @@ export class RollingDriver {
 
   #recordOf(node: string): { readonly startedAt: number; readonly version: string } {
     const record = this.#host.machine.nodes.get(node)
-    if (record === undefined) throw new Error(`${node} is no member any more; start anew`)
+    if (record === undefined) throw new Error(`${node} is no longer a member; start again`)
     return record
   }
 

@@ -63,7 +63,7 @@ export class Server {
     await this.close()
     this.#idle = await IdleListener.open(this.#config.values['api.listen'], {
       credentials,
-      state: 'stands by; `caxton cluster start` opens it',
+      state: 'on standby; `caxton cluster start` resumes it',
       routes: {
         'GET /v1/cluster': () => ({ status: 'STANDBY', operations: 'NONE' }),
         'POST /v1/peer/start': () => this.#resume(),

@@ -10,20 +10,20 @@ export const causes = [
   {
     cause: 'disk-failing',
     matches: /i\/o error|medium error|read-only file system|smart.*(fail|error)|bad sector/i,
-    title: 'A disk fails',
+    title: 'A disk is failing',
     advice: 'back up first; then smartctl -a on the device, and replace it',
   },
   {
     cause: 'out-of-memory',
     matches: /out of memory|oom-kill|oom_reaper|cannot allocate memory|killed process/i,
-    title: 'Memory runs out and the kernel ends processes',
+    title: 'The kernel is killing processes for lack of memory',
     advice:
       'the killed process is named in the line; give it less to do, a limit, or the machine more memory',
   },
   {
     cause: 'ssh-guessing',
     matches: /failed password|invalid user|maximum authentication attempts|preauth/i,
-    title: 'Somebody guesses SSH passwords',
+    title: 'Somebody is guessing SSH passwords',
     advice: 'set PasswordAuthentication no in sshd_config, or run fail2ban',
   },
   {
@@ -36,41 +36,41 @@ export const causes = [
     cause: 'name-resolution',
     matches:
       /(temporary failure in )?name resolution|could not resolve|nxdomain|dns.*(fail|timeout)|server misbehaving/i,
-    title: 'Names are not resolved',
+    title: 'DNS lookups are failing',
     advice: 'resolvectl status, and ask the server itself: dig @SERVER NAME',
   },
   {
     cause: 'dependency-down',
     matches:
       /connection (was )?refused|econnrefused|upstream.*(refused|unavailable|timed out)|no route to host|unreachable/i,
-    title: 'A service that others need does not answer',
+    title: 'A dependency is unreachable',
     advice: 'the line names the address; ss -ltnp on that machine shows whether anybody listens',
   },
   {
     cause: 'unit-failing',
     matches:
       /failed with result|main process exited|start request repeated too quickly|failed to start/i,
-    title: 'A service does not stay up',
+    title: 'A service keeps failing',
     advice: 'systemctl --failed lists them; journalctl -u UNIT -e says why',
   },
   {
     cause: 'crash',
     matches: /segfault|dumped core|general protection|traps:|panic/i,
-    title: 'A program crashes',
+    title: 'A program is crashing',
     advice: 'coredumpctl info shows where',
   },
   {
     cause: 'permission',
     matches:
       /permission denied|access denied|operation not permitted|apparmor="denied"|avc: +denied/i,
-    title: 'Something may not do what it tries',
+    title: 'Permission is denied',
     advice:
       'compare the owner of the file with the user of the program; look for AppArmor or SELinux denials',
   },
   {
     cause: 'timeout',
     matches: /timed? ?out|deadline exceeded/i,
-    title: 'Answers take too long',
+    title: 'Requests are timing out',
     advice: 'find out which side is slow before raising a limit: load, disk, network, locks',
   },
 ]

@@ -125,7 +125,7 @@ function describe({ id, title, severity, count, first, last, programs, sample, a
   const who = programs.filter((program) => program !== '').join(', ')
   return [
     `${id}. ${title} (${severity})`,
-    `   ${count} lines${who === '' ? '' : ` from ${who}`}${when}`,
+    `   ${count} line${count === 1 ? '' : 's'}${who === '' ? '' : ` from ${who}`}${when}`,
     `   "${sample.slice(0, 160)}"`,
     `   What helps: ${advice}`,
   ].join('\n')

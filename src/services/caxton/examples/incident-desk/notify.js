@@ -4,7 +4,7 @@ export default async (message, ctx) => {
   const { id, title, sample } = message.content
   const url = ctx.env.WEBHOOK_URL
   if (!url) {
-    ctx.log(`incident ${id}: ${title} (set DESK_WEBHOOK_URL to be told)`)
+    ctx.log(`incident ${id}: ${title} (set DESK_WEBHOOK_URL to be notified)`)
     return
   }
   const response = await ctx.fetch(url, {

@@ -91,7 +91,7 @@ test('turns in TypeScript that shared an entry replay alike, and differ with cha
     await caxton('replay', 'sums', '--with', await write('sum.ts', source.replace('+', '-'))).catch(
       String,
     ),
-    /0 of 3 turns do the same/,
+    /0 of 3 turns match the recording/,
   )
 })
 

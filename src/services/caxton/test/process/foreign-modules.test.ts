@@ -43,7 +43,7 @@ onDebian(
         receiver: name,
         content: 'grüße',
       })
-      t.is(await caxton('replay', name), '1 of 1 turns do the same')
+      t.is(await caxton('replay', name), '1 of 1 turns match the recording')
     }
   },
 )

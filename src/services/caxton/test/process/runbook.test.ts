@@ -1,29 +1,11 @@
 import { open, readFile, readdir, rm } from 'node:fs/promises'
-import { connect, createServer } from 'node:net'
-import { pipeline } from 'node:stream'
+import { createServer } from 'node:net'
 import { inPackage, until } from '../support/commands.js'
 import { untyped } from '../support/pages.js'
 import { founders, siteTest } from '../support/site.js'
 import type { Site } from '../support/site.js'
-
-// The helper belongs to the tests of the engine, which its package does not export.
-const { s3ServerMissing, startS3Server } = (await import(
-  inPackage('../../../dist/test/support/s3-server.js')
-)) as {
-  s3ServerMissing: string | null
-  startS3Server: () => Promise<{ endpoint: string; environment: object; stop(): Promise<void> }>
-}
-
-/** What a line is to answer. `before` brings about the situation that the page describes there. */
-type Step = readonly [
-  words: string,
-  output: RegExp,
-  more?: {
-    readonly on?: string
-    readonly code?: number
-    readonly before?: (site: Site) => Promise<unknown>
-  },
-]
+import { s3ServerMissing, says, serveS3, startEmptyNode } from '../support/steps.js'
+import type { Step } from '../support/steps.js'
 
 const counter = `export default async ({ content }, ctx) => {
   if (content === 'fail') throw new Error('timeout at the warehouse')
@@ -31,10 +13,6 @@ const counter = `export default async ({ content }, ctx) => {
   return ctx.state.get('count')
 }`
 const survivors = ['node-1', 'node-3', 'new-node']
-const says =
-  (route: string, wanted: RegExp, on = 'node-1') =>
-  (site: Site) =>
-    until(() => site.call(on, route), wanted)
 const count = (site: Site): Promise<{ content: unknown }> =>
   site.call('node-1', '/v1/ask', { receiver: 'processor-1', conversation_id: 'abc-123' })
 
@@ -50,14 +28,6 @@ async function loseNode(site: Site): Promise<void> {
   })
   await site.kill('node-2')
   await says('/v1/cluster/members', /"failed"/)(site)
-}
-
-async function startEmptyNode(site: Site): Promise<void> {
-  site.start('new-node')
-  await until(
-    async () => (await site.shell('node-1', 'curl -s new-node:7946/healthz')).output,
-    /ok/,
-  )
 }
 
 async function cutOff(site: Site): Promise<void> {
@@ -118,7 +88,7 @@ const steps: readonly Step[] = [
   ],
   ['resources', /NODE +CPU +MEMORY +AGENTS\nnode-1/],
   ['suspend', /processor-5 suspended/],
-  ['add-node', /new-node +join +a member/, { before: startEmptyNode }],
+  ['add-node', /new-node +join +joined/, { before: startEmptyNode }],
   ['rebalance', /AGENT +FROM +TO +RESULT\n.*new-node +moved/],
   ['drain', /left: 0/],
   [
@@ -152,10 +122,10 @@ const steps: readonly Step[] = [
   ],
   ['rollback', /PHASE: Rolling back/],
   ['backup create', /backup-\d{8}-\d{4} /, { before: says('/v1/upgrade', /Rolled back/) }],
-  ['backup verify', /sound/],
-  ['stop --all', /node-1 +stop +stands by/, { before: count }],
+  ['backup verify', /verified/],
+  ['stop --all', /node-1 +stop +on standby/, { before: count }],
   ['restore', /ready/],
-  ['start --verify', /verified: 3 nodes are equal/],
+  ['start --verify', /verified: 3 nodes have the same state/],
   [
     'cert-status',
     /NODE-ID +EXPIRES-IN +STATUS\n.*node-1 +364 days +OK/s,
@@ -164,17 +134,17 @@ const steps: readonly Step[] = [
   ['rotate-certs', /node-1 +364 days +INSTALLED/],
   ['rolling-restart', /(restart +runs 1\.1\.0.*){3}/s],
   ['--all-agents', /NODE +STOPPED/],
-  ['--cluster', /stands by/],
+  ['--cluster', /on standby/],
   [
     '--preserve-state',
     /state: backup-/,
     { before: (site) => site.shell('node-1', 'caxton cluster start --verify') },
   ],
   ['verify --deep', /ERROR: node-2 state corruption detected/i, { before: damageNode, code: 1 }],
-  ['isolate', /node-2 +take its vote/],
-  ['rebuild', /equal to the others/],
+  ['isolate', /node-2 +demote/],
+  ['rebuild', /matches the others/],
   ['verify --node', /node-2 +\d+ +\w+ +not read +OK/],
-  ['rejoin', /take agents +yes/],
+  ['rejoin', /accept agents +enabled/],
   ['memory stats', /NODE +USED +LIMIT +AGENTS/],
   ['--priority low', /suspended\n +cleaner\n$/],
   ['gc', /FREED/],
@@ -190,9 +160,9 @@ const steps: readonly Step[] = [
   ['reset', /half-open/],
   ['abc-123', /client +processor-1 +request .* ok/],
   ['profile', /FUNCTION +SELF +TOTAL/],
-  ['dump', /written: .* of 4 nodes/],
+  ['dump', /written: .* from 4 nodes/],
   ['analyze', /COUNT +AGENT +REASON +SAMPLE\n\d+ +processor-1 +timeout/],
-  ['diff', /runs with what/],
+  ['diff', /node-1 matches/],
 ]
 
 /** Its only message becomes a dead letter, since the agent is deleted while it waits. */
@@ -221,7 +191,7 @@ const proseSteps: readonly Step[] = [
   ['caxton send diary more', /sent, conversation/],
   ['caxton cluster resolve-partition', /REPLAYED/],
   ['caxton emergency stop', /--all-agents, --cluster, or --preserve-state/, { code: 1 }],
-  ['caxton emergency stop --cluster', /stands by/],
+  ['caxton emergency stop --cluster', /on standby/],
   ['caxton cluster start', /node-1 +start +started/],
   ['caxton emergency resume', /NODE +AGENTS/, { before: restartNode }],
   ['caxton backup create --destination /var/lib/backup', /backup-\d{8}/],
@@ -254,17 +224,7 @@ function adapt(line: string, backup: string): string {
 siteTest(
   `the procedures work as written, in their order (${s3ServerMissing ?? 'with an S3 server'})`,
   async (t, site) => {
-    if (s3ServerMissing === null) {
-      const s3 = await startS3Server()
-      t.teardown(() => s3.stop())
-      const { port, hostname } = new URL(s3.endpoint)
-      const relay = createServer((socket) =>
-        pipeline(socket, connect(Number(port), hostname), socket, () => undefined),
-      )
-      Object.assign(site.environment, s3.environment, {
-        AWS_ENDPOINT_URL: `http://${await site.serve(relay)}`,
-      })
-    }
+    if (s3ServerMissing === null) await serveS3(t, site)
     // CAXTON_RUNBOOK names an operator's own page with the same steps.
     const lines = commandsOf(
       await readFile(process.env.CAXTON_RUNBOOK ?? inPackage('docs/procedures.md'), 'utf8'),

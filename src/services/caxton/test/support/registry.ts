@@ -39,6 +39,7 @@ export async function packageRegistry(
       inPackage(''),
       'bin',
       'dist',
+      'examples',
     ])
     tarballs.set(`/${manifest.version}.tgz`, await readFile(file))
   }

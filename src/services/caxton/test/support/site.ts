@@ -20,13 +20,14 @@ const nft = '/usr/sbin/nft'
 const canIsolate =
   spawnSync('unshare', ['--net', '--mount', '--uts', nft, 'list', 'ruleset']).status === 0
 
-/** A test with a site of its own. */
+/** A test with a site of its own. @param missing what else it needs and this machine lacks. */
 export function siteTest(
   title: string,
   body: (t: ExecutionContext, site: Site) => Promise<void>,
+  missing: string | null = null,
 ): void {
-  if (!canIsolate) {
-    test.skip(`${title} (needs root and nftables)`, () => undefined)
+  if (!canIsolate || missing !== null) {
+    test.skip(`${title} (needs ${missing ?? 'root and nftables'})`, () => undefined)
     return
   }
   test(title, async (t) => {
@@ -105,9 +106,9 @@ export class Site {
   }
 
   /** Lets all machines reach a server of the test, whatever is cut. @returns host:port */
-  async serve(server: Server): Promise<string> {
+  async serve(server: Server, port = 0): Promise<string> {
     this.#servers.push(server)
-    await once(server.listen(0, `${this.#subnet}.254`), 'listening')
+    await once(server.listen(port, `${this.#subnet}.254`), 'listening')
     return `${this.#subnet}.254:${(server.address() as AddressInfo).port}`
   }
 
@@ -116,10 +117,16 @@ export class Site {
     return attempt(this.#enter(name, line), this.environment)
   }
 
+  /** The same for a line that keeps running. */
+  spawn(name: string, line: string): TestProcess {
+    return TestProcess.start(this.#enter(name, line), {
+      env: { ...process.env, ...this.environment },
+    })
+  }
+
   start(name: string, line = 'caxton server start'): void {
     this.started.push(line)
-    const command = this.#enter(name, `echo $$ >/var/lib/pid; exec ${line} --end-with-stdin`)
-    const node = TestProcess.start(command, { env: { ...process.env, ...this.environment } })
+    const node = this.spawn(name, `echo $$ >/var/lib/pid; exec ${line} --end-with-stdin`)
     this.#running.set(name, node)
     for (const stream of [node.child.stdout, node.child.stderr])
       stream?.on('data', (text) => this.log.push(`${name}: ${String(text)}`))
@@ -155,12 +162,17 @@ export class Site {
   /** Three nodes with certificates. */
   async found(): Promise<void> {
     await this.shell('node-1', 'caxton security init-ca --output /etc/caxton/certs')
+    await this.bootstrap('caxton server start --bootstrap')
+  }
+
+  /** The same when the certificate authority exists. @param line starts the first node. */
+  async bootstrap(line: string): Promise<void> {
     await writeFile(
       this.path('etc/caxton/config.yaml'),
       `coordination: { cluster: { bootstrap_expect: 3 } }
 security: { cluster: { mtls: { enabled: true, ca_cert: /etc/caxton/certs/ca.crt } } }`,
     )
-    this.start('node-1', 'caxton server start --bootstrap')
+    this.start('node-1', line)
     await this.joinOthers()
   }
 
