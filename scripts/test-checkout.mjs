@@ -1,9 +1,10 @@
-// npm run test:checkout [-- PATTERN]: types every command that a page gives for building, testing, measuring or packing the
+// npm run test:checkout [-- PATTERN]: types every command that a page or --help gives for building, testing, measuring or packing the
 // project, or those that match PATTERN. All of them take hours, and rebuild this checkout: run it in a fresh clone before a release.
 
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
+import { examples } from '../dist/src/cli/examples.js'
 import { inlineCommands, isOfCheckout } from '../dist/test/docs/inline.js'
 import { projectFiles } from '../dist/test/house/project.js'
 import { runSteps } from './steps.mjs'
@@ -37,7 +38,8 @@ const completions = [
 
 const pages = ['README.md', ...projectFiles(['docs', 'data', 'examples', 'src/services'], ['.md'])]
 const wanted = new RegExp(process.argv[2] ?? '')
-const lines = [...new Set(pages.flatMap(inlineCommands))].filter(
+const commands = [...pages.flatMap(inlineCommands), ...Object.values(examples).flat()]
+const lines = [...new Set(commands)].filter(
   (line) => isOfCheckout(line) && wanted.test(line) && !line.includes('test:checkout'),
 )
 if (lines.length === 0) throw new Error(`No page has a command that matches ${wanted}.`)

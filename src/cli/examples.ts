@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 
-/** What people type, by command; `--help` shows it. A test reads each line as the command would. */
+/** What people type, by command; `--help` shows it. test/process/help.test.ts runs each line. */
 export const examples: Readonly<Record<string, readonly string[]>> = {
   dev: ['clustor dev', 'clustor dev --once', 'clustor dev --nodes 5 --data data'],
   start: [
@@ -10,7 +10,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   ],
   put: [
     'clustor put greeting hello',
-    'clustor put greeting hi --if-version 7',
+    'clustor put owner maria --if-version 0',
     'clustor put picture - < picture.png',
   ],
   get: ['clustor get greeting', 'clustor get picture --raw > copy.png'],
@@ -41,7 +41,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'partitions list': ['clustor partitions list'],
   'partitions create': [
     'clustor partitions create orders',
-    'clustor partitions create orders --replicas 5',
+    'clustor partitions create settings --replicas all',
   ],
   'partitions move': ['clustor partitions move orders n1 n4'],
   'partitions freeze': ['clustor partitions freeze orders'],
@@ -59,21 +59,23 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'snapshot create': ['clustor snapshot create'],
   'snapshot list': ['clustor snapshot list'],
   'snapshot verify': ['clustor snapshot verify'],
-  repair: ['clustor repair', 'clustor repair n3', 'clustor repair --forget'],
+  repair: ['clustor repair', 'clustor repair n3 --wait', 'clustor repair --forget'],
   'backup create': ['clustor backup create'],
   'backup list': ['clustor backup list backups'],
   'backup verify': ['clustor backup verify backups --keys keys.json'],
-  'backup restore': ['clustor backup restore backups --to data/n1 --at 2026-03-01T12:00:00Z'],
+  'backup restore': [
+    'clustor backup restore backups --keys keys.json --to data/new --at "$BEFORE_DEPLOYMENT"',
+  ],
   'log compact': ['clustor log compact'],
   'log verify': [
     'clustor log verify data/n1',
     'clustor log verify data/n1/default --keys keys.json',
   ],
   'log stats': ['clustor log stats data/n1'],
-  'log dump': ['clustor log dump data/n1/default --type entry --from 1000 --limit 10'],
+  'log dump': ['clustor log dump data/n1/default --type entry --from 40 --limit 10'],
   'log prove': [
     'clustor log prove data/n1/default 42 > proof.json',
-    'clustor log prove --verify proof.json --root 3f0c',
+    'clustor log prove --verify proof.json --root "$PUBLISHED_ROOT"',
   ],
   'log salvage': ['clustor log salvage data/n1/default --out saved --export saved.ndjson'],
   'log reencrypt': ['clustor log reencrypt data/n1/default --keys keys.json'],
@@ -85,23 +87,27 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'keys rotate': ['clustor keys rotate keys.json'],
   'security init-ca': ['clustor security init-ca --cluster shop --out ca'],
   'security issue': [
-    'clustor security issue --ca ca --as operator/maria --break-glass SnapshotOverride --ticket https://tickets.example/7 --out glass',
     'clustor security issue --ca ca --as node/n1 --host 10.0.0.1 --out n1-identity',
     'clustor security issue --ca ca --as client/till --out till-identity',
+    'clustor security issue --ca ca --as admin/maria --out me',
+    'clustor security issue --ca ca --as operator/maria --break-glass SnapshotOverride --ticket https://tickets.example/7 --out glass',
   ],
   'roles list': ['clustor roles list'],
   'roles set': ['clustor roles set spiffe://mesh/ns/shop/sa/web client'],
-  'roles remove': ['clustor roles remove web.example'],
+  'roles remove': ['clustor roles remove spiffe://mesh/ns/shop/sa/web'],
   'diagnostics export': ['clustor diagnostics export --out shop.json'],
   'audit list': ['clustor audit list', 'clustor audit list --data-dir /var/lib/clustor --json'],
   'audit verify': ['clustor audit verify'],
   'security status': ['clustor security status n1-identity ca'],
-  'security revoke': ['clustor security revoke 4f1c', 'clustor security revoke 4f1c --ca ca'],
+  'security revoke': [
+    'clustor security revoke "$SERIAL"',
+    'clustor security revoke "$SERIAL" --ca ca',
+  ],
   'security rotate': [
     'clustor security rotate --ca ca',
     'clustor security rotate --ca ca --finish',
   ],
-  'bench fsync': ['clustor bench fsync --dir /var/lib/clustor'],
+  'bench fsync': ['clustor bench fsync --dir /var/tmp'],
   'bench append': [
     'clustor bench append',
     'clustor bench append --against better-sqlite3,lmdb --html report.html',

@@ -88,7 +88,8 @@ test('each example has the flags and arguments that its command needs, and no ot
   for (const [path, examplesOf] of Object.entries(examples)) {
     for (const example of examplesOf) {
       t.true(example.startsWith(`clustor ${path}`), example)
-      t.deepEqual(faultsOf(example), [], example)
+      const expanded = example.replace('"$BEFORE_DEPLOYMENT"', '2026-03-01T12:00:00Z')
+      t.deepEqual(faultsOf(expanded), [], example)
     }
   }
   t.deepEqual(faultsOf('clustor security init-ca --out ca --quick'), ['--quick', 'cluster'])

@@ -42,13 +42,14 @@ export async function benchAgents(given: {
   const folder = await mkdtemp(path.join(given.dir, 'caxton-bench-'))
   const ends: Parameters<Defer>[0][] = [() => rm(folder, { recursive: true, force: true })]
   const defer: Defer = (end) => ends.unshift(end)
+  const isWanted = (name: string): boolean => given.only?.includes(name) ?? true
   try {
     const all = {
-      ...(await openNats(defer)),
+      ...(isWanted('nats') ? await openNats(defer) : {}),
       ...(await openAgents(folder, defer)),
       'plain-proposals': await openPlain(folder, defer),
     }
-    const subjects = Object.entries(all).filter(([name]) => given.only?.includes(name) ?? true)
+    const subjects = Object.entries(all).filter(([name]) => isWanted(name))
     const rounds = new Map<string, Round[]>(subjects.map(([name]) => [name, []]))
     // Round 0 warms up.
     for (let round = 0; round <= given.rounds; round += 1) {

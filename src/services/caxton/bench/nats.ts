@@ -32,10 +32,11 @@ export async function startNats(): Promise<{
 } | null> {
   const program = ['/usr/sbin/nats-server', '/usr/bin/nats-server'].find(existsSync)
   if (program === undefined) return null
+  // This fails without a network, and a server that was already running would keep the process alive.
+  const module = await installClient()
   const port = await freePortRange(1)
   const server = spawn(program, ['-a', '127.0.0.1', '-p', String(port)], { stdio: 'ignore' })
   while (!(await isOpen(port))) await new Promise((resolve) => setTimeout(resolve, 20))
-  const module = await installClient()
   const worker = new Worker(responder, { eval: true, workerData: { module, port } })
   await once(worker, 'message')
   const client = createRequire(import.meta.url)(module) as {
