@@ -186,7 +186,9 @@ export class SimulatedClient {
 
   #written(request: Request, answer: ProposeResult): void {
     this.#parts.acknowledged(answer)
-    const { outcome, previousVersion, version } = decodeResult(answer.result as Uint8Array)
+    // The workload has failed the seed for this; an exception here would end the whole campaign.
+    if (!(answer.result instanceof Uint8Array)) return
+    const { outcome, previousVersion, version } = decodeResult(answer.result)
     this.#versions.set(request.key, version)
     this.#end(request, 'ok', { done: outcome === 'done', previousVersion, version })
   }

@@ -61,6 +61,7 @@ export class Workload {
           readsOnly: at === 4,
           acknowledged: (result) => {
             this.#guarded(() => {
+              expect(result.result instanceof Uint8Array, 'a write has a result', result)
               durable.acknowledged(result, cluster)
             })
           },
