@@ -83,7 +83,7 @@ async function serveOnce(
   }
 }
 
-/** A node whose data are an older copy is never ready: it waits until the others can do without it, and joins anew. */
+/** A node whose data are an older copy is never ready: it waits until the others can do without it, and rejoins. */
 async function readyOrOlder(
   node: Node,
   { output }: CommandContext,

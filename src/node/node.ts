@@ -286,7 +286,7 @@ export class Node {
   }
 
   /** Resolves with the reason when it turns out that the data of this node count no more: the cluster was recovered by force without
-   *  it, or a log of it was lost. Close it, put its data aside (`setAside`), and open it again: it joins anew. */
+   *  it, or a log of it was lost. Close it, put its data aside (`setAside`), and open it again: it rejoins. */
   whenLeftBehind(): Promise<ClustorError> {
     return this.#leftBehind.seen
   }

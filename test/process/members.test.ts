@@ -79,7 +79,7 @@ test('a dead node is removed, and one that comes back at other ports is found', 
   )
 })
 
-test('after a recovery by force the others put their data aside and join anew', async (t) => {
+test('after a recovery by force the others put their data aside and rejoin', async (t) => {
   const nodes = await StartedNodes.create(t)
   await Promise.all(founders.map((name) => nodes.start(name, founders)))
   await nodes.ask(founders, writeRows)
@@ -110,7 +110,7 @@ test('after a recovery by force the others put their data aside and join anew', 
   t.true(readdirSync(nodes.dataDir(other)).some((name) => name.startsWith('damaged-')))
 })
 
-test('a data directory that was put back to an earlier state is refused, and its node joins anew', async (t) => {
+test('a data directory that was put back to an earlier state is refused, and its node rejoins', async (t) => {
   const nodes = await StartedNodes.create(t)
   await Promise.all(founders.map((name) => nodes.start(name, founders)))
   await nodes.ask(founders, writeRows)

@@ -36,7 +36,7 @@ export interface StoppedMember {
 
 /** Goes back to a backup with a partition of a cluster that goes on under its name. The node whose data directory it is decides alone
  *  from then on, in a new epoch of each of its partitions: the restored one, and the others as they are here. All other
- *  members put their data aside when they meet it, and join anew (docs/guide/backup.md).
+ *  members put their data aside when they meet it, and rejoin (docs/guide/backup.md).
  *
  *  What was there is removed nowhere. Interrupted, it may be called again.
  *  @throws ERR_LOCKED while the node runs; ERR_INVALID_ARGUMENT when the directory is no member's; as `restoreBackup`. */

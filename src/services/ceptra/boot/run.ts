@@ -26,7 +26,7 @@ export async function runNode(options: CeptraOptions, stopped: Promise<Stop>): P
       const aside = await setAside(dataDir)
       options.systemLog.tell(
         'recovery',
-        `${ending.why}; this node joins anew, and what it had is in ${aside}`,
+        `${ending.why}; this node rejoins, and what it had is in ${aside}`,
       )
     } else return
   }

@@ -152,7 +152,7 @@ class DevCluster {
     this.#held.length = 0
     const [server = ''] = urls
     const flag = server.endsWith(':26020') ? '' : ` --server ${server}`
-    console.log(`ceptra answers at ${server}; Ctrl-C ends it. In another terminal:`)
+    console.log(`ceptra answers at ${server}; press Ctrl-C to stop it. In another terminal:`)
     console.log(`  npx ceptra define examples/quakes.yaml${flag}`)
     console.log(`  npx ceptra load data/earthquakes.ndjson${flag}`)
     console.log(`The console: ${server}/console#/ceptra`)

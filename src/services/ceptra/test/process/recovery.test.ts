@@ -97,7 +97,7 @@ test('a lost volume, then a damaged log: the node gets everything back', async (
   t.like(await cluster.client('n2').append(failures(1)), { fired: 4 })
 })
 
-test('a lost majority: the survivor is forced, stale senders are fenced, and an old node joins anew', async (t) => {
+test('a lost majority: the survivor is forced, stale senders are fenced, and an old node rejoins', async (t) => {
   const cluster = await loaded(t, 3)
   const client = cluster.client('n3')
   t.is(await cluster.taken('n3'), 36)
@@ -135,7 +135,7 @@ test('a lost majority: the survivor is forced, stale senders are fenced, and an 
   await client.define(watchBundle({ version: 2 }))
   await client.activate('watch')
   await cluster.startNodes(['n1'])
-  t.regex(cluster.said['n1'] ?? '', /joins anew/)
+  t.regex(cluster.said['n1'] ?? '', /rejoins/)
   await eventually(async () => (await cluster.taken('n1')) === 40)
   await cluster.must('n3', `clustor nodes remove n2 ${ownNode}`)
 })

@@ -8,7 +8,7 @@ import type { Peers } from './peers.js'
 const askMs = 2000
 
 /** A node whose cluster went on without it, by `--force-recover`, may hold entries that the others never saw. It puts its files aside and
- *  joins anew; without this, two such nodes would be a majority of the old cluster. */
+ *  rejoins; without this, two such nodes would be a majority of the old cluster. */
 export async function rejoinRecovered(
   config: Config,
   {
@@ -24,8 +24,7 @@ export async function rejoinRecovered(
   const newer = origins.find((origin) => isSuccessor(origin, own))
   if (newer === undefined) return
   const aside = putAside(directory)
-  const message =
-    'The cluster went on without this node; its files were put aside, and it joins anew'
+  const message = 'The cluster went on without this node; its files were put aside, and it rejoins'
   logger.warn({ aside, before: own, origin: newer }, message)
 }
 
