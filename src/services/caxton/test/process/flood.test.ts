@@ -84,6 +84,12 @@ test('an MCP subscriber that does not read is disconnected', async (t) => {
   )
 })
 
+/** Connections are accepted in order, so an answer on a new one means that the accept queue has drained. */
+async function allAccepted(): Promise<void> {
+  const probe = get(`${api}/healthz`, { agent: false }, (answer) => answer.resume())
+  await once(probe, 'close')
+}
+
 test('thousands of waiting questions lock out neither other nodes nor the operator', async (t) => {
   await caxton('agent', 'suspend', 'counter')
   const body = JSON.stringify({ receiver: 'counter', message_id: 'crowded', timeout_ms: 300_000 })
@@ -97,9 +103,9 @@ test('thousands of waiting questions lock out neither other nodes nor the operat
       (answer) => statuses.push(answer.resume().statusCode),
     )
     calls.push(call.on('error', () => undefined).end(body))
-    // The node keeps up, so that no connection is dropped before its request is read.
-    if (calls.length % 50 === 0) await (await fetch(`${api}/healthz`)).text()
+    if (calls.length % 50 === 0) await allAccepted()
   }
+  t.is(statuses[0], 503, 'the node is full')
 
   t.is((await post('/v1/peer/ping', {})).status, 200)
   t.is((await post('/v1/agents/counter/resume', {})).status, 200)
