@@ -1,6 +1,6 @@
 import { open, readFile, readdir, rm } from 'node:fs/promises'
 import { createServer } from 'node:net'
-import { inPackage, until } from '../support/commands.js'
+import { inPackage } from '../support/commands.js'
 import { untyped } from '../support/pages.js'
 import { founders, siteTest } from '../support/site.js'
 import type { Site } from '../support/site.js'

@@ -27,7 +27,7 @@ export type Step = readonly [
 
 export const says =
   (route: string, wanted: RegExp, on = 'node-1') =>
-  (site: Site) =>
+  (site: Site): Promise<unknown> =>
     until(() => site.call(on, route), wanted)
 
 export async function startEmptyNode(site: Site): Promise<void> {
