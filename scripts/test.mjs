@@ -31,6 +31,13 @@ const processes = (share) => {
   ]
 }
 
+/** Packing would compile these itself, within the time limit of a test and while other tests need the processors. */
+const prebuilds = {
+  name: 'compile the release binaries',
+  command: ['node', 'scripts/build-prebuilds.mjs', '--all'],
+  single: true,
+}
+
 const parts = {
   build: [
     { name: 'compile the addon', command: ['node', 'scripts/build-native.cjs'], single: true },
@@ -38,7 +45,7 @@ const parts = {
   ],
   ava: [ava('short')],
   process: [processes('short')],
-  long: [ava('long'), processes('long')],
+  long: [prebuilds, ava('long'), processes('long')],
   native: [{ name: 'C++ tests', command: ['node', 'scripts/test-native.mjs'] }],
 }
 const usual = ['build', 'ava', 'process']
