@@ -76,7 +76,8 @@ export function installerOf(folder: string): Hook | null {
   }
   const [, prefix, lib] = /^(.+?)(\/lib)?\/node_modules\/@clustor\/caxton\/$/.exec(folder) ?? []
   if (prefix === undefined) return null
-  const command = `npm install ${lib === undefined ? '--save-exact' : '--global'} --prefix ${quote(prefix)} @clustor/caxton@{version}`
+  // A node that was started by `npm run --silent` would otherwise not hear why npm failed.
+  const command = `npm install --loglevel warn ${lib === undefined ? '--save-exact' : '--global'} --prefix ${quote(prefix)} @clustor/caxton@{version}`
   return { command, trial: `test -w ${quote(folder)} && ${command} --dry-run` }
 }
 
