@@ -38,7 +38,8 @@ test('the five minutes of the README: load, ask, prove, and find a changed byte'
   const whole = await admin(...verify)
   t.is(whole.code, 0, whole.stdout)
   const segment = await open(path.join(directory, 'log', 'current.segment'), 'r+')
-  await segment.write('X', 500_000)
+  // The byte there is random base64, which has no @.
+  await segment.write('@', 500_000)
   await segment.close()
   const changed = await admin(...verify)
   const verdict = JSON.parse(changed.stdout) as { ok: boolean; firstBad: { segment: string } }

@@ -15,7 +15,7 @@ test('a segment that rots on one of three nodes is taken from another one, while
   await bench.run('craton-admin', [...at(2), 'read', '--limit', '1'])
 
   const file = await open(path.join(cluster.directoryOf(2), 'log', '00000001.segment'), 'r+')
-  await file.write('X', 5000)
+  await file.write('@', 5000)
   await file.close()
   t.false(verifyLog(cluster.directoryOf(2)).ok)
 
