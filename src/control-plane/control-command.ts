@@ -1,6 +1,6 @@
 /** What can be asked of `_control`, and its form of bytes: JSON, checked when it is read. */
 import { ClustorError } from '../base/errors.js'
-import type { ControlPartition, Holders, Role } from './control-state.js'
+import type { ClusterRules, ControlPartition, Holders, Role } from './control-state.js'
 import { readFeedChange } from './feeds.js'
 import type { FeedChange } from './feeds.js'
 import type { KnownMember } from './known-member.js'
@@ -171,6 +171,16 @@ export function readControlPartition(value: unknown): ControlPartition {
         ? { replicas: founders, index: 0 }
         : readHolders(readRecord(map['holders'])),
   }
+}
+
+/** Reads roles, revocations and the key epoch. @throws ERR_PROTOCOL */
+export function readRules(value: unknown): ClusterRules {
+  const map = readRecord(value)
+  return {
+    ...map,
+    roles: readRecord(map['roles']),
+    revoked: readRecord(map['revoked']),
+  } as ClusterRules
 }
 
 const readHolders = (map: Readonly<Record<string, unknown>>): Holders => ({

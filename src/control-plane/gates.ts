@@ -15,6 +15,11 @@ export const gateTable = {
     'Partitions have nodes of their own, move, can be frozen, and come back after they were deleted; nodes have zones.',
   'report-channel':
     'Nodes send their reports for the console over the connections that carry Raft.',
+  'cluster-id':
+    'The cluster has a random id, and a node announces a new address under its replica id.',
+  histories:
+    'Sessions, subscriptions and `_control` tell the histories of a partition apart, and a rollback affects one partition.',
+  'control-backups': '`_control` is backed up like any other partition.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -172,6 +172,11 @@ export class Membership {
     await this.control?.ready()
   }
 
+  /** See ClusterMembers.clusterId. */
+  get clusterId(): string | null {
+    return this.#members.clusterId
+  }
+
   get phase(): Phase {
     const { belonging, knowsRules, self } = this.#members
     if (belonging === null) return 'outside'

@@ -1,6 +1,7 @@
 import type { SessionOwner } from '../apply/command.js'
 import type { StateMachine, StateRoom } from '../apply/state-machine.js'
 import type { ClustorError } from '../base/errors.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
 import type { Random } from '../base/random.js'
 import type { TenantLimits } from '../flow/tenants.js'
@@ -29,6 +30,10 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   /** Of the partition. */
   readonly name: string
   readonly id: ReplicaId
+  /** The history that this replica's log belongs to; absent where there is only ever one. */
+  readonly history?: () => PartitionHistory
+  /** Whether the gate `histories` is open; closed by default. */
+  readonly usesHistories?: () => boolean
   /** The voters of the configuration before the first entry of the log, the same on every replica and at every start;
    *  who joined or left later is in the log. */
   readonly voters: readonly ReplicaId[]

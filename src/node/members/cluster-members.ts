@@ -53,6 +53,11 @@ export class ClusterMembers {
     return this.#record.belonging?.replica ?? noReplica
   }
 
+  /** Null while the node belongs to no cluster, or to one that has no id yet. */
+  get clusterId(): string | null {
+    return this.#record.belonging?.clusterId ?? null
+  }
+
   get directory(): string {
     return this.#record.directory
   }

@@ -17,11 +17,13 @@ import {
   readWord,
   readWords,
 } from '../../control-plane/known-member.js'
-import { readControlPartition } from '../../control-plane/control-command.js'
+import { readControlPartition, readRules } from '../../control-plane/control-command.js'
 import type { ClusterRules, ControlPartition } from '../../control-plane/control-state.js'
 
 /** A node's place in its cluster. It never changes, but for the members. */
 export interface Belonging {
+  /** The cluster's random id; absent until an upgraded cluster has opened the gate `cluster-id`. */
+  readonly clusterId?: string
   readonly replica: ReplicaId
   /** The voters with which every partition of the cluster begins. */
   readonly founders: readonly ReplicaId[]
@@ -122,6 +124,7 @@ function parse(file: string): NodeRecord {
 export function readBelonging(value: unknown): Belonging {
   const map = readRecord(value)
   return {
+    ...(map['clusterId'] !== undefined && { clusterId: readWord(map, 'clusterId') }),
     replica: readReplica(map['replica']),
     founders: readList(map['founders']).map(readReplica),
     members: readMembersOf(map['members']),
@@ -129,15 +132,6 @@ export function readBelonging(value: unknown): Belonging {
     partitions: readRows(map['partitions'], readControlPartition),
     gates: readWords(map, 'gates'),
   }
-}
-
-function readRules(value: unknown): ClusterRules {
-  const map = readRecord(value)
-  return {
-    ...map,
-    roles: readRecord(map['roles']),
-    revoked: readRecord(map['revoked']),
-  } as ClusterRules
 }
 
 const readHeld = (value: unknown): HeldPartitions =>

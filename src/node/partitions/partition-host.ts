@@ -362,6 +362,8 @@ export class PartitionHost {
       stateRoom: this.#stateBudget,
       id: members.self,
       voters: founders,
+      history: () => ({ clusterId: members.clusterId, created, epoch: register.epoch }),
+      usesHistories: () => this.#ports.mayUse('histories'),
       ...stored,
       backup: this.#backupOf(name, created, register),
       onBackupFailed: (error) => this.#ports.onProblem(backupFailed(name, error)),

@@ -24,6 +24,8 @@ export interface ForcedRecovery {
 export interface ForceOptions extends Pick<InspectOptions, 'keys'> {
   /** An epoch that the partition has left, as far as its log does not tell. */
   readonly epochBefore?: number
+  /** The highest index known of the history that is abandoned, if that is beyond this log. */
+  readonly lastIndexBefore?: number
 }
 
 /** Makes a replica that is not running the only voter of its partition, in a new epoch, after a majority is lost for good. Everything

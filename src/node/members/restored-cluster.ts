@@ -1,0 +1,70 @@
+/** `restored.json`: what a cluster restored from a backup is founded with (docs/reference/data-directory.md). */
+import { existsSync, readFileSync } from 'node:fs'
+import path from 'node:path'
+
+import { ClustorError } from '../../base/errors.js'
+import { readRules } from '../../control-plane/control-command.js'
+import type { ClusterRules } from '../../control-plane/control-state.js'
+import {
+  readCount,
+  readRecord,
+  readRows,
+  readWord,
+  readWords,
+} from '../../control-plane/known-member.js'
+import { replaceFile } from '../../wal/replace-file.js'
+
+/** A partition whose files were restored. */
+export interface RestoredPartitionEntry {
+  readonly name: string
+  /** Null if the backup does not say: the node's first state machine is used. */
+  readonly machine: string | null
+  /** The number of replicas it gets as nodes join; null for one on every node. */
+  readonly replicas: number | null
+}
+
+/** The part of the old cluster's `_control` state that carries over to the new cluster. */
+export interface RestoredCluster {
+  readonly partitions: readonly RestoredPartitionEntry[]
+  /** The gates that were open; null if the backup does not say. */
+  readonly gates: readonly string[] | null
+  readonly rules: ClusterRules
+}
+
+const format = 1
+const pathIn = (dataDir: string): string => path.join(dataDir, 'restored.json')
+
+/** Replaces the file durably. The node that starts in this directory founds its cluster with it. */
+export const writeRestoredCluster = (dataDir: string, restored: RestoredCluster): Promise<void> =>
+  replaceFile(pathIn(dataDir), `${JSON.stringify({ format, ...restored }, null, 2)}\n`)
+
+/** @returns null if the directory was not restored from a backup. @throws ERR_LOG_CORRUPT, ERR_FORMAT_NEWER */
+export function readRestoredCluster(dataDir: string): RestoredCluster | null {
+  const file = pathIn(dataDir)
+  if (!existsSync(file)) return null
+  const fields = { path: file }
+  try {
+    const map = readRecord(JSON.parse(readFileSync(file, 'utf8')))
+    if (readCount(map['format'], 'format') <= format) {
+      return {
+        partitions: readRows(map['partitions'], readEntry),
+        gates: map['gates'] === null ? null : readWords(map, 'gates'),
+        rules: readRules(map['rules']),
+      }
+    }
+  } catch (cause) {
+    const message = `${file} is malformed; restore the backup again into an empty directory`
+    throw new ClustorError('ERR_LOG_CORRUPT', message, { cause, fields })
+  }
+  const message = `${file} was written by a newer version; update clustor`
+  throw new ClustorError('ERR_FORMAT_NEWER', message, { fields })
+}
+
+function readEntry(value: unknown): RestoredPartitionEntry {
+  const map = readRecord(value)
+  return {
+    name: readWord(map, 'name'),
+    machine: map['machine'] === null ? null : readWord(map, 'machine'),
+    replicas: map['replicas'] === null ? null : readCount(map['replicas'], 'replicas'),
+  }
+}
