@@ -4,7 +4,7 @@ import { nearMiss } from './near-miss.js'
 import type { ConfigLayer } from './node-config.js'
 import { settingNames } from './node-config.js'
 import { aliasName, environmentName } from './option-names.js'
-import { optionNames } from './options.js'
+import { optionNames, retiredNames } from './options.js'
 import type { OptionLayer } from './resolve.js'
 import { flattenTls } from './tls-settings.js'
 
@@ -36,8 +36,9 @@ export function environmentLayer(
 ): ConfigLayer {
   const settings = pick(settingNames, environment)
   const aliases = aliasValues(environment)
-  const own = pick(optionNames, environment)
-  const names = [...[...settingNames, ...optionNames].map(environmentName), ...aliasVariables]
+  const accepted = [...optionNames, ...retiredNames]
+  const own = pick(accepted, environment)
+  const names = [...[...settingNames, ...accepted].map(environmentName), ...aliasVariables]
   for (const name of Object.keys(environment)) {
     if (!name.startsWith('CLUSTOR_') || names.includes(name) || ownVariables.includes(name))
       continue

@@ -33,6 +33,14 @@ export interface SwitchRow<Group extends string = string> {
   readonly doc: string
 }
 
+/** An option of an earlier release: any value is accepted with a warning, and ignored. */
+export interface RetiredRow<Group extends string = string> {
+  readonly kind: 'retired'
+  readonly group: Group
+  /** Why it has no effect. */
+  readonly doc: string
+}
+
 /** A row of the options table. */
 export type OptionRow = NumberRow | ChoiceRow | SwitchRow
 
@@ -81,4 +89,9 @@ export function switched<const Group extends string>(
   doc: string,
 ): SwitchRow<Group> {
   return { kind: 'switch', group, default: initial, doc }
+}
+
+/** No longer in effect. */
+export function retired<const Group extends string>(group: Group, doc: string): RetiredRow<Group> {
+  return { kind: 'retired', group, doc }
 }

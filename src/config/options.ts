@@ -3,6 +3,7 @@ import { clientRows } from './options/client.js'
 import { logRows } from './options/log.js'
 import { nodeRows } from './options/node.js'
 import { raftRows } from './options/raft.js'
+import { retiredRows } from './options/retired.js'
 import { sessionRows } from './options/sessions.js'
 import { snapshotRows } from './options/snapshots.js'
 import { transportRows } from './options/transport.js'
@@ -39,3 +40,16 @@ export type OptionsOf<Group extends OptionGroup> = Pick<Options, NamesOf<Group>>
 
 /** The names of all options, in the order of the table. */
 export const optionNames = Object.keys(optionTable) as OptionName[]
+
+/** The name of an option that is accepted with a warning and has no effect. */
+export type RetiredName = keyof typeof retiredRows
+
+/** The retired options of some groups, so that programs which still set them compile. */
+export type RetiredOptions<Group extends OptionGroup = OptionGroup> = {
+  readonly [
+    Name in RetiredName as (typeof retiredRows)[Name]['group'] extends Group ? Name : never
+  ]?: number | undefined
+}
+
+/** The names of all retired options. */
+export const retiredNames = Object.keys(retiredRows) as RetiredName[]

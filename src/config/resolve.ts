@@ -2,7 +2,8 @@ import { ClustorError } from '../base/errors.js'
 import { didYouMean } from './near-miss.js'
 import type { NumberRow, OptionRow } from './option-rows.js'
 import type { OptionGroup, OptionName, Options, OptionsOf } from './options.js'
-import { optionNames, optionTable } from './options.js'
+import { optionNames, optionTable, retiredNames } from './options.js'
+import { retiredRows } from './options/retired.js'
 import { profiles } from './profiles.js'
 import { leaseMarginTicks } from './tick-counts.js'
 import {
@@ -38,6 +39,16 @@ export function resolveGroup<Group extends OptionGroup>(
   const wanted: readonly OptionGroup[] = groups
   const names = optionNames.filter((name) => wanted.includes(optionTable[name].group))
   return merge(names, layers) as OptionsOf<Group>
+}
+
+/** A warning for each retired option that a layer sets; resolving ignores such options. */
+export function retiredWarnings({ source, values }: OptionLayer): string[] {
+  return retiredNames
+    .filter((name) => values[name] !== undefined)
+    .map((name) => {
+      const place = typeof source === 'string' ? source : source(name)
+      return `option ${name} in ${place} is retired and has no effect. ${retiredRows[name].doc}`
+    })
 }
 
 /** Reads one value as the option wants it.
@@ -80,7 +91,7 @@ function merge(names: readonly OptionName[], layers: readonly OptionLayer[]): Pa
   const given = new Set<string>()
   for (const { source: from, values: layerValues } of layers) {
     for (const [name, value] of Object.entries(layerValues)) {
-      if (value === undefined) continue
+      if (value === undefined || isRetired(name, names)) continue
       const source = typeof from === 'string' ? from : from(name)
       if (!known.has(name)) throw unknownOption(name, names, source)
       values.set(name, readOption(name as OptionName, value, source))
@@ -102,6 +113,13 @@ function defaultsOf(
   return new Map<string, OptionValue>(
     names.map((name) => [name, changes[name] ?? optionTable[name].default]),
   )
+}
+
+/** A retired option is accepted wherever the other options of its group are. */
+function isRetired(name: string, names: readonly OptionName[]): boolean {
+  const found = retiredNames.find((each) => each === name)
+  if (found === undefined) return false
+  return names.some((each) => optionTable[each].group === retiredRows[found].group)
 }
 
 function unknownOption(name: string, names: readonly OptionName[], source: string): ClustorError {

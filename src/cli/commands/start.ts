@@ -7,8 +7,8 @@ import type { ConfigLayer, NodeConfig, SettingName } from '../../config/node-con
 import { resolveNodeConfig, settingNames, settingTable } from '../../config/node-config.js'
 import type { OptionGroup, OptionName } from '../../config/options.js'
 import { flagName } from '../../config/option-names.js'
-import { optionNames, optionTable } from '../../config/options.js'
-import { describeBounds, formatOption } from '../../config/resolve.js'
+import { optionNames, optionTable, retiredNames } from '../../config/options.js'
+import { describeBounds, formatOption, retiredWarnings } from '../../config/resolve.js'
 import type { CommandContext } from '../context.js'
 
 interface StartFlags {
@@ -47,6 +47,9 @@ export function addStart(program: Command, context: CommandContext): void {
     )
   for (const name of settingNames) command.addOption(settingFlag(name))
   for (const name of optionNames) command.addOption(optionFlag(name))
+  for (const name of retiredNames) {
+    command.addOption(new Option(`${flagName(name)} <value>`).hideHelp())
+  }
   command.action(async (flags: StartFlags) => {
     await start(flags, context)
   })
@@ -66,7 +69,7 @@ function optionFlag(name: OptionName): Option {
 }
 
 async function start(flags: StartFlags, context: CommandContext): Promise<void> {
-  const config = await readConfig(flags, context.environment)
+  const config = await readConfig(flags, context)
   if (!flags.validate) {
     const { runNode } = await import('../run-node.js')
     await runNode(config, flags, context)
@@ -81,11 +84,18 @@ async function start(flags: StartFlags, context: CommandContext): Promise<void> 
   }
 }
 
-async function readConfig(flags: StartFlags, environment: NodeJS.ProcessEnv): Promise<NodeConfig> {
+async function readConfig(
+  flags: StartFlags,
+  { environment, output }: CommandContext,
+): Promise<NodeConfig> {
   const layers: ConfigLayer[] = []
   const file = flags.config ?? environment['CLUSTOR_CONFIG']
   if (file !== undefined) layers.push(fileLayer(await readText(file), file))
   layers.push(environmentLayer(environment), flagLayer(flags))
+  const warnings = layers.flatMap(({ source, options }) =>
+    retiredWarnings({ source, values: options }),
+  )
+  for (const warning of warnings) output.note(`clustor: warning: ${warning}`)
   return resolveNodeConfig(layers)
 }
 
@@ -108,5 +118,9 @@ function flagLayer(flags: StartFlags): ConfigLayer {
     Object.fromEntries(
       names.filter((name) => given.has(name)).map((name) => [name, given.get(name)]),
     )
-  return { source: flagName, settings: pick(settingNames), options: pick(optionNames) }
+  return {
+    source: flagName,
+    settings: pick(settingNames),
+    options: pick([...optionNames, ...retiredNames]),
+  }
 }
