@@ -18,6 +18,7 @@ import {
 } from './codec.js'
 import type {
   KeyRange,
+  KeyValueAnswer,
   KeyValueCommand,
   KeyValueQuery,
   KeyValueResult,
@@ -69,7 +70,22 @@ export class KeyValueMachine implements StateMachine {
     if (query === null) {
       return encodeAnswer({ kind: 'refused', reason: 'the bytes are no key-value query' })
     }
-    return this.#answer(query)
+    if (query.kind === 'count') return countInPages(this.#rows, query.range)
+    return encodeAnswer(this.answer(query))
+  }
+
+  /** Answers a decoded query from the applied state, without yielding to the event loop. */
+  answer(query: KeyValueQuery): KeyValueAnswer {
+    switch (query.kind) {
+      case 'get':
+        return { kind: 'get', row: this.get(query.key) }
+      case 'scan':
+        return { kind: 'scan', ...this.scan(query.range, query.limit) }
+      case 'count':
+        return { kind: 'count', count: this.count(query.range) }
+      default:
+        return assertNever(query)
+    }
   }
 
   /** One key, or null. */
@@ -105,19 +121,6 @@ export class KeyValueMachine implements StateMachine {
     // The old rows go first: both together may be more than memory holds.
     this.#rows = new Rows()
     await readSnapshot(chunks, this.#rows)
-  }
-
-  #answer(query: KeyValueQuery): Uint8Array | Promise<Uint8Array> {
-    switch (query.kind) {
-      case 'get':
-        return encodeAnswer({ kind: 'get', row: this.get(query.key) })
-      case 'scan':
-        return encodeAnswer({ kind: 'scan', ...this.scan(query.range, query.limit) })
-      case 'count':
-        return countInPages(this.#rows, query.range)
-      default:
-        return assertNever(query)
-    }
   }
 
   #run(command: KeyValueCommand, index: number): KeyValueResult {

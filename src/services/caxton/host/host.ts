@@ -133,6 +133,8 @@ export class Host {
       onProblem: reportProblem,
     })
     await this.#openDoors()
+    // The host starts only when the cluster is founded, and fails if its log cannot be opened.
+    await this.node.ready()
     this.partition = await this.node.openPartition(partitionName, {
       stateMachine: () => {
         const machine = new AgentMachine()

@@ -84,6 +84,8 @@ export class Replica {
         checkpointInterval: projections.checkpoint_interval,
         fetchSegment: segmentFetcher(members, peers),
       }
+      // The server starts only when the cluster is founded, and fails if its log cannot be opened.
+      await node.ready()
       const partition = await node.openPartition(partitionName, {
         stateMachine: () => EventLog.open(log),
       })

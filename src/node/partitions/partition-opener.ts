@@ -1,0 +1,163 @@
+import { once } from 'node:events'
+import path from 'node:path'
+
+import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import type { Partition } from '../../replica/replica.js'
+import { asClustorError } from '../../transport/control-codec.js'
+import { machineDirectory } from '../data-directory.js'
+import type { Phase } from '../members/phase.js'
+import type { OpenPartitionOptions, PartitionHost } from './partition-host.js'
+import { PendingPartition } from './pending-partition.js'
+
+/** What the opener needs to know of the node's place in its cluster. */
+export interface ClusterSearchState {
+  /** Resolves when the node has founded or joined its cluster; rejects when the node closes first. */
+  readonly found: Promise<void>
+  readonly phase: Phase
+  /** Null without a control plane. */
+  readonly control: object | null
+}
+
+interface Waiting {
+  readonly closing: AbortController
+  handle: Partition | null
+}
+
+/** Founders that start together find each other within this time, and their callers get the running replica. */
+const foundingGraceMs = 1_000
+
+/** Opens the partitions that a program asks for. A program may open its founders one after another, so a call that would wait
+ *  for the other founders returns a PendingPartition instead. */
+export class PartitionOpener {
+  readonly #config: NodeConfig
+  readonly #host: PartitionHost
+  readonly #onProblem: (error: ClustorError) => void
+  readonly #waiting = new Map<string, Waiting>()
+  readonly #graceEndsMs = performance.now() + foundingGraceMs
+  /** Resolves when the search for the cluster has ended, either way. */
+  readonly #searched: Promise<void>
+  #isSearching: boolean
+
+  constructor(
+    config: NodeConfig,
+    host: PartitionHost,
+    { found, phase, control }: ClusterSearchState,
+    onProblem: (error: ClustorError) => void,
+  ) {
+    this.#config = config
+    this.#host = host
+    this.#onProblem = onProblem
+    this.#isSearching = phase === 'outside' && control === null && config.join === null
+    const ended = (): void => {
+      this.#isSearching = false
+    }
+    this.#searched = found.then(ended, ended)
+  }
+
+  /** @throws as Node.openPartition. */
+  async open<Machine extends StateMachine>(
+    name: string,
+    options: OpenPartitionOptions<Machine>,
+  ): Promise<Partition<Machine>> {
+    if (this.#waiting.has(name)) {
+      throw new ClustorError('ERR_INVALID_ARGUMENT', `partition ${name} is open already`)
+    }
+    if (!this.#isSearching) return this.#host.open(name, options)
+    const waiting: Waiting = { closing: new AbortController(), handle: null }
+    this.#waiting.set(name, waiting)
+    try {
+      if (await this.#outlastsGrace()) return await this.#openPending(name, options, waiting)
+      waiting.closing.signal.throwIfAborted()
+      return await this.#host.open(name, options)
+    } finally {
+      if (waiting.handle === null) this.#forget(name, waiting)
+    }
+  }
+
+  /** Closes a partition, pending or running. */
+  close(name: string): Promise<void> {
+    this.#waiting.get(name)?.closing.abort(closedPartition())
+    this.#waiting.delete(name)
+    return this.#host.close(name)
+  }
+
+  /** The handles whose replicas do not run yet. */
+  pending(): Partition[] {
+    return [...this.#waiting].flatMap(([name, { handle }]) =>
+      handle === null || this.#host.get(name) !== undefined ? [] : handle,
+    )
+  }
+
+  async #outlastsGrace(): Promise<boolean> {
+    let timer: NodeJS.Timeout | undefined
+    const grace = new Promise((resolve) => {
+      timer = setTimeout(resolve, Math.max(0, this.#graceEndsMs - performance.now()))
+    })
+    await Promise.race([this.#searched, grace])
+    clearTimeout(timer)
+    return this.#isSearching
+  }
+
+  /** The machine is made at once: a program may use it as soon as `openPartition` has returned. */
+  async #openPending<Machine extends StateMachine>(
+    name: string,
+    options: OpenPartitionOptions<Machine>,
+    waiting: Waiting,
+  ): Promise<Partition<Machine>> {
+    const { dataDir, options: settings } = this.#config
+    const { signal } = waiting.closing
+    signal.throwIfAborted()
+    const directory = await machineDirectory(path.join(dataDir, name))
+    const machine = await options.stateMachine({ partition: name, directory })
+    signal.throwIfAborted()
+    const stateMachine = startingWith(machine, options.stateMachine)
+    const opened = this.#openWhenFound(name, { ...options, stateMachine }, waiting)
+    const { requestTimeoutMs } = settings
+    const handle = new PendingPartition({ name, machine, requestTimeoutMs, opened })
+    waiting.handle = handle
+    return handle
+  }
+
+  async #openWhenFound<Machine extends StateMachine>(
+    name: string,
+    options: OpenPartitionOptions<Machine>,
+    waiting: Waiting,
+  ): Promise<Partition<Machine>> {
+    const { signal } = waiting.closing
+    try {
+      await Promise.race([this.#searched, once(signal, 'abort')])
+      signal.throwIfAborted()
+      return await this.#host.open(name, options)
+    } catch (cause) {
+      const error = asClustorError(cause)
+      if (error.code !== 'ERR_CLOSED') this.#onProblem(openFailed(name, error))
+      throw error
+    } finally {
+      this.#forget(name, waiting)
+    }
+  }
+
+  #forget(name: string, waiting: Waiting): void {
+    if (this.#waiting.get(name) === waiting) this.#waiting.delete(name)
+  }
+}
+
+/** A factory that returns `first` once. A partition that is reopened after a repair needs a new machine. */
+function startingWith<Machine extends StateMachine>(
+  first: Machine,
+  factory: MachineFactory<Machine>,
+): MachineFactory<Machine> {
+  const unused = [first]
+  return (context) => unused.pop() ?? factory(context)
+}
+
+const closedPartition = (): ClustorError =>
+  new ClustorError('ERR_CLOSED', 'the partition was closed')
+
+const openFailed = (partition: string, cause: ClustorError): ClustorError =>
+  new ClustorError(cause.code, `partition ${partition} could not be opened: ${cause.message}`, {
+    cause,
+    fields: { ...cause.fields, partition },
+  })
