@@ -119,15 +119,22 @@ export class ClusterClient implements ClusterAdministration {
 
   async #ask<Answer>(call: AdministrationCall, request: object = {}): Promise<Answer> {
     // A node of the cluster made it.
-    return (await this.#send({ ...request, operation: call }, longTimeoutMs)) as Answer
+    return (await this.#send(
+      { ...definedFields(request), operation: call },
+      longTimeoutMs,
+    )) as Answer
   }
 
   #change<Answer>(call: AdministrationCall, request: AdministrationOptions): Promise<Answer> {
     const { idempotencyKey = randomUUID(), timeoutMs = longTimeoutMs } = request
-    const operation = { ...request, idempotencyKey, timeoutMs, operation: call }
+    const operation = { ...definedFields(request), idempotencyKey, timeoutMs, operation: call }
     return this.#send(operation, timeoutMs + answerMs) as Promise<Answer>
   }
 }
+
+/** The wire has no `undefined`: such a field would arrive as null, which the node refuses. */
+const definedFields = (request: object): Readonly<Record<string, unknown>> =>
+  Object.fromEntries(Object.entries(request).filter(([, value]) => value !== undefined))
 
 /** The node's own deadline comes first: it says what it waited for. */
 const answerMs = 2_000
