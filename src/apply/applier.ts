@@ -2,6 +2,7 @@ import { ClustorError, messageOf } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { assertNever, invariant } from '../base/invariant.js'
+import { copyBytes, isBytes } from '../base/values.js'
 import { entryKinds } from '../raft/entry-range.js'
 import type { EntryRange, EntryRun } from '../raft/entry-range.js'
 import type { MembershipChangeResult } from '../raft/membership-change.js'
@@ -9,6 +10,7 @@ import { decodeProposal, decodeSessionCommand } from './command.js'
 import type { SessionStamp } from './command.js'
 import { changeFence, frozen, noFence } from './fence.js'
 import type { Fence } from './fence.js'
+import { firstResult, isObject, keepResult, repeatedResult } from './kept-result.js'
 import { Refused, refusedAt } from './refusal.js'
 import type { Refusal } from './refusal.js'
 import { resultGone, SessionTable } from './sessions.js'
@@ -135,6 +137,8 @@ export class Applier {
       answers: [],
       entries: new TrackedBatch(),
       machineAnswers: [],
+      inSession: [],
+      retries: [],
       membership: [],
     }
     let position = 0
@@ -177,7 +181,9 @@ export class Applier {
       const evaluation = this.#sessions.evaluate(index, stamp)
       if (evaluation.kind !== 'apply') {
         this.#skipped.add(index)
-        return evaluation.kind === 'duplicate' ? evaluation.answer : refuse(evaluation, stamp)
+        if (evaluation.kind !== 'duplicate') return refuse(evaluation, stamp)
+        plan.retries.push(index - plan.first)
+        return evaluation.answer
       }
       answer = evaluation.answer
     }
@@ -193,6 +199,7 @@ export class Applier {
     }
     plan.entries.push({ index, term, payload })
     plan.machineAnswers.push(answer)
+    plan.inSession.push(stamp !== null)
     return answer
   }
 
@@ -255,8 +262,11 @@ export class Applier {
     end: { readonly lastIndex: LogIndex; readonly settle: Settle | null },
   ): void {
     assertResults(results, plan, end.lastIndex)
-    for (const [position, answer] of plan.machineAnswers.entries())
-      answer.result = results[position]
+    for (const [position, answer] of plan.machineAnswers.entries()) {
+      const result = results[position]
+      answer.result = plan.inSession[position] === true ? keepResult(result) : result
+    }
+    if (end.settle !== null) detachAnswers(plan, results)
     // Only what has run decides who votes: a change of this batch counts from here on.
     for (const change of plan.membership) this.#changeMembership(plan, change)
     this.#appliedIndex = end.lastIndex
@@ -281,7 +291,29 @@ interface Plan {
   /** What the machine gets, and where its results go. */
   readonly entries: TrackedBatch
   readonly machineAnswers: Answer[]
+  /** For each of those entries, whether the session table stores its answer. */
+  readonly inSession: boolean[]
+  /** Positions in the batch of the entries that repeat a stored answer. */
+  readonly retries: number[]
   readonly membership: PlannedChange[]
+}
+
+/** Gives proposers answers of their own, so that they cannot change what the session table stores. */
+function detachAnswers(plan: Plan, results: readonly unknown[]): void {
+  for (const [at, { index }] of plan.machineAnswers.entries()) {
+    const result = results[at]
+    const position = index - plan.first
+    if (plan.inSession[at] === true) {
+      if (isObject(result)) plan.answers[position] = { index, result: firstResult(result) }
+    } else if (isBytes(result)) {
+      plan.answers[position] = { index, result: copyBytes(result) }
+    }
+  }
+  for (const position of plan.retries) {
+    const { index, result } = plan.answers[position] as Answer
+    if (result instanceof Refused) continue
+    plan.answers[position] = { index, result: repeatedResult(result) }
+  }
 }
 
 function settleAll(plan: Plan, settle: Settle): void {

@@ -43,6 +43,7 @@ export interface StateMachine {
   /** Applies a batch in order.
    *  @returns one result per entry, in order; it goes to the proposer. A remote client gets bytes
    *  as they are, undefined and null as no bytes, and anything else as its JSON text.
+   *  In a session the result is copied when `apply` has returned, and a retry gets that copy.
    *  A throw or a rejection is an apply fault: the partition stops with ERR_APPLY_FAULT and nothing is skipped.
    *  The next batch comes only after this one has ended. */
   apply(batch: CommittedBatch): readonly unknown[] | Promise<readonly unknown[]>
@@ -50,6 +51,7 @@ export interface StateMachine {
   query?(request: Uint8Array): Uint8Array | Promise<Uint8Array>
   /** The state at one moment as a stream of bytes. Called between two batches, and the first chunk is taken before the next
    *  batch; then `apply` goes on while the rest is read, and the stream still shows `at.index`.
+   *  Chunks are copied as they are yielded. Anything but bytes fails the snapshot with ERR_INVALID_RETURN_VALUE.
    *  A partition whose machine has no `snapshot` keeps its whole log. */
   snapshot?(at: SnapshotMoment): AsyncIterable<Uint8Array>
   /** Replaces the whole state with that of a snapshot, whose chunks come with other bounds than they were made with. Called

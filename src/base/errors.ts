@@ -124,6 +124,7 @@ export const errorCodes = {
     'refused',
     'the state machine of the partition cannot read the command; nothing was proposed',
   ),
+  ERR_INVALID_RETURN_VALUE: row('refused', 'a method of the state machine returned the wrong type'),
   ERR_MACHINE_MISMATCH: row('refused', 'the partition runs a different kind of state machine'),
   ERR_STATE_FULL: row(
     'later',

@@ -4,6 +4,8 @@ import { ClustorError } from '../base/errors.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
 import type { Random } from '../base/random.js'
+import { copyBytes, payloadBytes } from '../base/values.js'
+import type { Payload } from '../base/values.js'
 import type { OptionsOf } from '../config/options.js'
 import type { TlsSettings } from '../config/tls-settings.js'
 import { optionTable } from '../config/options.js'
@@ -127,28 +129,30 @@ export class Client {
    *  and asks again until the deadline. The bytes are copied before the call returns.
    *  @returns the entry's index and what the state machine answered.
    *  @throws (by rejection) ERR_TIMEOUT and ERR_ABORTED (the proposal goes on if it was sent: outcome unknown);
-   *  ERR_SESSION_EXPIRED (outcome unknown for what was under way); ERR_TOO_LARGE; ERR_BUSY when inflightRequestsMax or
+   *  ERR_SESSION_EXPIRED (outcome unknown for what was under way); ERR_INVALID_ARGUMENT; ERR_TOO_LARGE; ERR_BUSY when inflightRequestsMax or
    *  inflightRequestBytesMax are used up; ERR_CLOSED. */
   async propose(
     partition: string,
-    payload: Uint8Array,
+    payload: Payload,
     options: ProposalOptions = {},
   ): Promise<Proposed> {
-    return this.#propose(partition, Buffer.from(payload), options)
+    return this.#propose(partition, Buffer.from(payloadBytes(payload, 'payload')), options)
   }
 
-  /** Asks a partition's state machine, through its `query`. The bytes must not change until the answer is there.
-   *  @throws (by rejection) ERR_TIMEOUT, ERR_ABORTED, ERR_BUSY, ERR_CLOSED, ERR_TOO_LARGE, and what the state machine throws. */
-  async query(name: string, request: Uint8Array, options: QueryOptions = {}): Promise<Uint8Array> {
+  /** Asks a partition's state machine, through its `query`. The bytes are copied before the call returns.
+   *  @throws (by rejection) ERR_TIMEOUT, ERR_ABORTED, ERR_BUSY, ERR_CLOSED, ERR_TOO_LARGE, ERR_INVALID_ARGUMENT,
+   *  ERR_INVALID_RETURN_VALUE, and what the state machine throws. */
+  async query(name: string, payload: Payload, options: QueryOptions = {}): Promise<Uint8Array> {
+    const request = copyBytes(payloadBytes(payload, 'request'))
     const partition = atEpoch(name, options)
     const consistency = options.consistency ?? 'linearizable'
     assertFits(request)
     const queue = consistency === 'local' ? this.#anyQueue : this.#access(partition).requests
-    const { payload } = await queue.send(
+    const answer = await queue.send(
       { partition, write: (writer, tag) => writeQuery(writer, tag, consistency, request) },
       options,
     )
-    return payload
+    return answer.payload
   }
 
   /** The applied proposals of a partition from an index on, in order, without gap or repetition, also over lost

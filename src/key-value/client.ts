@@ -8,6 +8,7 @@ import type {
   KeyValueRow,
 } from './codec.js'
 import { ClustorError } from '../base/errors.js'
+import { payloadBytes } from '../base/values.js'
 import type { ProposalOptions, QueryOptions } from '../transport/call-options.js'
 
 /** The two calls of a client that the key-value calls rest on. */
@@ -39,12 +40,12 @@ export class KeyValueClient {
     value: Uint8Array | string,
     options: ProposalOptions = {},
   ): Promise<KeyValueResult> {
-    return this.#change({ kind: 'put', key, value: bytesOf(value) }, options)
+    return this.#change(() => ({ kind: 'put', key, value: bytesOf(value) }), options)
   }
 
   /** Removes a key; one that is not there is no error: previousVersion is 0 then. */
   delete(key: string, options: ProposalOptions = {}): Promise<KeyValueResult> {
-    return this.#change({ kind: 'delete', key }, options)
+    return this.#change(() => ({ kind: 'delete', key }), options)
   }
 
   /** Sets a key, or removes it with null, if it has the expected version (0: if it is not there). The result's outcome
@@ -55,8 +56,10 @@ export class KeyValueClient {
     value: Uint8Array | string | null,
     options: ProposalOptions = {},
   ): Promise<KeyValueResult> {
-    const bytes = value === null ? null : bytesOf(value)
-    return this.#change({ kind: 'compare-and-set', key, expectedVersion, value: bytes }, options)
+    return this.#change(() => {
+      const bytes = value === null ? null : bytesOf(value)
+      return { kind: 'compare-and-set', key, expectedVersion, value: bytes }
+    }, options)
   }
 
   /** A key with its value and version, or null. */
@@ -91,10 +94,10 @@ export class KeyValueClient {
   }
 
   // Not an async function: a rejection would pass it as an exception, and under overload most writes are rejected.
-  #change(command: KeyValueCommand, options: ProposalOptions): Promise<KeyValueResult> {
+  #change(command: () => KeyValueCommand, options: ProposalOptions): Promise<KeyValueResult> {
     try {
       return this.#calls
-        .propose(encodeCommand(command), options)
+        .propose(encodeCommand(command()), options)
         .then(({ result }) => decodeResult(result))
     } catch (error) {
       return Promise.reject(error instanceof Error ? error : new Error(String(error)))
@@ -106,8 +109,7 @@ export class KeyValueClient {
   }
 }
 
-const bytesOf = (value: Uint8Array | string): Uint8Array =>
-  typeof value === 'string' ? Buffer.from(value) : value
+const bytesOf = (value: Uint8Array | string): Uint8Array => payloadBytes(value, 'value')
 
 function unexpected(answer: KeyValueAnswer): ClustorError {
   if (answer.kind === 'refused') {

@@ -3,6 +3,7 @@
 import { Packr } from 'msgpackr'
 
 import { ClustorError } from '../base/errors.js'
+import { checkedPosition, invalidArgument, isBytes } from '../base/values.js'
 import { readPlain } from './plain-reader.js'
 
 /** Longest key, UTF-8 bytes. Part of the replicated rules: every replica must decide alike. */
@@ -90,7 +91,7 @@ export function encodeCommand(command: KeyValueCommand): Uint8Array {
       return packr.pack([
         tags['compare-and-set'],
         command.key,
-        command.expectedVersion,
+        checkedPosition(command.expectedVersion, 'expectedVersion'),
         command.value,
       ])
   }
@@ -189,6 +190,7 @@ function decodeRow(fields: unknown): KeyValueRow {
 const notAnAnswer = () => new ClustorError('ERR_PROTOCOL', 'the bytes are no key-value answer')
 
 function rangeFields(range: KeyRange): readonly unknown[] {
+  if (typeof range !== 'object') throw invalidArgument('range', range, '{ prefix } or { from, to }')
   return [range.prefix ?? null, range.from ?? null, range.to ?? null]
 }
 
@@ -222,6 +224,7 @@ const isValue = (value: unknown): value is Uint8Array =>
   value instanceof Uint8Array && value.length <= valueBytesMax
 
 function assertKey(key: string): void {
+  if (typeof key !== 'string') throw invalidArgument('key', key, 'a string')
   if (!isWellFormed(key)) {
     const message = 'a key holds half of a surrogate pair, which UTF-8 cannot carry'
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
@@ -234,6 +237,7 @@ function assertKey(key: string): void {
 }
 
 function assertValue(value: Uint8Array): void {
+  if (!isBytes(value)) throw invalidArgument('value', value, 'a Uint8Array')
   if (value.length <= valueBytesMax) return
   throw new ClustorError(
     'ERR_TOO_LARGE',

@@ -32,6 +32,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly id: ReplicaId
   /** The history that this replica's log belongs to; absent where there is only ever one. */
   readonly history?: () => PartitionHistory
+  /** Hears when the state machine's code makes a snapshot fail, once for each new reason. */
+  readonly onSnapshotFailed?: (error: ClustorError) => void
   /** Whether the gate `histories` is open; closed by default. */
   readonly usesHistories?: () => boolean
   /** The voters of the configuration before the first entry of the log, the same on every replica and at every start;

@@ -1,6 +1,8 @@
 /** Where a replica goes on after a start: at its newest snapshot, and the log behind it. */
 import type { ApplierStart } from '../apply/applier.js'
+import { durableIndexOf } from '../apply/machine-output.js'
 import { SessionTable } from '../apply/sessions.js'
+import type { SessionRecord } from '../apply/sessions.js'
 import { SkippedIndexes } from '../apply/skipped-indexes.js'
 import type { StateMachine } from '../apply/state-machine.js'
 import { ClustorError, messageOf } from '../base/errors.js'
@@ -28,7 +30,7 @@ export async function restoreMachine(
   const { index, term } = snapshot
   const state = decodeReplicaState(await snapshot.replicaState())
   const description = { index, term, configuration: state.configuration }
-  if ((machine.durableIndex?.() ?? 0) < index) await fill(machine, snapshot)
+  if (durableIndexOf(machine) < index) await fill(machine, snapshot)
   return { description, state }
 }
 
@@ -53,9 +55,21 @@ type AppliedStart = Required<Pick<ApplierStart, 'appliedIndex' | 'sessions' | 's
 /** The parts of a snapshot's state that an applier goes on with. */
 export const applierState = ({ description, state }: RestoredSnapshot): AppliedStart => ({
   appliedIndex: description.index,
-  sessions: SessionTable.restore(state.sessions),
+  sessions: SessionTable.restore(state.sessions.map(withBuffers)),
   skipped: new SkippedIndexes(state.skipped),
   fence: state.fence,
+})
+
+/** A snapshot does not record whether bytes were a Buffer. A Buffer serves the callers of both kinds. */
+const withBuffers = (session: SessionRecord): SessionRecord => ({
+  ...session,
+  answers: session.answers.map(({ index, result }) => ({
+    index,
+    result:
+      result instanceof Uint8Array
+        ? Buffer.from(result.buffer, result.byteOffset, result.length)
+        : result,
+  })),
 })
 
 /** What the core goes on with.

@@ -1,13 +1,16 @@
 import { Applier } from '../apply/applier.js'
 import { admissionError } from '../apply/admission.js'
 import { encodeProposal, encodeRefused, encodeSessionCommand } from '../apply/command.js'
-import type { SessionOwner, SessionStamp } from '../apply/command.js'
+import type { SessionOwner } from '../apply/command.js'
 import { frozen } from '../apply/fence.js'
 import type { Fence, FenceChange } from '../apply/fence.js'
+import { durableIndexOf } from '../apply/machine-output.js'
 import type { StateMachine } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
+import { checkedPosition, payloadBytes } from '../base/values.js'
+import type { Payload } from '../base/values.js'
 import { entryKinds } from '../raft/entry-range.js'
 import type { EntryKind } from '../raft/entry-range.js'
 import type { MembershipChangeResult } from '../raft/membership-change.js'
@@ -26,11 +29,12 @@ import type { ReadRequest } from './reads.js'
 import { buildStatus } from './partition-status.js'
 import type { PartitionStatus } from './partition-status.js'
 import { proposalLimitBytes } from './settings.js'
-import { Session } from './session.js'
+import { assertStamp, Session } from './session.js'
 import { sessionAccess } from './session-access.js'
 import type { SessionAccess } from './session-access.js'
 import { asError, copyWith } from './stop-errors.js'
 import { notLeader } from './not-leader.js'
+import type { ProposeOptions, SessionOptions, SubscribeOptions } from './replica-api.js'
 import type { ReplicaLink, ReplicaOptions } from './replica-options.js'
 import { applierState } from './replica-start.js'
 import { createSnapshots } from './snapshots/create-snapshots.js'
@@ -38,25 +42,7 @@ import type { Compaction, Snapshots, SnapshotStatus } from './snapshots/snapshot
 import { changePages, changes } from './subscription.js'
 import type { Change, ChangeFeed, ChangeStart } from './subscription.js'
 
-/** How to propose. */
-export interface ProposeOptions extends CallOptions {
-  /** Makes the proposal exactly-once: `session.next()`, and the same stamp again for a retry. */
-  readonly session?: SessionStamp | null | undefined
-  /** Whose it is: a leader with too much to do shares its room between tenants (docs/explanation/overload.md). */
-  readonly tenant?: string | null | undefined
-}
-
-export interface SessionOptions extends CallOptions {
-  /** Who may use it from outside this process. */
-  readonly owner?: SessionOwner
-}
-
-/** Where a subscription begins, and who may end it. */
-export interface SubscribeOptions {
-  /** The first index wanted; by default the first of the log. */
-  readonly from?: number
-  readonly signal?: AbortSignal | undefined
-}
+export type { ProposeOptions, SessionOptions, SubscribeOptions }
 
 /** This node's part in one partition, as programs see it; the node ends it. */
 export type Partition<Machine extends StateMachine = StateMachine> = Pick<
@@ -98,7 +84,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     const { machine, ticks, restored = null } = options
     this.#applier = new Applier(machine, {
       ...(restored === null ? { appliedIndex: asIndex(0) } : applierState(restored)),
-      durableIndex: machine.durableIndex?.() ?? asIndex(0),
+      durableIndex: durableIndexOf(machine),
       applyMembership: (payload, index) => this.#applyMembership(payload, index),
     })
     this.#loop = new ReplicaLoop({
@@ -138,14 +124,23 @@ export class Replica<Machine extends StateMachine = StateMachine> {
    *  before the call returns. Calls get their place in the log in call order. Leader only.
    *  @param payload at most proposalBytesMax bytes.
    *  @throws with `outcome` 'not-applied': ERR_NOT_LEADER (fields leader, leaderHint), ERR_BUSY, ERR_DISK_FULL, ERR_TOO_LARGE,
-   *  ERR_SESSION_GAP, ERR_SESSION_EXPIRED; with either outcome: ERR_PROPOSAL_LOST, ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED,
+   *  ERR_INVALID_ARGUMENT, ERR_SESSION_GAP, ERR_SESSION_EXPIRED; with either outcome: ERR_PROPOSAL_LOST, ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED,
    *  ERR_APPLY_FAULT, ERR_LOG_POISONED. */
-  propose(payload: Uint8Array, options: ProposeOptions = {}): Promise<ProposeResult> {
+  propose(payload: Payload, options: ProposeOptions = {}): Promise<ProposeResult> {
+    try {
+      return this.#propose(payloadBytes(payload, 'payload'), options)
+    } catch (error) {
+      return Promise.reject(asError(error))
+    }
+  }
+
+  #propose(payload: Uint8Array, options: ProposeOptions): Promise<ProposeResult> {
     const limitBytes = proposalLimitBytes(this.#options.settings)
     if (payload.length > limitBytes) {
       return Promise.reject(this.#loop.proposals.refused(tooLarge(payload.length, limitBytes)))
     }
     const { session: stamp = null, tenant = null } = options
+    if (stamp !== null) assertStamp(stamp)
     // Only the leader asks its machine: a follower refuses every proposal.
     const { machine, stateRoom } = this.#options
     const isLeader = this.#loop.role === 'leader'
@@ -182,12 +177,14 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   /** Forgets a session and its answers. @throws as `propose`. */
   async closeSession(session: LogIndex, options: CallOptions = {}): Promise<void> {
+    checkedPosition(session, 'session')
     const bytes = encodeSessionCommand({ kind: 'close-session', session })
     await this.#add(entryKinds.session, bytes, options)
   }
 
   /** Lets the partition refuse all writes with ERR_FROZEN, or take them again. @throws ERR_FENCE_EPOCH; as `propose`. */
   async changeFence(change: FenceChange, options: CallOptions = {}): Promise<Fence> {
+    checkedPosition(change.epoch, 'epoch')
     const bytes = encodeSessionCommand(change)
     return (await this.#add(entryKinds.session, bytes, options)).result as Fence
   }
@@ -258,7 +255,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     options: CallOptions = {},
   ): Promise<Awaited<Value>> {
     return this.#read(query, options, (request) => {
-      this.#loop.reads.addAt(index, request)
+      this.#loop.reads.addAt(checkedPosition(index, 'index'), request)
     })
   }
 

@@ -1,5 +1,6 @@
 import type { SessionStamp } from '../apply/command.js'
 import type { LogIndex } from '../base/ids.js'
+import { invalidArgument, isPosition } from '../base/values.js'
 
 /** The numbering of an exactly-once session. Give each proposal its own stamp, in the order in which they are to be applied; a proposal that
  *  failed is proposed again with the stamp that it had, before those after it. One user at a time. */
@@ -26,4 +27,11 @@ export class Session {
   acknowledge({ sequence }: SessionStamp): void {
     this.#acknowledgedSequence = Math.max(this.#acknowledgedSequence, sequence)
   }
+}
+
+/** A malformed stamp would be committed as other numbers, and could pass for a retry. @throws ERR_INVALID_ARGUMENT */
+export function assertStamp(stamp: SessionStamp): void {
+  const { session, sequence, acknowledgedSequence } = stamp
+  const isValid = isPosition(session) && isPosition(sequence) && isPosition(acknowledgedSequence)
+  if (!isValid || sequence === 0) throw invalidArgument('session', stamp, 'session.next()')
 }

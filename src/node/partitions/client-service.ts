@@ -1,3 +1,4 @@
+import { queryAnswer } from '../../apply/machine-output.js'
 import { jsonOf } from '../../apply/result.js'
 import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
@@ -145,7 +146,7 @@ export const replicaOperations: Readonly<
 type Ask = (machine: StateMachine) => Uint8Array | Promise<Uint8Array>
 
 function answer(machine: StateMachine, request: Uint8Array): Uint8Array | Promise<Uint8Array> {
-  if (machine.query !== undefined) return machine.query(request)
+  if (machine.query !== undefined) return queryAnswer(machine.query(request))
   throw new ClustorError(
     'ERR_INVALID_ARGUMENT',
     'the state machine of this partition takes no queries',

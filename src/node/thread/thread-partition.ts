@@ -2,6 +2,8 @@ import type { SessionStamp } from '../../apply/command.js'
 import type { StateMachine } from '../../apply/state-machine.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
+import { payloadBytes } from '../../base/values.js'
+import type { Payload } from '../../base/values.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { ProposeResult } from '../../replica/proposals.js'
@@ -45,8 +47,9 @@ export class ThreadPartition<Machine extends StateMachine = StateMachine> {
   }
 
   /** As `Partition.propose`. */
-  propose(payload: Uint8Array, options: ProposeOptions = {}): Promise<ProposeResult> {
-    return this.#call('propose', [payload], options)
+  async propose(payload: Payload, options: ProposeOptions = {}): Promise<ProposeResult> {
+    // The call is posted later in this turn, and the caller may reuse its buffer before that.
+    return this.#call('propose', [new Uint8Array(payloadBytes(payload, 'payload'))], options)
   }
 
   /** As `Partition.openSession`. */

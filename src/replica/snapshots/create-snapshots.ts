@@ -26,6 +26,7 @@ export function createSnapshots<Machine extends StateMachine>(
       compactBefore: (index) => loop.compactBefore(index),
       beforeCut: async () => options.beforeCut?.(),
       disk: options.disk,
+      machineFailed: (error) => options.onSnapshotFailed?.(error),
       isLogFull: () => loop.diskError !== null,
       appliedIndex: () => applier.appliedIndex,
       pull: async (replica, contentHash) => {

@@ -1,4 +1,5 @@
 import type { Applier } from '../../apply/applier.js'
+import { snapshotChunks } from '../../apply/machine-output.js'
 import type { SnapshotMoment, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
@@ -44,6 +45,8 @@ export interface SnapshotPorts extends TransferPorts, CutPorts {
   /** Whether the log waits for space. */
   isLogFull(): boolean
   readonly disk: ReplicaDisk | undefined
+  /** A snapshot failed because of the state machine's code. */
+  machineFailed?(error: ClustorError): void
 }
 
 /** What is known of a partition's snapshots, for people and metrics. */
@@ -327,9 +330,17 @@ export class Snapshots {
       const failure = asClustorError(withDiskCode(error))
       // One that was asked for too early, or gave way to an installed one, is no trouble of the partition.
       const isHarmless = ['ERR_ABORTED', 'ERR_SNAPSHOT_UNAVAILABLE'].includes(failure.code)
+      const isNews = failure.message !== this.#lastError?.message
+      if (isNews && this.#isMachineFailure(failure)) this.#ports.machineFailed?.(failure)
       this.#lastError = isHarmless ? null : failure
       throw failure
     }
+  }
+
+  /** The disk reports its own failures, and a machine may have no `snapshot` on purpose. */
+  #isMachineFailure({ code }: ClustorError): boolean {
+    if (code === 'ERR_SNAPSHOT_UNSUPPORTED') return this.#machine.snapshot !== undefined
+    return code === 'ERR_INVALID_RETURN_VALUE' || code === 'ERR_INTERNAL'
   }
 
   async #take(): Promise<void> {
@@ -360,6 +371,7 @@ export class Snapshots {
   /** Everything that must be of one moment. The machine's first chunk is taken here: a generator runs only then. */
   async #capture(machine: StateMachine, at: SnapshotMoment) {
     if (machine.snapshot === undefined) throw unsupported()
+    if (machine.restore === undefined && machine.durableIndex === undefined) throw notRestorable()
     if (at.index === 0) throw nothingApplied()
     if (this.#ports.isLogFull() && at.index > this.#log.status().durableIndex) throw aheadOfLog()
     const applied = this.#ports.describeApplied()
@@ -371,7 +383,7 @@ export class Snapshots {
       fence,
       sessions: sessions.records(),
     }
-    const chunks = machine.snapshot(at)[Symbol.asyncIterator]()
+    const chunks = snapshotChunks(machine.snapshot(at))
     const first = await chunks.next()
     const machineState = rest(first, chunks, this.#count('writing the snapshot', null))
     return { applied, replicaState: encoded(state), machineState }
@@ -428,6 +440,12 @@ const unsupported = (): ClustorError =>
   new ClustorError(
     'ERR_SNAPSHOT_UNSUPPORTED',
     'the state machine has no method snapshot, so its log is kept whole',
+  )
+
+const notRestorable = (): ClustorError =>
+  new ClustorError(
+    'ERR_SNAPSHOT_UNSUPPORTED',
+    'the state machine has snapshot() but no restore(), so it could not start from a snapshot; add restore()',
   )
 
 const aheadOfLog = (): ClustorError =>
