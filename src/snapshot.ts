@@ -6,6 +6,17 @@ export {
   type RestoreOptions,
   type RestoredPartition,
 } from './node/recovery/restore-backup.js'
+export { withDirectoryOwner } from './node/recovery/directory-owner.js'
+export {
+  pruneBackup,
+  type PrunedPartition,
+  type PruneOptions,
+} from './node/recovery/prune-backup.js'
+export {
+  restoreCluster,
+  type ClusterRestore,
+  type RestoreClusterOptions,
+} from './node/recovery/restore-cluster.js'
 export type { Compaction, SnapshotStatus } from './replica/snapshots/snapshots.js'
 export { openArchive, type Archive } from './snapshot/backup/archive.js'
 export { listBackup, verifyBackup, type BackupContents } from './snapshot/backup/inspect-backup.js'

@@ -63,6 +63,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'backup create': ['clustor backup create'],
   'backup list': ['clustor backup list backups'],
   'backup verify': ['clustor backup verify backups --keys keys.json'],
+  'backup prune': ['clustor backup prune backups --keys keys.json --keep 30d --dry-run'],
   'backup restore': [
     'clustor backup restore backups --keys keys.json --to data/new --at "$BEFORE_DEPLOYMENT"',
   ],

@@ -1,11 +1,9 @@
-import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { InvalidArgumentError, Option } from 'commander'
 import { ClustorError } from '../../base/errors.js'
 import type { BackupContents, StoppedMember } from '../../index.js'
 import { confirm } from '../confirmation.js'
 import type { CommandContext } from '../context.js'
-import { printAnswers } from '../each-node.js'
 import { loadEngine } from '../engine.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
@@ -13,35 +11,49 @@ import { addClientFlags, readPositive } from '../flags.js'
 import type { LogFlags } from '../log-flags.js'
 import { withKeyFile } from '../log-flags.js'
 import { progressNotes } from '../progress-notes.js'
-import { askWithProgress, workTimeoutMs } from '../snapshot-work.js'
+import { workTimeoutMs } from '../snapshot-work.js'
 import { formatTable } from '../tables.js'
+import { createAll, createOne } from './backup-create.js'
+import { addPruneFlags } from './backup-prune.js'
 
 const placeArgument = 'a directory, or s3://BUCKET/PREFIX?endpoint=URL, as in backupTo'
 
 /** `clustor backup`: brings everything to where `backupTo` says, and back. */
 export function addBackup(program: Command, context: CommandContext): void {
-  const backup = program.command('backup').description('update, verify and restore backups')
-  const creating = backup.command('create').description('update the backup at backupTo now')
+  const backup = program.command('backup').description('update, verify, prune and restore backups')
+  const creating = backup
+    .command('create')
+    .description('update the backup at backupTo now: of the whole cluster, or of --partition')
   addClientFlags(creating, context)
     .setOptionValueWithSource('timeout', workTimeoutMs, 'default')
-    .action((flags: ClientFlags) => create(flags, context))
+    .action((flags: ClientFlags) => {
+      const isNamed =
+        creating.getOptionValueSource('partition') === 'cli' ||
+        context.environment.CLUSTOR_PARTITION !== undefined
+      return (isNamed ? createOne : createAll)(flags, context)
+    })
   addPlace(backup, 'list', 'show what can be restored').action(
     async (place: string, flags: LogFlags) => {
-      show(await listSome(place, context), flags, context)
+      show(await listSome(place, context, { includeControl: !flags.json }), flags, context)
     },
   )
-  addPlace(backup, 'verify', 'check every byte; exit code 1 on corruption').action(
+  addPlace(backup, 'verify', 'check every byte; exit code 1 on corruption or a gap').action(
     async (place: string, flags: LogFlags) => {
       const { verifyBackup } = await loadEngine()
       const found = await withKeyFile(flags, ({ keys }) =>
-        verifyBackup(place, { keys, ...watched(flags, context) }),
+        verifyBackup(place, { keys, includeControl: !flags.json, ...watched(flags, context) }),
       )
       if (found.length === 0) throw noBackup(place)
       if (found.some(({ damage }) => damage !== null)) context.exitCode = exitCodes.failed
       show(found, flags, context)
     },
   )
-  addPlace(backup, 'restore', 'restore a backup into a data directory')
+  addPruneFlags(addPlace(backup, 'prune', 'delete what is older than the retention'), context)
+  addRestoreFlags(addPlace(backup, 'restore', 'restore a backup into a data directory'), context)
+}
+
+function addRestoreFlags(command: Command, context: CommandContext): void {
+  command
     .requiredOption('--to <dir>', "data directory: a new one, or with --as replace a member's")
     .addOption(
       new Option(
@@ -63,6 +75,8 @@ export function addBackup(program: Command, context: CommandContext): void {
         .argParser(readTime)
         .conflicts('index'),
     )
+    .option('--skip-missing', 'for a clone: leave out the partitions that cannot be restored')
+    .option('--without-control', 'for a clone: ignore _control, and lose roles and revocations')
     .option('--yes', 'with --as replace: skip the confirmation')
     .action((place: string, flags: RestoreFlags) => restoring[flags.as](place, flags, context))
 }
@@ -73,6 +87,8 @@ interface RestoreFlags extends LogFlags {
   readonly to: string
   readonly as: keyof typeof restoring
   readonly yes?: true
+  readonly skipMissing?: true
+  readonly withoutControl?: true
   readonly partition?: string
   readonly fromCluster?: string
   readonly cluster?: string
@@ -94,78 +110,65 @@ const watched = (flags: LogFlags, { output, signal }: CommandContext) => ({
   onProgress: progressNotes(output, flags),
 })
 
-async function create(flags: ClientFlags, context: CommandContext): Promise<void> {
-  const answers = await askLeader(flags, context)
-  // Only the leader ships.
-  const shipped = answers.filter((each) => 'answer' in each)
-  if (shipped.length > 0) context.exitCode = exitCodes.ok
-  const row = ({ index }: { index: number }): string[][] => [[String(index)]]
-  const failed = answers.filter((each) => 'error' in each && each.error.code !== 'ERR_NOT_LEADER')
-  const shown = [shipped, failed].find((some) => some.length > 0) ?? answers
-  printAnswers(shown, ['last entry'], row, { flags, output: context.output })
-}
-
-/** Nobody leads during an election, which ends within a few of these pauses. */
-const election = { pauseMs: 500, pausesMax: 10 }
-
-async function askLeader(flags: ClientFlags, context: CommandContext) {
-  for (let pauses = 0; ; pauses++) {
-    const answers = await askWithProgress<{ index: number }>(
-      { operation: 'backup' },
-      flags,
-      context,
-    )
-    const codes = answers.map((each) => ('error' in each ? each.error.code : null))
-    const isLeaderless =
-      codes.includes('ERR_NOT_LEADER') &&
-      codes.every((code) => code === 'ERR_NOT_LEADER' || code === 'ERR_UNAVAILABLE')
-    if (!isLeaderless || pauses === election.pausesMax) return answers
-    await pause(election.pauseMs, undefined, { signal: context.signal })
-  }
-}
-
 function show(found: readonly BackupContents[], flags: LogFlags, { output }: CommandContext): void {
   if (flags.json) {
     for (const each of found) output.json(each)
     return
   }
-  const rows = found.map(({ cluster, partition, snapshots, lastIndex, lastMs, damage }) => [
-    cluster,
-    partition,
-    String(snapshots),
-    String(lastIndex),
-    lastMs === null ? '-' : new Date(lastMs).toISOString(),
-    damage ?? '',
+  const rows = found.map((each) => [
+    each.cluster,
+    each.partition,
+    ...[each.snapshots, each.firstIndex, each.lastIndex].map(String),
+    each.lastMs === null ? '-' : new Date(each.lastMs).toISOString(),
+    each.damage ?? '',
   ])
-  const head = ['cluster', 'partition', 'snapshots', 'last entry', 'stored', 'damage']
-  output.line(formatTable(head, rows, output, ['snapshots', 'last entry']))
+  const numbers = ['snapshots', 'first entry', 'last entry']
+  const head = ['cluster', 'partition', ...numbers, 'stored', 'damage']
+  output.line(formatTable(head, rows, output, numbers))
+  for (const { partition, gaps } of found.filter(({ damage }) => damage === null)) {
+    for (const { firstIndex, lastIndex } of gaps) {
+      output.note(
+        `${partition}: entries ${firstIndex} to ${lastIndex} are missing; a later snapshot covers them`,
+      )
+    }
+  }
+}
+
+function warn(warnings: readonly string[], { output }: CommandContext): void {
+  for (const warning of warnings) output.note(`warning: ${warning}`)
 }
 
 async function clone(place: string, flags: RestoreFlags, context: CommandContext): Promise<void> {
-  const chosen = await choose(place, flags, context)
-  const newCluster = flags.cluster ?? `${chosen[0].cluster}-restored`
-  const { to, index, at: atMs } = flags
+  const [{ cluster, partition: first }] = await choose(place, flags, context)
+  const newCluster = flags.cluster ?? `${cluster}-restored`
+  const { to, index, at: atMs, skipMissing, withoutControl } = flags
   const { output } = context
-  const { restoreBackup } = await loadEngine()
-  const options = { from: place, to, newCluster, index, atMs, ...watched(flags, context) }
-  for (const { cluster, partition } of chosen) {
-    const restored = await withKeyFile(flags, ({ keys }) =>
-      restoreBackup({ ...options, cluster, partition, keys }),
-    )
-    if (flags.json) output.json({ ...restored, cluster: newCluster })
-    else output.line(`restored ${partition} up to entry ${restored.index} in ${restored.directory}`)
+  const { restoreCluster } = await import('../../snapshot.js')
+  const partition = index === undefined ? flags.partition : first
+  const source = { from: place, cluster, partition, index, atMs, skipMissing, withoutControl }
+  const { partitions, warnings } = await withKeyFile(flags, ({ keys }) =>
+    restoreCluster({ ...source, to, newCluster, keys, ...watched(flags, context) }),
+  )
+  for (const each of partitions) {
+    if (flags.json) output.json({ ...each, cluster: newCluster })
+    else output.line(`restored ${each.partition} up to entry ${each.index} in ${each.directory}`)
   }
+  warn(warnings, context)
   if (flags.json) return
-  const partitions = chosen.map(({ partition }) => partition).join(',')
   const keysFile = flags.keys === undefined ? '' : ` --keys-file ${flags.keys}`
   output.line(
-    `start it: clustor start --cluster ${newCluster} --node-id n1 --data-dir ${to} --partitions ${partitions}${keysFile} --listen … --client-listen …`,
+    `start it: clustor start --cluster ${newCluster} --node-id n1 --data-dir ${to}${keysFile} --listen … --client-listen …`,
   )
 }
 
 /** The cluster goes on under its name, with what the backup holds. */
 async function replace(place: string, flags: RestoreFlags, context: CommandContext): Promise<void> {
   assertOldCluster(flags)
+  if (flags.partition === '_control') {
+    const message =
+      "_control cannot be rolled back: it would forget nodes, partitions and revocations that exist. Restore a new cluster with --as clone, or continue from a node's copy with `clustor recover force`"
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  }
   const [{ cluster, partition }] = await choose(place, flags, context)
   const { to, index, at: atMs } = flags
   const { inspectMember, replaceFromBackup } = await loadEngine()
@@ -176,6 +179,7 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
     if (!flags.yes) await confirmReplacing(member, context)
     return await replaceFromBackup({ ...options, ...watched(flags, context) })
   })
+  warn(replaced.warnings, context)
   if (flags.json) {
     context.output.json({ ...replaced, cluster })
     return
@@ -183,7 +187,10 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
   const { output } = context
   output.line(`restored ${partition} up to entry ${replaced.index} in ${replaced.directory}`)
   output.line(`its previous data is in ${replaced.aside}`)
-  output.line('start this node first, with its usual command; the others rejoin it when they start')
+  output.line(
+    `start this node first, with its usual command; the others replace their copy of ${partition} when they start`,
+  )
+  output.line(`if the other nodes are lost for good, also run: clustor recover force ${to}`)
 }
 
 /** A node that has lost its disk gets from the backup what the others need not send it. */
@@ -216,16 +223,20 @@ function assertOldCluster({ cluster, as }: RestoreFlags): void {
 
 /** What is given up, before it is. */
 const consequences = ({ node, cluster, others }: StoppedMember, partition: string): string[] => [
-  `cluster ${cluster} will continue with the data of node ${node} and the backup of ${partition}`,
+  `partition ${partition} of cluster ${cluster} will continue from the backup, on node ${node}`,
   ...others.map((other) => `  ${other.partition}: up to entry ${other.lastIndex}, as it is here`),
-  'The other nodes must be stopped. When they restart, they set their data aside and rejoin.',
+  others.length === 0
+    ? `Other partitions are untouched. The other nodes must be stopped; when they restart, they replace only their copy of ${partition}.`
+    : 'The other nodes must be stopped. When they restart, they set their data aside and rejoin.',
 ]
 
 function confirmReplacing(
-  { cluster }: StoppedMember,
+  { cluster, others }: StoppedMember,
   { output, signal }: CommandContext,
 ): Promise<void> {
-  output.note('Be sure that no other node has newer data for the partitions that are not restored.')
+  if (others.length > 0) {
+    output.note('Be sure that no other node has newer data for the partitions listed above.')
+  }
   const { stdin: input, stderr } = process
   return confirm(cluster, { input, output: stderr, signal })
 }
@@ -233,9 +244,10 @@ function confirmReplacing(
 async function listSome(
   place: string,
   { signal }: CommandContext,
+  { includeControl = false } = {},
 ): Promise<readonly BackupContents[]> {
   const { listBackup } = await loadEngine()
-  const found = await listBackup(place, { signal })
+  const found = await listBackup(place, { signal, includeControl })
   if (found.length === 0) throw noBackup(place)
   return found
 }

@@ -5,14 +5,12 @@ import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex, asTerm, noReplica } from '../../base/ids.js'
 import { readName } from '../../config/settings.js'
-import { openArchive } from '../../snapshot/backup/archive.js'
-import { chooseLine, planRestore } from '../../snapshot/backup/catalogue.js'
 import type {
   ArchivedSnapshot,
   RestorePlan,
   RestoreTarget,
 } from '../../snapshot/backup/catalogue.js'
-import { backupLines, PartitionBackup } from '../../snapshot/backup/partition-backup.js'
+import type { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { IncomingSnapshot, removeTransfers } from '../../snapshot/incoming-snapshot.js'
 import { countProgress } from '../../snapshot/progress.js'
@@ -26,6 +24,8 @@ import { openReplicaLog } from '../../wal/native-replica-log.js'
 import { persist } from '../../wal/replica-log.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { prepareDataDirectory } from '../data-directory.js'
+import { withDirectoryOwner } from './directory-owner.js'
+import { findBackup } from './find-backup.js'
 import { forceRecovery } from './force-recovery.js'
 
 /** What to restore. */
@@ -36,6 +36,8 @@ export interface RestoreSource extends RestoreTarget, LongWork {
   readonly cluster: string
   readonly partition: string
   readonly keys?: KeyRing | undefined
+  /** Which creation of the name, as `_control` numbers them. By default the one that existed at the time. */
+  readonly created?: number | undefined
 }
 
 /** What to restore, and where. */
@@ -51,6 +53,10 @@ export interface RestoredPartition {
   readonly snapshotIndex: number
   /** The last entry of the backup that is there again. */
   readonly index: number
+  /** The highest index in any history that the backup has of this creation of the partition. */
+  readonly lastIndexOfBackup: number
+  /** What was left out although it may have been expected, in sentences. */
+  readonly warnings: readonly string[]
 }
 
 /** Makes the data directory of a node that begins a cluster of its own with the state of a partition. The old members belong to
@@ -70,19 +76,22 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoredPa
   })
 }
 
-/** Lends a place for a partition in a data directory where no node looks: half a log would start, and lack entries silently. */
+/** Lends a place for a partition in a data directory where no node looks: half a log would start, and lack entries silently.
+ *  What root writes in the data directory meanwhile gets the owner of that directory. */
 export async function staging<Result>(
   { to, partition }: Pick<RestoreOptions, 'to' | 'partition'>,
   work: (staged: string) => Promise<Result>,
 ): Promise<Result> {
   // No partition has a name that begins with a dot.
   const stage = path.join(to, `.restoring-${partition}`)
-  await diskFiles.remove(stage)
-  try {
-    return await work(path.join(stage, partition))
-  } finally {
+  return await withDirectoryOwner(to, async () => {
     await diskFiles.remove(stage)
-  }
+    try {
+      return await work(path.join(stage, partition))
+    } finally {
+      await diskFiles.remove(stage)
+    }
+  })
 }
 
 /** Makes the directory of a partition: a snapshot, and the log behind it. Its replica must be forced before it starts. */
@@ -91,12 +100,12 @@ export async function restoreTo(
   directory: string,
   identity: LogIdentity,
 ): Promise<RestoredPartition> {
-  const { plan, backup } = await findBackup(source)
+  const { plan, backup, ...found } = await findBackup(source)
   await prepareDataDirectory(directory)
   const place = { directory, identity, source }
   if (plan.snapshot !== null) await restoreSnapshot(plan.snapshot, backup, place)
   await restoreLog(plan, backup, place)
-  return { directory, snapshotIndex: plan.snapshot?.index ?? 0, index: plan.index }
+  return { directory, snapshotIndex: plan.snapshot?.index ?? 0, index: plan.index, ...found }
 }
 
 /** Saves a node that is about to join its cluster the way of a snapshot: the newest one of the backup lies in the directory of the
@@ -109,7 +118,7 @@ export async function rejoinFromBackup(
   const { to, partition } = options
   const directory = path.join(to, partition)
   assertMissing(directory)
-  const { plan, backup } = await findBackup(options)
+  const { plan, backup, ...found } = await findBackup(options)
   if (plan.snapshot === null) {
     const message = `the backup of ${partition} has no snapshot yet: start the node, it gets the log from the others`
     throw new ClustorError('ERR_BACKUP_INCOMPLETE', message)
@@ -120,27 +129,14 @@ export async function rejoinFromBackup(
     await fetchSnapshot(snapshot, backup, { directory: staged, source: options })
     await diskFiles.move(staged, directory)
   })
-  return { directory, snapshotIndex: snapshot.index, index: snapshot.index }
+  return { directory, snapshotIndex: snapshot.index, index: snapshot.index, ...found }
 }
 
-function assertMissing(directory: string): void {
+/** @throws ERR_INVALID_ARGUMENT if the directory exists. */
+export function assertMissing(directory: string): void {
   if (!existsSync(directory)) return
   const message = `${directory} exists; restore into a directory that holds no node`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: directory } })
-}
-
-async function findBackup(
-  source: RestoreSource,
-): Promise<{ readonly plan: RestorePlan; readonly backup: PartitionBackup }> {
-  const { from, cluster, partition, keys, signal } = source
-  const archive = await openArchive(from)
-  const place = { archive, owner: { cluster, partition }, keys: () => keys, signal }
-  const lines = await backupLines(place)
-  const catalogues = await Promise.all(lines.map((line) => line.catalogue()))
-  const chosen = chooseLine(catalogues, source)
-  const plan = planRestore(catalogues[chosen] ?? { snapshots: [], pieces: [] }, source)
-  const backup = lines[chosen] ?? new PartitionBackup(place)
-  return { plan, backup }
 }
 
 interface Place {

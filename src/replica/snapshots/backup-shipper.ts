@@ -1,10 +1,15 @@
+import { setTimeout as pause } from 'node:timers/promises'
+
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
-import { lastIndexOf } from '../../snapshot/backup/catalogue.js'
+import { lastIndexOf, planRestore } from '../../snapshot/backup/catalogue.js'
 import type { LogPiece } from '../../snapshot/backup/catalogue.js'
+import { describeGap, isBridged, unrecordedGaps } from '../../snapshot/backup/gaps.js'
+import type { IndexRange } from '../../snapshot/backup/gaps.js'
 import { foreignBackup } from '../../snapshot/backup/partition-backup.js'
-import type { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
+import type { LineListing, PartitionBackup } from '../../snapshot/backup/partition-backup.js'
+import { refillTime, UploadClock } from '../../snapshot/backup/upload-times.js'
 import { countProgress } from '../../snapshot/progress.js'
 import type { Progress } from '../../snapshot/progress.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
@@ -39,13 +44,19 @@ export interface BackupStatus {
 
 /** Frames of one object, before compression. */
 const pieceBytesMax = 8 * 1024 * 1024
+/** The listing is checked every few rounds, and less often the more objects it has. */
+const audit = { roundsMin: 3, objectsPerRound: 500 }
+/** How long a requested backup waits for the entries in the leader's log to be applied. */
+const applyWait = { pauseMs: 10, pausesMax: 500 }
 
 /** Brings the snapshots and the log of a partition into a backup, while its replica leads. */
 export class BackupShipper {
   readonly #parts: BackupParts
   readonly #lagMs: number
   readonly #closing = new AbortController()
+  readonly #clock: UploadClock
   #shippedIndex: LogIndex | null = null
+  #roundsUntilAudit = 0
   /** The last entry of the newest snapshot that is there. */
   #snapshotIndex = 0
   /** The last entry without which the backup is not whole; null when it is. */
@@ -58,11 +69,19 @@ export class BackupShipper {
   constructor(parts: BackupParts, lagMs: number) {
     this.#parts = { ...parts, backup: parts.backup.until(this.#closing.signal) }
     this.#lagMs = lagMs
+    this.#clock = new UploadClock({
+      wallMs: () => parts.store.nowMs(),
+      monotonicMs: () => performance.now(),
+    })
   }
 
   /** The first entry that this replica has yet to ship. */
   get neededFrom(): number {
-    return this.#parts.isLeader() ? (this.#shippedIndex ?? 0) + 1 : Infinity
+    return this.#isActive ? (this.#shippedIndex ?? 0) + 1 : Infinity
+  }
+
+  get #isActive(): boolean {
+    return this.#parts.isLeader() && this.#parts.backup.isEnabled
   }
 
   status(): BackupStatus {
@@ -75,24 +94,33 @@ export class BackupShipper {
     if (!this.#parts.isLeader()) {
       // Another leader ships meanwhile: what is there is looked up again.
       this.#shippedIndex = null
+      this.#wholeAt = null
       this.#lastError = null
     }
     if (nowMs < this.#nextMs) return
     this.#nextMs = nowMs + this.#lagMs
     // The status tells a failure; the next round tries again.
-    if (this.#parts.isLeader()) this.ship().catch(() => undefined)
+    if (this.#isActive) this.#run(() => this.#round()).catch(() => undefined)
   }
 
-  /** Ships everything that is applied now. @throws ERR_NOT_LEADER, ERR_BACKUP_FOREIGN, ERR_BACKUP_UNAVAILABLE */
+  /** Ships everything that is applied now, and checks that the backup can be restored up to there.
+   *  @throws ERR_NOT_LEADER, ERR_BACKUP_FOREIGN, ERR_BACKUP_UNAVAILABLE, ERR_BACKUP_INCOMPLETE; ERR_GATE_CLOSED for `_control`
+   *  before its gate is open. */
   async ship(): Promise<BackupStatus> {
+    if (!this.#parts.backup.isEnabled) throw gateClosed()
+    await this.#awaitApplied()
     // A round that is under way may end before what is applied now.
-    if (this.#shipping !== null) await this.#shipping
+    while (this.#shipping !== null) await this.#shipping.catch(() => undefined)
     this.#assertLeader()
-    this.#shipping ??= this.#round().finally(() => {
-      this.#shipping = null
-      this.#progress = null
+    await this.#run(async () => {
+      this.#roundsUntilAudit = 0
+      await this.#round()
+      if (this.#wholeAt !== null) {
+        await this.#awaitApplied()
+        await this.#round()
+      }
+      await this.#assertRestorable()
     })
-    await this.#shipping
     return this.status()
   }
 
@@ -101,37 +129,121 @@ export class BackupShipper {
     await this.#shipping?.catch(() => undefined)
   }
 
-  async #round(): Promise<void> {
-    try {
-      await this.#parts.backup.claim()
-      this.#shippedIndex ??= await this.#lookUp()
-      // The log comes first, for a snapshot takes long, unless only the snapshot has what is missing.
-      if (this.#shippedIndex + 1 < this.#parts.firstIndex()) await this.#shipSnapshot()
-      await this.#shipLog(this.#shippedIndex)
-      await this.#shipSnapshot()
-      await this.#markWhole()
-      this.#lastError = null
-    } catch (error) {
-      const failure = asClustorError(error)
-      const isInterrupted = this.#closing.signal.aborted || !this.#parts.isLeader()
-      const isNews = failure.code !== this.#lastError?.code
-      this.#lastError = failure
-      if (isNews && !isInterrupted) this.#parts.onFailed(failure)
-      throw failure
+  /** A new leader may not have applied all acknowledged entries yet. */
+  async #awaitApplied(): Promise<void> {
+    this.#assertLeader()
+    const wanted = this.#parts.lastIndex()
+    for (let pauses = 0; pauses < applyWait.pausesMax; pauses++) {
+      if (this.#parts.appliedIndex() >= wanted) return
+      await pause(applyWait.pauseMs)
+      this.#closing.signal.throwIfAborted()
+      this.#assertLeader()
     }
   }
 
-  async #lookUp(): Promise<LogIndex> {
-    const { pieces, snapshots, wholeMs } = await this.#parts.backup.catalogue()
-    const last = lastIndexOf(pieces)
+  #run(work: () => Promise<void>): Promise<void> {
+    this.#shipping = work()
+      .then(
+        () => {
+          this.#lastError = null
+        },
+        (error: unknown) => {
+          // A failed round may have left a repair unfinished.
+          this.#roundsUntilAudit = 0
+          throw this.#report(asClustorError(error))
+        },
+      )
+      .finally(() => {
+        this.#shipping = null
+        this.#progress = null
+      })
+    return this.#shipping
+  }
+
+  #report(failure: ClustorError): ClustorError {
+    const isInterrupted = this.#closing.signal.aborted || !this.#parts.isLeader()
+    const isNews = failure.code !== this.#lastError?.code
+    this.#lastError = failure
+    if (isNews && !isInterrupted) this.#parts.onFailed(failure)
+    return failure
+  }
+
+  async #round(): Promise<void> {
+    const { backup } = this.#parts
+    let shipped = this.#shippedIndex
+    const isDue = this.#roundsUntilAudit-- <= 0
+    const hasNews = shipped === null || shipped < this.#parts.appliedIndex()
+    const wasReplaced = (isDue || hasNews) && (await backup.hasLostClaim())
+    await backup.claim()
+    if (shipped === null || isDue || wasReplaced) shipped = await this.#audit()
+    // The log comes first, for a snapshot takes long, unless only the snapshot has what is missing.
+    if (shipped + 1 < this.#parts.firstIndex()) await this.#shipSnapshot()
+    await this.#shipLog(shipped)
+    await this.#shipSnapshot()
+    await this.#markWhole()
+  }
+
+  /** Lists the backup and repairs what is missing before its last entry. @returns that entry. */
+  async #audit(): Promise<LogIndex> {
+    const listing = await this.#parts.backup.catalogue()
+    const { pieces, snapshots, brokenSnapshots, wholeMs, keys } = listing
+    const last = asIndex(lastIndexOf(pieces))
     const piece = pieces.find(({ lastIndex }) => lastIndex === last)
-    if (piece !== undefined && (await this.#contradictsLog(piece))) {
+    if (piece !== undefined && last !== this.#shippedIndex && (await this.#contradictsLog(piece))) {
       const why = `has an entry ${last} that the log of this leader does not have`
       throw foreignBackup(this.#parts.backup.owner, why)
     }
-    this.#wholeAt = wholeMs === null ? this.#parts.lastIndex() : null
+    this.#wholeAt = wholeMs === null ? (this.#wholeAt ?? this.#parts.lastIndex()) : null
     this.#snapshotIndex = snapshots.at(-1)?.index ?? 0
-    return asIndex(last)
+    this.#clock.noteStored(pieces)
+    const gaps = unrecordedGaps(listing).filter((gap) => this.#needsRepair(gap, listing))
+    const lost = { firstIndex: last + 1, lastIndex: this.#shippedIndex ?? 0 }
+    const isCut = lost.lastIndex > Math.max(last, this.#snapshotIndex)
+    const [damage] = [
+      ...[...gaps, ...(isCut ? [lost] : [])].map(describeGap),
+      ...brokenSnapshots.flatMap((each) => (each.index > this.#snapshotIndex ? each.damage : [])),
+    ]
+    if (damage !== undefined) {
+      this.#shippedIndex = null
+      if (this.#lastError === null) this.#report(incomplete(`${damage}; the leader repairs it`))
+    }
+    await this.#repair(gaps, listing)
+    this.#roundsUntilAudit = Math.max(audit.roundsMin, keys.length / audit.objectsPerRound)
+    return last
+  }
+
+  #needsRepair(gap: IndexRange, listing: LineListing): boolean {
+    const isInLog = gap.lastIndex >= this.#parts.firstIndex()
+    return isInLog || !isBridged(gap, listing) || this.#parts.backup.recordsGaps
+  }
+
+  /** The newest snapshot here and the log behind it are always a complete chain. */
+  async #repair(gaps: readonly IndexRange[], listing: LineListing): Promise<void> {
+    const { backup } = this.#parts
+    // Credentials may lack the right to delete. Restore skips a broken snapshot anyway.
+    for (const each of listing.brokenSnapshots) await backup.withdraw(each).catch(() => undefined)
+    for (const gap of gaps) {
+      const firstIndex = Math.max(gap.firstIndex, this.#parts.firstIndex())
+      const storedMs = refillTime(listing.pieces, gap)
+      const count = this.#count('repairing the log', 'entries', gap.lastIndex - firstIndex + 1)
+      for (let next = asIndex(firstIndex); next <= gap.lastIndex;) {
+        const { range, bytes } = await this.#parts.read(next, asIndex(gap.lastIndex), pieceBytesMax)
+        await backup.putLog(range, bytes, storedMs)
+        count(range.lastIndex - next + 1)
+        next = asIndex(range.lastIndex + 1)
+      }
+      if (firstIndex === gap.firstIndex) continue
+      await this.#shipSnapshot()
+      await backup.recordGap({ ...gap, lastIndex: Math.min(gap.lastIndex, firstIndex - 1) })
+    }
+  }
+
+  /** Objects may have gone missing while the round ran. */
+  async #assertRestorable(): Promise<void> {
+    const listing = await this.#parts.backup.catalogue()
+    planRestore(listing, { index: this.#shippedIndex ?? 0 })
+    if (listing.wholeMs !== null) return
+    throw incomplete('the backup does not hold all of the current history yet; try again')
   }
 
   /** A leader has every committed entry (Raft §5.4), unless all disks of its cluster were put back to an earlier day. */
@@ -166,16 +278,19 @@ export class BackupShipper {
   }
 
   async #shipLog(shipped: LogIndex): Promise<void> {
-    const { backup, store } = this.#parts
+    const { backup } = this.#parts
     const last = this.#parts.appliedIndex()
     // What was cut before it was shipped is in the snapshot that is there.
     const firstIndex = Math.min(this.#parts.firstIndex(), this.#snapshotIndex + 1)
     let next = asIndex(Math.max(shipped + 1, firstIndex))
+    if (shipped > 0 && next > shipped + 1) {
+      await backup.recordGap({ firstIndex: shipped + 1, lastIndex: next - 1 })
+    }
     this.#shippedIndex = asIndex(next - 1)
     const count = this.#count('shipping the log', 'entries', last - next + 1)
     while (next <= last) {
       const { range, bytes } = await this.#parts.read(next, last, pieceBytesMax)
-      await backup.putLog(range, bytes, store.nowMs())
+      await backup.putLog(range, bytes, this.#clock.next())
       this.#shippedIndex = range.lastIndex
       count(range.lastIndex - next + 1)
       next = asIndex(range.lastIndex + 1)
@@ -196,9 +311,17 @@ export class BackupShipper {
   }
 
   async #markWhole(): Promise<void> {
-    const { backup, store } = this.#parts
     if (this.#wholeAt === null || (this.#shippedIndex ?? 0) < this.#wholeAt) return
-    await backup.markWhole(store.nowMs())
+    await this.#parts.backup.markWhole(this.#clock.now())
     this.#wholeAt = null
   }
 }
+
+const incomplete = (message: string): ClustorError =>
+  new ClustorError('ERR_BACKUP_INCOMPLETE', message)
+
+const gateClosed = (): ClustorError =>
+  new ClustorError(
+    'ERR_GATE_CLOSED',
+    '_control is not backed up until the gate control-backups is open: run `clustor upgrade finalize`',
+  )

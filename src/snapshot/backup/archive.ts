@@ -1,7 +1,7 @@
 /** Where backups are kept: a directory, or a bucket of an S3-compatible server. Keys are paths with slashes. */
 import { randomUUID } from 'node:crypto'
-import { readdir, rm } from 'node:fs/promises'
-import { dirname, join, relative } from 'node:path'
+import { readdir, rm, rmdir } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 
 import type * as AwsSdk from '@aws-sdk/client-s3'
 import type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3'
@@ -17,6 +17,8 @@ export interface Archive {
   get(key: string, signal?: AbortSignal): Promise<Buffer | null>
   /** All keys that begin with a prefix, in order. */
   list(prefix: string, signal?: AbortSignal): Promise<readonly string[]>
+  /** Succeeds if there is no such object. */
+  remove(key: string, signal?: AbortSignal): Promise<void>
 }
 
 /** Opens `s3://bucket/prefix?endpoint=URL&region=NAME`, or a directory. Credentials of a bucket come from the surroundings, as for
@@ -35,6 +37,7 @@ export async function openArchive(place: string): Promise<Archive> {
     put: (key, bytes, signal) => call(() => archive.put(key, bytes, signal), signal),
     get: (key, signal) => call(() => archive.get(key, signal), signal),
     list: (prefix, signal) => call(() => archive.list(prefix, signal), signal),
+    remove: (key, signal) => call(() => archive.remove(key, signal), signal),
   }
 }
 
@@ -99,18 +102,37 @@ class DirectoryArchive implements Archive {
   }
 
   async list(prefix: string): Promise<readonly string[]> {
-    const directory = join(this.#root, prefix.slice(0, prefix.lastIndexOf('/') + 1))
-    const found = await readdir(directory, { recursive: true, withFileTypes: true }).catch(
+    const keys = await this.#keysBelow(prefix.slice(0, prefix.lastIndexOf('/') + 1))
+    return keys.filter((key) => key.startsWith(prefix)).sort()
+  }
+
+  async remove(key: string): Promise<void> {
+    await rm(join(this.#root, key), { force: true })
+    for (let parent = dirname(key); parent !== '.'; parent = dirname(parent)) {
+      try {
+        await rmdir(join(this.#root, parent))
+      } catch {
+        // The directory still holds other objects.
+        return
+      }
+    }
+  }
+
+  /** A recursive `readdir` fails as a whole when a concurrent prune removes one of the directories. */
+  async #keysBelow(directory: string): Promise<string[]> {
+    const found = await readdir(join(this.#root, directory), { withFileTypes: true }).catch(
       (error: unknown) => {
         if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
         throw error
       },
     )
-    return found
-      .filter((entry) => entry.isFile() && !entry.name.endsWith('.part'))
-      .map((entry) => relative(this.#root, join(entry.parentPath, entry.name)))
-      .filter((key) => key.startsWith(prefix))
-      .sort()
+    const keys: string[][] = []
+    for (const entry of found) {
+      const key = directory + entry.name
+      if (entry.isDirectory()) keys.push(await this.#keysBelow(`${key}/`))
+      else if (entry.isFile() && !key.endsWith('.part')) keys.push([key])
+    }
+    return keys.flat()
   }
 }
 
@@ -167,6 +189,11 @@ class BucketArchive implements Archive {
       after = page.NextContinuationToken
     } while (after !== undefined)
     return keys.sort()
+  }
+
+  async remove(key: string, signal?: AbortSignal): Promise<void> {
+    const object = { Bucket: this.#bucket, Key: this.#prefix + key }
+    await this.#client.send(new this.#sdk.DeleteObjectCommand(object), until(signal))
   }
 }
 

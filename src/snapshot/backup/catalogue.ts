@@ -45,7 +45,8 @@ export function chooseLine(
   return found < 0 ? catalogues.length - 1 : found
 }
 
-const earliestOf = ({ snapshots, pieces }: Catalogue): number =>
+/** The first entry to which a line can be restored; Infinity if there is none. */
+export const earliestOf = ({ snapshots, pieces }: Omit<Catalogue, 'wholeMs'>): number =>
   pieces.some(({ firstIndex }) => firstIndex === 1) ? 1 : (snapshots[0]?.index ?? Infinity)
 
 /** What an index, or a moment, can be restored from. */
@@ -59,6 +60,7 @@ export interface RestorePlan {
 }
 
 /** Chooses the newest snapshot and the log behind it, up to what is wanted; by default all.
+ *  To restore to a time, pass a catalogue from `withSafeTimes`.
  *  @throws ERR_BACKUP_INCOMPLETE when the backup does not reach there without a gap. */
 export function planRestore(
   { snapshots, pieces }: Omit<Catalogue, 'wholeMs'>,
@@ -86,6 +88,10 @@ export function planRestore(
 /** 0 without pieces. Weeks of backup have too many for the arguments of a call. */
 export const lastIndexOf = (pieces: readonly LogPiece[]): number =>
   pieces.reduce((last, { lastIndex }) => Math.max(last, lastIndex), 0)
+
+/** The last entry that a line holds, whether or not it can be reached. */
+export const highestIndexOf = ({ snapshots, pieces }: Omit<Catalogue, 'wholeMs'>): number =>
+  Math.max(snapshots.at(-1)?.index ?? 0, lastIndexOf(pieces))
 
 function gap(from: number, last: number): ClustorError {
   const message = `the backup has no entry ${from}, so ${last} cannot be reached; \`clustor backup list\` says what it has`

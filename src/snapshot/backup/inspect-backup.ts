@@ -1,46 +1,62 @@
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import { openArchive } from './archive.js'
-import type { Archive } from './archive.js'
-import { chooseLine, lastIndexOf, planRestore } from './catalogue.js'
-import { backupLines } from './partition-backup.js'
-import type { BackupPlace, PartitionBackup } from './partition-backup.js'
-import { diskFiles } from '../files.js'
+import { chooseLine, earliestOf, highestIndexOf, lastIndexOf, planRestore } from './catalogue.js'
+import { describeGap, gapsOf, unrecordedGaps } from './gaps.js'
+import type { IndexRange } from './gaps.js'
+import { partitionsOf, readHistories } from './histories.js'
+import type { History } from './histories.js'
+import { controlName } from './partition-backup.js'
+import type { BackupPlace } from './partition-backup.js'
 import { countProgress } from '../progress.js'
 import type { LongWork } from '../progress.js'
-import { openSnapshot } from '../stored-snapshot.js'
 import type { SnapshotOwner } from '../stored-snapshot.js'
+
+/** A partition is verified again if a concurrent prune has deleted objects that were listed. */
+const attemptsMax = 3
 
 /** What a backup has of one partition. */
 export interface BackupContents {
   readonly cluster: string
   readonly partition: string
   readonly snapshots: number
+  /** The first entry that can be restored; 0 if there is none. */
+  readonly firstIndex: number
   /** The last entry that can be restored. */
   readonly lastIndex: number
   /** When that was stored, milliseconds since 1970; null when only a snapshot is there. */
   readonly lastMs: number | null
+  /** Entries between the two that are missing. A restore cannot stop at them, or between them and the next snapshot. */
+  readonly gaps: readonly IndexRange[]
   /** Why it cannot be restored; null as far as was looked. */
   readonly damage: string | null
 }
 
-/** Lists what a place holds, from its names alone. @throws as `openArchive`; what the archive says. */
-export async function listBackup(
-  place: string,
-  { signal }: Pick<LongWork, 'signal'> = {},
-): Promise<readonly BackupContents[]> {
-  const archive = await openArchive(place)
-  const found = await partitionsOf(archive, signal)
-  return await Promise.all(
-    found.map((owner) => contentsOf({ archive, owner, keys: () => undefined, signal })),
-  )
+interface ListOptions extends Pick<LongWork, 'signal'> {
+  /** Also report `_control`, which is no partition to restore. `verifyBackup` always reports a damaged one. */
+  readonly includeControl?: boolean | undefined
 }
 
-interface VerifyOptions extends LongWork {
+/** Lists what a place holds, from its names and manifests. @throws as `openArchive`; what the archive says. */
+export async function listBackup(
+  place: string,
+  options: ListOptions = {},
+): Promise<readonly BackupContents[]> {
+  const { signal } = options
+  const archive = await openArchive(place)
+  const owners = await partitionsOf(archive, signal)
+  const found = owners.map(async (owner) =>
+    contentsOf(owner, await readHistories({ archive, owner, keys: () => undefined, signal })),
+  )
+  return (await Promise.all(found)).filter((each) => isShown(each, options))
+}
+
+interface VerifyOptions extends LongWork, ListOptions {
   readonly keys?: KeyRing | undefined
 }
 
-/** Reads and checks every byte. @throws as `listBackup`. */
+/** Reads and checks every byte, and reports every object that is missing between the first and the last entry of a history.
+ *  @throws as `listBackup`. */
 export async function verifyBackup(
   place: string,
   options: VerifyOptions = {},
@@ -49,58 +65,85 @@ export async function verifyBackup(
   const archive = await openArchive(place)
   const verdicts: BackupContents[] = []
   for (const owner of await partitionsOf(archive, signal)) {
-    const ofPartition = { archive, owner, keys: () => keys, signal }
-    const contents = await contentsOf(ofPartition)
-    try {
-      for (const line of await backupLines(ofPartition)) await readLine(line, options)
-      verdicts.push(contents)
-    } catch (error) {
-      // Neither an interruption nor an archive that does not answer says anything about what is in it.
-      signal?.throwIfAborted()
-      if (error instanceof ClustorError && error.code === 'ERR_BACKUP_UNAVAILABLE') throw error
-      verdicts.push({ ...contents, damage: messageOf(error) })
-    }
+    verdicts.push(await verifyPartition({ archive, owner, keys: () => keys, signal }, options))
   }
-  return verdicts
+  return verdicts.filter((each) => each.damage !== null || isShown(each, options))
 }
 
-/** Whatever else is kept in the same place is passed over. */
-async function partitionsOf(
-  archive: Archive,
-  signal?: AbortSignal,
-): Promise<readonly SnapshotOwner[]> {
-  const keys = await archive.list('', signal)
-  const names = keys.flatMap(
-    (key) => /^([^/]+\/[^/]+)\/(log|snapshots|lines)\/\d/.exec(key)?.[1] ?? [],
-  )
-  return [...new Set(names)].map((name) => {
-    const [cluster = '', partition = ''] = name.split('/')
-    return { cluster, partition }
-  })
+async function verifyPartition(
+  place: BackupPlace,
+  options: VerifyOptions,
+): Promise<BackupContents> {
+  let histories = await readHistories(place)
+  for (let attempt = 1; ; attempt++) {
+    const contents = contentsOf(place.owner, histories)
+    const damage = missingIn(histories) ?? contents.damage ?? (await readAll(histories, options))
+    if (damage === null || attempt === attemptsMax) return { ...contents, damage }
+    const before = histories.flatMap(({ keys }) => keys)
+    histories = await readHistories(place)
+    const now = new Set(histories.flatMap(({ keys }) => keys))
+    if (before.every((key) => now.has(key))) return { ...contents, damage }
+  }
 }
 
-async function contentsOf(place: BackupPlace): Promise<BackupContents> {
-  const lines = await backupLines(place)
-  const catalogues = await Promise.all(lines.map((line) => line.catalogue()))
-  const catalogue = catalogues[chooseLine(catalogues, {})] ?? { snapshots: [], pieces: [] }
-  const { snapshots, pieces } = catalogue
-  const lastIndex = Math.max(snapshots.at(-1)?.index ?? 0, lastIndexOf(pieces))
-  const lastMs = pieces.at(-1)?.storedMs ?? null
-  const base = { ...place.owner, snapshots: snapshots.length, lastIndex, lastMs }
+const isShown = ({ partition }: BackupContents, options: ListOptions): boolean =>
+  partition !== controlName || options.includeControl === true
+
+function contentsOf(owner: SnapshotOwner, histories: readonly History[]): BackupContents {
+  const chain = histories[chooseLine(histories, {})]?.asStored ?? { snapshots: [], pieces: [] }
+  const earliest = earliestOf(chain)
+  const base = {
+    ...owner,
+    snapshots: chain.snapshots.length,
+    firstIndex: earliest === Infinity ? 0 : earliest,
+    lastIndex: highestIndexOf(chain),
+    lastMs: chain.pieces.at(-1)?.storedMs ?? null,
+    gaps: gapsOf(chain),
+  }
   try {
-    planRestore(catalogue, {})
+    planRestore(chain, {})
     return { ...base, damage: null }
   } catch (error) {
     return { ...base, damage: messageOf(error) }
   }
 }
 
+/** Names the first missing object; null if there is none. */
+function missingIn(histories: readonly History[]): string | null {
+  const current = histories[chooseLine(histories, {})]
+  for (const history of histories) {
+    const [broken] = history.brokenSnapshots
+    if (broken !== undefined) return broken.damage
+    // An interrupted prune leaves an abandoned history without its beginning.
+    if (history !== current && earliestOf(history) === Infinity) continue
+    const [gap] = unrecordedGaps(history)
+    if (gap === undefined) continue
+    return `${describeGap(gap)}${history === current ? '' : ' in an earlier history'}`
+  }
+  return null
+}
+
+/** @returns the first damage; null if there is none. */
+async function readAll(
+  histories: readonly History[],
+  options: VerifyOptions,
+): Promise<string | null> {
+  try {
+    for (const history of histories) await readLine(history, options)
+    return null
+  } catch (error) {
+    // Neither an interruption nor an archive that does not answer says anything about what is in it.
+    options.signal?.throwIfAborted()
+    if (error instanceof ClustorError && error.code === 'ERR_BACKUP_UNAVAILABLE') throw error
+    return messageOf(error)
+  }
+}
+
 async function readLine(
-  backup: PartitionBackup,
-  { keys, onProgress }: VerifyOptions,
+  { backup, snapshots, pieces }: History,
+  { onProgress }: VerifyOptions,
 ): Promise<void> {
   const { owner } = backup
-  const { snapshots, pieces } = await backup.catalogue()
   const total = lastIndexOf(pieces)
   for (const piece of pieces) {
     await backup.log(piece)
@@ -112,12 +155,12 @@ async function readLine(
     })
   }
   for (const archived of snapshots) {
-    const manifest = await backup.manifest(archived)
-    const snapshot = await openSnapshot(archived.key, manifest, { files: diskFiles, keys, owner })
+    const snapshot = await backup.snapshot(archived)
     const step = `verifying snapshot ${snapshot.index} of ${owner.partition}`
     const count = countProgress({ step, unit: 'bytes', total: snapshot.bytes }, onProgress)
-    for (const at of manifest.chunks.keys()) {
-      count(snapshot.checkChunk(at, await backup.chunk(archived, at)).length)
-    }
+    await snapshot.verify(count).catch((cause: unknown) => {
+      if (!(cause instanceof ClustorError) || cause.code !== 'ERR_SNAPSHOT_CORRUPT') throw cause
+      throw new ClustorError(cause.code, `${archived.key}: ${cause.message}`, { cause })
+    })
   }
 }

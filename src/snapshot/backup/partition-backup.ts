@@ -2,10 +2,12 @@
  *
  *  <cluster>/<partition>/snapshots/<index>-<term>/chunk-000000 …, manifest.json last
  *  <cluster>/<partition>/log/<first>-<last>-<milliseconds since 1970>
+ *  <cluster>/<partition>/gaps/<first>-<last>        entries that the leader could not upload; a snapshot covers them
  *  <cluster>/<partition>/lines/<created>-<epoch>/   the same of another line, and whole-<milliseconds since 1970>
  *  <cluster>/<partition>/writers                    who belonged to the cluster when it last wrote here
  *
- *  The listing is the catalogue: what is there is whole. */
+ *  The listing is the catalogue. A snapshot counts if all chunks of its manifest are listed. */
+import { basename } from 'node:path'
 import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
 
@@ -15,10 +17,12 @@ import type { FrameBatch } from '../../wal/replica-log.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { Archive } from './archive.js'
 import type { ArchivedSnapshot, Catalogue, LogPiece } from './catalogue.js'
+import type { IndexRange } from './gaps.js'
 import { openSealed, sealBytes } from './sealed-bytes.js'
+import { diskFiles } from '../files.js'
 import { corrupt } from '../manifest.js'
 import type { SnapshotManifest } from '../manifest.js'
-import { chunkFile, manifestFile, parseManifest } from '../stored-snapshot.js'
+import { chunkFile, manifestFile, openSnapshot, parseManifest } from '../stored-snapshot.js'
 import type { SnapshotOwner, StoredSnapshot } from '../stored-snapshot.js'
 
 /** Within a line an index means one entry for ever. A recovery by force begins another one, and so does a partition that is created
@@ -28,6 +32,25 @@ export interface BackupLine {
   readonly created: number
   readonly epoch: number
 }
+
+/** The catalogue of a line, and what else its listing shows. */
+export interface LineListing extends Catalogue {
+  readonly keys: readonly string[]
+  /** Snapshots that have a manifest but lack a chunk. They are not among `snapshots`. */
+  readonly brokenSnapshots: readonly BrokenSnapshot[]
+  /** Gaps in the log that a leader has recorded. */
+  readonly recordedGaps: readonly IndexRange[]
+}
+
+export interface BrokenSnapshot extends ArchivedSnapshot {
+  readonly damage: string
+}
+
+/** The partition that holds the cluster's own state. */
+export const controlName = '_control'
+
+/** Manifests that are read at the same time. */
+const readsMax = 16
 
 const firstLine: BackupLine = { created: 0, epoch: 1 }
 
@@ -47,12 +70,16 @@ interface BackupOptions extends BackupPlace {
   readonly writers?: () => readonly string[]
   /** Whether every node can read log objects that are bound to their names. */
   readonly isBound?: () => boolean
+  /** Whether the gate `control-backups` is open: `_control` is backed up, and gaps are recorded. */
+  readonly usesControlBackups?: () => boolean
 }
 
 export class PartitionBackup {
   readonly #options: BackupOptions
   /** What this process has last stored in `writers`, or found there. */
   #claimed = ''
+  /** Chunk counts by snapshot key, so that each manifest is read once. */
+  readonly #chunkCounts = new Map<string, number>()
 
   constructor(options: BackupOptions) {
     this.#options = options
@@ -60,6 +87,19 @@ export class PartitionBackup {
 
   get owner(): SnapshotOwner {
     return this.#options.owner
+  }
+
+  get line(): BackupLine {
+    return this.#options.line?.() ?? firstLine
+  }
+
+  /** False for `_control` until its gate is open. */
+  get isEnabled(): boolean {
+    return this.owner.partition !== controlName || this.recordsGaps
+  }
+
+  get recordsGaps(): boolean {
+    return this.#options.usesControlBackups?.() ?? true
   }
 
   /** The same backup, whose calls end with a signal. */
@@ -83,25 +123,84 @@ export class PartitionBackup {
     this.#claimed = text
   }
 
+  /** Whether `writers` has changed since the last `claim`, as after the backup was emptied or replaced. The next `claim` checks it again. */
+  async hasLostClaim(): Promise<boolean> {
+    const { archive, owner, signal } = this.#options
+    const found = await archive.get(`${prefixOf(owner)}writers`, signal)
+    if ((found?.toString() ?? '') === this.#claimed) return false
+    this.#claimed = ''
+    this.#chunkCounts.clear()
+    return true
+  }
+
   get #prefix(): string {
-    const { created, epoch } = this.#options.line?.() ?? firstLine
+    const { created, epoch } = this.line
     const all = prefixOf(this.owner)
     if (created === firstLine.created && epoch <= firstLine.epoch) return all
     return `${all}lines/${padded(created)}-${padded(epoch)}/`
   }
 
-  async catalogue(): Promise<Catalogue> {
+  async catalogue(): Promise<LineListing> {
     const prefix = this.#prefix
     const isFirst = prefix === prefixOf(this.owner)
     const keys = (await this.#options.archive.list(prefix, this.#options.signal)).filter(
       (key) => !key.startsWith(`${prefix}lines/`),
     )
     const marks = keys.flatMap((key) => /\/whole-(\d+)$/.exec(key)?.[1] ?? []).map(Number)
+    const listed = keys.flatMap(asSnapshot)
+    const brokenSnapshots = await this.#brokenAmong(listed, new Set(keys))
     return {
-      snapshots: keys.flatMap(asSnapshot),
+      keys,
+      snapshots: listed.filter(({ key }) => !brokenSnapshots.some((each) => each.key === key)),
+      brokenSnapshots,
+      recordedGaps: keys.flatMap(asGap),
       pieces: keys.flatMap(asPiece),
       wholeMs: isFirst ? 0 : marks.length === 0 ? null : Math.min(...marks),
     }
+  }
+
+  async #brokenAmong(
+    snapshots: readonly ArchivedSnapshot[],
+    keys: ReadonlySet<string>,
+  ): Promise<readonly BrokenSnapshot[]> {
+    const broken: BrokenSnapshot[] = []
+    for (let at = 0; at < snapshots.length; at += readsMax) {
+      const checks = snapshots.slice(at, at + readsMax).map(async (snapshot) => {
+        const damage = await this.#damageOf(snapshot, keys)
+        return damage === null ? [] : [{ ...snapshot, damage }]
+      })
+      broken.push(...(await Promise.all(checks)).flat())
+    }
+    return broken
+  }
+
+  async #damageOf(snapshot: ArchivedSnapshot, keys: ReadonlySet<string>): Promise<string | null> {
+    const { key } = snapshot
+    const missingOf = (count: number): string | undefined =>
+      Array.from({ length: count }, (_, at) => key + chunkFile(at)).find((each) => !keys.has(each))
+    const known = this.#chunkCounts.get(key)
+    if (known !== undefined && missingOf(known) === undefined) return null
+    try {
+      const { chunks } = await this.manifest(snapshot)
+      this.#chunkCounts.set(key, chunks.length)
+      const missing = missingOf(chunks.length)
+      return missing === undefined ? null : `${missing} is missing in the backup`
+    } catch (error) {
+      if (!isBackupDamage(error)) throw error
+      return error.message
+    }
+  }
+
+  /** Removes the manifest of a broken snapshot, so that no version tries to restore from it. */
+  withdraw({ key }: BrokenSnapshot): Promise<void> {
+    return this.#options.archive.remove(key + manifestFile, this.#options.signal)
+  }
+
+  /** Records that entries are missing for good, so that `verify` can tell them from an object that was lost since. */
+  async recordGap({ firstIndex, lastIndex }: IndexRange): Promise<void> {
+    if (!this.recordsGaps) return
+    const name = `${padded(firstIndex)}-${padded(lastIndex)}`
+    await this.#put(`${this.#prefix}gaps/${name}`, Buffer.from(`${name}\n`))
   }
 
   /** From now on this line is what is restored, and no older one. */
@@ -157,6 +256,14 @@ export class PartitionBackup {
     throw corrupt(`${key} holds the snapshot of entry ${manifest.base_index}`, { key })
   }
 
+  /** Opens a snapshot whose chunks are read from the archive. @throws as `manifest` and `openSnapshot`. */
+  async snapshot(archived: ArchivedSnapshot): Promise<StoredSnapshot> {
+    const { owner, keys } = this.#options
+    const read = (path: string): Promise<Buffer> => this.#get(archived.key + basename(path))
+    const context = { files: { ...diskFiles, read }, keys: keys(), owner }
+    return await openSnapshot(archived.key, await this.manifest(archived), context)
+  }
+
   chunk({ key }: ArchivedSnapshot, position: number): Promise<Buffer> {
     return this.#get(key + chunkFile(position))
   }
@@ -188,6 +295,11 @@ export async function backupLines(place: BackupPlace): Promise<readonly Partitio
   })
 }
 
+/** Whether an error says that an object is missing or corrupt, rather than that it cannot be read now or with these keys. */
+export const isBackupDamage = (error: unknown): error is ClustorError =>
+  error instanceof ClustorError &&
+  (error.code === 'ERR_BACKUP_INCOMPLETE' || error.code === 'ERR_SNAPSHOT_CORRUPT')
+
 /** A backup must not go on in a history that is not its own. @param why a part of a sentence. */
 export function foreignBackup(owner: SnapshotOwner, why: string): ClustorError {
   const message = `${prefixOf(owner)} in the backup ${why}; give this cluster another backupTo, or move the old backup away`
@@ -209,6 +321,11 @@ function asPiece(key: string): LogPiece[] {
   const [, first, last, ms] = /\/log\/(\d+)-(\d+)-(\d+)$/.exec(key) ?? []
   if (first === undefined) return []
   return [{ key, firstIndex: Number(first), lastIndex: Number(last), storedMs: Number(ms) }]
+}
+
+function asGap(key: string): IndexRange[] {
+  const [, first, last] = /\/gaps\/(\d+)-(\d+)$/.exec(key) ?? []
+  return first === undefined ? [] : [{ firstIndex: Number(first), lastIndex: Number(last) }]
 }
 
 const compress = promisify<Uint8Array, { level: number }, Buffer>(gzip)

@@ -1,0 +1,121 @@
+/** Chooses the history of a partition that a restore reads, and the objects in it. */
+import { ClustorError } from '../../base/errors.js'
+import { openArchive } from '../../snapshot/backup/archive.js'
+import { chooseLine, highestIndexOf, planRestore } from '../../snapshot/backup/catalogue.js'
+import type { RestorePlan, RestoreTarget } from '../../snapshot/backup/catalogue.js'
+import { describeGap, gapsOf } from '../../snapshot/backup/gaps.js'
+import { readHistories } from '../../snapshot/backup/histories.js'
+import type { History } from '../../snapshot/backup/histories.js'
+import { controlName, PartitionBackup } from '../../snapshot/backup/partition-backup.js'
+import type { BackupPlace } from '../../snapshot/backup/partition-backup.js'
+import type { KeyRing } from '../../wal/key-ring.js'
+import { replayControl } from './control-backup.js'
+
+interface BackupQuery extends RestoreTarget {
+  readonly from: string
+  readonly cluster: string
+  readonly partition: string
+  readonly created?: number | undefined
+  readonly keys?: KeyRing | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+/** What a restore reads. */
+export interface FoundBackup {
+  readonly plan: RestorePlan
+  readonly backup: PartitionBackup
+  readonly lastIndexOfBackup: number
+  readonly warnings: readonly string[]
+}
+
+/** @throws ERR_BACKUP_INCOMPLETE when the backup does not reach the target; what the archive says. */
+export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
+  const { from, cluster, partition, keys, signal } = query
+  const archive = await openArchive(from)
+  const place = { archive, owner: { cluster, partition }, keys: () => keys, signal }
+  const all = await readHistories(place)
+  const created = query.created ?? (await creationAt(place, all, query))
+  const histories = created === null ? all : ofCreation(all, created)
+  const history = histories[chooseLine(histories, query)]
+  const plan = planOf(partition, history, query)
+  const backup = history?.backup ?? new PartitionBackup(place)
+  const siblings = ofCreation(all, backup.line.created)
+  return {
+    plan,
+    backup,
+    lastIndexOfBackup: Math.max(...siblings.map(highestIndexOf)),
+    warnings: history === undefined ? [] : warningsOf(history, siblings, plan, query),
+  }
+}
+
+export const ofCreation = (histories: readonly History[], created: number): readonly History[] =>
+  histories.filter(({ backup }) => backup.line.created === created)
+
+/** As `planRestore`, with the partition's name in the error. */
+export function planOf(
+  partition: string,
+  history: History | undefined,
+  target: RestoreTarget,
+): RestorePlan {
+  try {
+    return planRestore(history ?? { snapshots: [], pieces: [] }, target)
+  } catch (cause) {
+    if (!(cause instanceof ClustorError)) throw cause
+    throw new ClustorError(cause.code, `cannot restore ${partition}: ${cause.message}`, {
+      cause,
+      fields: { ...cause.fields, partition },
+    })
+  }
+}
+
+/** The creation that had the name at the time. After an undelete that is not the newest one, and only `_control` knows it.
+ *  @returns null if there is no choice, or `_control` does not tell. */
+async function creationAt(
+  place: BackupPlace,
+  histories: readonly History[],
+  { atMs }: RestoreTarget,
+): Promise<number | null> {
+  const creations = new Set(histories.map(({ backup }) => backup.line.created))
+  if (creations.size < 2) return null
+  const control = { ...place, owner: { ...place.owner, partition: controlName } }
+  const state = await replayControl(await readHistories(control), atMs)
+  const known = state?.partitions.find(({ name }) => name === place.owner.partition)
+  if (state === null || known === undefined) return null
+  // The backup of `_control` may end before the name was created again.
+  const isOutdated = histories.some(
+    ({ backup, wholeMs }) =>
+      backup.line.created > state.version && (wholeMs ?? Infinity) < (atMs ?? Infinity),
+  )
+  return isOutdated ? null : known.created
+}
+
+function warningsOf(
+  history: History,
+  siblings: readonly History[],
+  { index }: RestorePlan,
+  { partition, atMs, index: wanted }: BackupQuery,
+): readonly string[] {
+  const warnings: string[] = []
+  if (wanted !== undefined) return warnings
+  if (atMs === undefined) {
+    if (siblings[0] !== history) {
+      warnings.push(
+        `${partition}: the upload of its newest history is incomplete, so the history before the last rollback or forced recovery was restored`,
+      )
+    }
+    return warnings
+  }
+  const doubtful = history.asStored.pieces.findLast(
+    ({ storedMs, lastIndex }) => storedMs <= atMs && lastIndex > index,
+  )
+  if (doubtful !== undefined) {
+    warnings.push(
+      `${partition}: entries ${index + 1} to ${doubtful.lastIndex} were left out, because a clock stepped back and their upload time is unknown; to include them, use --partition and --index`,
+    )
+  }
+  const gap = gapsOf(history).find(({ firstIndex }) => firstIndex === index + 1)
+  if (gap !== undefined) {
+    warnings.push(`${partition}: ${describeGap(gap)}, and some may be older than the chosen time`)
+  }
+  return warnings
+}

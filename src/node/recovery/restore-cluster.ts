@@ -1,0 +1,114 @@
+/** Restores a backup as a new cluster: its partitions, and from `_control` its roles, revocations, key epoch and gates. */
+import { existsSync } from 'node:fs'
+import path from 'node:path'
+
+import { ClustorError } from '../../base/errors.js'
+import { readName } from '../../config/settings.js'
+import { openArchive } from '../../snapshot/backup/archive.js'
+import { partitionsOf, readHistories } from '../../snapshot/backup/histories.js'
+import type { History } from '../../snapshot/backup/histories.js'
+import { controlName, isBackupDamage } from '../../snapshot/backup/partition-backup.js'
+import { prepareDataDirectory } from '../data-directory.js'
+import { readRestoredCluster, writeRestoredCluster } from '../members/restored-cluster.js'
+import { planCluster } from './cluster-plan.js'
+import type { ClusterBackup, ClusterPlan, ClusterTarget } from './cluster-plan.js'
+import { replayControl } from './control-backup.js'
+import { withDirectoryOwner } from './directory-owner.js'
+import { assertMissing, restoreBackup } from './restore-backup.js'
+import type { RestoredPartition, RestoreOptions } from './restore-backup.js'
+import { discardUnfinished, markUnfinished } from './unfinished-restore.js'
+
+/** What to restore, and where. `index` needs `partition`. */
+export interface RestoreClusterOptions
+  extends Omit<RestoreOptions, 'partition' | 'created'>, ClusterTarget {
+  /** Ignore the backup of `_control`, for example because it is damaged. Roles and revocations are lost. */
+  readonly withoutControl?: boolean | undefined
+}
+
+export interface ClusterRestore {
+  readonly partitions: readonly (RestoredPartition & { readonly partition: string })[]
+  /** What was lost or left out, in sentences. Those of the partitions are included. */
+  readonly warnings: readonly string[]
+}
+
+/** Makes the data directory of a node that founds a new cluster with the partitions that existed at `atMs`, by default at the end of
+ *  the backup. A node refuses to start in it until the restore is complete; if it is interrupted, call it again.
+ *  With `partition`, it adds that one partition to what earlier calls have restored there.
+ *  @throws ERR_BACKUP_INCOMPLETE naming the partitions that cannot be restored; ERR_INVALID_ARGUMENT if the directory holds a node or
+ *  one of the partitions; as `restoreBackup`. */
+export async function restoreCluster(options: RestoreClusterOptions): Promise<ClusterRestore> {
+  const { to } = options
+  assertValid(options)
+  const plan = planCluster(await readClusterBackup(options), options)
+  return await withDirectoryOwner(to, async () => {
+    await prepareDataDirectory(to)
+    await discardUnfinished(to)
+    const names = plan.partitions.map(({ name }) => name)
+    for (const name of names) assertMissing(path.join(to, name))
+    const before = readRestoredCluster(to)
+    await markUnfinished(to, { restoring: names, before })
+    const partitions = await restorePartitions(plan, options)
+    const listed = plan.partitions
+      .filter(({ isListed }) => isListed)
+      .map(({ name, machine, replicas }) => ({ name, machine, replicas }))
+    const earlier = (before?.partitions ?? []).filter(
+      ({ name }) => !names.includes(name) && existsSync(path.join(to, name)),
+    )
+    const { gates, rules } = plan
+    await writeRestoredCluster(to, { partitions: [...earlier, ...listed], gates, rules })
+    const warnings = [...partitions.flatMap((each) => each.warnings), ...plan.warnings]
+    return { partitions, warnings }
+  })
+}
+
+function assertValid({ to, newCluster, partition, index }: RestoreClusterOptions): void {
+  readName('cluster', newCluster, 'restoreCluster')
+  if (partition === controlName) {
+    const message = `${controlName} cannot be restored alone; omit the partition to restore the whole cluster`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  }
+  if (index !== undefined && partition === undefined) {
+    const message = 'an index belongs to one partition; name the partition, or restore to a time'
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  }
+  if (existsSync(path.join(to, 'node.json'))) {
+    const message = `${to} holds a node; restore into an empty directory, or roll one partition back with --as replace`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: to } })
+  }
+}
+
+async function readClusterBackup(options: RestoreClusterOptions): Promise<ClusterBackup> {
+  const { from, cluster, keys, signal, atMs } = options
+  const archive = await openArchive(from)
+  const read = (partition: string): Promise<readonly History[]> =>
+    readHistories({ archive, owner: { cluster, partition }, keys: () => keys, signal })
+  const names =
+    options.partition === undefined
+      ? (await partitionsOf(archive, signal))
+          .filter((owner) => owner.cluster === cluster && owner.partition !== controlName)
+          .map(({ partition }) => partition)
+      : [options.partition]
+  const histories = new Map<string, readonly History[]>()
+  for (const name of names) histories.set(name, await read(name))
+  if (options.withoutControl === true) return { histories, state: null, laterState: null }
+  const control = await read(controlName)
+  try {
+    const state = await replayControl(control, atMs)
+    return { histories, state, laterState: state === null ? await replayControl(control) : null }
+  } catch (cause) {
+    if (!isBackupDamage(cause)) throw cause
+    const message = `cannot restore ${controlName}: ${cause.message}. Nothing was restored; add --without-control to restore the partitions without roles and revocations`
+    throw new ClustorError(cause.code, message, { cause, fields: cause.fields })
+  }
+}
+
+async function restorePartitions(
+  plan: ClusterPlan,
+  options: RestoreClusterOptions,
+): Promise<ClusterRestore['partitions']> {
+  const restored: ClusterRestore['partitions'][number][] = []
+  for (const { name: partition, created } of plan.partitions) {
+    restored.push({ partition, ...(await restoreBackup({ ...options, partition, created })) })
+  }
+  return restored
+}
