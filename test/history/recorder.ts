@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 import { integerBetween } from '../../src/base/random.js'
 import type { Random } from '../../src/base/random.js'
-import { Client, ClustorError } from '../../src/client.js'
+import { Client } from '../../src/client.js'
 import type { KeyValueClient, KeyValueResult } from '../../src/client.js'
 import type { Operation } from '../sim/history.js'
 
@@ -13,37 +13,29 @@ const keyCount = 4
 /** After so many operations of a client new keys are taken: short histories are checked fast. */
 const operationsPerKeys = 100
 
-/** A client of a real cluster that does one operation at a time and keeps what it saw. */
+/** Performs random key-value operations, one at a time, and records their results. */
 export class Recorder {
+  /** An operation in flight is listed with an unknown outcome, so this can be checked at any time. */
   readonly history: Operation[] = []
   readonly #name: string
   readonly #random: Random
-  readonly #endpoints: readonly string[]
   readonly #startedNs: bigint
   readonly #versions = new Map<string, number>()
   #count = 0
 
-  constructor(
-    name: string,
-    {
-      endpoints,
-      random,
-      startedNs,
-    }: { endpoints: readonly string[]; random: Random; startedNs: bigint },
-  ) {
+  constructor(name: string, { random, startedNs }: { random: Random; startedNs: bigint }) {
     this.#name = name
     this.#random = random
-    this.#endpoints = endpoints
     this.#startedNs = startedNs
   }
 
-  /** Works until told to stop. */
-  async run(isOver: () => boolean): Promise<void> {
-    const client = await Client.connect({ endpoints: this.#endpoints })
+  /** Works on the partition `default` until told to stop. */
+  async run(endpoints: readonly string[], isOver: () => boolean): Promise<void> {
+    const client = await Client.connect({ endpoints })
     const keyValue = client.keyValue('default')
     try {
       while (!isOver()) {
-        await this.#operate(keyValue, this.#draw())
+        await this.operate(keyValue)
         await sleep(this.#between(1, 4))
       }
     } finally {
@@ -51,24 +43,30 @@ export class Recorder {
     }
   }
 
-  #draw(): Call {
+  /** Performs and records one operation on a key that starts with `prefix`. Never rejects. */
+  async operate(keyValue: KeyValueClient, prefix = ''): Promise<void> {
+    const call = this.#draw(prefix)
+    const callNs = this.#nowNs()
+    const position = this.history.length
+    const record = (outcome: Operation['outcome'], result: Operation['result'] = null): void => {
+      const returnNs = this.#nowNs()
+      this.history[position] = { client: this.#name, ...call, callNs, result, outcome, returnNs }
+    }
+    record('unknown')
+    try {
+      record('ok', await this.#perform(keyValue, call))
+    } catch (error) {
+      record(wasNotApplied(error) ? 'fail' : 'unknown')
+    }
+  }
+
+  #draw(prefix: string): Call {
     this.#count += 1
     const epoch = Math.floor(this.#count / operationsPerKeys)
-    const key = `${epoch}/${this.#between(1, keyCount)}`
+    const key = `${prefix}${epoch}/${this.#between(1, keyCount)}`
     const op = (['put', 'get', 'get', 'cas', 'delete'] as const)[this.#between(0, 4)] ?? 'get'
     const value = op === 'put' || op === 'cas' ? `${this.#name}:${this.#count}` : null
     return { op, key, value, expected: op === 'cas' ? (this.#versions.get(key) ?? 0) : null }
-  }
-
-  async #operate(keyValue: KeyValueClient, call: Call): Promise<void> {
-    const callNs = this.#nowNs()
-    try {
-      const result = await this.#perform(keyValue, call)
-      this.#note(call, { callNs, result, outcome: 'ok' })
-    } catch (error) {
-      const certain = error instanceof ClustorError && error.outcome === 'not-applied'
-      this.#note(call, { callNs, result: null, outcome: certain ? 'fail' : 'unknown' })
-    }
   }
 
   async #perform(
@@ -93,10 +91,6 @@ export class Recorder {
     return keyValue.compareAndSet(key, expected ?? 0, value, { timeoutMs })
   }
 
-  #note(call: Call, seen: Pick<Operation, 'callNs' | 'result' | 'outcome'>): void {
-    this.history.push({ client: this.#name, ...call, ...seen, returnNs: this.#nowNs() })
-  }
-
   #nowNs(): number {
     return Number(process.hrtime.bigint() - this.#startedNs)
   }
@@ -105,3 +99,7 @@ export class Recorder {
     return integerBetween(this.#random, min, max)
   }
 }
+
+/** Whether a failed request certainly had no effect. The error may be an instance of another build's class. */
+export const wasNotApplied = (error: unknown): boolean =>
+  error instanceof Error && 'outcome' in error && error.outcome === 'not-applied'

@@ -73,11 +73,14 @@ async function record(
   const startedNs = process.hrtime.bigint()
   const recorders = Array.from({ length: clientCount }, (_, at) => {
     const own = new SeededRandom(random.nextUint32())
-    return new Recorder(`c${at + 1}`, { endpoints, random: own, startedNs })
+    return new Recorder(`c${at + 1}`, { random: own, startedNs })
   })
   const endMs = performance.now() + seconds * 1_000
   const isOver = (): boolean => performance.now() > endMs || signal?.aborted === true
-  await Promise.all([nemesis.run(isOver), ...recorders.map((recorder) => recorder.run(isOver))])
+  await Promise.all([
+    nemesis.run(isOver),
+    ...recorders.map((recorder) => recorder.run(endpoints, isOver)),
+  ])
   const history = recorders.flatMap((recorder) => recorder.history)
   return { history, verdict: checkLinearizability(history), faults: nemesis.counts }
 }

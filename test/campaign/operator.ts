@@ -1,0 +1,181 @@
+import type { Client, ClusterAdministration } from '../../src/client.js'
+import type { Build } from './build.js'
+import { converge } from './convergence.js'
+import type { Placement } from './convergence.js'
+import type { Journal } from './journal.js'
+import type { Nodes } from './nodes.js'
+import type { Replicas } from './step-rules.js'
+import { codeOf, describeError, eventually } from './violation.js'
+import { Workload } from './workload.js'
+
+/** What the operator expects of a partition. */
+export interface PartitionRecord {
+  readonly workload: Workload
+  replicas: Replicas
+  isFrozen: boolean
+  /** For a deleted partition, the nodes that still have it in their trash; otherwise null. */
+  trash: Set<string> | null
+}
+
+/** The deadline of one administrative call; a call that misses it is repeated. */
+export const callTimeoutMs = 20_000
+
+/** Two clients that work all the time, and one that is idle between checks. */
+const clientCount = 3
+
+/** The expected state of a cluster, and the actions and checks that all operations share. */
+export class Operator {
+  readonly nodes: Nodes
+  readonly journal: Journal
+  readonly partitions = new Map<string, PartitionRecord>()
+  drained: string | null = null
+  readonly #build: Build
+  readonly #seed: number
+  readonly #clients: Client[] = []
+  #placements = new Map<string, Placement>()
+
+  constructor(build: Build, nodes: Nodes, journal: Journal, seed: number) {
+    this.#build = build
+    this.nodes = nodes
+    this.journal = journal
+    this.#seed = seed
+  }
+
+  /** The partitions that are not deleted. */
+  get live(): Map<string, PartitionRecord> {
+    return new Map([...this.partitions].filter(([, { trash }]) => trash === null))
+  }
+
+  /** Where a partition was when the cluster last converged. */
+  placement(partition: string): Placement {
+    return this.#placements.get(partition) ?? { leader: '', holders: [], appliedIndex: 0 }
+  }
+
+  /** Expects an empty partition under this name, and makes sure that clients use it. */
+  expectPartition(name: string, replicas: Replicas): void {
+    const known = this.partitions.get(name)?.workload
+    const workload = known ?? new Workload(name, this.journal, this.#seed + this.partitions.size)
+    if (known === undefined) workload.start(this.#clients)
+    else known.abandon(0, 'removed')
+    this.partitions.set(name, { workload, replicas, isFrozen: false, trash: null })
+  }
+
+  /** Records that a node's copies of deleted partitions are gone. */
+  expectEmptyTrash(node: string): void {
+    for (const { trash } of this.partitions.values()) trash?.delete(node)
+  }
+
+  async startClients(): Promise<void> {
+    const { endpoints } = this.nodes
+    // Slow retries keep the clients of an unavailable partition from using up the processor.
+    const connect = (): Promise<Client> => this.#build.connect({ endpoints, retryMsMin: 50 })
+    while (this.#clients.length < clientCount) {
+      this.#clients.push(await eventually('a client connects', connect))
+    }
+    for (const { workload } of this.partitions.values()) workload.start(this.#clients)
+  }
+
+  async stopClients(): Promise<void> {
+    const stopped = [...this.partitions.values()].map(({ workload }) => workload.stop())
+    await Promise.all([...stopped, ...this.#clients.splice(0).map((client) => client.close())])
+  }
+
+  /** Makes an administrative call, and repeats it until it succeeds.
+   *  @param doneCode the error with which a repetition says that an earlier attempt took effect. */
+  async administer(
+    what: string,
+    call: (cluster: ClusterAdministration, options: { timeoutMs: number }) => Promise<unknown>,
+    doneCode?: string,
+  ): Promise<void> {
+    let lastError: string | null = null
+    this.journal.write('operator', what)
+    await eventually(what, async () => {
+      this.nodes.assertNoneExited()
+      try {
+        await this.nodes.ask(this.nodes.responsive, ({ cluster }) =>
+          call(cluster, { timeoutMs: callTimeoutMs }),
+        )
+      } catch (error) {
+        if (lastError !== null && codeOf(error) === doneCode) return
+        const text = describeError(error)
+        if (text !== lastError) this.journal.write('operator', `${what}: ${text}`)
+        lastError = text
+        throw error
+      }
+    })
+    this.journal.write('operator', `${what}: done`)
+  }
+
+  /** Starts nodes that join the cluster until it has so many. */
+  async grow(nodeCount: number): Promise<void> {
+    const added: string[] = []
+    while (this.nodes.names.length < nodeCount) added.push(await this.nodes.add('join'))
+    await Promise.all(added.map((name) => this.nodes.start(name)))
+  }
+
+  /** Kills a node for good and deletes its data. */
+  async discard(node: string): Promise<void> {
+    await this.nodes.discard(node)
+    this.expectEmptyTrash(node)
+    if (this.drained === node) this.drained = null
+  }
+
+  async resumeDrained(): Promise<void> {
+    const node = this.drained
+    if (node === null) return
+    await this.administer(`resume ${node}`, (cluster, options) =>
+      cluster.resumeNode({ node, ...options }),
+    )
+    this.drained = null
+  }
+
+  async thaw(partition: string): Promise<void> {
+    const record = this.live.get(partition)
+    if (record?.isFrozen !== true) return
+    await this.administer(`thaw ${partition}`, (cluster, options) =>
+      cluster.thawPartition({ partition, ...options }),
+    )
+    record.isFrozen = false
+  }
+
+  async move(partition: string, from: string, to: string): Promise<void> {
+    await this.administer(`move ${partition} from ${from} to ${to}`, (cluster, options) =>
+      cluster.movePartition({ partition, from, to, ...options }),
+    )
+  }
+
+  /** Moves away the partitions that have their only copy on a node. */
+  async evacuate(node: string): Promise<void> {
+    const to = this.nodes.names.find((name) => name !== node && name !== this.drained)!
+    const sole = [...this.live.keys()].filter(
+      (name) => this.placement(name).holders.join() === node,
+    )
+    for (const partition of sole) await this.move(partition, node, to)
+    if (sole.length > 0) await this.converge()
+  }
+
+  async converge(): Promise<void> {
+    const partitions = new Map([...this.live].map(([name, { replicas }]) => [name, replicas]))
+    this.#placements = await converge(this.nodes, { partitions, drained: this.drained })
+    const rows = [...this.#placements].map(
+      ([name, { leader, holders }]) => `${name} on ${holders.join()} led by ${leader}`,
+    )
+    this.journal.write('operator', `converged: ${rows.join('; ')}`)
+  }
+
+  /** Checks everything that must hold between two steps. @throws Violation */
+  async verify(): Promise<void> {
+    await this.converge()
+    await Promise.all(
+      [...this.live.values()].map(async ({ workload, isFrozen }) => {
+        await (isFrozen ? workload.checkFrozen() : workload.checkProgress())
+        await workload.checkContents()
+      }),
+    )
+    this.checkHistories()
+  }
+
+  checkHistories(): void {
+    for (const { workload } of this.partitions.values()) workload.checkHistory()
+  }
+}
