@@ -1,6 +1,6 @@
 import type { AdminOptions } from '../admin/listener.js'
 import type { ClustorError } from '../base/errors.js'
-import type { Options } from '../config/options.js'
+import type { Options, RetiredOptions } from '../config/options.js'
 import type { TenantInput } from '../config/tenants.js'
 import type { TlsSettings } from '../config/tls-settings.js'
 import type { Logger } from '../telemetry/logger.js'
@@ -20,7 +20,7 @@ export interface MemberAddresses {
 }
 
 /** How to open a node. Besides these, every option of docs/reference/configuration.md, under its name. */
-export interface NodeOptions extends Partial<Options> {
+export interface NodeOptions extends Partial<Options>, RetiredOptions {
   /** Name of the cluster; nodes of another cluster are refused. */
   readonly cluster: string
   /** Name of this node, one of the members. */

@@ -8,6 +8,7 @@ import type { NodeConfig } from '../config/node-config.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
 import { emptyControlState } from '../control-plane/control-state.js'
 import { ownGates } from '../control-plane/gates.js'
+import { retiredWarnings } from '../config/resolve.js'
 import { flattenTls } from '../config/tls-settings.js'
 import { readName, readPartitionName } from '../config/settings.js'
 import type { Partition } from '../replica/replica.js'
@@ -48,6 +49,7 @@ import { nodeService } from './node-service.js'
 import type { NodeStatus } from './node-status.js'
 import { LeftBehind } from './recovery/set-aside.js'
 import { PartitionHost } from './partitions/partition-host.js'
+import { PartitionOpener } from './partitions/partition-opener.js'
 import { directoriesOf } from './partitions/volumes.js'
 import { assertProtected } from './protection.js'
 
@@ -72,6 +74,7 @@ export class Node {
   readonly #membership: Membership
   readonly #leftBehind: LeftBehind
   readonly #partitions: PartitionHost
+  readonly #opener: PartitionOpener
   readonly #transport: TcpPeerTransport
   readonly #administration: Administration
   readonly #credentials: Credentials | undefined
@@ -195,6 +198,7 @@ export class Node {
       facts: () => this.#administration.watch.facts(),
       onProblem,
     })
+    this.#opener = new PartitionOpener(config, this.#partitions, this.#membership, onProblem)
     this.#administration = this.#administer(logger)
   }
 
@@ -262,7 +266,8 @@ export class Node {
   }
 
   /** Opens a partition: recovers its log from `dataDir/name`, and takes part in it. The state machine starts with
-   *  what it keeps in its directory, else empty, and is brought up by replaying the log.
+   *  what it keeps in its directory, else empty, and is brought up by replaying the log. On the first start of a cluster without
+   *  `machines` it waits at most a second for the other founders; the partition is then inert until the cluster is founded.
    *  @throws ERR_INVALID_ARGUMENT when it is open already; ERR_LOCKED, ERR_IDENTITY_MISMATCH, ERR_NOT_WRITABLE,
    *  ERR_LOG_CORRUPT, ERR_FORMAT_NEWER, ERR_DISK_FULL, ERR_IO from the log; ERR_CLOSED. */
   async openPartition<Machine extends StateMachine>(
@@ -270,13 +275,13 @@ export class Node {
     options: { readonly stateMachine: MachineFactory<Machine>; readonly retain?: Retain },
   ): Promise<Partition<Machine>> {
     readPartitionName(name, 'openPartition')
-    return this.#partitions.open(name, options)
+    return this.#opener.open(name, options)
   }
 
   /** Closes a partition: what waits fails with ERR_CLOSED, its files stay, and it can be opened again. Nothing happens when it is
    *  not open. */
   closePartition(name: string): Promise<void> {
-    return this.#partitions.close(name)
+    return this.#opener.close(name)
   }
 
   /** Resolves when a partition is open here: one that `_control` wants is opened by itself.
@@ -357,7 +362,7 @@ export class Node {
 
   /** An open partition, or undefined. */
   partition(name: string): Partition | undefined {
-    return this.#partitions.get(name)
+    return this.#partitions.get(name) ?? this.#opener.pending().find((each) => each.name === name)
   }
 
   status(): NodeStatus {
@@ -369,7 +374,9 @@ export class Node {
       clientListen: this.#clients?.address ?? this.#config.clientListen,
       adminListen: this.admin?.addresses ?? [],
       peers: this.#transport.status(),
-      partitions: this.#partitions.ofUser().map((partition) => partition.status()),
+      partitions: [...this.#partitions.ofUser(), ...this.#opener.pending()].map((each) =>
+        each.status(),
+      ),
     }
   }
 
@@ -423,6 +430,9 @@ type ConfigInput = Omit<
 function readConfig(given: ConfigInput): NodeConfig {
   const known = new Set<string>(settingNames)
   const entries = Object.entries(flattenTls({ ...given }, 'Node.open'))
+  for (const warning of retiredWarnings({ source: 'Node.open', values: given })) {
+    process.emitWarning(warning, 'DeprecationWarning')
+  }
   const { source, values } = aliasLayer(process.env)
   return resolveNodeConfig([
     { source, settings: {}, options: values },

@@ -1,7 +1,7 @@
 import { ClustorError } from '../base/errors.js'
 import { aliasLayer } from '../config/config-layers.js'
-import type { OptionsOf } from '../config/options.js'
-import { resolveGroup } from '../config/resolve.js'
+import type { OptionsOf, RetiredOptions } from '../config/options.js'
+import { resolveGroup, retiredWarnings } from '../config/resolve.js'
 import type { NativeAnchor, NativeLogOptions } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
 import { currentLogDirectory } from './current-log.js'
@@ -20,7 +20,7 @@ export interface LogIdentity {
 /** Options of the log alone; defaults and bounds are in docs/reference/configuration.md, group `log`. */
 export type LogOptions = {
   readonly [Name in keyof OptionsOf<'log'>]?: OptionsOf<'log'>[Name] | undefined
-}
+} & RetiredOptions<'log'>
 
 /** Where a log lives and how it behaves. */
 export interface OpenLogOptions extends LogOptions {
@@ -99,6 +99,9 @@ export function readLogSettings(options: OpenLogOptions, source: string): LogSet
   }
   const anchor = givenAnchor === undefined ? null : checkedAnchor(givenAnchor, source)
   const walDirectory = given ?? currentLogDirectory(directory)
+  for (const warning of retiredWarnings({ source, values })) {
+    process.emitWarning(warning, 'DeprecationWarning')
+  }
   const resolved = resolveGroup(['log'], [aliasLayer(process.env), { source, values }])
   return { ...resolved, directory, walDirectory, identity, keys, anchor, startIndex, callbacks }
 }
