@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { relative } from 'node:path'
 import { parseArgs } from 'node:util'
 import { listScripts, runScript, type Mode, type ScriptResult } from './runner.js'
 
@@ -13,15 +12,27 @@ const { values } = parseArgs({
   },
 })
 
-process.exitCode = main(values.dir, values.mode)
+// The scripts are etcd's, and stay outside the repository.
+const suite = process.env['CONFORMANCE_DIR'] ?? ''
 
-function main(directories: readonly string[] | undefined, mode: string): number {
+process.exitCode = main(values.dir ?? (suite === '' ? [] : [suite]), values.mode)
+
+function main(directories: readonly string[], mode: string): number {
   if (mode !== 'protocol' && mode !== 'exact') return refuse(`unknown mode ${mode}\n${usage}`)
-  const missing = directories?.find((directory) => !existsSync(directory))
+  if (directories.length === 0) return skip()
+  const missing = directories.find((directory) => !existsSync(directory))
   if (missing !== undefined) return refuse(`no directory ${missing}\n${usage}`)
-  const files = directories === undefined ? defaultScripts() : directories.flatMap(listScripts)
+  const files = directories.flatMap(listScripts)
   if (files.length === 0) return refuse(`no scripts found; name them with --dir\n${usage}`)
   return runAll(files, mode)
+}
+
+function skip(): number {
+  console.log(
+    '- [skip] the scripts of etcd-io/raft (needs their folder in CONFORMANCE_DIR or --dir)',
+  )
+  console.log('0 passed, 0 failed, 1 skipped')
+  return 0
 }
 
 function runAll(files: readonly string[], mode: Mode): number {
@@ -40,18 +51,6 @@ function report({ file, divergence }: ScriptResult): void {
   }
   const { line, command, expected, actual } = divergence
   console.log(`FAIL  ${name}:${line} ${command}\n  expected: ${expected}\n  actual:   ${actual}`)
-}
-
-/** The scripts that are beside the checkout. */
-function defaultScripts(): string[] {
-  const suite = join(packageRoot(), '..', 'shared', 'conformance')
-  return existsSync(suite) ? listScripts(suite) : []
-}
-
-function packageRoot(): string {
-  let directory = dirname(fileURLToPath(import.meta.url))
-  while (!existsSync(join(directory, 'package.json'))) directory = dirname(directory)
-  return directory
 }
 
 function refuse(message: string): number {

@@ -11,6 +11,7 @@ import { clientTls, readCertificate } from '../../src/security.js'
 import type { Ended, TestProcess } from '../../src/testing.js'
 import { clustor as command } from '../cluster/command.js'
 import { StartedNodes } from '../cluster/started-nodes.js'
+import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const run = promisify(execFile)
@@ -54,7 +55,26 @@ test('three nodes with certificates serve whom they know, and tell others what i
   await t.notThrowsAsync(revoke(t, at, everywhere))
 })
 
-/** On a node's own machine its data directory is enough, for its owner and for nobody else. */
+testNeeding(
+  'root, to run a command as another user',
+  process.getuid?.() === 0,
+  'another user of the machine is refused at the data directory of a node',
+  async (t) => {
+    const nodes = await StartedNodes.create(t, ['--cluster=shop'])
+    const [ca, identity] = [path.join(nodes.directory, 'ca'), path.join(nodes.directory, 'id')]
+    await clustor('security', 'init-ca', '--cluster', 'shop', '--out', ca)
+    await clustor('security', 'issue', '--ca', ca, '--as', 'node/n1', '--out', identity)
+    await nodes.start('n1', ['n1'], [`--identity=${identity}`])
+    const put = ['put', 'greeting', 'hello', `--data-dir=${nodes.dataDir('n1')}`]
+
+    const [owner, stranger] = [await command(put), await command(put, { uid: 65_534 })]
+
+    t.is(owner.code, 0, owner.stderr)
+    t.regex(stranger.stderr, /ERR_FORBIDDEN/)
+  },
+)
+
+/** On a node's own machine its data directory is enough for its owner. */
 async function askAtHome(t: ExecutionContext, at: (name: string) => string): Promise<void> {
   const home = `--data-dir=${at('n2')}`
   t.is(statSync(at('n2/admin.sock')).mode & 0o777, 0o600)
@@ -67,9 +87,6 @@ async function askAtHome(t: ExecutionContext, at: (name: string) => string): Pro
   })
   t.regex(configured.stdout, /good day/, configured.stderr)
   t.regex((await clustor('get', 'greeting', `--data-dir=${at('ca')}`)).stderr, /ERR_UNAVAILABLE/)
-  if (process.getuid?.() !== 0) return
-  const stranger = await command(['get', 'greeting', home], { uid: 65_534 })
-  t.regex(stranger.stderr, /ERR_FORBIDDEN/)
 }
 
 /** A certificate that openssl made, for a name of a service mesh. */

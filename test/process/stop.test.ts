@@ -1,54 +1,37 @@
-import { once } from 'node:events'
 import test from 'ava'
-import { Client } from '../../src/client.js'
-import { DevCluster, clustor } from '../cluster/command.js'
+import { until } from '../../src/testing.js'
+import { StartedNodes } from '../cluster/started-nodes.js'
 
-interface Pause {
-  readonly longestMs: number
-  readonly failures: number
-}
+const names = ['n1', 'n2', 'n3'] as const
+/** Followers wait this long after the last heartbeat, so a leader that appears much sooner was handed the leadership. */
+const electionTimeoutMs = 6_000
 
-/** Ends the leader of a cluster in the middle of writes, and tells the longest time without an answer. */
-async function pauseAt(signal: 'SIGTERM' | 'SIGKILL'): Promise<Pause> {
-  const cluster = await DevCluster.start()
-  try {
-    const { nodes } = cluster.ready
-    const endpoints = nodes.map(({ client }) => client)
-    await using client = await Client.connect({ endpoints })
-    const store = client.keyValue('default')
-    await store.put('first', 'x')
-    const { stdout } = await clustor(['status', '--json', ...cluster.endpoints])
-    const { leader } = JSON.parse(stdout) as { readonly leader: string }
-    const pid = nodes.find(({ name }) => name === leader)?.pid ?? 0
+test('a leader that is told to stop transfers its leadership, and no write fails', async (t) => {
+  const nodes = await StartedNodes.create(t, [
+    `--election-timeout-ms-min=${electionTimeoutMs}`,
+    `--election-timeout-ms-max=${electionTimeoutMs + 2_000}`,
+  ])
+  await Promise.all(names.map((name) => nodes.start(name, names)))
+  const leader = await nodes.leader()
+  const { term } = await nodes.status(leader)
+  await using client = await nodes.client(names)
+  const store = client.keyValue('default')
+  await store.put('first', 'x')
 
-    const startMs = performance.now()
-    let [lastMs, longestMs, failures, killed] = [startMs, 0, 0, false]
-    while (performance.now() - startMs < 3_000) {
-      if (!killed && performance.now() - startMs > 1_000) killed = process.kill(pid, signal)
-      await store.put('k', 'v').catch(() => (failures += 1))
-      longestMs = Math.max(longestMs, performance.now() - lastMs)
-      lastMs = performance.now()
-    }
-    return { longestMs, failures }
-  } finally {
-    const exited = once(cluster.child, 'exit')
-    cluster.child.kill('SIGINT')
-    await exited
-  }
-}
+  const stoppedAtMs = performance.now()
+  const stopped = nodes.kill(leader, 'SIGTERM')
+  const writing = (async () => {
+    while (nodes.isRunning(leader)) await store.put('k', 'v')
+  })()
+  const others = names.filter((name) => name !== leader)
+  const successor = await until(async () => {
+    const views = await Promise.all(others.map((name) => nodes.status(name)))
+    return views.find(({ role }) => role === 'leader')
+  })
+  const elapsedMs = performance.now() - stoppedAtMs
 
-/** What else the machine does can only make a pause longer, so the shortest of a few counts. */
-const triesMax = 5
-
-test('a leader that is told to stop hands over first: writes pause for less time than when it is killed', async (t) => {
-  const killed = await pauseAt('SIGKILL')
-  let shortestMs = Infinity
-  for (let tries = 0; tries < triesMax && shortestMs >= killed.longestMs; tries++) {
-    const told = await pauseAt('SIGTERM')
-    t.is(told.failures, 0)
-    shortestMs = Math.min(shortestMs, told.longestMs)
-  }
-
-  t.log(`longest pause: ${Math.round(shortestMs)} ms, killed ${Math.round(killed.longestMs)} ms`)
-  t.true(shortestMs < killed.longestMs)
+  t.is(successor.term, term + 1)
+  t.true(elapsedMs < electionTimeoutMs - 1_000, `a successor led after ${elapsedMs} ms`)
+  await t.notThrowsAsync(Promise.all([writing, stopped]))
+  t.is(await nodes.process(leader).exited(), 0)
 })

@@ -1,7 +1,6 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import type { Client } from '../../src/client.js'
@@ -13,10 +12,10 @@ import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 
-function mount(t: ExecutionContext, directory: string): SmallDisk | null {
+function mount(t: ExecutionContext, directory: string): SmallDisk {
   const disk = SmallDisk.mount(directory)
-  t.teardown(() => disk?.unmount())
-  if (disk === null) t.log('this process may not mount a file system')
+  if (disk === null) throw new Error(`no disk could be mounted at ${directory}`)
+  t.teardown(() => disk.unmount())
   return disk
 }
 
@@ -40,7 +39,6 @@ for (const when of ['runs', 'is down']) {
     async (t) => {
       const nodes = await StartedNodes.create(t, ['--unsafe-file-system=true'])
       const disk = mount(t, nodes.dataDir('n1'))
-      if (disk === null) throw new Error('the disk was not mounted')
       await nodes.start('n1', ['n1'])
       await nodes.ask(['n1'], writeRows)
       await nodes.ask(['n1'], overwrite(20))
@@ -59,7 +57,7 @@ for (const when of ['runs', 'is down']) {
   )
 }
 
-test.serial(
+mountingTest(
   'with logs and snapshots on volumes of their own a node installs, is repaired and cleans up',
   async (t) => {
     const root = temporaryDirectory(t)

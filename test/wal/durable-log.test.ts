@@ -291,15 +291,30 @@ test('W28: closing twice is one close, and everything afterwards says ERR_CLOSED
   await t.throwsAsync(contents(log), { code: 'ERR_CLOSED' })
 })
 
-test('W28: closing during reads and appends settles every promise', async (t) => {
-  const { log } = await openLog(t, { ...small, durability: 'group' })
+test('W28: closing during reads and appends settles every promise, and keeps what it acknowledged', async (t) => {
+  const { log, directory } = await openLog(t, { ...small, durability: 'group' })
   await log.appendBatch(Array.from({ length: 20 }, () => Buffer.alloc(2_000)))
+  const before = await contents(log)
 
-  const reads = Array.from({ length: 5 }, () => contents(log).catch((error: unknown) => error))
-  const appends = Array.from({ length: 50 }, () => log.append(bytes('x')).catch(() => null))
-  await Promise.all([log.close(), ...reads, ...appends])
+  const reads = Promise.allSettled(Array.from({ length: 5 }, () => contents(log, 1, 20)))
+  const appends = Promise.allSettled(
+    Array.from(
+      { length: 50 },
+      async (_, at) => `${(await log.append(bytes(`x${at}`))).index}:x${at}`,
+    ),
+  )
+  await log.close()
 
-  t.pass()
+  for (const read of await reads) {
+    if (read.status === 'fulfilled') t.deepEqual(read.value, before)
+    else t.like(read.reason, { code: 'ERR_CLOSED' })
+  }
+  const kept = await contents((await openLog(t, small, directory)).log)
+  t.deepEqual(kept.slice(0, 20), before)
+  for (const append of await appends) {
+    if (append.status === 'fulfilled') t.true(kept.includes(append.value), append.value)
+    else t.like(append.reason, { code: 'ERR_CLOSED' })
+  }
 })
 
 test('await using closes the log', async (t) => {

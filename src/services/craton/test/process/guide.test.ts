@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import ava from 'ava'
+import type { ExecutionContext } from 'ava'
 import { TestProcess } from 'clustor/testing'
 import { nodeIds } from './cluster.js'
 import { Bench, installed, until, wholeFile } from './harness.js'
@@ -12,8 +13,11 @@ import { Site } from './site.js'
 const missing = ['weed', 'prometheus', 'psql', 'iostat'].filter(
   (program) => spawnSync('which', [program]).status !== 0,
 )
-const test = missing.length === 0 ? ava : ava.skip
-if (missing.length > 0) console.error(`The guide is skipped; not installed: ${missing.join(', ')}`)
+
+function test(title: string, run: (t: ExecutionContext) => Promise<void> | void): void {
+  if (missing.length === 0) ava(title, run)
+  else ava.skip(`${title} (needs ${missing.join(', ')})`, run)
+}
 
 const guide = await readFile(
   process.env['CRATON_GUIDE'] ?? path.join(installed, 'docs/walkthrough.md'),
