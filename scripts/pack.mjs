@@ -6,11 +6,12 @@ import { packageRoot } from './steps.mjs'
 /**
  * Packs the package as npm would publish it: compiled, with the prebuilt binary of this platform.
  * @param {string} folder where the tarball goes; it is made when it is missing
+ * @param {string[]} [flags] for `npm pack`
  * @returns {string} the path of the tarball
  */
-export function packInto(folder) {
+export function packInto(folder, flags = []) {
   mkdirSync(folder, { recursive: true })
-  const run = spawnSync('npm', ['pack', '--pack-destination', folder], {
+  const run = spawnSync('npm', ['pack', ...flags, '--pack-destination', folder], {
     cwd: packageRoot,
     encoding: 'utf8',
   })

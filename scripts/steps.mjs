@@ -1,5 +1,5 @@
 // Runs named commands one after the other and counts what they say, so that every script of the project ends with the same
-// line: `N passed, N failed`.
+// line: `N passed, N failed, N skipped`.
 
 import { spawn } from 'node:child_process'
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
@@ -36,6 +36,7 @@ const closingLines = [
  * @property {boolean} [single] count the step as one check, whatever its output counts
  * @property {string} [after] name of an earlier step that has to end first, when several run at once
  * @property {Record<string, string>} [environment]
+ * @property {AbortSignal} [signal] ends the command and its children; the step then counts as skipped, with the signal's reason
  */
 
 /**
@@ -57,28 +58,54 @@ export async function runSteps(steps, atOnce = 1) {
     }
   }
   await Promise.all(Array.from({ length: atOnce }, work))
-  const passed = results.reduce((sum, result) => sum + result.passed, 0)
-  const failed = results.reduce((sum, result) => sum + result.failed, 0)
-  console.log(`\n${passed} passed, ${failed} failed`)
-  process.exitCode = failed === 0 ? 0 : 1
+  printTotal(results)
 }
 
-async function runStep(step) {
+/**
+ * Prints the closing line and sets the exit code.
+ * @param {{ passed: number, failed: number, skipped: number }[]} results
+ */
+export function printTotal(results) {
+  const total = (name) => results.reduce((sum, result) => sum + result[name], 0)
+  console.log(`\n${total('passed')} passed, ${total('failed')} failed, ${total('skipped')} skipped`)
+  process.exitCode = total('failed') === 0 ? 0 : 1
+}
+
+/**
+ * @param {Step} step
+ * @returns {Promise<{ passed: number, failed: number, skipped: number }>}
+ */
+export async function runStep(step) {
   const startedAtMs = performance.now()
   if (!step.quiet) console.log(`\n> ${step.name}`)
   const { exitCode, text } = await runCommand(step)
   const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1)
+  if (exitCode !== 0 && step.signal?.aborted) {
+    console.log(`- [skip] ${step.name} (${step.signal.reason}); its last output:`)
+    console.log(text.trimEnd().split('\n').slice(-20).join('\n').replace(/^/gm, '     '))
+    return { passed: 0, failed: text.match(/^\s*✘ \[fail\]/gm)?.length ?? 0, skipped: 1 }
+  }
   if (step.quiet) printQuietStep(step, exitCode, text, seconds)
-  return countsOfStep(step, exitCode, text)
+  return { ...countsOfStep(step, exitCode, text), skipped: skipsIn(text).length }
+}
+
+/**
+ * The lines in which a program reports a skipped test, each with its reason.
+ * @param {string} text
+ * @returns {string[]}
+ */
+export function skipsIn(text) {
+  return stripColors(text).match(/(?<=^\s*)- \[skip\] .*/gm) ?? []
 }
 
 function printQuietStep(step, exitCode, text, seconds) {
   console.log(`${exitCode === 0 ? 'ok  ' : 'FAIL'} ${step.name} (${seconds} s)`)
   if (exitCode !== 0) console.log(text.trimEnd().replace(/^/gm, '     '))
+  else for (const line of skipsIn(text)) console.log(`     ${line}`)
 }
 
 /** Runs one command; its output is returned, and shown at once unless the step is quiet. */
-function runCommand({ command, quiet = false, environment = {} }) {
+function runCommand({ command, quiet = false, environment = {}, signal }) {
   const [program, ...commandArguments] = command
   const binaries = path.join(packageRoot, 'node_modules', '.bin')
   const searchPath = `${binaries}${path.delimiter}${process.env.PATH ?? ''}`
@@ -86,7 +113,10 @@ function runCommand({ command, quiet = false, environment = {} }) {
     cwd: packageRoot,
     env: { ...process.env, ...environment, PATH: searchPath },
     stdio: ['ignore', 'pipe', 'pipe'],
+    detached: signal !== undefined,
   })
+  const end = () => endGroup(child)
+  signal?.addEventListener('abort', end)
   const chunks = []
   const collect = (stream) => (chunk) => {
     chunks.push(chunk)
@@ -97,9 +127,21 @@ function runCommand({ command, quiet = false, environment = {} }) {
   return new Promise((resolve) => {
     child.on('error', (error) => resolve({ exitCode: 1, text: String(error) }))
     child.on('close', (exitCode) => {
+      signal?.removeEventListener('abort', end)
       resolve({ exitCode: exitCode ?? 1, text: Buffer.concat(chunks).toString() })
     })
   })
+}
+
+/** Kills a detached child with its process group, and stops waiting for output from any that has left the group. */
+function endGroup(child) {
+  try {
+    process.kill(-child.pid, 'SIGKILL')
+  } catch (error) {
+    if (error.code !== 'ESRCH') throw error
+  }
+  child.stdout.destroy()
+  child.stderr.destroy()
 }
 
 /** A step that exits with an error has failed at least once, even if it died before it could count. */

@@ -1,10 +1,10 @@
 // npm run test:upgrade -- [COMMIT]: three nodes with the package of a commit get that of the checkout, one after the other, go back, and get it
-// again, while clients write; then the upgrade is finalized, and the older version has to be refused. Without COMMIT: the last release tag, else the
-// last commit from before there were gates. Its package is built once, into build/versions.
+// again, while clients write; then the upgrade is finalized, and the older version has to be refused. Without COMMIT: the newest release
+// of test/releases/releases.json. Its package is built once, into build/versions.
 
-import { execFile, execFileSync, spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
@@ -14,11 +14,13 @@ import { packageOfCheckout, packageOfCommit } from './older-package.mjs'
 import { Load } from './steady-load.mjs'
 import { packageRoot } from './steps.mjs'
 
-const beforeGates = 'bfde3cd4c2d3ac8c6758f6ffcd4dbec8b930332a'
+const releases = JSON.parse(
+  readFileSync(path.join(packageRoot, 'test/releases/releases.json'), 'utf8'),
+)
 const names = ['n1', 'n2', 'n3']
 const firstPort = 27_310
 
-const older = packageOfCommit(process.argv[2] ?? lastRelease())
+const older = packageOfCommit(process.argv[2] ?? releases.at(-1))
 const newer = packageOfCheckout()
 const directory = mkdtempSync(path.join(os.tmpdir(), 'clustor-upgrade-'))
 const running = new Map()
@@ -112,22 +114,6 @@ async function stop(name) {
   const gone = once(child, 'exit')
   child.kill('SIGTERM')
   await gone
-}
-
-/** The highest version that was tagged before this commit, so that a release is not tested against itself. */
-function lastRelease() {
-  const words = [
-    'tag',
-    '--list',
-    'v[0-9]*',
-    '--merged=HEAD',
-    '--no-contains=HEAD',
-    '--sort=-v:refname',
-  ]
-  const [tag] = execFileSync('git', words, { cwd: packageRoot, encoding: 'utf8' }).split('\n')
-  if (tag) return tag
-  console.log('There is no earlier release tag: starting from the last commit without gates.')
-  return beforeGates
 }
 
 function mainOf({ folder }) {
