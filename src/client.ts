@@ -1,6 +1,8 @@
 /** `clustor/client`: the remote client. */
 export { ClustorError } from './base/errors.js'
 export type { ErrorCode, Outcome } from './base/errors.js'
+export type { PartitionHistory } from './base/history.js'
+export type { Payload } from './base/values.js'
 export type { LogIndex, Term } from './base/ids.js'
 export type { KeyRange, KeyValueResult, KeyValueRow } from './key-value/codec.js'
 export { Client } from './client/client.js'

@@ -207,7 +207,10 @@ export class Applier {
     const command = decodeSessionCommand(bytes)
     switch (command.kind) {
       case 'open-session':
-        this.#sessions.open(index, command.limits, command.owner)
+        if (command.id !== undefined && this.#sessions.ownerOf(command.id) !== undefined) {
+          return new Refused('ERR_BUSY', `session id ${command.id} is in use; open a session again`)
+        }
+        this.#sessions.open(index, command.limits, command.owner, command.id)
         return { index, result: undefined }
       case 'close-session':
         this.#sessions.close(command.session)
@@ -340,7 +343,7 @@ function refusalIn(answer: Answer | null): Refusal | null {
 function refuse(
   evaluation:
     { kind: 'expired' } | { kind: 'window-full' } | { kind: 'gap'; expectedSequence: number },
-  { session, sequence }: SessionStamp,
+  { session, sequence, acknowledgedSequence }: SessionStamp,
 ): Refused {
   const fields = { session, sequence }
   switch (evaluation.kind) {
@@ -350,6 +353,11 @@ function refuse(
     }
     case 'gap': {
       const { expectedSequence } = evaluation
+      // The client has discarded what it acknowledged, so it can never fill this gap.
+      if (expectedSequence <= acknowledgedSequence) {
+        const message = `session ${session} has lost its acknowledged proposals from ${expectedSequence} on; open a new session`
+        return new Refused('ERR_SESSION_EXPIRED', message, fields)
+      }
       const message = `session ${session} expects sequence ${expectedSequence}, got ${sequence}; propose in order`
       return new Refused('ERR_SESSION_GAP', message, { ...fields, expectedSequence })
     }

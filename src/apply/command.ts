@@ -10,13 +10,15 @@
  *
  *  Entry kind `session`:
  *    0  version u8 = 1
- *    1  operation u8     1 open, 2 close, 3 freeze the partition, 4 thaw it
+ *    1  operation u8     1 open, 2 close, 3 freeze the partition, 4 thaw it, 5 open with an id
  *    open:   2 sessionsMax u32, 6 answersMax u32: the limits that the replicas apply;
  *            10 whom it belongs to, 16 bytes, or the end: nobody. Versions that know no owners ignore them
+ *    open with an id: as open, with the session's id as u64 at 10 and the owner at 18
  *    close:  2 session u64
  *    freeze, thaw: 2 fence epoch u64, see fence.ts
  */
 import { ClustorError } from '../base/errors.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
 import { readUint32, readUint64, writeUint64 } from '../base/integers.js'
@@ -26,12 +28,14 @@ import type { Refusal, Refused } from './refusal.js'
 
 /** Where a proposal stands in its session. */
 export interface SessionStamp {
-  /** The index of the entry that opened the session. */
+  /** The id of the session. */
   readonly session: LogIndex
   /** 1 for the session's first proposal, then one more each. */
   readonly sequence: number
   /** Every answer up to this sequence has reached the client and may be forgotten. */
   readonly acknowledgedSequence: number
+  /** The history in which the session was opened. The replica checks it; it is not written to the log. */
+  readonly history?: PartitionHistory
 }
 
 export interface Command {
@@ -58,6 +62,8 @@ export type SessionCommand =
       readonly kind: 'open-session'
       readonly limits: SessionLimits
       readonly owner: SessionOwner
+      /** Absent: the index of the entry. */
+      readonly id?: LogIndex | undefined
     }
   | { readonly kind: 'close-session'; readonly session: LogIndex }
   | FenceChange
@@ -67,9 +73,10 @@ const sessionFlag = 1
 const refusedFlag = 2
 const plainHeaderBytes = 2
 const sessionHeaderBytes = 26
-const operations = { open: 1, close: 2, freeze: 3, thaw: 4 } as const
+const operations = { open: 1, close: 2, freeze: 3, thaw: 4, openWithId: 5 } as const
 
 const sessionCommandBytes = 10
+const sessionIdBytes = 8
 /** Of a session's owner, here and in snapshots. */
 export const ownerBytes = 16
 
@@ -120,11 +127,14 @@ export function decodeProposal(bytes: Uint8Array): Command {
 
 export function encodeSessionCommand(command: SessionCommand): Uint8Array {
   const owner = command.kind === 'open-session' ? (command.owner ?? '') : ''
-  const bytes = Buffer.alloc(sessionCommandBytes + owner.length / 2)
+  const id = command.kind === 'open-session' ? command.id : undefined
+  const ownerOffset = sessionCommandBytes + (id === undefined ? 0 : sessionIdBytes)
+  const bytes = Buffer.alloc(ownerOffset + owner.length / 2)
   bytes[0] = version
   if (command.kind === 'open-session') {
-    bytes[1] = operations.open
-    bytes.write(owner, sessionCommandBytes, 'hex')
+    bytes[1] = id === undefined ? operations.open : operations.openWithId
+    if (id !== undefined) writeUint64(bytes, sessionCommandBytes, id)
+    bytes.write(owner, ownerOffset, 'hex')
     bytes.writeUInt32LE(command.limits.sessionsMax, 2)
     bytes.writeUInt32LE(command.limits.answersMax, 6)
   } else if (command.kind === 'close-session') {
@@ -141,8 +151,7 @@ export function encodeSessionCommand(command: SessionCommand): Uint8Array {
 export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {
   assertVersion(bytes)
   const operation = bytes[1] ?? 0
-  if (operation < operations.open || operation > operations.thaw)
-    throw newer('operation', operation)
+  if (!Object.values<number>(operations).includes(operation)) throw newer('operation', operation)
   if (bytes.length < sessionCommandBytes) throw tooShort(bytes.length)
   if (operation === operations.close) {
     return { kind: 'close-session', session: asIndex(readUint64(bytes, 2)) }
@@ -150,11 +159,17 @@ export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {
   if (operation === operations.freeze) return { kind: 'freeze', epoch: readUint64(bytes, 2) }
   if (operation === operations.thaw) return { kind: 'thaw', epoch: readUint64(bytes, 2) }
   const limits = { sessionsMax: readUint32(bytes, 2), answersMax: readUint32(bytes, 6) }
-  return { kind: 'open-session', limits, owner: readOwner(bytes) }
+  if (operation === operations.open) {
+    return { kind: 'open-session', limits, owner: readOwner(bytes, sessionCommandBytes) }
+  }
+  const ownerOffset = sessionCommandBytes + sessionIdBytes
+  if (bytes.length < ownerOffset) throw tooShort(bytes.length)
+  const id = asIndex(readUint64(bytes, sessionCommandBytes))
+  return { kind: 'open-session', limits, owner: readOwner(bytes, ownerOffset), id }
 }
 
-function readOwner(bytes: Uint8Array): SessionOwner {
-  const owner = bytes.subarray(sessionCommandBytes, sessionCommandBytes + ownerBytes)
+function readOwner(bytes: Uint8Array, offset: number): SessionOwner {
+  const owner = bytes.subarray(offset, offset + ownerBytes)
   return owner.length === ownerBytes ? Buffer.from(owner).toString('hex') : null
 }
 

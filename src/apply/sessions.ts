@@ -85,10 +85,15 @@ export class SessionTable {
     return this.#sessions.size
   }
 
-  /** Opens the session whose id is the index of its entry; makes room for it first. */
-  open(index: LogIndex, limits: SessionLimits, owner: SessionOwner = null): void {
+  /** Opens a session for the entry at `index`; makes room for it first. */
+  open(
+    index: LogIndex,
+    limits: SessionLimits,
+    owner: SessionOwner = null,
+    id: LogIndex = index,
+  ): void {
     while (this.#sessions.size >= limits.sessionsMax) this.#expireLeastRecent(null)
-    this.#sessions.set(index, {
+    this.#sessions.set(id, {
       owner,
       answersMax: limits.answersMax,
       lastUsedIndex: index,

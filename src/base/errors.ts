@@ -117,6 +117,11 @@ export const errorCodes = {
   ERR_FROZEN: row('refused', 'the partition is frozen; nothing was applied'),
   ERR_ROUTING_EPOCH: row('refused', "the request's routing epoch is stale; nothing was done"),
   ERR_PLACEMENT_REFUSED: row('refused', 'the available nodes cannot satisfy the placement'),
+  ERR_HISTORY_CHANGED: row(
+    'refused',
+    'the partition was rolled back, recovered by force, deleted or created again',
+  ),
+  ERR_NO_LEADER: row('elsewhere', 'a subscription found no replica that follows a leader'),
   ERR_NOT_LEADER: row('elsewhere', 'this node does not lead the partition'),
   ERR_PROPOSAL_LOST: row('open', 'leadership changed before the proposal committed'),
   ERR_RESULT_GONE: row('refused', 'the proposal was applied, but its result is unavailable'),

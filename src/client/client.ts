@@ -1,6 +1,8 @@
 import type tls from 'node:tls'
 
 import { ClustorError } from '../base/errors.js'
+import { checkedHistory } from '../base/history.js'
+import type { PartitionHistory } from '../base/history.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
 import type { Random } from '../base/random.js'
@@ -16,8 +18,10 @@ import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/ca
 import { followIdentity } from '../security/credentials.js'
 import {
   epochTarget,
+  historyTarget,
   machineTarget,
   proposalHeadBytesMax,
+  readHistory,
   tenantTarget,
   writeOperate,
   writeQuery,
@@ -30,6 +34,7 @@ import { parsePlace } from '../transport/sockets.js'
 import { systemTimers } from '../transport/timers.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
 import { ClusterClient } from './cluster-client.js'
+import { ClusterIdentity } from './cluster-identity.js'
 import { clientClosed } from './context.js'
 import type { ClientContext } from './context.js'
 import { firstConnection } from './first-connection.js'
@@ -63,6 +68,8 @@ export interface ClientOptions extends Partial<OptionsOf<'client'>> {
 export interface SubscribeOptions {
   /** The first index to deliver; by default the first one that the log has. */
   readonly from?: number | undefined
+  /** The `history` of the entry that `from` follows. In another history the subscription fails with ERR_HISTORY_CHANGED. */
+  readonly history?: PartitionHistory | undefined
   readonly signal?: AbortSignal | undefined
 }
 
@@ -129,6 +136,7 @@ export class Client {
    *  and asks again until the deadline. The bytes are copied before the call returns.
    *  @returns the entry's index and what the state machine answered.
    *  @throws (by rejection) ERR_TIMEOUT and ERR_ABORTED (the proposal goes on if it was sent: outcome unknown);
+   *  ERR_HISTORY_CHANGED, once, after a rollback or when the partition was created again;
    *  ERR_SESSION_EXPIRED (outcome unknown for what was under way); ERR_INVALID_ARGUMENT; ERR_TOO_LARGE; ERR_BUSY when inflightRequestsMax or
    *  inflightRequestBytesMax are used up; ERR_CLOSED. */
   async propose(
@@ -144,7 +152,7 @@ export class Client {
    *  ERR_INVALID_RETURN_VALUE, and what the state machine throws. */
   async query(name: string, payload: Payload, options: QueryOptions = {}): Promise<Uint8Array> {
     const request = copyBytes(payloadBytes(payload, 'request'))
-    const partition = atEpoch(name, options)
+    const partition = targetOf(name, options)
     const consistency = options.consistency ?? 'linearizable'
     assertFits(request)
     const queue = consistency === 'local' ? this.#anyQueue : this.#access(partition).requests
@@ -156,18 +164,39 @@ export class Client {
   }
 
   /** The applied proposals of a partition from an index on, in order, without gap or repetition, also over lost
-   *  connections. Never ends by itself. The pace is the consumer's.
-   *  @throws (by rejection) ERR_INDEX_COMPACTED when entries from there on are gone; ERR_ABORTED; ERR_CLOSED. */
+   *  connections. Leaves a node that has no leader. The pace is the consumer's.
+   *  @throws (by rejection) ERR_INDEX_COMPACTED when entries from there on are gone; ERR_HISTORY_CHANGED; ERR_NO_LEADER when no
+   *  endpoint has had a leader for ten seconds; ERR_CLUSTER_MISMATCH; ERR_ABORTED; ERR_CLOSED. */
   subscribe(
     partition: string,
-    { from, signal }: SubscribeOptions = {},
+    { from, history, signal }: SubscribeOptions = {},
   ): AsyncGenerator<SubscriptionEntry, void> {
     if (this.#closed !== null) throw clientClosed()
-    const subscription = new Subscription(partition, this.#anyRoute, asFirstIndex(from), () =>
+    const cursor = {
+      partition,
+      fromIndex: asFirstIndex(from),
+      history: history === undefined ? null : checkedHistory(history),
+    }
+    const subscription = new Subscription(cursor, this.#anyRoute, this.#context, () =>
       this.#subscriptions.delete(subscription),
     )
     this.#subscriptions.add(subscription)
     return subscription.entries(signal)
+  }
+
+  /** The current history of a partition, according to its leader. Ask before reading versions or indexes that you will keep, and
+   *  pass it as `history` when you use them.
+   *  @returns undefined from a node of an earlier release. @throws (by rejection) as query. */
+  async history(
+    partition: string,
+    options: CallOptions = {},
+  ): Promise<PartitionHistory | undefined> {
+    const { payload } = await this.#access(partition).requests.send(
+      { partition, write: (writer, tag) => writeStatus(writer, tag, 'leader') },
+      options,
+    )
+    const { history } = decodePlain(payload, bodyBytesMax) as { readonly history?: unknown }
+    return history === undefined ? undefined : readHistory(history)
   }
 
   /** What one of the endpoints says about itself, or about one of its partitions: plain data.
@@ -233,7 +262,7 @@ export class Client {
   #propose(partition: string, payload: Uint8Array, options: ProposalOptions): Promise<Proposed> {
     const { tenant } = options
     const own = tenant === undefined ? partition : tenantTarget(partition, tenant)
-    const target = atEpoch(own, options)
+    const target = targetOf(own, options)
     if (tenant !== undefined && !this.#partitions.has(target)) readName('tenant', tenant, 'propose')
     const { session, singles } = this.#access(target)
     return ((options.exactlyOnce ?? true) ? session : singles).propose(payload, options)
@@ -291,6 +320,7 @@ function readContext(options: ClientOptions, secure: ClientContext['secure']): C
     options: resolveGroup(['client'], [{ source, values }]),
     connectTimeoutMs: Number(readOption('connectTimeoutMs', connectTimeoutMs, source)),
     cluster,
+    clusterIdentity: new ClusterIdentity(),
     secure,
     timers: systemTimers,
     random: processRandom,
@@ -315,6 +345,11 @@ function assertFits(request: Uint8Array): void {
   })
 }
 
-/** Whoever knows a routing epoch hears when the partition has moved since. */
-const atEpoch = (target: string, { routingEpoch }: Pick<QueryOptions, 'routingEpoch'>): string =>
-  routingEpoch === undefined ? target : epochTarget(target, routingEpoch)
+/** Whoever names a routing epoch or a history hears when the partition has left it. */
+function targetOf(
+  target: string,
+  { routingEpoch, history }: Pick<QueryOptions, 'routingEpoch' | 'history'>,
+): string {
+  const routed = routingEpoch === undefined ? target : epochTarget(target, routingEpoch)
+  return history === undefined ? routed : historyTarget(routed, checkedHistory(history))
+}

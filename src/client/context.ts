@@ -4,6 +4,7 @@ import { ClustorError } from '../base/errors.js'
 import type { Random } from '../base/random.js'
 import type { OptionsOf } from '../config/options.js'
 import type { Timers } from '../base/timers.js'
+import type { ClusterIdentity } from './cluster-identity.js'
 
 /** What the parts of one client share. */
 export interface ClientContext {
@@ -12,6 +13,7 @@ export interface ClientContext {
   readonly connectTimeoutMs: number
   /** Null: any cluster. */
   readonly cluster: string | null
+  readonly clusterIdentity: ClusterIdentity
   readonly secure: (() => tls.ConnectionOptions) | undefined
   readonly timers: Timers
   readonly random: Random

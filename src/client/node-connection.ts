@@ -3,7 +3,7 @@ import type { LogIndex } from '../base/ids.js'
 import { readAnswer, readEntry, readTag, writeOpenChannel } from '../transport/client-codec.js'
 import type { RequestTag } from '../transport/client-codec.js'
 import type { SubscriptionEntry } from '../transport/client-service.js'
-import { decodeError, readInteger } from '../transport/control-codec.js'
+import { decodeError, readInteger, readText } from '../transport/control-codec.js'
 import { FramedSocket, silentChecksMax } from '../transport/framed-socket.js'
 import type { FrameWriter } from '../transport/frame-writer.js'
 import { describeType, frameTypes } from '../transport/frame-types.js'
@@ -137,12 +137,15 @@ export class NodeConnection {
   #sayHello(): void {
     const { cluster } = this.#context
     this.#socket.writer.frame(
-      encodeGreeting('hello', { ...protocolVersions, purpose: 'client', cluster }),
+      encodeGreeting('hello', { ...protocolVersions, purpose: 'client', cluster, histories: true }),
     )
   }
 
   #onWelcome(body: Buffer): void {
-    this.proposalBytesMax = readInteger(readWelcome(body), 'proposalBytesMax')
+    const welcome = readWelcome(body)
+    const clusterId = welcome['clusterId'] === undefined ? null : readText(welcome, 'clusterId')
+    this.#context.clusterIdentity.admit(clusterId, this.address)
+    this.proposalBytesMax = readInteger(welcome, 'proposalBytesMax')
     this.#deadline.cancel()
     // The handshake took two round trips at least.
     const handshakeMs = this.#context.timers.now() - this.#startedMs

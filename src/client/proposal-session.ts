@@ -3,7 +3,12 @@ import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
 import { Backoff } from '../transport/backoff.js'
 import type { CallOptions } from '../transport/call-options.js'
-import { writeOpenSession, writePropose } from '../transport/client-codec.js'
+import {
+  decodeHistory,
+  historyTarget,
+  writeOpenSession,
+  writePropose,
+} from '../transport/client-codec.js'
 import type { Timer } from '../base/timers.js'
 import {
   aborted,
@@ -38,6 +43,8 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
   readonly #admission: WriteAdmission
   readonly #window: SendWindow
   #session: LogIndex = noSession
+  /** The channel target of the session's proposals, which names the history that it was opened in. */
+  #target: string
   #openingOver: NodeConnection | null = null
   /** Before #head: done. From #head to #next: under way. From #next on: to be sent, first those that were sent before. */
   #queue: (Proposal | undefined)[] = []
@@ -55,6 +62,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
 
   constructor(partition: string, route: Route, context: ClientContext, deadlines: Deadlines) {
     this.#partition = partition
+    this.#target = partition
     this.#route = route
     this.#context = context
     this.#deadlines = deadlines
@@ -124,7 +132,10 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     if (error.code === 'ERR_BUSY') this.#window.refused(this.#next - this.#head)
     const retryAfterMs = retryAfterMsOf(error)
     // The next number of the session will never be applied.
-    if (error.effect === 'refused') this.#abandonSession(proposal, error)
+    if (error.code === 'ERR_HISTORY_CHANGED') this.#leaveHistory(proposal, error)
+    else if (error.effect === 'refused') this.#abandonSession(proposal, error)
+    else if (this.#isUnfillableGap(error))
+      this.#abandonSession(proposal, sessionOver(this.#session, error))
     else if (retryAfterMs !== null) this.#comeBack(proposal, retryAfterMs)
     else this.#sendAgain(error, this.#connection)
   }
@@ -209,7 +220,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
       sequence: this.#headSequence + this.#next - this.#head,
       acknowledgedSequence: this.#headSequence - 1,
     }
-    const tag = connection.begin(this.#partition, proposal)
+    const tag = connection.begin(this.#target, proposal)
     writePropose(connection.writer, tag, stamp, proposal.payload)
     proposal.request = tag.request
     proposal.sends += 1
@@ -220,9 +231,12 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     if (this.#openingOver === connection) return
     this.#openingOver = connection
     const tag = connection.begin(this.#partition, {
-      answered: (index) => {
+      answered: (index, payload) => {
         if (this.#openingOver !== connection) return
         this.#openingOver = null
+        const history = decodeHistory(payload)
+        this.#context.clusterIdentity.learn(history?.clusterId ?? null)
+        this.#target = history === null ? this.#partition : historyTarget(this.#partition, history)
         this.#session = index
         this.#route.confirm()
         this.#pump()
@@ -275,6 +289,21 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
       if (!proposal.isAnswered) this.#connection?.forget(proposal.request)
     }
     this.#next = position
+  }
+
+  /** The node lacks a proposal that it has answered before. Nodes of earlier releases report that as an ordinary gap. */
+  #isUnfillableGap({ code, fields: { expectedSequence } }: ClustorError): boolean {
+    const isGap = code === 'ERR_SESSION_GAP' && typeof expectedSequence === 'number'
+    return isGap && expectedSequence < this.#headSequence
+  }
+
+  /** Every waiting proposal was made for the old history, so none is carried into the new one. Later ones open a new session. */
+  #leaveHistory(culprit: Proposal, error: ClustorError): void {
+    this.#rewind()
+    culprit.reject(culpritError(culprit, error))
+    this.#rejectAll(error)
+    this.#headSequence = 1
+    this.#session = noSession
   }
 
   /** The session is over. What was sent may have been applied; what was not goes into another session. */

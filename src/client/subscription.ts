@@ -1,9 +1,13 @@
 import type { ClustorError } from '../base/errors.js'
 import { Fifo } from '../base/fifo.js'
+import type { PartitionHistory } from '../base/history.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
 import {
+  decodeHistory,
   entryCreditBytes,
+  historyNoticeIndex,
+  historyTarget,
   writeCancel,
   writeCredit,
   writeSubscribe,
@@ -11,11 +15,20 @@ import {
 import type { RequestTag } from '../transport/client-codec.js'
 import type { SubscriptionEntry } from '../transport/client-service.js'
 import { aborted, clientClosed } from './context.js'
+import type { ClientContext } from './context.js'
 import type { NodeConnection, PendingRequest } from './node-connection.js'
 import type { Route, RouteUser } from './route.js'
 
 /** Bytes of entries that may be on their way or wait for the consumer. */
 const creditBytesMax = 1024 * 1024
+
+/** Where a subscription begins. */
+export interface Cursor {
+  readonly partition: string
+  /** 0: the first entry that the log has. */
+  readonly fromIndex: LogIndex
+  readonly history: PartitionHistory | null
+}
 
 /** The stream of a partition's committed entries, kept going over lost connections: it asks again behind the last entry it got. */
 export class Subscription implements PendingRequest, RouteUser {
@@ -23,7 +36,14 @@ export class Subscription implements PendingRequest, RouteUser {
   readonly #route: Route
   readonly #onEnd: () => void
   readonly #entries = new Fifo<SubscriptionEntry>()
+  readonly #context: ClientContext
   #nextIndex: LogIndex
+  /** The history that #nextIndex belongs to; null while it is not known. */
+  #history: PartitionHistory | null
+  /** The history that the current node has announced. */
+  #announced: PartitionHistory | null = null
+  /** Since when every node that answered has belonged to another cluster. */
+  #mismatchSinceMs: number | null = null
   #connection: NodeConnection | null = null
   #tag: RequestTag | null = null
   /** Of entries that wait for the consumer. */
@@ -33,10 +53,12 @@ export class Subscription implements PendingRequest, RouteUser {
   #failure: ClustorError | null = null
   #wake: (() => void) | null = null
 
-  constructor(partition: string, route: Route, fromIndex: LogIndex, onEnd: () => void) {
-    this.#partition = partition
+  constructor(cursor: Cursor, route: Route, context: ClientContext, onEnd: () => void) {
+    this.#partition = cursor.partition
     this.#route = route
-    this.#nextIndex = fromIndex
+    this.#context = context
+    this.#nextIndex = cursor.fromIndex
+    this.#history = cursor.history
     this.#onEnd = onEnd
   }
 
@@ -67,8 +89,24 @@ export class Subscription implements PendingRequest, RouteUser {
     this.#subscribe()
   }
 
+  routeFailed(error: ClustorError): void {
+    if (error.code !== 'ERR_CLUSTER_MISMATCH' || this.#connection !== null) return
+    const { timers, options } = this.#context
+    this.#mismatchSinceMs ??= timers.now()
+    if (timers.now() - this.#mismatchSinceMs >= options.requestTimeoutMs) this.end(error)
+  }
+
   entry(entry: SubscriptionEntry): void {
-    this.#entries.push(entry)
+    if (entry.index === historyNoticeIndex) {
+      this.#announced = decodeHistory(entry.payload)
+      this.#context.clusterIdentity.learn(this.#announced?.clusterId ?? null)
+      // Until the first entry, "from the start" is valid in every history.
+      if (this.#nextIndex > 0) this.#history = this.#announced
+      return
+    }
+    const { index, term, payload } = entry
+    const history = (this.#history = this.#announced ?? this.#history)
+    this.#entries.push(history === null ? entry : { index, term, payload, history })
     this.#bufferedBytes += creditOf(entry)
     this.#nextIndex = asIndex(entry.index + 1)
     this.#route.confirm()
@@ -82,7 +120,8 @@ export class Subscription implements PendingRequest, RouteUser {
   failed(error: ClustorError): void {
     const connection = this.#connection
     this.#connection = null
-    if (!error.retryable && error.code !== 'ERR_CLOSED') {
+    // A node sends ERR_NO_LEADER only after the other endpoints have been tried.
+    if (error.code === 'ERR_NO_LEADER' || (!error.retryable && error.code !== 'ERR_CLOSED')) {
       this.end(error)
     } else if (connection !== null) {
       this.#route.leave(connection, error)
@@ -109,7 +148,10 @@ export class Subscription implements PendingRequest, RouteUser {
     if (connection === null) return
     this.#connection = connection
     this.#consumedBytes = 0
-    this.#tag = connection.begin(this.#partition, this)
+    this.#announced = this.#mismatchSinceMs = null
+    const history = this.#history
+    const target = history === null ? this.#partition : historyTarget(this.#partition, history)
+    this.#tag = connection.begin(target, this)
     writeSubscribe(connection.writer, this.#tag, {
       fromIndex: this.#nextIndex,
       creditBytes: Math.max(0, creditBytesMax - this.#bufferedBytes),

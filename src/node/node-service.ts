@@ -22,7 +22,10 @@ interface ServiceParts {
   readonly administration: Administration
   readonly guard: CallGuard
   /** Knows where partitions are that this node does not hold. */
-  readonly membership: Pick<Membership, 'clientAddressOf' | 'routingEpochOf'>
+  readonly membership: Pick<
+    Membership,
+    'clientAddressOf' | 'routingEpochOf' | 'clusterId' | 'control'
+  >
 }
 
 /** A node as remote clients see it. */
@@ -32,6 +35,13 @@ export const nodeService = (
   { partitions, administration, guard, membership }: ServiceParts,
 ): ClientService => ({
   cluster,
+  clusterId: () => membership.clusterId,
+  isDeleted: (name, { created }) => {
+    const { control } = membership
+    // While `_control` is replayed it may not have reached the creation yet.
+    if (control === null || created === 0 || control.state.version < created) return false
+    return control.partition(name)?.created !== created
+  },
   node: nodeId,
   proposalBytesMax: proposalLimitBytes(options),
   partition: (name) => partitions.serviceOf(name),

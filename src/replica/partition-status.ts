@@ -1,6 +1,7 @@
 import type { Fence } from '../apply/fence.js'
 import type { StateMachine } from '../apply/state-machine.js'
 import type { ClustorError } from '../base/errors.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { Credits } from '../flow/throttle.js'
 import { noReplica } from '../base/ids.js'
 import type { LogIndex, ReplicaId, Term } from '../base/ids.js'
@@ -29,6 +30,8 @@ export interface PeerProgress extends Omit<
 /** One replica of a partition, for people and metrics. Every call makes a new one. */
 export interface PartitionStatus {
   readonly partition: string
+  /** The history that its indexes belong to; absent before the replica runs. */
+  readonly history?: PartitionHistory
   /** The kind of its state machine; null when that does not tell. */
   readonly machine: string | null
   /** Memory that the state takes, about; null when the machine does not tell. */
@@ -104,6 +107,7 @@ export interface StatusParts {
   readonly tickMs: number
   readonly pending: PartitionStatus['pending']
   readonly flow: Credits
+  readonly history?: PartitionHistory | undefined
   readonly leaderlessMs: number
   readonly sessions: number
   readonly fence: Fence
@@ -118,6 +122,7 @@ export function buildStatus(parts: StatusParts): PartitionStatus {
   const troubles = troublesOf(parts)
   return {
     partition: parts.partition,
+    ...(parts.history !== undefined && { history: parts.history }),
     machine: parts.machine.kind ?? null,
     stateBytes: parts.machine.stateBytes ?? null,
     replica: core.id,

@@ -1,9 +1,16 @@
-/** The options of a replica's calls. */
+/** The calls of a replica that programs see, and their options. */
 import type { SessionOwner, SessionStamp } from '../apply/command.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { CallOptions } from '../transport/call-options.js'
 
+/** A call that rests on an index or version that was read earlier. */
+export interface HistoryOptions extends CallOptions {
+  /** The history that it was read in, from `status()` or a subscription. In another one the call fails with ERR_HISTORY_CHANGED. */
+  readonly history?: PartitionHistory | undefined
+}
+
 /** How to propose. */
-export interface ProposeOptions extends CallOptions {
+export interface ProposeOptions extends HistoryOptions {
   /** Makes the proposal exactly-once: `session.next()`, and the same stamp again for a retry. */
   readonly session?: SessionStamp | null | undefined
   /** Whose it is: a leader with too much to do shares its room between tenants (docs/explanation/overload.md). */
@@ -19,5 +26,28 @@ export interface SessionOptions extends CallOptions {
 export interface SubscribeOptions {
   /** The first index wanted; by default the first of the log. */
   readonly from?: number
+  /** The `history` of the entry that `from` follows. In another history the subscription fails with ERR_HISTORY_CHANGED. */
+  readonly history?: PartitionHistory | undefined
+  /** How long to wait for entries while this replica has no leader, before ERR_NO_LEADER. Default: requestTimeoutMs. May be Infinity. */
+  readonly leaderTimeoutMs?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
+
+/** The members of a replica that programs may use. */
+export type PartitionMember =
+  | 'name'
+  | 'propose'
+  | 'openSession'
+  | 'closeSession'
+  | 'read'
+  | 'readAt'
+  | 'readLocal'
+  | 'subscribe'
+  | 'changeMembership'
+  | 'changeFence'
+  | 'transferLeadership'
+  | 'snapshot'
+  | 'snapshots'
+  | 'compact'
+  | 'status'
+  | 'nextChange'

@@ -1,18 +1,17 @@
 import { Applier } from '../apply/applier.js'
-import { admissionError } from '../apply/admission.js'
-import { encodeProposal, encodeRefused, encodeSessionCommand } from '../apply/command.js'
+import { encodeSessionCommand } from '../apply/command.js'
 import type { SessionOwner } from '../apply/command.js'
-import { frozen } from '../apply/fence.js'
 import type { Fence, FenceChange } from '../apply/fence.js'
 import { durableIndexOf } from '../apply/machine-output.js'
 import type { StateMachine } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
+import { assertHistory } from '../base/history.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
-import { checkedPosition, payloadBytes } from '../base/values.js'
+import { checkedPosition } from '../base/values.js'
 import type { Payload } from '../base/values.js'
 import { entryKinds } from '../raft/entry-range.js'
-import type { EntryKind } from '../raft/entry-range.js'
 import type { MembershipChangeResult } from '../raft/membership-change.js'
 import { decodeMembershipChange } from '../raft/membership-codec.js'
 import type { MembershipChange, MembershipConfiguration } from '../raft/membership.js'
@@ -23,51 +22,45 @@ import { assertMembers, membershipPayload } from './membership-entry.js'
 import { noObserver } from './proposal-times.js'
 import { tooLarge } from './proposals.js'
 import type { ProposeResult } from './proposals.js'
+import { Proposer } from './proposer.js'
 import { withIndex } from './read-gate.js'
 import type { LocalRead, ReadOptions } from './read-gate.js'
 import type { ReadRequest } from './reads.js'
 import { buildStatus } from './partition-status.js'
 import type { PartitionStatus } from './partition-status.js'
-import { proposalLimitBytes } from './settings.js'
-import { assertStamp, Session } from './session.js'
+import { Session } from './session.js'
 import { sessionAccess } from './session-access.js'
 import type { SessionAccess } from './session-access.js'
-import { asError, copyWith } from './stop-errors.js'
+import { asError } from './stop-errors.js'
 import { notLeader } from './not-leader.js'
-import type { ProposeOptions, SessionOptions, SubscribeOptions } from './replica-api.js'
+import type {
+  HistoryOptions,
+  PartitionMember,
+  ProposeOptions,
+  SessionOptions,
+  SubscribeOptions,
+} from './replica-api.js'
 import type { ReplicaLink, ReplicaOptions } from './replica-options.js'
 import { applierState } from './replica-start.js'
 import { createSnapshots } from './snapshots/create-snapshots.js'
 import type { Compaction, Snapshots, SnapshotStatus } from './snapshots/snapshots.js'
-import { changePages, changes } from './subscription.js'
-import type { Change, ChangeFeed, ChangeStart } from './subscription.js'
+import { changes } from './subscription.js'
+import type { Change } from './subscription.js'
+import { Subscriptions } from './subscriptions.js'
 
 export type { ProposeOptions, SessionOptions, SubscribeOptions }
 
 /** This node's part in one partition, as programs see it; the node ends it. */
 export type Partition<Machine extends StateMachine = StateMachine> = Pick<
   Replica<Machine>,
-  | 'name'
-  | 'propose'
-  | 'openSession'
-  | 'closeSession'
-  | 'read'
-  | 'readAt'
-  | 'readLocal'
-  | 'subscribe'
-  | 'changeMembership'
-  | 'changeFence'
-  | 'transferLeadership'
-  | 'snapshot'
-  | 'snapshots'
-  | 'compact'
-  | 'status'
-  | 'nextChange'
+  PartitionMember
 >
 
 /** One replica of one partition: log, core, network and state machine, running. */
 export class Replica<Machine extends StateMachine = StateMachine> {
   readonly name: string
+  readonly subscriptions: Subscriptions
+  readonly #proposer: Proposer
   readonly #options: ReplicaOptions<Machine>
   readonly #applier: Applier
   readonly #loop: ReplicaLoop
@@ -105,8 +98,19 @@ export class Replica<Machine extends StateMachine = StateMachine> {
       install: () => this.#install(),
       notLeader: (leader, term) => notLeader(options.addressOf(leader), term),
     })
+    this.#proposer = new Proposer(options, this.#loop, this.#applier)
+    const waiting = { nextChange: () => this.nextChange(), wake: () => this.wake() }
+    this.subscriptions = new Subscriptions({
+      options,
+      loop: this.#loop,
+      applier: this.#applier,
+      ...waiting,
+    })
     this.#link = options.connect(
-      (incoming) => this.#loop.input({ kind: 'message', incoming }),
+      (incoming) => {
+        this.subscriptions.contact.received(incoming.message)
+        this.#loop.input({ kind: 'message', incoming })
+      },
       (replica) => this.#loop.input({ kind: 'unreachable', replica }),
     )
     this.#snapshots = createSnapshots(
@@ -116,6 +120,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     )
     this.#loop.clock.start(() => {
       this.#loop.tick()
+      this.subscriptions.tick(ticks.nowMs())
       this.#snapshots?.tick(ticks.nowMs(), this.#loop.clock)
     })
   }
@@ -124,38 +129,10 @@ export class Replica<Machine extends StateMachine = StateMachine> {
    *  before the call returns. Calls get their place in the log in call order. Leader only.
    *  @param payload at most proposalBytesMax bytes.
    *  @throws with `outcome` 'not-applied': ERR_NOT_LEADER (fields leader, leaderHint), ERR_BUSY, ERR_DISK_FULL, ERR_TOO_LARGE,
-   *  ERR_INVALID_ARGUMENT, ERR_SESSION_GAP, ERR_SESSION_EXPIRED; with either outcome: ERR_PROPOSAL_LOST, ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED,
+   *  ERR_INVALID_ARGUMENT, ERR_HISTORY_CHANGED, ERR_SESSION_GAP, ERR_SESSION_EXPIRED; with either outcome: ERR_PROPOSAL_LOST, ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED,
    *  ERR_APPLY_FAULT, ERR_LOG_POISONED. */
   propose(payload: Payload, options: ProposeOptions = {}): Promise<ProposeResult> {
-    try {
-      return this.#propose(payloadBytes(payload, 'payload'), options)
-    } catch (error) {
-      return Promise.reject(asError(error))
-    }
-  }
-
-  #propose(payload: Uint8Array, options: ProposeOptions): Promise<ProposeResult> {
-    const limitBytes = proposalLimitBytes(this.#options.settings)
-    if (payload.length > limitBytes) {
-      return Promise.reject(this.#loop.proposals.refused(tooLarge(payload.length, limitBytes)))
-    }
-    const { session: stamp = null, tenant = null } = options
-    if (stamp !== null) assertStamp(stamp)
-    // Only the leader asks its machine: a follower refuses every proposal.
-    const { machine, stateRoom } = this.#options
-    const isLeader = this.#loop.role === 'leader'
-    const busy =
-      isLeader && this.#loop.refusal === null ? this.#loop.admission.refusal(stamp, tenant) : null
-    if (busy !== null) return Promise.reject(this.#loop.proposals.refused(busy))
-    const closed = isLeader ? frozen(this.#applier.fence) : null
-    const refusal = closed ?? (isLeader ? admissionError(machine, payload, stateRoom) : null)
-    if (refusal === null) {
-      const result = this.#add(entryKinds.normal, encodeProposal(payload, stamp), options)
-      if (tenant === null || !isLeader) return result
-      return this.#loop.admission.follow(tenant, payload.length, result)
-    }
-    if (stamp === null) return Promise.reject(this.#loop.proposals.refused(refusal))
-    return this.#add(entryKinds.normal, encodeRefused(refusal, stamp), options)
+    return this.#proposer.propose(payload, options)
   }
 
   /** Opens an exactly-once session in the replicated state; it survives leader changes and restarts.
@@ -165,28 +142,34 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     const limits = { sessionsMax, answersMax: sessionResultsMax }
     const asked = options.owner ?? null
     const owner = this.#options.sessionOwner?.(asked) ?? asked
-    const bytes = encodeSessionCommand({ kind: 'open-session', limits, owner })
-    const { index } = await this.#add(entryKinds.session, bytes, options)
-    return new Session(index)
+    const id = this.#proposer.sessionIds.choose()
+    const bytes = encodeSessionCommand({ kind: 'open-session', limits, owner, id })
+    const { index } = await this.#proposer.add(entryKinds.session, bytes, options)
+    return new Session(this.#proposer.sessionIds.external(id ?? index), this.history())
   }
 
   /** Whether somebody may propose in a session. This process itself may in all. */
   sessionAccess(session: LogIndex, owner: SessionOwner): SessionAccess {
-    return sessionAccess(this.#loop, this.#applier, session, owner)
+    return sessionAccess(
+      this.#loop,
+      this.#applier,
+      this.#proposer.sessionIds.internal(session),
+      owner,
+    )
   }
 
   /** Forgets a session and its answers. @throws as `propose`. */
   async closeSession(session: LogIndex, options: CallOptions = {}): Promise<void> {
-    checkedPosition(session, 'session')
-    const bytes = encodeSessionCommand({ kind: 'close-session', session })
-    await this.#add(entryKinds.session, bytes, options)
+    const id = this.#proposer.sessionIds.internal(checkedPosition(session, 'session'))
+    const bytes = encodeSessionCommand({ kind: 'close-session', session: id })
+    await this.#proposer.add(entryKinds.session, bytes, options)
   }
 
   /** Lets the partition refuse all writes with ERR_FROZEN, or take them again. @throws ERR_FENCE_EPOCH; as `propose`. */
   async changeFence(change: FenceChange, options: CallOptions = {}): Promise<Fence> {
     checkedPosition(change.epoch, 'epoch')
     const bytes = encodeSessionCommand(change)
-    return (await this.#add(entryKinds.session, bytes, options)).result as Fence
+    return (await this.#proposer.add(entryKinds.session, bytes, options)).result as Fence
   }
 
   /** Changes which of the cluster's members belong to this partition, and as what, as one entry of the log (docs/explanation/membership.md).
@@ -202,7 +185,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     assertMembers(change, (id) => this.#options.addressOf(id) !== null)
     const { payloadBytesMax } = this.#options.settings
     if (bytes.length > payloadBytesMax) throw tooLarge(bytes.length, payloadBytesMax)
-    const { result } = await this.#add(entryKinds.membership, bytes, options)
+    const { result } = await this.#proposer.add(entryKinds.membership, bytes, options)
     // What a membership entry is answered with: the configuration after it.
     return result as MembershipConfiguration
   }
@@ -252,9 +235,10 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   readAt<Value>(
     index: LogIndex,
     query: (machine: Machine, appliedIndex: LogIndex) => Value,
-    options: CallOptions = {},
+    options: HistoryOptions = {},
   ): Promise<Awaited<Value>> {
     return this.#read(query, options, (request) => {
+      assertHistory(this.#options, options.history)
       this.#loop.reads.addAt(checkedPosition(index, 'index'), request)
     })
   }
@@ -310,9 +294,9 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     throw new ClustorError('ERR_SNAPSHOT_UNSUPPORTED', 'this replica has no place for snapshots')
   }
 
-  /** The applied proposals from an index on (default: the first one of the log), then those to come. */
+  /** The applied proposals from an index on (default: the first one of the log), then those to come. @throws as `changes`. */
   subscribe(options: SubscribeOptions = {}): AsyncGenerator<Change, void, undefined> {
-    return changes(this.#feed(), this.#startOf(options))
+    return changes(this.subscriptions.local(options))
   }
 
   /** The same in pages, none empty. */
@@ -320,7 +304,12 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     options: SubscribeOptions,
     pace?: () => Promise<void>,
   ): AsyncGenerator<readonly Change[], void, undefined> {
-    return changePages(this.#feed(), this.#startOf(options), pace)
+    return this.subscriptions.local(options, pace)
+  }
+
+  /** Null where there is only ever one. */
+  history(): PartitionHistory | null {
+    return this.#options.history?.() ?? null
   }
 
   /** What those ask who look at thousands of replicas: a status costs a hundred times as much. */
@@ -333,6 +322,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     const { proposals, admission, reads, stopError, diskError } = this.#loop
     return buildStatus({
       partition: this.name,
+      history: this.#options.history?.(),
       machine: this.#options.machine,
       core: this.#loop.coreStatus(),
       log: log.status(),
@@ -434,24 +424,6 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     })
   }
 
-  #startOf({ from = 0, signal }: SubscribeOptions): ChangeStart {
-    return { from: asIndex(from > 0 ? from : this.#options.log.status().firstIndex), signal }
-  }
-
-  #feed(): ChangeFeed {
-    return {
-      log: this.#options.log,
-      source: this.#loop.source,
-      skipped: () => this.#applier.skipped,
-      appliedIndex: () => this.#applier.appliedIndex,
-      nextApplied: () => this.nextChange(),
-      wake: () => {
-        this.wake()
-      },
-      ended: () => this.#loop.stopError,
-    }
-  }
-
   #applyMembership(payload: Uint8Array, index: LogIndex): MembershipChangeResult {
     const change = decodeMembershipChange(payload)
     const result = this.#loop.applyMembership(change, index)
@@ -459,25 +431,6 @@ export class Replica<Machine extends StateMachine = StateMachine> {
       this.#options.membershipApplied?.(result.configuration, index, change)
     }
     return result
-  }
-
-  #add(
-    kind: EntryKind,
-    bytes: Uint8Array,
-    { timeoutMs, signal }: CallOptions,
-  ): Promise<ProposeResult> {
-    return new Promise((resolve, reject) => {
-      const { refusal } = this.#loop
-      if (refusal !== null) {
-        reject(this.#loop.proposals.refused(copyWith(refusal, 'not-applied')))
-        return
-      }
-      const queuedMs = this.#options.ticks.nowMs()
-      const deadlineMs = queuedMs + (timeoutMs ?? this.#options.settings.requestTimeoutMs)
-      const waiter = { resolve, reject }
-      this.#loop.proposals.add({ kind, bytes, queuedMs, deadlineMs, signal, waiter })
-      this.#loop.wake()
-    })
   }
 
   #deadline({ timeoutMs }: CallOptions): number {

@@ -1,4 +1,5 @@
 import type { SessionStamp } from '../apply/command.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
 import { invalidArgument, isPosition } from '../base/values.js'
 
@@ -6,10 +7,13 @@ import { invalidArgument, isPosition } from '../base/values.js'
  *  failed is proposed again with the stamp that it had, before those after it. One user at a time. */
 export class Session {
   readonly id: LogIndex
+  /** Its proposals are refused with ERR_HISTORY_CHANGED in any other history. */
+  readonly history: PartitionHistory | null
   #sequence = 0
   #acknowledgedSequence = 0
 
-  constructor(id: LogIndex) {
+  constructor(id: LogIndex, history: PartitionHistory | null = null) {
+    this.history = history
     this.id = id
   }
 
@@ -20,6 +24,7 @@ export class Session {
       session: this.id,
       sequence: this.#sequence,
       acknowledgedSequence: this.#acknowledgedSequence,
+      ...(this.history !== null && { history: this.history }),
     }
   }
 

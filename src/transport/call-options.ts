@@ -1,3 +1,4 @@
+import type { PartitionHistory } from '../base/history.js'
 import type { Consistency } from './client-service.js'
 
 /** How a remote call may end early. */
@@ -12,6 +13,9 @@ interface RoutedOptions extends CallOptions {
   /** The one of `cluster.partitions()` that the caller goes by: when the partition has moved since, the request is refused with
    *  ERR_ROUTING_EPOCH. Absent: wherever it is. */
   readonly routingEpoch?: number | undefined
+  /** The history in which the caller read the versions or indexes that the request rests on (`Client.history`). In another one the
+   *  request is refused with ERR_HISTORY_CHANGED. Proposals are in order only with those that name the same history. */
+  readonly history?: PartitionHistory | undefined
 }
 
 /** How a proposal travels. */

@@ -1,8 +1,11 @@
 /** Requests of clients and their answers: docs/reference/client-protocol.md. */
+import { ClustorError } from '../base/errors.js'
+import { checkedHistory } from '../base/history.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import { writeUint64 } from '../base/integers.js'
 import type { Consistency, Operation, RequestStamp, SubscriptionEntry } from './client-service.js'
-import { decodeControl, encodeError, encodePlain, readText } from './control-codec.js'
+import { decodeControl, decodePlain, encodeError, encodePlain, readText } from './control-codec.js'
 import type { FrameWriter } from './frame-writer.js'
 import { frameHeadBytes, frameTypes } from './frame-types.js'
 import { assertBodyBytes, assertBodyBytesMin, readPosition } from './integers.js'
@@ -17,6 +20,7 @@ export const answerHeadBytes = 16
 const entryHeadBytes = 24
 const sessionFlag = 1
 const localFlag = 1
+const statusFlags = { partition: 0, node: 1, leader: 2 } as const
 /** What an entry takes off a subscription's credit besides its payload. */
 export const entryCreditBytes = entryHeadBytes
 
@@ -59,17 +63,41 @@ export function epochTarget(target: ChannelTarget, routingEpoch: number): Channe
   return [name, machine, tenant, routingEpoch].join('/')
 }
 
+/** The same target for requests that are valid in one history only. Apply it last. */
+export function historyTarget(target: ChannelTarget, history: PartitionHistory): ChannelTarget {
+  const [name = '', machine = '', tenant = '', routingEpoch = ''] = target.split('/')
+  const text = encodeURIComponent(JSON.stringify(history))
+  return [name, machine, tenant, routingEpoch, text].join('/')
+}
+
+/** A history as the payload of a response. */
+export const encodeHistory = (history: PartitionHistory): Buffer => encodePlain(history)
+
+/** @returns null for an empty payload: the node does not tell. @throws ERR_PROTOCOL */
+export const decodeHistory = (payload: Uint8Array): PartitionHistory | null =>
+  payload.length === 0 ? null : readHistory(decodePlain(Buffer.from(payload)))
+
+/** A history in a control map. @throws ERR_PROTOCOL */
+export function readHistory(value: unknown): PartitionHistory {
+  try {
+    return Object.freeze(checkedHistory(value))
+  } catch (cause) {
+    throw new ClustorError('ERR_PROTOCOL', 'a history lacks clusterId, created or epoch', { cause })
+  }
+}
+
 export function writeOpenChannel(
   writer: FrameWriter,
   channel: number,
   target: ChannelTarget,
 ): void {
-  const [name, machine = '', tenant = '', routingEpoch = ''] = target.split('/')
+  const [name, machine = '', tenant = '', routingEpoch = '', history = ''] = target.split('/')
   const map = encodePlain({
     name,
     ...(machine === '' ? {} : { machine }),
     ...(tenant === '' ? {} : { tenant }),
     ...(routingEpoch === '' ? {} : { routingEpoch: Number(routingEpoch) }),
+    ...(history === '' ? {} : { history: JSON.parse(decodeURIComponent(history)) as unknown }),
   })
   const offset = writer.begin(frameHeadBytes, frameHeadBytes + map.length)
   writer.buffer.writeUInt16LE(frameTypes.openChannel, offset)
@@ -134,9 +162,13 @@ export function writeCancel(writer: FrameWriter, tag: RequestTag): void {
   beginRequest(writer, { type: frameTypes.cancel, flags: 0, tag }, requestHeadBytes)
 }
 
-/** Asks for the status of the node, or of the channel's partition. */
-export function writeStatus(writer: FrameWriter, tag: RequestTag, of: 'node' | 'partition'): void {
-  const flags = of === 'node' ? 1 : 0
+/** Asks for the status of the node, or of the channel's partition: on this node, or on its leader only. */
+export function writeStatus(
+  writer: FrameWriter,
+  tag: RequestTag,
+  of: keyof typeof statusFlags,
+): void {
+  const flags = statusFlags[of]
   beginRequest(writer, { type: frameTypes.status, flags, tag }, requestHeadBytes)
 }
 
@@ -197,6 +229,9 @@ export function readCredit(body: Buffer): number {
 /** Whether a request for status or an operation is about the node, not about a partition. */
 export const isAboutNode = (body: Buffer): boolean => body[1] === 1
 
+/** Whether a request for status is for the leader of the partition only. */
+export const isForLeader = (body: Buffer): boolean => body[1] === statusFlags.leader
+
 function beginAnswer(
   writer: FrameWriter,
   { type, request }: { type: number; request: number },
@@ -243,6 +278,22 @@ export function writeEntry(
   writeUint64(writer.buffer, offset, index)
   writeUint64(writer.buffer, offset + 8, term)
   writer.block(payload)
+}
+
+/** The index of an entry frame that holds the history of the entries after it. No entry has this index. */
+export const historyNoticeIndex = 0 as LogIndex
+
+/** Only for clients that have announced `histories`. */
+export function writeHistoryNotice(
+  writer: FrameWriter,
+  request: number,
+  history: PartitionHistory,
+): void {
+  writeEntry(writer, request, {
+    index: historyNoticeIndex,
+    term: 0 as Term,
+    payload: encodeHistory(history),
+  })
 }
 
 /** @throws ERR_PROTOCOL */

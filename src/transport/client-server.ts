@@ -152,11 +152,25 @@ export class ClientServer {
     if (this.#sockets.size >= this.#options.clientConnectionsMax && !this.#makeRoom()) {
       throw tooMany(this.#options)
     }
-    const welcome = { protocol, cluster, node, proposalBytesMax }
+    const clusterId = this.#service.clusterId?.() ?? null
+    const welcome = {
+      protocol,
+      cluster,
+      node,
+      proposalBytesMax,
+      ...(clusterId !== null && { clusterId }),
+    }
     socket.writer.frame(encodeGreeting('welcome', welcome))
     const onClose = (error: ClustorError): void => this.#ended(socket, error)
     const now = (): number => this.#timers.now()
-    const ends = { now, slice: this.#slice, subscriptions: this.#subscriptions, onClose }
+    const knowsHistories = hello.map['histories'] === true
+    const ends = {
+      now,
+      slice: this.#slice,
+      subscriptions: this.#subscriptions,
+      onClose,
+      knowsHistories,
+    }
     this.#sockets.set(
       socket,
       ServerConnection.serve(socket, restrictTo(caller, this.#service), this.#options, ends),

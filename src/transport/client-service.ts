@@ -1,4 +1,6 @@
 /** What a node offers to remote clients; `ClientServer` carries it over the network. */
+import type { ClustorError } from '../base/errors.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import type { CallGuard } from '../security/call-guard.js'
 import type { Caller } from '../security/identity.js'
@@ -29,6 +31,16 @@ export interface SubscriptionEntry {
   readonly index: LogIndex
   readonly term: Term
   readonly payload: Uint8Array
+  /** The history that `index` belongs to: store it with a cursor, and pass both to `subscribe`. Nodes of earlier releases send none. */
+  readonly history?: PartitionHistory
+}
+
+/** What a subscriber knows about histories. */
+export interface Subscriber {
+  /** False for a client of an earlier release. */
+  readonly knowsHistories: boolean
+  /** The history of its cursor, if it has named one. */
+  readonly history: PartitionHistory | null
 }
 
 /** Something that an operator asks of one node: its name, and what else it needs. */
@@ -50,6 +62,10 @@ export interface Proposer {
 export interface PartitionService {
   /** The kind of its state machine; null when that does not tell. */
   readonly machine: string | null
+  /** Null where there is only ever one. */
+  history?(): PartitionHistory | null
+  /** Why a request that names a history is not served here; null if it is. */
+  historyRefusal?(expected: PartitionHistory): ClustorError | null
   propose(payload: Uint8Array, stamp: RequestStamp | null, reply: Reply, from: Proposer): void
   query(request: Uint8Array, consistency: Consistency, reply: Reply): void
   /** @param owner who alone may use it. */
@@ -57,14 +73,15 @@ export interface PartitionService {
   /** Applied proposals from an index on, in order, page by page, without end; `signal` aborts when the client has gone.
    *  The next page is asked for when this one is on its way to the client.
    *  @param pace is awaited before work on a page.
-   *  @throws (by rejection) ERR_INDEX_COMPACTED when entries from there on are gone. */
+   *  @throws (by rejection) ERR_INDEX_COMPACTED when entries from there on are gone; ERR_HISTORY_CHANGED; ERR_NO_LEADER. */
   subscribe(
     fromIndex: LogIndex,
     signal: AbortSignal,
     pace: () => Promise<void>,
+    subscriber: Subscriber,
   ): AsyncIterable<readonly SubscriptionEntry[]>
-  /** Plain data (no bigint, no class): what `client.status` returns. */
-  status(): unknown
+  /** Plain data (no bigint, no class): what `client.status` returns. @throws ERR_NOT_LEADER if only the leader is asked. */
+  status(replica?: 'any' | 'leader'): unknown
   /** Does what an operator asks. @returns plain data. @throws (by rejection) ERR_INVALID_ARGUMENT for an unknown operation. */
   operate(operation: Operation): Promise<unknown>
 }
@@ -72,6 +89,10 @@ export interface PartitionService {
 /** A node as clients see it. */
 export interface ClientService {
   readonly cluster: string
+  /** Null while the cluster has no id. */
+  clusterId?(): string | null
+  /** Whether the cluster has deleted the partition of that name and history. */
+  isDeleted?(partition: string, history: PartitionHistory): boolean
   /** The node's name. */
   readonly node: string
   /** Largest payload of a proposal; told to clients, so that they refuse larger ones themselves. */

@@ -17,6 +17,7 @@ export function restrictTo(caller: Caller, service: ClientService): RestrictedSe
     node: service.node,
     proposalBytesMax: service.proposalBytesMax,
     status: () => service.status(),
+    isDeleted: (partition, history) => service.isDeleted?.(partition, history) ?? false,
     routingEpochOf: (partition) => service.routingEpochOf?.(partition) ?? null,
     holderOf: (partition) => service.holderOf?.(partition) ?? null,
     operate: (operation) => service.operate(operation, caller),
@@ -48,6 +49,8 @@ function restrictPartition(
   const tenant = parseIdentity(caller.name)?.tenant ?? null
   return {
     machine: partition.machine,
+    history: () => partition.history?.() ?? null,
+    historyRefusal: (expected) => partition.historyRefusal?.(expected) ?? null,
     propose: (payload, stamp, reply, from) => {
       // Who has a certificate for one tenant cannot call itself another.
       const proposer = { owner, tenant: tenant ?? from.tenant }
@@ -60,7 +63,7 @@ function restrictPartition(
     },
     query: (request, consistency, reply) => partition.query(request, consistency, reply),
     subscribe: (...start) => partition.subscribe(...start),
-    status: () => partition.status(),
+    status: (replica) => partition.status(replica),
     operate,
   }
 }

@@ -1,10 +1,15 @@
 import { ClustorError } from '../base/errors.js'
+import { historyChanged } from '../base/history.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
 import type { OptionsOf } from '../config/options.js'
 import {
   answerHeadBytes,
+  encodeHistory,
   isAboutNode,
+  isForLeader,
   readCredit,
+  readHistory,
   readOperate,
   readPropose,
   readQuery,
@@ -19,6 +24,7 @@ import { decodeControl, encodePlain, readInteger, readText } from './control-cod
 import type { FramedSocket } from './framed-socket.js'
 import { bodyBytesMax, describeType, frameHeadBytes, frameTypes } from './frame-types.js'
 import type { RestrictedService } from './restricted-service.js'
+import { SubscriptionRedirects } from './server-redirects.js'
 import { ServerSubscription } from './server-subscription.js'
 import type { TimeSlice, TurnQueue } from './time-slice.js'
 
@@ -36,6 +42,8 @@ interface Channel {
   readonly from: Proposer
   /** Where the client thinks that the partition is; null: it does not care. */
   readonly routingEpoch: number | null
+  /** The only history in which its requests are valid; null: any. */
+  readonly history: PartitionHistory | null
 }
 
 /** What a connection has from its server. */
@@ -45,6 +53,8 @@ interface ServerPorts {
   /** Of all connections together. */
   readonly subscriptions: { count: number; readonly turns: TurnQueue }
   readonly onClose: (error: ClustorError) => void
+  /** Whether the client has announced `histories` in its hello. */
+  readonly knowsHistories: boolean
 }
 
 /** Reads that were taken in before the connection was paused are answered up to this multiple of connectionBacklogBytesMax. */
@@ -61,6 +71,8 @@ export class ServerConnection {
   readonly #now: () => number
   readonly #slice: TimeSlice
   readonly #allSubscriptions: ServerPorts['subscriptions']
+  readonly #knowsHistories: boolean
+  readonly #redirects = new SubscriptionRedirects()
   #requestCount = 0
   #idleSinceMs: number
   #requestBytes = 0
@@ -73,8 +85,9 @@ export class ServerConnection {
     socket: FramedSocket,
     service: RestrictedService,
     options: OptionsOf<'transport'>,
-    { now, slice, subscriptions }: ServerPorts,
+    { now, slice, subscriptions, knowsHistories }: ServerPorts,
   ) {
+    this.#knowsHistories = knowsHistories
     this.#slice = slice
     this.#allSubscriptions = subscriptions
     this.#now = now
@@ -167,7 +180,8 @@ export class ServerConnection {
   #onOpenSession(body: Buffer): void {
     const tag = readTag(body)
     const reply = this.#newReply(tag, body.length)
-    this.#partition(tag, reply)?.openSession(reply)
+    const partition = this.#partition(tag, reply)
+    partition?.openSession(this.#knowsHistories ? withHistory(reply, partition) : reply)
   }
 
   #onStatus(body: Buffer): void {
@@ -176,7 +190,7 @@ export class ServerConnection {
     const source = isAboutNode(body) ? this.#service : this.#partition(tag, reply)
     if (source === null) return
     try {
-      reply.answer(noIndex, encodePlain(source.status()))
+      reply.answer(noIndex, encodePlain(source.status(isForLeader(body) ? 'leader' : 'any')))
     } catch (error) {
       reply.fail(error)
     }
@@ -204,7 +218,14 @@ export class ServerConnection {
     const tenant = map['tenant'] === undefined ? null : readText(map, 'tenant')
     const from = tenant === null ? nobody : { owner: null, tenant }
     const routingEpoch = map['routingEpoch'] === undefined ? null : readInteger(map, 'routingEpoch')
-    this.#channels.set(channel, { name: readText(map, 'name'), machine, from, routingEpoch })
+    const history = map['history'] === undefined ? null : readHistory(map['history'])
+    this.#channels.set(channel, {
+      name: readText(map, 'name'),
+      machine,
+      from,
+      routingEpoch,
+      history,
+    })
   }
 
   #onSubscriptionRequest(body: Buffer): void {
@@ -249,20 +270,44 @@ export class ServerConnection {
       all.count -= 1
       reply.end()
     }
-    subscription.run(partition, fromIndex, () => all.turns.turn()).then(ended, ended)
+    const { name, history } = this.#channelOf(tag)
+    const request = {
+      fromIndex,
+      subscriber: { knowsHistories: this.#knowsHistories, history },
+      pace: () => all.turns.turn(),
+      errorForClient: (error: unknown) => this.#subscriptionError(name, partition, error),
+    }
+    subscription.run(partition, request).then(ended, ended)
+  }
+
+  #subscriptionError(name: string, partition: PartitionService, error: unknown): unknown {
+    if (!(error instanceof ClustorError)) return error
+    if (error.code === 'ERR_NO_LEADER') return this.#redirects.refusal(name, error, this.#now())
+    // A client that cannot name its history would resume in the next partition of this name.
+    const history = this.#knowsHistories ? null : (partition.history?.() ?? null)
+    const isDeleted = history !== null && this.#service.isDeleted?.(name, history) === true
+    return isDeleted ? historyChanged(name, 'was deleted') : error
+  }
+
+  /** @throws ERR_PROTOCOL for a channel that was not opened. */
+  #channelOf({ channel }: RequestTag): Channel {
+    const opened = this.#channels.get(channel)
+    if (opened !== undefined) return opened
+    throw new ClustorError('ERR_PROTOCOL', `channel ${channel} was not opened`)
   }
 
   /** Null when there is none; the client has been told then. @throws ERR_PROTOCOL for a channel that was not opened. */
-  #partition({ channel }: RequestTag, reply: PendingReply): PartitionService | null {
-    const opened = this.#channels.get(channel)
-    if (opened === undefined) {
-      throw new ClustorError('ERR_PROTOCOL', `channel ${channel} was not opened`)
-    }
-    const { name, machine, routingEpoch } = opened
+  #partition(tag: RequestTag, reply: PendingReply): PartitionService | null {
+    const { name, machine, routingEpoch, history } = this.#channelOf(tag)
     const partition = this.#service.partition(name)
     const epochNow = this.#service.routingEpochOf?.(name) ?? 0
     if (routingEpoch !== null && routingEpoch < epochNow) {
       reply.fail(hasMoved(name, routingEpoch, epochNow))
+      return null
+    }
+    const refusal = history === null ? null : (partition?.historyRefusal?.(history) ?? null)
+    if (refusal !== null) {
+      reply.fail(refusal)
       return null
     }
     if (partition === null) {
@@ -371,6 +416,15 @@ class PendingReply implements Reply {
     return wasOpen
   }
 }
+
+/** The answer to open-session, with the history in which the session was opened as its payload. */
+const withHistory = (reply: Reply, partition: PartitionService): Reply => ({
+  answer: (session, payload) => {
+    const history = partition.history?.() ?? null
+    reply.answer(session, history === null ? payload : encodeHistory(history))
+  },
+  fail: (error) => reply.fail(error),
+})
 
 function machineMismatch(name: string, runs: string | null, wanted: string): ClustorError {
   const machine = runs === null ? 'a state machine of its own' : `the state machine ${runs}`

@@ -1,8 +1,18 @@
 import { ClustorError } from '../base/errors.js'
+import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
-import { entryCreditBytes, writeEntry, writeError } from './client-codec.js'
-import type { PartitionService } from './client-service.js'
+import { entryCreditBytes, writeEntry, writeError, writeHistoryNotice } from './client-codec.js'
+import type { PartitionService, Subscriber } from './client-service.js'
 import type { FrameWriter } from './frame-writer.js'
+
+/** What a client has asked for, and how it is served. */
+export interface SubscriptionRequest {
+  readonly fromIndex: LogIndex
+  readonly subscriber: Subscriber
+  readonly pace: () => Promise<void>
+  /** What the client is told when the entries end with an error. */
+  readonly errorForClient: (error: unknown) => unknown
+}
 
 /** Sends committed entries to a client, no faster than it consumes them: docs/reference/client-protocol.md, "Subscriptions". */
 export class ServerSubscription {
@@ -11,6 +21,7 @@ export class ServerSubscription {
   readonly #backlogBytesMax: number
   readonly #abort = new AbortController()
   #creditBytes: number
+  #announced: PartitionHistory | null = null
   #wake: (() => void) | null = null
 
   constructor(
@@ -27,12 +38,13 @@ export class ServerSubscription {
   /** Runs until the client cancels, or the entries end with an error, which it sends. Never rejects. */
   async run(
     partition: PartitionService,
-    fromIndex: LogIndex,
-    pace: () => Promise<void>,
+    { fromIndex, subscriber, pace, errorForClient }: SubscriptionRequest,
   ): Promise<void> {
     const { signal } = this.#abort
     try {
-      for await (const page of partition.subscribe(fromIndex, signal, pace)) {
+      if (subscriber.knowsHistories) this.#announce(partition)
+      for await (const page of partition.subscribe(fromIndex, signal, pace, subscriber)) {
+        if (subscriber.knowsHistories) this.#announce(partition)
         for (const entry of page) {
           while (!this.#maySend() && !signal.aborted) await this.#nextChange().then(pace)
           if (signal.aborted) return
@@ -42,7 +54,7 @@ export class ServerSubscription {
       }
       throw new ClustorError('ERR_CLOSED', 'the node ended the subscription')
     } catch (error) {
-      if (!signal.aborted) writeError(this.#writer, this.#request, error)
+      if (!signal.aborted) writeError(this.#writer, this.#request, errorForClient(error))
     }
   }
 
@@ -60,6 +72,15 @@ export class ServerSubscription {
   wake(): void {
     this.#wake?.()
     this.#wake = null
+  }
+
+  /** An empty replica learns its epoch, and an upgraded cluster its id, while a subscription runs. */
+  #announce(partition: PartitionService): void {
+    const history = partition.history?.() ?? null
+    if (history === null || history.epoch === 0) return
+    if (this.#announced?.clusterId === history.clusterId) return
+    this.#announced = history
+    writeHistoryNotice(this.#writer, this.#request, history)
   }
 
   #maySend(): boolean {

@@ -2,8 +2,11 @@ import { queryAnswer } from '../../apply/machine-output.js'
 import { jsonOf } from '../../apply/result.js'
 import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
+import { areDifferentHistories, historyMismatch } from '../../base/history.js'
+import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
+import { notLeader } from '../../replica/not-leader.js'
 import type { ProposeResult } from '../../replica/proposals.js'
 import type { ProposeOptions, Replica } from '../../replica/replica.js'
 import type {
@@ -13,9 +16,11 @@ import type {
   Proposer,
   Reply,
   RequestStamp,
+  Subscriber,
   SubscriptionEntry,
 } from '../../transport/client-service.js'
 import { plainStatus } from '../node-status.js'
+import { CursorCheck } from './cursor-check.js'
 import { SessionGate } from './session-gate.js'
 
 const noBytes = new Uint8Array(0)
@@ -25,11 +30,28 @@ export class ReplicaService implements PartitionService {
   readonly machine: string | null
   readonly #replica: Replica
   readonly #sessions: SessionGate
+  readonly #cursors: CursorCheck
 
   constructor(replica: Replica) {
     this.#replica = replica
     this.#sessions = new SessionGate(replica)
+    this.#cursors = new CursorCheck(replica)
     this.machine = replica.status().machine
+  }
+
+  history(): PartitionHistory | null {
+    return this.#replica.history()
+  }
+
+  historyRefusal(expected: PartitionHistory): ClustorError | null {
+    const { name, subscriptions } = this.#replica
+    const current = this.history()
+    if (current === null || !areDifferentHistories(expected, current)) return null
+    const isOlder = (current.created - expected.created || current.epoch - expected.epoch) < 0
+    if (!isOlder || subscriptions.hasLeader) return historyMismatch(name, expected, current)
+    // The client is right, and this node has not heard of the change yet.
+    const message = `this node holds an earlier history of partition ${name}; use another node`
+    return new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition: name } })
   }
 
   propose(
@@ -72,12 +94,15 @@ export class ReplicaService implements PartitionService {
     else this.#queryLocal(ask, reply)
   }
 
-  subscribe(
+  async *subscribe(
     fromIndex: LogIndex,
     signal: AbortSignal,
     pace: () => Promise<void>,
-  ): AsyncIterable<readonly SubscriptionEntry[]> {
-    return this.#replica.subscribePages({ from: fromIndex, signal }, pace)
+    { knowsHistories, history }: Subscriber,
+  ): AsyncGenerator<readonly SubscriptionEntry[], void> {
+    if (!knowsHistories) await this.#cursors.assertWithinLog(fromIndex, signal)
+    const start = { from: fromIndex, history: history ?? undefined, signal }
+    yield* this.#replica.subscriptions.remote(start, pace)
   }
 
   async operate({ operation }: Operation): Promise<unknown> {
@@ -90,8 +115,10 @@ export class ReplicaService implements PartitionService {
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
 
-  status(): unknown {
-    return plainStatus(this.#replica.status())
+  status(replica: 'any' | 'leader' = 'any'): unknown {
+    const status = this.#replica.status()
+    if (replica === 'leader' && status.role !== 'leader') throw notLeader(null, status.term)
+    return plainStatus(status)
   }
 
   #queryLinearizable(ask: Ask, reply: Reply): void {

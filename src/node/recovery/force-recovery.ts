@@ -4,10 +4,12 @@ import { asIndex, asTerm } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
 import { forcedChange } from '../../raft/forced-configuration.js'
 import { encodeMembershipChange } from '../../raft/membership-codec.js'
+import { abandonedMark } from '../../replica/abandoned-indexes.js'
+import { frameOverheadBytes, joinBatches } from '../../wal/frames.js'
 import type { InspectOptions } from '../../wal/inspect.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'
 import { persist } from '../../wal/replica-log.js'
-import type { ReplicaLog } from '../../wal/replica-log.js'
+import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { newestForcedOf } from '../members/log-epoch.js'
 import { endReplacement } from './replaced-log.js'
 import { inspectSurvivor, lastTermOf } from './survivor.js'
@@ -24,12 +26,18 @@ export interface ForcedRecovery {
 export interface ForceOptions extends Pick<InspectOptions, 'keys'> {
   /** An epoch that the partition has left, as far as its log does not tell. */
   readonly epochBefore?: number
-  /** The highest index known of the history that is abandoned, if that is beyond this log. */
+  /** The highest index known of the history that is abandoned, if that is beyond this log. The new history starts above it, so
+   *  versions are not reused and old cursors are refused. Each skipped index takes 34 bytes of log; at most 10 million are skipped. */
   readonly lastIndexBefore?: number
 }
 
+/** Bounds the time and the disk space that skipping takes. */
+const skippedIndexesMax = 10_000_000
+const entriesPerWriteMax = 65_536
+
 /** Makes a replica that is not running the only voter of its partition, in a new epoch, after a majority is lost for good. Everything
  *  in its log counts as committed from then on. One write of the log does it: a crash leaves the old state or the new one.
+ *  With `lastIndexBefore` more writes may follow; after a crash among them the replica is in the new epoch, and another call completes it.
  *
  *  What the lost replicas had acknowledged and this one does not hold is lost; entries that were never acknowledged may
  *  take effect. Replicas of the old epoch are refused from then on (docs/explanation/replica-loss.md, "A lost majority").
@@ -38,7 +46,7 @@ export interface ForceOptions extends Pick<InspectOptions, 'keys'> {
  *  opening the log and appending to it. */
 export async function forceRecovery(
   directory: string,
-  { keys, epochBefore = 0 }: ForceOptions = {},
+  { keys, epochBefore = 0, lastIndexBefore = 0 }: ForceOptions = {},
 ): Promise<ForcedRecovery> {
   const found = await inspectSurvivor(directory, { keys })
   const survivor = { ...found, epoch: Math.max(found.epoch, epochBefore) }
@@ -46,7 +54,7 @@ export async function forceRecovery(
   const asItIs = { unsafeFileSystem: true, ledgerCodec: 'auto' } as const
   const log = await openReplicaLog({ directory, identity: found, keys, ...asItIs })
   try {
-    return await force(log, survivor)
+    return await force(log, survivor, lastIndexBefore)
   } finally {
     await log.close()
   }
@@ -55,21 +63,52 @@ export async function forceRecovery(
 async function force(
   log: ReplicaLog,
   { directory, replica, epoch: before }: Survivor,
+  lastIndexBefore: number,
 ): Promise<ForcedRecovery> {
   const { entries, hardState } = log.recovered
   // Looked at under the lock: nobody else has forced it meanwhile.
   const forced = await newestForcedOf(log)
   if (forced?.index === entries.lastIndex) throw recovered(directory, forced.epoch)
-  const index = asIndex(entries.lastIndex + 1)
   const term = asTerm(Math.max(hardState.term, lastTermOf(entries)) + 1)
   // The time, so that two survivors that are forced by mistake are not of the same epoch.
   const epoch = Math.max(before + 1, (forced?.epoch ?? 0) + 1, Date.now())
   const payload = encodeMembershipChange(forcedChange(replica, epoch))
-  const frames = log.encode(term, index, entryKinds.membership, [payload])
-  // In this term the replica has voted for itself, and it is the quorum: the entry is committed.
-  await persist(log, { hardState: { term, vote: replica, commitIndex: index }, frames })
+  const skippedCount = Math.min(lastIndexBefore - entries.lastIndex, skippedIndexesMax)
+  let index = entries.lastIndex
+  for (const frames of forcedWrites(log, { term, payload, skippedCount })) {
+    index = frames.range.lastIndex
+    // In this term the replica has voted for itself, and it is the quorum: the entries are committed.
+    await persist(log, { hardState: { term, vote: replica, commitIndex: index }, frames })
+  }
   await endReplacement(directory)
   return { epoch, index, term }
+}
+
+/** The forced change comes first: without it, entries of an invented term could win an election in the old epoch. After skipped
+ *  indexes it is repeated, because a log that ends with it counts as completely recovered. */
+function* forcedWrites(
+  log: ReplicaLog,
+  { term, payload, skippedCount }: { term: Term; payload: Uint8Array; skippedCount: number },
+): Generator<FrameBatch, void> {
+  const forcedAt = (index: number): FrameBatch =>
+    log.encode(term, asIndex(index), entryKinds.membership, [payload])
+  const first = forcedAt(log.recovered.entries.lastIndex + 1)
+  if (skippedCount <= 0) {
+    yield first
+    return
+  }
+  const roomBytes = log.writeBytesMax - first.bytes.length
+  const fitting = Math.floor(roomBytes / (frameOverheadBytes + abandonedMark.length))
+  const start = first.range.lastIndex + 1
+  const end = start + skippedCount
+  for (let next = start; next < end;) {
+    const count = Math.min(end - next, fitting, entriesPerWriteMax)
+    const marks = new Array<Uint8Array>(count).fill(abandonedMark)
+    const frames = log.encode(term, asIndex(next), entryKinds.noop, marks)
+    yield next === start ? joinBatches([first, frames]) : frames
+    next += count
+  }
+  yield forcedAt(end)
 }
 
 function recovered(directory: string, epoch: number): ClustorError {

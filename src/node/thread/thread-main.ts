@@ -5,7 +5,7 @@ import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import type { MembershipChange } from '../../raft/membership.js'
-import type { Replica } from '../../replica/replica.js'
+import type { Replica, SubscribeOptions } from '../../replica/replica.js'
 import type { CallOptions } from '../../transport/call-options.js'
 import { Node } from '../node.js'
 import type { NodeOptions } from '../node-options.js'
@@ -84,6 +84,8 @@ const nodeCalls: Readonly<Record<string, (...names: string[]) => Promise<unknown
     })
   },
   openPartition: async (name = '', machine = '') => {
+    // The calls from the other thread need the running replica, not a pending handle.
+    if (machines['machines'] === undefined) await node.ready()
     await node.openPartition(name, { stateMachine: factoryOf(machine) })
   },
   whenOpen: async (name = '') => {
@@ -107,7 +109,10 @@ const partitionCalls: Readonly<Record<string, PartitionCall>> = {
     const { result, ...applied } = await partition.propose(payload as Uint8Array, callOptions)
     return { ...applied, result: packed(result) }
   },
-  openSession: async (partition, _, callOptions) => (await partition.openSession(callOptions)).id,
+  openSession: async (partition, _, callOptions) => {
+    const { id, history } = await partition.openSession(callOptions)
+    return { id, history }
+  },
   closeSession: (partition, [session], callOptions) =>
     partition.closeSession(session as LogIndex, callOptions),
   read: async (partition, [method, args], callOptions) =>
@@ -118,8 +123,8 @@ const partitionCalls: Readonly<Record<string, PartitionCall>> = {
     const { value, appliedIndex } = partition.readLocal((machine) => ask(machine, method, args))
     return { value: packed(await value), appliedIndex }
   },
-  changes: async (partition, [from], { signal }) => {
-    const pages = partition.subscribePages({ from: from as LogIndex, signal })
+  changes: async (partition, [start], { signal }) => {
+    const pages = partition.subscribePages({ ...(start as SubscribeOptions), signal })
     const page = await pages.next()
     await pages.return()
     return page.value?.map(({ payload, ...change }) => ({ ...change, payload: packed(payload) }))

@@ -1,7 +1,5 @@
-import type { SessionStamp } from '../../apply/command.js'
 import type { StateMachine } from '../../apply/state-machine.js'
 import type { LogIndex } from '../../base/ids.js'
-import { asIndex } from '../../base/ids.js'
 import { payloadBytes } from '../../base/values.js'
 import type { Payload } from '../../base/values.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
@@ -9,6 +7,7 @@ import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { ProposeResult } from '../../replica/proposals.js'
 import type { LocalRead, ReadOptions } from '../../replica/read-gate.js'
 import type { ProposeOptions, SubscribeOptions } from '../../replica/replica.js'
+import type { HistoryOptions } from '../../replica/replica-api.js'
 import { Session } from '../../replica/session.js'
 import type { Compaction, SnapshotStatus } from '../../replica/snapshots/snapshots.js'
 import type { Change } from '../../replica/subscription.js'
@@ -54,7 +53,12 @@ export class ThreadPartition<Machine extends StateMachine = StateMachine> {
 
   /** As `Partition.openSession`. */
   async openSession(options: CallOptions = {}): Promise<Session> {
-    return new Session(await this.#call<SessionStamp['session']>('openSession', [], options))
+    const { id, history } = await this.#call<Pick<Session, 'id' | 'history'>>(
+      'openSession',
+      [],
+      options,
+    )
+    return new Session(id, history)
   }
 
   /** As `Partition.closeSession`. */
@@ -77,7 +81,7 @@ export class ThreadPartition<Machine extends StateMachine = StateMachine> {
     index: LogIndex,
     method: Name,
     args: ArgumentsOf<Machine, Name>,
-    options: CallOptions = {},
+    options: HistoryOptions = {},
   ): Promise<AnswerOf<Machine, Name>> {
     return this.#call('readAt', [index, method, args], options)
   }
@@ -91,15 +95,17 @@ export class ThreadPartition<Machine extends StateMachine = StateMachine> {
   }
 
   /** As `Partition.subscribe`. */
-  async *subscribe({ from = 0, signal }: SubscribeOptions = {}): AsyncGenerator<
+  async *subscribe({ signal, ...options }: SubscribeOptions = {}): AsyncGenerator<
     Change,
     void,
     undefined
   > {
-    for (let next = from; ;) {
-      const page = await this.#call<readonly Change[]>('changes', [next], { signal })
+    for (let start = options; ;) {
+      const page = await this.#call<readonly Change[]>('changes', [start], { signal })
+      const last = page.at(-1)
+      // Each call finds the partition by name, and it may have been created again in between.
+      if (last !== undefined) start = { ...start, from: last.index + 1, history: last.history }
       yield* page
-      next = asIndex((page.at(-1)?.index ?? next) + 1)
     }
   }
 
