@@ -32,7 +32,7 @@ export interface Plan {
   readonly steps: readonly Step[]
 }
 
-/** Steps come in runs of two or three on the same node and partition. */
+/** Steps come in runs of two or more on the same node and partition. */
 export function drawPlan(seed: number, stepCount: number): Plan {
   const random = new SeededRandom(seed)
   const founding = anyOf(random, ['table', 'join'] as const)
@@ -56,7 +56,8 @@ function drawRun(random: Random, shape: Shape): Step[] {
     among.filter((kind) => stepRules[kind].isPossible?.(shape, partition) ?? true)
   const anywhere = candidates.flatMap((partition) => possible(partition, stepKinds))
   // Drawing the kind first keeps operations with narrow preconditions as frequent as the others.
-  let kind = anyOf(random, [...new Set(anywhere)])
+  const weighted = (each: StepKind) => Array<StepKind>(stepRules[each].weight ?? 1).fill(each)
+  let kind = anyOf(random, [...new Set(anywhere)].flatMap(weighted))
   const suitable = candidates.filter((partition) => possible(partition, [kind]).length > 0)
   const partition = anyOf(random, suitable)
   let node: Step['node'] = anyOf(random, ['holder', 'holder', 'outsider', 'oldest'] as const)
@@ -70,6 +71,8 @@ function drawRun(random: Random, shape: Shape): Step[] {
     const choice = integerBetween(random, 0, 59)
     steps.push({ kind, variant, partition, node, choice, disturbance })
     rule.apply?.(shape, partition, variant)
+    // Expired trash only matters to the operation after it.
+    if (kind === 'expire-trash') left = Math.max(left, 2)
     const related = possible(partition, rule.related)
     const staysRelated = related.length > 0 && integerBetween(random, 0, 3) > 0
     kind = anyOf(random, staysRelated ? related : possible(partition, stepKinds))

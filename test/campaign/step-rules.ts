@@ -36,6 +36,8 @@ export type Replicas = 1 | 3 | 'all'
 
 interface StepRule {
   readonly variants?: readonly string[]
+  /** How often it starts a run, relative to the others; 1 by default. */
+  readonly weight?: number
   /** Operations that touch the same state. The next step is usually one of them. */
   readonly related: readonly StepKind[]
   /** Whether a kill or pause may accompany it. */
@@ -71,6 +73,7 @@ function shrink(shape: Shape): void {
 
 export const stepRules: Readonly<Record<StepKind, StepRule>> = {
   join: {
+    weight: 4,
     variants: ['direct', 'invited', 'node down'],
     undisturbedVariant: 'node down',
     related: ['remove', 'move', 'lose-disk', 'kill', 'rollback'],
@@ -84,6 +87,7 @@ export const stepRules: Readonly<Record<StepKind, StepRule>> = {
     isDisturbable: true,
   },
   remove: {
+    weight: 2,
     variants: ['running', 'dead'],
     related: ['join', 'undelete', 'lose-disk', 'move'],
     isDisturbable: true,
@@ -99,6 +103,7 @@ export const stepRules: Readonly<Record<StepKind, StepRule>> = {
   },
   rezone: { related: ['readdress', 'create', 'lose-partition', 'remove'], isDisturbable: true },
   create: {
+    weight: 2,
     variants: ['1 replica', '3 replicas'],
     related: ['move', 'delete', 'rollback', 'restore', 'lose-partition'],
     isDisturbable: true,
@@ -107,6 +112,7 @@ export const stepRules: Readonly<Record<StepKind, StepRule>> = {
       partitions.set(name, { state: 'live', replicas: variant === '1 replica' ? 1 : 3 }),
   },
   move: {
+    weight: 5,
     related: ['move', 'expire-trash', 'expire-trash', 'lose-partition', 'lose-disk', 'rollback'],
     isDisturbable: true,
     isPossible: (shape, name) => {
@@ -120,12 +126,14 @@ export const stepRules: Readonly<Record<StepKind, StepRule>> = {
     isPossible: isLive,
   },
   delete: {
+    weight: 4,
     related: ['create', 'create', 'undelete', 'undelete', 'expire-trash', 'replace', 'lose-disk'],
     isDisturbable: true,
     isPossible: (shape, name) => isLive(shape, name) && name !== 'default',
     apply: ({ partitions }, name) => (partitions.get(name)!.state = 'deleted'),
   },
   undelete: {
+    weight: 4,
     related: ['move', 'delete', 'rollback', 'lose-partition'],
     isDisturbable: true,
     isPossible: ({ partitions }, name) => partitions.get(name)?.state === 'deleted',
