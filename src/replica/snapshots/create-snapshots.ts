@@ -1,5 +1,6 @@
 import type { Applier } from '../../apply/applier.js'
 import type { StateMachine } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
 import { BackupShipper } from './backup-shipper.js'
 import type { BackupParts } from './backup-shipper.js'
 import { unavailable } from './installation.js'
@@ -26,7 +27,7 @@ export function createSnapshots<Machine extends StateMachine>(
       compactBefore: (index) => loop.compactBefore(index),
       beforeCut: async () => options.beforeCut?.(),
       disk: options.disk,
-      machineFailed: (error) => options.onSnapshotFailed?.(error),
+      machineFailed: (error) => options.onSnapshotFailed?.(snapshotFailed(options.name, error)),
       isLogFull: () => loop.diskError !== null,
       appliedIndex: () => applier.appliedIndex,
       pull: async (replica, contentHash) => {
@@ -57,4 +58,9 @@ function createShipper<Machine extends StateMachine>(
     onFailed: (error) => onBackupFailed?.(error),
   }
   return new BackupShipper(parts, settings.backupLagMs)
+}
+
+function snapshotFailed(partition: string, cause: ClustorError): ClustorError {
+  const message = `a snapshot of partition ${partition} failed, so its log is kept: ${cause.message}`
+  return new ClustorError(cause.code, message, { cause, fields: { ...cause.fields, partition } })
 }
