@@ -17,7 +17,7 @@ export const controlReasons = {
     },
     sentence: ({ ageMs, state }, node) =>
       `${node} has had no contact with a control plane leader for ${Math.round(ageMs / 1_000)} s (its copy is ${state}); nodes, partitions, keys and roles cannot be changed`,
-    help: 'Check that a majority of the voters of `_control` is running: `clustor status`. If it is lost for good, start with `clustor recover compare`.',
+    help: 'Check that a majority of the voters of `_control` is running: `clustor status`. Keep every data directory. If the majority is lost for good, start with `clustor recover compare`.',
   }),
   'strict-fallback': row({
     meaning:
@@ -50,7 +50,7 @@ export const controlReasons = {
         .filter(({ loss }) => loss !== null)
         .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ loss }, node) => `${node} has detected lost acknowledged writes: ${loss}`,
-    help: 'Stop the nodes and find the newest copy with `clustor recover compare DATA_DIRS`. Recover from it with `clustor recover force`, or restore a backup.',
+    help: 'Stop the nodes, delete nothing, and find the newest copy with `clustor recover compare DATA_DIRS`. Recover from it with `clustor recover force`, or restore a backup.',
   }),
   'key-epoch-missing': row({
     meaning: 'A node cannot write with the key epoch that the cluster has activated.',

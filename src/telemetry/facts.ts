@@ -31,6 +31,27 @@ export interface Facts extends StandingFacts {
   readonly isInsecure: boolean
   /** Options by which an acknowledged write can be lost: `answerBeforeSync`, `unsafeFileSystem`. */
   readonly riskyOptions: readonly string[]
+  /** These two are absent unless the other nodes were asked. */
+  readonly clockSkew?: ClockSkewFacts | null
+  readonly intactCopies?: readonly IntactCopyFacts[]
+}
+
+/** How this node's clock differs from those of other nodes. */
+export interface ClockSkewFacts {
+  /** Negative if it is behind. */
+  readonly aheadMs: number
+  readonly others: readonly string[]
+}
+
+/** This node has the best copy of a partition that corrupt replicas have left without a majority. */
+export interface IntactCopyFacts {
+  readonly partition: string
+  readonly directory: string
+  readonly lastIndex: number
+  /** The nodes whose replica is corrupt, the others with an intact one, and the voters that did not answer. */
+  readonly damaged: readonly string[]
+  readonly alsoIntact: readonly string[]
+  readonly unheard: readonly string[]
 }
 
 /** How a node stands in its cluster. */
@@ -65,6 +86,8 @@ export interface PartitionFacts {
   readonly leader: string | null
   /** Why it takes part in nothing any more. */
   readonly stopped: string | null
+  /** Whether that is because its state machine failed. */
+  readonly isApplyFault?: boolean
   /** Why it takes no entries until there is space. */
   readonly diskFull: string | null
   /** How long the disk has not answered; 0 while it does. */

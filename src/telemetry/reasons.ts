@@ -3,6 +3,7 @@ import type { Reason } from './explanations.js'
 import { throttleReasons } from '../flow/throttle.js'
 import { controlReasons } from './control-reasons.js'
 import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
+import { peerReasons } from './peer-reasons.js'
 import { inPartitions, row, when } from './reason-row.js'
 import type { ReasonRow } from './reason-row.js'
 
@@ -46,6 +47,7 @@ export const reasonTable = {
       `${node} is opening ${subject}: contacting its peers and reading the log`,
     help: 'Wait. If it persists, check that the other members are running: `clustor status`.',
   }),
+  ...peerReasons,
   'partition-repairing': row({
     meaning: 'A corrupt replica is being replaced with a copy from the others.',
     check: null,
@@ -55,14 +57,26 @@ export const reasonTable = {
     sentence: ({ partition, damage, obstacle }, node) =>
       `${node} is repairing its replica of ${partition} (${damage})${obstacle === null ? '' : `, but is blocked: ${obstacle}`}`,
     help: "The repair is automatic; follow it with `clustor repair`. Check that machine's disk, which has lost data.",
+    helpOf: ({ obstacle }) =>
+      obstacle === null
+        ? null
+        : 'Delete nothing. The repair needs a leader among the other replicas, so start their nodes. If too many copies are corrupt, `clustor why` names an intact one; if none is, restore a backup or use `clustor log salvage`.',
+  }),
+  'apply-failed': row({
+    meaning: 'A replica has stopped because its state machine threw an error.',
+    check: 'disks',
+    errors: ['ERR_APPLY_FAULT'],
+    find: inPartitions(({ stopped, isApplyFault }) => (isApplyFault === true ? stopped : null)),
+    sentence: ({ partition, value }, node) => `${partition} stopped on ${node}: ${value}`,
+    help: 'Deploy a fixed `apply` on every node and restart them with their data. Do not wipe any data directory: the log is intact, and every replica would fail on the same entry. `clustor log dump DATA_DIR/PARTITION` shows the entry.',
   }),
   'partition-stopped': row({
-    meaning: 'A replica has stopped because its log or state machine failed.',
+    meaning: 'A replica has stopped because its log failed.',
     check: 'disks',
-    errors: ['ERR_LOG_POISONED', 'ERR_APPLY_FAULT'],
-    find: inPartitions((partition) => partition.stopped),
+    errors: ['ERR_LOG_POISONED'],
+    find: inPartitions(({ stopped, isApplyFault }) => (isApplyFault === true ? null : stopped)),
     sentence: ({ partition, value }, node) => `${partition} stopped on ${node}: ${value}`,
-    help: 'Check the log with `clustor log verify DATA_DIR`. A node restarted with an empty directory gets its data from the others.',
+    help: 'Fix the cause, check the log with `clustor log verify DATA_DIR`, and restart the node with its data. Delete nothing: this may be the last copy, and a corrupt one is replaced automatically if the others can supply it.',
   }),
   'no-leader': row({
     meaning: 'A partition has no known leader.',
@@ -71,7 +85,7 @@ export const reasonTable = {
     find: inPartitions(({ leader, stopped, term }) => ((leader ?? stopped) === null ? term : null)),
     sentence: ({ partition, value }, node) =>
       `${node} knows no leader of ${partition} in term ${value}`,
-    help: 'Check that a majority of the members is running: `clustor status`. If it is lost for good, start with `clustor recover compare`.',
+    help: 'Check that a majority of the members is running: `clustor status`. Keep every data directory. If the majority is lost for good, start with `clustor recover compare`.',
   }),
   'disk-full': row({
     meaning: 'A log rejects writes because the disk is full.',
@@ -222,12 +236,13 @@ export const reasonTable = {
     help: 'Enable them at `/admin/snapshot-throttle`, or take one with `clustor snapshot create --partition PARTITION`.',
   }),
   'backup-failed': row({
-    meaning: 'The last backup upload of a partition failed.',
+    meaning:
+      'The last backup upload of a partition failed, or the leader is repairing a gap in the backup.',
     check: null,
     errors: ['ERR_BACKUP_FOREIGN', 'ERR_BACKUP_UNAVAILABLE'],
     find: inPartitions(({ backupError }) => backupError),
     sentence: ({ partition, value }, node) => `${node} cannot back up ${partition}: ${value}`,
-    help: 'Fix the cause, then retry with `clustor backup create --partition PARTITION`.',
+    help: 'Fix the cause, then retry with `clustor backup create --partition PARTITION`. The leader repairs a gap by itself; find out what deleted the objects.',
   }),
   'event-loop-lag': row({
     meaning: 'The event loop was more than 250 ms late within the last minute.',

@@ -119,6 +119,29 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ role: 'stopped', stopped: 'the disk failed' }),
     'orders stopped on n1: the disk failed.',
   ],
+  'apply-failed': [
+    orders({ role: 'stopped', stopped: 'entry 7 threw', isApplyFault: true }),
+    'orders stopped on n1: entry 7 threw.',
+  ],
+  'majority-damaged': [
+    {
+      intactCopies: [
+        {
+          partition: 'orders',
+          directory: '/d',
+          lastIndex: 9,
+          damaged: ['n2', 'n3'],
+          alsoIntact: [],
+          unheard: [],
+        },
+      ],
+    },
+    'orders cannot repair itself: its replica is corrupt on n2 and n3; n1 has an intact copy, up to entry 9.',
+  ],
+  'clock-differs': [
+    { clockSkew: { aheadMs: -hourMs, others: ['n2', 'n3'] } },
+    'The clock of n1 is 60 min behind that of n2 and n3.',
+  ],
   'no-leader': [orders({ leader: null }), 'n1 knows no leader of orders in term 7.'],
   'disk-full': [orders({ diskFull: 'no space' }), 'orders takes no writes on n1: no space.'],
   'disk-stalled': [
@@ -209,6 +232,19 @@ for (const code of reasonCodes) {
     t.notRegex(reasons[0]?.help ?? '', /NODE|PARTITION/)
   })
 }
+
+test('no remedy advises wiping a node, and that of a failed apply warns against it', (t) => {
+  const helps = reasonCodes.flatMap((code) => [
+    reasonTable[code].help,
+    ...explain({ ...fine, ...cases[code][0] }).map(({ help }) => help),
+  ])
+
+  t.deepEqual(
+    helps.filter((help) => /empty (data )?directory|(?<!not )wipe|--forget|\brm /i.test(help)),
+    [],
+  )
+  t.regex(helpFor('ERR_APPLY_FAULT') ?? '', /Deploy a fixed `apply`.*Do not wipe/)
+})
 
 test('one partition without a leader does not take a node with many others out of service', (t) => {
   const leaderless = { ...fineOrders, leader: null }

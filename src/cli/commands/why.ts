@@ -25,6 +25,9 @@ interface Answer {
   readonly members: readonly NodeRow[]
 }
 
+/** These reasons cause others, such as `no-leader`, whose remedies do not help then. They are listed first. */
+const causes = ['majority-damaged', 'apply-failed']
+
 /** `clustor why`: one sentence for each thing that is not as it should be, with what helps. */
 export function addWhy(program: Command, context: CommandContext): void {
   const command = program
@@ -47,7 +50,9 @@ async function why(
   const told = await askCluster(flags, context)
   // Several nodes may know the same.
   const all = [...new Map(told.map((reason) => [reason.sentence, reason])).values()]
-  const reasons = all.filter((reason) => subject === undefined || isAbout(reason, subject))
+  const reasons = all
+    .filter((reason) => subject === undefined || isAbout(reason, subject))
+    .sort((a, b) => Number(causes.includes(b.code)) - Number(causes.includes(a.code)))
   context.exitCode = reasons.length === 0 ? exitCodes.ok : exitCodes.notReady
   if (flags.json) {
     output.json({ reasons })

@@ -44,6 +44,8 @@ function partitionFacts(
     term,
     leader,
     stopped: role === 'stopped' ? (troubles[0] ?? 'it was closed') : null,
+    isApplyFault:
+      role === 'stopped' && troubles[0]?.startsWith('stopped: ERR_APPLY_FAULT:') === true,
     diskFull: role === 'stopped' ? null : status.diskFull,
     stalledMs: log.stalledMs,
     // An idle partition hears nothing of anybody for a while; who is connected would answer.
