@@ -32,7 +32,9 @@ export function addLogRepair(log: Command, context: CommandContext): void {
     .requiredOption('--out <dir>', 'directory for the new log')
     .option('--export <file>', 'also write its entries there, as NDJSON')
   addLogFlags(salvaging, '').action(async (path: string, flags: SalvageFlags) => {
-    await withKeyFile(flags, (options) => salvage(path, flags, options, context))
+    await asOwnerOf(flags.out, () =>
+      withKeyFile(flags, (options) => salvage(path, flags, options, context)),
+    )
   })
   const rewriting = log
     .command('reencrypt')
@@ -49,9 +51,17 @@ export function addLogRepair(log: Command, context: CommandContext): void {
       if (flags.keys === undefined) {
         throw new ClustorError('ERR_INVALID_ARGUMENT', 'reencrypt needs --keys FILE')
       }
-      await withKeyFile(flags, (options) => reencrypt(path, flags, options, context))
+      await asOwnerOf(path, () =>
+        withKeyFile(flags, (options) => reencrypt(path, flags, options, context)),
+      )
     },
   )
+}
+
+/** What root writes gets the owner of the directory, so that the node can still open it. */
+async function asOwnerOf(directory: string, work: () => Promise<void>): Promise<void> {
+  const { withDirectoryOwner } = await import('../../snapshot.js')
+  await withDirectoryOwner(directory, work)
 }
 
 async function reencrypt(
