@@ -1,9 +1,11 @@
 import { join } from 'node:path'
 import test from 'ava'
 
+import { pruneBackup, verifyBackup } from '../../src/snapshot.js'
 import { openArchive } from '../../src/snapshot/backup/archive.js'
 import { clustor } from '../cluster/command.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { BackupShop } from '../snapshot/backup-shop.js'
 import { testNeeding } from '../support/needs.js'
 import type { Declare } from '../support/needs.js'
 import { s3ServerMissing, startS3Server } from '../support/s3-server.js'
@@ -58,6 +60,25 @@ withServer(
     t.is(await nodes.ask(['n4'], countRows), 2 * rowCount)
   },
 )
+
+withServer('a backup in S3 is pruned beside its leader, which repairs a lost object', async (t) => {
+  const backupTo = placeOf('pruned')
+  const shop = new BackupShop(t)
+  const { orders } = await shop.start({ backupTo })
+  for (let round = 0; round < 3; round++) {
+    await shop.write(orders)
+    await shop.snapshot(orders)
+  }
+  const archive = await openArchive(backupTo)
+
+  await pruneBackup(backupTo, { keepSnapshots: 1 })
+  const chunks = (await archive.list('')).filter((key) => key.includes('/chunk-'))
+  await archive.remove(chunks.at(-1) ?? '')
+  const lastIndex = await shop.write(orders)
+
+  t.like(await verifyBackup(backupTo), [{ snapshots: 1, lastIndex, damage: null }])
+  t.is(await shop.restoredKeys({ from: backupTo }), 20)
+})
 
 withServer('a wrong secret and a missing bucket are told by name', async (t) => {
   const environment = { AWS_SECRET_ACCESS_KEY: 'wrong' }

@@ -169,6 +169,7 @@ example 'keys status' prints n1
 example 'backup create'
 example 'backup list' prints shop
 example 'backup verify'
+example 'backup prune' prints 'would delete'
 BEFORE_DEPLOYMENT=$(date --utc +%FT%T.%3NZ) example 'backup restore' prints 'restored default'
 stop_nodes
 example 'log reencrypt'
