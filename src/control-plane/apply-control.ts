@@ -14,6 +14,7 @@ import {
 import { accept, refuse, unchanged } from './control-outcome.js'
 import type { ControlOutcome } from './control-outcome.js'
 import type { ControlNode, ControlState } from './control-state.js'
+import { beginEpoch } from './control-epochs.js'
 import type { KnownMember } from './known-member.js'
 import { gateClosedText, gateOfChange } from './gates.js'
 import type { Gate } from './gates.js'
@@ -49,6 +50,14 @@ function applyChange(state: ControlState, { change, atMs }: ControlCommand): Con
   switch (change.kind) {
     case 'found':
       return found(state, change)
+    case 'identify':
+      return state.clusterId === undefined
+        ? accept(state, { clusterId: change.clusterId })
+        : unchanged(state)
+    case 'begin-epoch':
+      return beginEpoch(state, change.epoch)
+    case 'announce':
+      return announce(state, change)
     case 'join':
       return join(state, change)
     case 'remove-node':
@@ -91,11 +100,24 @@ function found(state: ControlState, change: ChangeOf<'found'>): ControlOutcome {
     nextReplica: Math.max(...change.members.map(({ replica }) => replica)) + 1,
     founders,
     nodes: change.members.map((member) => ({ ...inZone(begun, member), state: 'active' })),
-    partitions: change.partitions.map((partition) =>
-      firstPartition({ ...partition, created, founders }),
-    ),
+    partitions: change.partitions.map(({ replicas, ...partition }) => ({
+      ...firstPartition({ ...partition, created, founders }),
+      ...(replicas !== undefined && { replicas, members: change.members.map(({ node }) => node) }),
+    })),
     gates: begun.gates,
+    ...(change.clusterId !== undefined && { clusterId: change.clusterId }),
+    ...change.rules,
   })
+}
+
+function announce(state: ControlState, change: ChangeOf<'announce'>): ControlOutcome {
+  const member = inZone(state, change.member)
+  const known = state.nodes.find(({ replica }) => replica === member.replica)
+  // A cluster that predates `node.json` knows the directory of only one of its founders.
+  const isSameNode = known?.node === member.node && ['', member.directory].includes(known.directory)
+  if (!isSameNode) return refuse(state, ...nodeUnknown(state, member.node))
+  if (known.directory !== '' && isAsKnown(state, member, known)) return unchanged(state)
+  return accept(state, { nodes: withNode(state, { ...known, ...member }) })
 }
 
 /** A directory that is known keeps its id, and its node may have moved. Another directory of a known name takes its place: what

@@ -2,7 +2,7 @@
 import type { ControlChange, HoldersNote } from './control-command.js'
 import { accept, refuse, unchanged } from './control-outcome.js'
 import type { ControlOutcome } from './control-outcome.js'
-import type { ControlPartition, ControlState, DeletedPartition } from './control-state.js'
+import type { ControlPartition, ControlState, DeletedPartition, Holders } from './control-state.js'
 import { obstacleText, placePartition } from './placement.js'
 import type { NodeView } from './placement.js'
 import { membersOf, wantedMembers } from './wanted-members.js'
@@ -74,10 +74,13 @@ export function undeletePartition(
   }
   const { deletedMs: _, ...partition } = found
   const deleted = state.deleted.filter((each) => each !== found)
-  return accept(state, {
-    partitions: [...state.partitions, { ...partition, routingEpoch: partition.routingEpoch + 1 }],
-    deleted,
-  })
+  const back = { ...partition, routingEpoch: partition.routingEpoch + 1 }
+  // Nodes may have left or joined while it was deleted.
+  const [placed = back] =
+    state.gates.includes('histories') && back.replicas !== null
+      ? replaceMembers({ ...state, partitions: [back] }, []).partitions
+      : []
+  return accept(state, { partitions: [...state.partitions, placed], deleted })
 }
 
 export function movePartition(
@@ -162,10 +165,16 @@ function loadsOf({ partitions }: ControlState): Map<string, number> {
 }
 
 function withNote(partition: ControlPartition, note: HoldersNote | undefined): ControlPartition {
-  const isNews = note?.created === partition.created && note.index > partition.holders.index
-  if (!isNews) return partition
-  return { ...partition, holders: { replicas: note.replicas, index: note.index } }
+  if (note?.created !== partition.created || !isLater(note, partition.holders)) return partition
+  const { name: _name, created: _created, ...holders } = note
+  return { ...partition, holders }
 }
+
+/** Whether a position in a partition's log comes after the one at which its holders were noted. */
+export const isLater = (
+  { epoch = 1, index }: Omit<Holders, 'replicas'>,
+  { epoch: knownEpoch = 1, index: knownIndex }: Holders,
+): boolean => (epoch === knownEpoch ? index > knownIndex : epoch > knownEpoch)
 
 /** Before that every partition is on every node, as older versions think. */
 const isPlaced = ({ gates }: ControlState): boolean => gates.includes('placement')

@@ -26,10 +26,20 @@ export type ControlChange =
       readonly kind: 'found'
       readonly founders: readonly number[]
       readonly members: readonly KnownMember[]
-      readonly partitions: readonly { readonly name: string; readonly machine: string }[]
+      readonly partitions: readonly FirstPartition[]
       /** Gates that every founder knows. */
       readonly gates?: readonly string[]
+      /** Sent only with the gate `cluster-id` among `gates`, as are `rules`. */
+      readonly clusterId?: string
+      /** Those of the cluster whose backup this one was restored from. */
+      readonly rules?: ClusterRules
     }
+  /** Gives an upgraded cluster its id; without effect once it has one. */
+  | { readonly kind: 'identify'; readonly clusterId: string }
+  /** The node with this replica id has a new address or zone. Unlike `join`, it never assigns an id. */
+  | { readonly kind: 'announce'; readonly member: KnownMember }
+  /** `_control` was recovered by force and is in this epoch. */
+  | { readonly kind: 'begin-epoch'; readonly epoch: number }
   /** A node comes in, or back: the same directory keeps its id, a new one gets another. `replica` means nothing. */
   | { readonly kind: 'join'; readonly member: KnownMember }
   /** It leaves as soon as every partition can do without it; until then `set-node-state` takes that back. */
@@ -65,6 +75,14 @@ export type ControlChange =
   | { readonly kind: 'revoke'; readonly serial: string; readonly untilMs: number }
   | { readonly kind: 'open-gate'; readonly gate: string }
 
+/** A partition with which a cluster is founded. */
+export interface FirstPartition {
+  readonly name: string
+  readonly machine: string
+  /** Absent: a replica on every node. */
+  readonly replicas?: number
+}
+
 /** Who belongs to one partition. */
 export interface HoldersNote extends Holders {
   readonly name: string
@@ -97,14 +115,13 @@ function readChange(value: unknown): ControlChange {
   const kind = readWord(map, 'kind') as ControlChange['kind']
   switch (kind) {
     case 'found':
-      return {
-        kind,
-        founders: readList(map['founders']).map((id) => readCount(id, 'founder')),
-        members: readMembersOf(map['members']),
-        partitions: readRows(map['partitions'], (each) => readPartition(readRecord(each))),
-        gates: readWords(map, 'gates'),
-      }
+      return readFounding(map)
+    case 'identify':
+      return { kind, clusterId: readWord(map, 'clusterId') }
+    case 'begin-epoch':
+      return { kind, epoch: readCount(map['epoch'], 'epoch') }
     case 'join':
+    case 'announce':
       return { kind, member: readMember(map['member']) }
     case 'remove-node':
       return { kind, node: readWord(map, 'node'), views: readViews(map) }
@@ -155,6 +172,22 @@ function readChange(value: unknown): ControlChange {
   }
 }
 
+const readFounding = (map: Readonly<Record<string, unknown>>): ControlChange => ({
+  kind: 'found',
+  founders: readList(map['founders']).map((id) => readCount(id, 'founder')),
+  members: readMembersOf(map['members']),
+  partitions: readRows(map['partitions'], readFirstPartition),
+  gates: readWords(map, 'gates'),
+  ...(map['clusterId'] !== undefined && { clusterId: readWord(map, 'clusterId') }),
+  ...(map['rules'] !== undefined && { rules: readRules(map['rules']) }),
+})
+
+function readFirstPartition(value: unknown): FirstPartition {
+  const map = readRecord(value)
+  const replicas = readReplicas(map)
+  return { ...readPartition(map), ...(replicas !== null && { replicas }) }
+}
+
 /** A partition, as a node writes it down. One of a version that placed nothing is on every node. @throws ERR_PROTOCOL */
 export function readControlPartition(value: unknown): ControlPartition {
   const map = readRecord(value)
@@ -186,6 +219,7 @@ export function readRules(value: unknown): ClusterRules {
 const readHolders = (map: Readonly<Record<string, unknown>>): Holders => ({
   replicas: readList(map['replicas']).map(readReplica),
   index: readCount(map['index'], 'index'),
+  ...(map['epoch'] !== undefined && { epoch: readCount(map['epoch'], 'epoch') }),
 })
 
 function readHoldersNote(value: unknown): HoldersNote {

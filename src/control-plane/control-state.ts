@@ -32,6 +32,16 @@ export interface Holders {
   readonly replicas: readonly ReplicaId[]
   /** The entry of the partition's log at which that was so: an older leader tells nothing newer. */
   readonly index: number
+  /** The partition's epoch at that entry: a rollback reuses indexes. Absent before the gate `histories`. */
+  readonly epoch?: number
+}
+
+/** Versions of `_control` that a forced recovery skipped, because a lost majority may have used them. Both ends are excluded. */
+export interface SkippedVersions {
+  readonly after: number
+  /** The epoch of `_control` that the recovery began. */
+  readonly epoch: number
+  readonly before: number
 }
 
 /** A partition whose files still wait in the trash of its nodes. */
@@ -82,6 +92,10 @@ export type ControlRefusalCode =
 export interface ControlState {
   /** How many changes there were. */
   readonly version: number
+  /** Random, and fixed for the life of the cluster; absent before the gate `cluster-id`. */
+  readonly clusterId?: string
+  /** One range for each forced recovery of `_control`; absent before the first. */
+  readonly skipped?: readonly SkippedVersions[]
   /** The next replica id: none is given out twice. */
   readonly nextReplica: number
   readonly founders: readonly ReplicaId[]

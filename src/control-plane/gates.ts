@@ -29,6 +29,9 @@ export const ownGates = Object.keys(gateTable) as readonly Gate[]
 /** The gate without which older nodes would not understand a change of `_control`; null when every version does. */
 export const gateOfChange: Readonly<Record<ControlChange['kind'], Gate | null>> = {
   found: null,
+  identify: 'cluster-id',
+  announce: 'cluster-id',
+  'begin-epoch': 'histories',
   join: null,
   'remove-node': null,
   'forget-replica': null,

@@ -1,6 +1,7 @@
 /** What a node does with its copy of `_control` as far as partitions go: which are held here, and who holds those that it leads. */
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { isLater } from '../../control-plane/apply-partition.js'
 import type { ControlChange, HoldersNote } from '../../control-plane/control-command.js'
 import type { ControlPartition, ControlState } from '../../control-plane/control-state.js'
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
@@ -25,6 +26,8 @@ export interface PlacementSourcePorts {
   /** The node's copy of `_control`; null while it replays what the node has seen before. */
   readonly state: () => ControlState | null
   readonly partition: (name: string) => Partition | undefined
+  /** The epoch of a partition that is open here; absent where there is only the first. */
+  readonly epochOf?: (name: string) => number | undefined
   readonly decide: (change: ControlChange) => Promise<unknown>
 }
 
@@ -48,7 +51,9 @@ export class PlacementSource implements StewardSource {
     this.#nodes = state?.nodes
     const known = state && partitionIn(state, name)
     // Each of these only rises. Who votes in a partition that is not placed depends on more than the nodes.
-    const own = known?.replicas ? known.routingEpoch + known.holders.index : state?.version
+    const own = known?.replicas
+      ? known.routingEpoch + known.holders.index + (known.holders.epoch ?? 0)
+      : state?.version
     return this.#revision + (own ?? 0)
   }
 
@@ -56,8 +61,10 @@ export class PlacementSource implements StewardSource {
     const state = this.#ports.state()
     if (state === null) return null
     const known = partitionIn(state, status.partition)
-    const note = noteOf(known, status)
-    const isNews = note !== null && !isSameSet(note.replicas, known?.holders.replicas ?? [])
+    const note = this.#noteOf(state, status)
+    const { replicas = [], epoch = 1 } = known?.holders ?? {}
+    const isNews =
+      note !== null && (!isSameSet(note.replicas, replicas) || (note.epoch ?? 1) > epoch)
     if (isNews) this.#notes.set(note.name, note)
     else this.#notes.delete(status.partition)
     return wantedMembers(state, known, status.configuration.incoming)
@@ -67,7 +74,7 @@ export class PlacementSource implements StewardSource {
    *  partition counts on. */
   async beforePromotion(status: PartitionStatus): Promise<void> {
     const state = this.#ports.state()
-    const note = state && noteOf(partitionIn(state, status.partition), status)
+    const note = state && this.#noteOf(state, status)
     if (note === null) return
     await this.#ports.decide({ kind: 'note-holders', partitions: [await this.#secure(note)] })
   }
@@ -88,6 +95,17 @@ export class PlacementSource implements StewardSource {
       this.#revision += 1
     }
     this.#tell(partitions).then(end, end)
+  }
+
+  /** Null for a partition that is not placed, and when `_control` has heard something newer. */
+  #noteOf(state: ControlState, status: PartitionStatus): HoldersNote | null {
+    const { partition: name, configuration, appliedIndex: index } = status
+    const known = partitionIn(state, name)
+    if (known === undefined || known.replicas === null) return null
+    const epoch = state.gates.includes('histories') ? this.#ports.epochOf?.(name) : undefined
+    const position = epoch === undefined ? { index } : { index, epoch }
+    if (!isLater(position, known.holders)) return null
+    return { name, created: known.created, replicas: memberIds(configuration), ...position }
   }
 
   async #tell(notes: readonly HoldersNote[]): Promise<void> {
@@ -115,15 +133,6 @@ export function partitionIn(
   const index = indexes.get(partitions) ?? new Map(partitions.map((each) => [each.name, each]))
   indexes.set(partitions, index)
   return index.get(name)
-}
-
-/** Null for a partition that is not placed, and when `_control` has heard something newer. */
-function noteOf(
-  known: ControlPartition | undefined,
-  { configuration, appliedIndex: index }: PartitionStatus,
-): HoldersNote | null {
-  if (known === undefined || known.replicas === null || known.holders.index >= index) return null
-  return { name: known.name, created: known.created, replicas: memberIds(configuration), index }
 }
 
 const isSameSet = (a: readonly ReplicaId[], b: readonly ReplicaId[]): boolean =>
