@@ -15,7 +15,10 @@ import { groupOptions } from './option-groups.js'
 export function listenForPeers(
   { cluster, nodeId, listen, options }: NodeConfig,
   { self, peers }: ClusterMembers,
-  handlers: Pick<PeerTransportOptions, 'onCall' | 'onPull' | 'onProblem' | 'credentials'>,
+  handlers: Pick<
+    PeerTransportOptions,
+    'onCall' | 'onPull' | 'onProblem' | 'credentials' | 'introduce' | 'onHello'
+  >,
 ): Promise<TcpPeerTransport> {
   return TcpPeerTransport.listen({
     cluster,

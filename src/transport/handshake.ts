@@ -87,12 +87,14 @@ export function assertCluster(own: string, other: string | null): void {
 }
 
 /** The hello of a node to a peer. */
-export function peerHello(identity: PeerIdentity, peer: PeerConfig): Buffer {
+export function peerHello(identity: PeerIdentity, peer: PeerConfig, more: ControlMap = {}): Buffer {
   return encodeGreeting('hello', {
+    ...more,
     ...protocolVersions,
     ...identity,
     purpose: 'peer',
     to: peer.replica,
+    toNode: peer.node,
     datagrams: true,
   })
 }

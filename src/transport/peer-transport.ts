@@ -12,8 +12,9 @@ import { ConnectionLimit } from './connection-limit.js'
 import { Datagrams } from './datagrams.js'
 import { FramedSocket, silentChecksMax } from './framed-socket.js'
 import { GracePeriod } from './grace-period.js'
-import { acceptPeer, purposeOf } from './handshake.js'
+import { acceptPeer, assertCluster, purposeOf, readHello } from './handshake.js'
 import type { PeerConfig, PeerIdentity } from './handshake.js'
+import { readText } from './control-codec.js'
 import type { ControlMap } from './control-codec.js'
 import type { DecodeFrames } from './message-codec.js'
 import { Peer } from './peer.js'
@@ -57,6 +58,10 @@ export interface PeerTransportOptions extends PeerIdentity {
   readonly onCall?: CallHandler
   /** Finds what other nodes pull (`pull`); absent: they are refused. */
   readonly onPull?: PullHandler
+  /** Further keys of this node's hello. */
+  readonly introduce?: () => ControlMap
+  /** Sees the hello of every authenticated node with this cluster's name, known or not. @throws to refuse it. */
+  readonly onHello?: (hello: ControlMap) => void
   readonly timers?: Timers
 }
 
@@ -84,6 +89,7 @@ export class TcpPeerTransport implements PeerTransport {
   readonly #greeting = new Set<FramedSocket>()
   readonly #onCall: CallHandler
   readonly #onPull: PullHandler
+  readonly #onHello: PeerTransportOptions['onHello']
   readonly #server: net.Server
   readonly #limit: ConnectionLimit
   #silenceCheck: Timer
@@ -120,6 +126,7 @@ export class TcpPeerTransport implements PeerTransport {
     this.#onProblem = options.onProblem ?? (() => undefined)
     this.#onCall = options.onCall ?? (() => Promise.reject(takesNoCalls()))
     this.#onPull = options.onPull ?? (() => Promise.reject(takesNoCalls()))
+    this.#onHello = options.onHello
     this.#grace = new GracePeriod(this.#timers, settings.reconnectMsMax)
     this.#server = server
     this.#limit = limit
@@ -132,6 +139,7 @@ export class TcpPeerTransport implements PeerTransport {
       decodeFrames: options.decodeFrames,
       partitions: this.#partitions,
       datagrams: this.datagrams,
+      introduce: options.introduce ?? (() => ({})),
       onProblem: this.#onProblem,
     }
     this.#silenceCheck = this.#scheduleSilenceCheck()
@@ -299,8 +307,11 @@ export class TcpPeerTransport implements PeerTransport {
   #acceptPeer(body: Buffer, caller: Admitted): { peer: Peer; welcome: Buffer } {
     const findPeer = (replica: number): PeerConfig | undefined =>
       this.#peers.get(replica as ReplicaId)?.config
+    const { cluster, map } = readHello(body, 'peer')
+    assertCluster(this.#identity.cluster, cluster)
+    assertSameNode(caller, readText(map, 'node'))
+    this.#onHello?.(map)
     const { peer, welcome } = acceptPeer(body, this.#identity, findPeer)
-    assertSameNode(caller, peer.node)
     return { peer: this.#peers.get(peer.replica) as Peer, welcome }
   }
 

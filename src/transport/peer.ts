@@ -3,6 +3,7 @@ import type { Random } from '../base/random.js'
 import type { OptionsOf } from '../config/options.js'
 import type { Credentials } from '../security/credentials.js'
 import { Backoff } from './backoff.js'
+import type { ControlMap } from './control-codec.js'
 import type { Datagrams } from './datagrams.js'
 import { connectionLost, FramedSocket } from './framed-socket.js'
 import { GracePeriod } from './grace-period.js'
@@ -26,6 +27,8 @@ export interface PeerContext {
   readonly decodeFrames: DecodeFrames
   readonly partitions: ReadonlyMap<string, AttachedPartition>
   readonly datagrams: Datagrams
+  /** Further keys of this node's hello. */
+  readonly introduce: () => ControlMap
   readonly onProblem: (error: ClustorError) => void
 }
 
@@ -159,7 +162,7 @@ export class Peer {
     const { identity, timers, options, credentials } = this.#context
     const secure = credentials?.dialOptions(this.#config.node)
     const raw = dialSocket(parseAddress(this.#config.address), secure, () => {
-      socket.writer.frame(peerHello(identity, this.#config))
+      socket.writer.frame(peerHello(identity, this.#config, this.#context.introduce()))
     })
     const socket = new FramedSocket(raw, timers, {
       onBody: (body) => {
@@ -215,6 +218,7 @@ export class Peer {
       {
         findPartition: (name) => partitions.get(name),
         channelRefused: (partition, error) => {
+          partition.admission.refused?.(error)
           this.#noteProblem(error)
           this.#reportLost(partition)
         },

@@ -40,6 +40,8 @@ export interface PeerAdmission {
    *  @returns undefined when the peer is admitted, or a promise of that; its messages wait meanwhile.
    *  @throws (or rejects with) what the peer is to be refused with; nothing of it is received then. */
   admit(peer: ReplicaId, greeting: ChannelGreeting): Promise<void> | undefined
+  /** A peer has refused a channel of this replica. */
+  refused?(error: ClustorError): void
 }
 
 /** A partition's way to its peers. */
