@@ -13,9 +13,11 @@ import type { ControlNode } from '../../control-plane/control-state.js'
 import { readList } from '../../control-plane/known-member.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import { certificateName, readSerial } from '../../security/certificate.js'
+import type { ControlMap } from '../../transport/control-codec.js'
 import { readWhereabouts } from '../members/cluster-search.js'
 import { longTimeoutMs, PartitionOperations, until } from './partition-operations.js'
 import type { ClusterOperationsPorts } from './partition-operations.js'
+import { prepareSuccessor } from './succession.js'
 
 /** What people and programs ask of the cluster, answered by any node. */
 export class ClusterOperations extends PartitionOperations implements ClusterAdministration {
@@ -78,16 +80,25 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     by,
     ...options
   }: { readonly node: string; readonly by: string } & AdministrationOptions): Promise<void> {
-    const { nodes } = this.control().state
+    const control = this.control()
+    await control.hearsAll()
+    const { nodes } = control.state
     if (!nodes.some((each) => each.node === node)) throw unknownNode(node, nodes)
-    const successor = by.includes(':')
-      ? await this.addNode({ address: by, ...options })
-      : nodes.find((each) => each.node === by)
+    const name = by.includes(':') ? (await this.addNode({ address: by, ...options })).node : by
+    const successor = control.state.nodes.findLast((each) => each.node === name)
     if (successor === undefined) throw unknownNode(by, nodes)
     if (successor.node === node) {
       const message = `${node} cannot replace itself; a node that is started with an empty directory under that name takes its place without this call`
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
     }
+    const { members, call } = this.#ports
+    const addressOf = (): string =>
+      members.peers.find((peer) => peer.node === name)?.address ?? successor.listen
+    const callSuccessor =
+      successor.replica === members.self
+        ? null
+        : (request: ControlMap) => call(addressOf(), request)
+    await prepareSuccessor(node, successor, { control, cluster: this, callSuccessor }, options)
     await this.removeNode({ node, ...options })
   }
 

@@ -1,0 +1,116 @@
+/** The part of `nodes replace` that comes before the removal: the successor gets every replica of the node that it replaces. */
+import { ClustorError } from '../../base/errors.js'
+import type {
+  AdministrationOptions,
+  ClusterAdministration,
+  MemberRow,
+} from '../../control-plane/administration.js'
+import type { ControlNode } from '../../control-plane/control-state.js'
+import { votersMax } from '../../control-plane/wanted-members.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import { controlPartition } from './control-plane.js'
+import type { ControlPlane } from './control-plane.js'
+import { longTimeoutMs, until } from './partition-operations.js'
+
+/** What a succession needs from its node. */
+export interface SuccessionPorts {
+  readonly control: ControlPlane
+  readonly cluster: Pick<ClusterAdministration, 'members'>
+  /** Asks the successor; null if that is this node. */
+  readonly callSuccessor: ((request: ControlMap) => Promise<ControlMap>) | null
+}
+
+/** A successor that is restarting gets this long to answer. */
+const silentMsMax = 10_000
+/** Under load a healthy follower always lacks the newest entries. */
+const lagEntriesMax = 1_000
+const leaderTimeoutMs = 3_000
+
+/** Resolves when the successor runs and has caught up in every partition that it takes over. Safe to repeat.
+ *  @throws ERR_MEMBERSHIP_REFUSED, ERR_TIMEOUT: the node to be replaced is still a member then. */
+export async function prepareSuccessor(
+  node: string,
+  successor: ControlNode,
+  ports: SuccessionPorts,
+  { timeoutMs = longTimeoutMs }: AdministrationOptions,
+): Promise<void> {
+  const { control } = ports
+  const { node: to, state } = successor
+  const endMs = performance.now() + timeoutMs
+  const leftMs = (): number => Math.max(1, Math.round(endMs - performance.now()))
+  if (state !== 'active') throw refused(node, `${to} is ${state}`)
+  await assertRunning(node, to, ports, timeoutMs)
+  const taken = control.state.partitions.filter(
+    ({ replicas, members }) => replicas === null || members.includes(node) || members.includes(to),
+  )
+  for (const { name, replicas, members } of taken) {
+    if (replicas !== null && !members.includes(to))
+      await control.decide(
+        { kind: 'move-partition', name, from: node, to },
+        { timeoutMs: leftMs() },
+      )
+  }
+  for (const name of [controlPartition, ...taken.map((each) => each.name)]) {
+    const isDone = async (): Promise<boolean> => {
+      const isDeleted = name !== controlPartition && control.partition(name) === undefined
+      if (isDeleted || (await hasCaughtUp(name, successor, ports))) return true
+      await assertRunning(node, to, ports, leftMs())
+      return false
+    }
+    await until(isDone, leftMs(), () => '').catch((error: unknown) => {
+      throw isTimeout(error) ? notCaughtUp(node, to, name, timeoutMs) : error
+    })
+  }
+  await assertRunning(node, to, ports, leftMs())
+}
+
+async function assertRunning(
+  node: string,
+  to: string,
+  { callSuccessor }: SuccessionPorts,
+  timeoutMs: number,
+): Promise<void> {
+  const answers = async (): Promise<boolean> =>
+    callSuccessor === null ||
+    (await callSuccessor({ call: 'whereabouts' }).catch(() => null))?.['node'] === to
+  await until(answers, Math.min(timeoutMs, silentMsMax), () => '').catch(() => {
+    throw refused(node, `${to} does not answer; start it, and repeat the command`)
+  })
+}
+
+async function hasCaughtUp(
+  partition: string,
+  { replica }: ControlNode,
+  { cluster, control }: SuccessionPorts,
+): Promise<boolean> {
+  const rows = await cluster
+    .members({ partition, timeoutMs: leaderTimeoutMs })
+    .catch((): readonly MemberRow[] => [])
+  const own = rows.find((row) => row.replica === replica)
+  if (own === undefined) return false
+  // Where the successor is to vote, its promotion shows that it has the log. Of a partition on every node it may stay a learner.
+  const mayLearn =
+    (control.partition(partition)?.replicas ?? null) === null && rows.length > votersMax
+  if (own.role === 'learner' && !mayLearn) return own.lagEntries === 0
+  return own.lagEntries === 0 || (own.isActive && own.lagEntries <= lagEntriesMax)
+}
+
+const isTimeout = (error: unknown): boolean =>
+  error instanceof ClustorError && error.code === 'ERR_TIMEOUT'
+
+const refused = (node: string, why: string): ClustorError =>
+  new ClustorError('ERR_MEMBERSHIP_REFUSED', `${node} stays in the cluster: ${why}`, {
+    fields: { node },
+  })
+
+const notCaughtUp = (
+  node: string,
+  to: string,
+  partition: string,
+  timeoutMs: number,
+): ClustorError =>
+  new ClustorError(
+    'ERR_TIMEOUT',
+    `${to} has not caught up in ${partition} after ${timeoutMs} ms, so ${node} stays in the cluster; see clustor why, and repeat the command`,
+    { outcome: 'unknown', fields: { node, partition } },
+  )
