@@ -4,8 +4,8 @@ import { isatty } from 'node:tty'
 import type { NodeConfig } from '../config/node-config.js'
 import { createLogger, missingAdminPackage } from '../admin.js'
 import type { Logger } from '../admin.js'
-import type { NodeOptions, NodeStatus } from '../index.js'
-import { ClustorError, KeyValueMachine, Node, setAside } from '../index.js'
+import type { ClustorError, NodeOptions, NodeStatus } from '../index.js'
+import { KeyValueMachine, Node, setAside } from '../index.js'
 import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
 
@@ -70,7 +70,7 @@ async function serveOnce(
   using _reload = readAgainOnHangUp(node, context)
   const over = Promise.race([ended.then(() => null), node.whenLeftBehind()])
   try {
-    const early = await Promise.race([readyOrOlder(node, context), over])
+    const early = await Promise.race([node.ready(), over])
     if (early !== undefined) return early
     sayWhere(node.status(), config, json === true, context)
     using _watch = sayTroubles(node, logger)
@@ -80,21 +80,6 @@ async function serveOnce(
     return how
   } finally {
     await node.close()
-  }
-}
-
-/** A node whose data are an older copy is never ready: it waits until the others can do without it, and rejoins. */
-async function readyOrOlder(
-  node: Node,
-  { output }: CommandContext,
-): Promise<ClustorError | undefined> {
-  try {
-    await node.ready()
-    return undefined
-  } catch (error) {
-    if (!(error instanceof ClustorError) || error.code !== 'ERR_LOG_ROLLED_BACK') throw error
-    output.note('it will rejoin as soon as the other nodes form a majority without it')
-    return node.whenLeftBehind()
   }
 }
 

@@ -1,8 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
-import type { ClustorError } from '../base/errors.js'
+import { ClustorError } from '../base/errors.js'
 import { asIndex } from '../base/ids.js'
-import type { LogIndex, ReplicaId } from '../base/ids.js'
+import type { ReplicaId } from '../base/ids.js'
 import type { NodeConfig } from '../config/node-config.js'
 import type { ClusterFacts } from '../console/facts.js'
 import { feedsOf, judgeBarrier } from '../control-plane/apply-feeds.js'
@@ -22,12 +22,18 @@ import type { ClusterMembers } from './members/cluster-members.js'
 import { ClusterSearch } from './members/cluster-search.js'
 import type { Phase } from './members/phase.js'
 import { ClusterOperations } from './control/cluster-operations.js'
-import { ControlPlane, decideHere } from './control/control-plane.js'
+import { CopyCensus } from './control/copy-census.js'
+import { ControlPlane } from './control/control-plane.js'
 import type { ControlPlanePorts } from './control/control-plane.js'
 import type { Machines } from './control/keeper.js'
 import { LeaderCalls } from './control/leader-calls.js'
 import { leaderHandlers } from './control/leader-handlers.js'
-import type { ReleaseOptions } from './recovery/log-repairs.js'
+import { CopyGuard } from './recovery/copy-guard.js'
+import type { LogRepairPorts, Release, ReleaseOptions } from './recovery/log-repairs.js'
+import { UnusedCopies } from './recovery/unused-copies.js'
+import { FormerCluster, otherCluster } from './members/former-cluster.js'
+import { areOtherClusters } from './members/cluster-id.js'
+import { PeerDiscovery } from './members/peer-discovery.js'
 import type { MembershipSource, StewardSource } from './members/membership-source.js'
 import { PlacementViews } from './control/placement-views.js'
 import { MembershipSteward } from './members/membership-steward.js'
@@ -35,6 +41,7 @@ import type { LeftBehind } from './recovery/set-aside.js'
 import type { PartitionHost } from './partitions/partition-host.js'
 import type { Partition, Replica } from '../replica/replica.js'
 import { Upgrades } from './control/upgrades.js'
+import type { CopyFacts } from '../telemetry/copy-reasons.js'
 import type { StandingFacts } from '../telemetry/facts.js'
 import type { Logger } from '../telemetry/logger.js'
 import { ClusterKeys } from './keys/cluster-keys.js'
@@ -52,7 +59,7 @@ export interface MembershipPorts {
   /** Absent: a cluster without a control plane. */
   readonly machines: Machines | undefined
   /** Hears that the data of this node count no more, and that the others go on without it. */
-  readonly leftBehind: Pick<LeftBehind, 'note'>
+  readonly leftBehind: Pick<LeftBehind, 'note' | 'declare'>
   /** What every node says of itself. */
   readonly facts: () => Promise<ClusterFacts>
   readonly logger: Logger | undefined
@@ -61,6 +68,8 @@ export interface MembershipPorts {
 
 const callTimeoutMs = 1_000
 const askAgainMs = 250
+/** Time for an election. */
+const confirmTimeoutMs = 3_000
 
 /** A node's place among the others: which cluster it belongs to, who else does, and the way to them (docs/guide/members.md). */
 export class Membership {
@@ -70,8 +79,16 @@ export class Membership {
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   /** Null without `machines`. */
   readonly control: ControlPlane | null
+  /** Resolves when a node that may found a cluster alone has done so, or has been claimed by its former cluster. */
+  readonly firstStart: Promise<void>
+  readonly census: CopyCensus
+  readonly copies: UnusedCopies
   /** What people ask of the cluster. */
   readonly operations: ClusterOperations
+  readonly #config: NodeConfig
+  readonly #host: PartitionHost
+  readonly #former: FormerCluster
+  readonly #discovery: PeerDiscovery
   readonly #members: ClusterMembers
   readonly #leaderCalls: LeaderCalls
   readonly #transport: TcpPeerTransport
@@ -85,19 +102,26 @@ export class Membership {
   readonly #onProblem: MembershipPorts['onProblem']
   readonly #started: Promise<void>
   readonly #ending = new AbortController()
+  #halted: ClustorError | null = null
   #startWaitsFor: string | null = 'it is waiting for the other nodes of its cluster'
 
   constructor(ports: MembershipPorts) {
-    const { config, members, transport, credentials, host, machines, facts, onProblem } = ports
+    const { config, members, transport, host, facts, onProblem } = ports
+    this.#config = config
+    this.#host = host
     this.#members = members
     this.#transport = transport
+    this.#leftBehind = ports.leftBehind
+    this.#onProblem = onProblem
     members.onChange(() => {
       this.#meet()
     })
-    const partitions = (): Replica[] => host.all()
     const common = {
+      config,
+      dataDir: config.dataDir,
       members,
-      partitions,
+      host,
+      partitions: (): Replica[] => host.all(),
       signal: this.#ending.signal,
       isConnected: (replica: ReplicaId): boolean => this.isConnected(replica),
       call: peerCaller(ports),
@@ -109,55 +133,92 @@ export class Membership {
       ...common,
       partition: (name) => host.get(name),
       holdersOf: (name) => this.#addressesOf(name),
-      handlers: { ...leaderHandlers(() => wishes.idle()), decide: decideHere },
+      handlers: {
+        ...leaderHandlers(
+          () => wishes.idle(),
+          (name) => host.historyOf(name),
+        ),
+        decide: (partition, request) =>
+          this.control?.decideHere(partition, request) ?? Promise.reject(noControl()),
+      },
     })
     this.#leaderCalls = leaderCalls
-    const obey: ControlPlanePorts['obey'] = (rules) => {
-      credentials?.obey(rules)
-      ports.keys.follow(rules.keyEpoch)
-      members.keepRules(rules).catch(onProblem)
-    }
-    this.control =
-      machines === undefined
-        ? null
-        : new ControlPlane({ ...common, config, host, machines, leaderCalls, obey })
-    const { control } = this
-    this.#views = new PlacementViews({
-      ...common,
-      dataDir: config.dataDir,
-      host,
-      whyNotSettled: (partition) => this.whyNotSettled(partition),
-    })
-    const views = this.#views
-    const upgrades = new Upgrades({ ...common, control, leaderCalls, host, facts })
+    this.census = new CopyCensus(common)
+    this.copies = this.#unusedCopies()
+    const control = this.#openControl(ports, { ...common, leaderCalls })
+    this.control = control
+    const whyNotSettled = (partition: string): string | null => this.whyNotSettled(partition)
+    this.#views = new PlacementViews({ ...common, whyNotSettled })
+    const upgrades = new Upgrades({ ...common, control, leaderCalls, facts })
     this.#keys = new ClusterKeys({ ...common, keys: ports.keys })
-    const parts = { leaderCalls, host, views, upgrades, keys: this.#keys }
+    const parts = {
+      leaderCalls,
+      views: this.#views,
+      upgrades,
+      keys: this.#keys,
+      census: this.census,
+    }
     this.operations = new ClusterOperations({ ...common, control, ...parts })
-    const source = this.control ?? new Admission(common)
+    const source = control ?? new Admission(common)
     this.#source = source
     const wishes: StewardSource = source instanceof ControlPlane ? source.placement : source
-    const hasControl = this.control !== null
     const enter: MembershipSource['enter'] = (cluster, found) => source.enter(cluster, found)
-    this.#search = new ClusterSearch({ ...common, config, hasControl, enter })
+    this.#former = new FormerCluster(config, members)
+    this.#search = new ClusterSearch({
+      ...common,
+      hasControl: control !== null,
+      enter,
+      former: this.#former,
+    })
+    this.#discovery = new PeerDiscovery({
+      ...common,
+      nextReplica: () => control?.currentState?.nextReplica ?? null,
+      onForgotten: (reason) => ports.leftBehind.declare(reason),
+    })
     this.#steward = new MembershipSteward({ ...common, source: wishes, timers: systemTimers })
-    this.#leftBehind = ports.leftBehind
-    this.#onProblem = onProblem
-    this.#anchors = new AnchorExchange(
-      { ...common, config, anchors: () => host.anchors() },
-      ports.anchors,
-    )
-    // Nothing may be voted before it is known whether the logs here are the newest ones of this node.
-    this.found = this.#search.run().then(() => this.#anchors.ask())
-    this.#started = this.found.then(() => this.control?.start())
+    this.#anchors = new AnchorExchange({ ...common, anchors: () => host.anchors() }, ports.anchors)
+    this.found = this.#find()
+    this.firstStart = this.#search.foundsAlone
+      ? Promise.race([this.found, this.#search.whenClaimed()])
+      : Promise.resolve()
+    // A node that fails to open closes before it waits for this.
+    this.firstStart.catch(() => undefined)
+    this.#started = this.found.then(() => control?.start())
     this.#followStart()
   }
 
+  /** See ClusterSearch.nextWait. */
+  nextWait(): Promise<void> {
+    return this.#search.nextWait()
+  }
+
+  /** Further keys of this node's hello. */
+  introduce(): ControlMap {
+    return { ...this.#former.introduce(), ...this.#discovery.introduce() }
+  }
+
+  /** Another node has dialled. @throws ERR_CLUSTER_MISMATCH */
+  greet(hello: ControlMap): void {
+    this.#former.check(hello)
+    this.#discovery.meet(hello)
+  }
+
+  /** Stops every partition until the node is restarted. It still answers `clustor why`. */
+  halt(reason: ClustorError): void {
+    if (this.#halted !== null || this.#ending.signal.aborted) return
+    this.#halted = reason
+    this.#onProblem(reason)
+    Promise.all([this.#host.closeAll(), this.close()]).catch(this.#onProblem)
+  }
+
   /** How this node stands in its cluster. */
-  standing(): Omit<StandingFacts, 'keyProblem'> {
+  standing(): Omit<StandingFacts, 'keyProblem'> & CopyFacts {
     const { control } = this
     const { self, knownGates, version } = this.#members
     return {
-      startWaitsFor: this.#startWaitsFor,
+      startWaitsFor: this.#halted === null ? this.#startWaitsFor : null,
+      halted: this.#halted?.message ?? null,
+      keptCopies: this.#ending.signal.aborted ? [] : this.copies.kept(),
       state: control?.state.nodes.find(({ replica }) => replica === self)?.state ?? 'active',
       closedGates:
         version === 0 ? [] : knownGates.filter((gate) => control?.gates.includes(gate) === false),
@@ -168,8 +229,12 @@ export class Membership {
 
   /** See Node.ready. */
   async ready(): Promise<void> {
-    await this.#started
-    await this.control?.ready()
+    try {
+      await this.#started
+      await this.control?.ready()
+    } catch (error) {
+      throw this.#halted ?? error
+    }
   }
 
   /** See ClusterMembers.clusterId. */
@@ -179,6 +244,7 @@ export class Membership {
 
   get phase(): Phase {
     const { belonging, knowsRules, self } = this.#members
+    if (this.#halted !== null) return 'halted'
     if (belonging === null) return 'outside'
     const nodes = this.control?.state.nodes ?? []
     if (this.control?.isLeaving === true) {
@@ -197,17 +263,28 @@ export class Membership {
 
   /** Answers another node; null for a call that is not about members. */
   answer(request: ControlMap): Promise<ControlMap> | null {
+    const isForeign = areOtherClusters(request['clusterId'], this.#members.clusterId)
     switch (request['call']) {
       case 'invite':
         this.#search.invite(readList(request['addresses']).map(String))
         return Promise.resolve({ ...this.#search.whereabouts() })
       case 'whereabouts':
-        return Promise.resolve({ ...this.#search.whereabouts() })
+        if (!isForeign && request['at'] !== undefined) this.#discovery.meet(request)
+        return Promise.resolve({ ...this.#search.whereabouts(), ...this.#discovery.answer() })
+      default:
+        if (isForeign) throw otherCluster(this.#config, 'the calling node')
+        return this.#answerMember(request)
+    }
+  }
+
+  #answerMember(request: ControlMap): Promise<ControlMap> | null {
+    switch (request['call']) {
       case 'admit-gates':
         return this.#members.admitGates(readWords(request, 'gates')).then(() => ({}))
       default:
         return (
           this.#anchors.answer(request) ??
+          this.census.answer(request) ??
           this.#keys.answer(request) ??
           this.#views.answer(request) ??
           this.#source.answer(request) ??
@@ -216,11 +293,12 @@ export class Membership {
     }
   }
 
-  /** @throws ERR_LOG_ROLLED_BACK; its owner hears of it, too, when the others can do without this node. */
+  /** @throws ERR_LOG_ROLLED_BACK; without a control plane its owner hears of it, too, when the others can do without this node. */
   assertNewest(log: FoundLog): void {
     try {
       this.#anchors.assertNewest(log)
     } catch (error) {
+      if (this.control !== null) throw error
       this.#onProblem(error as ClustorError)
       this.#untilDispensable(log.partition).then(
         () => {
@@ -233,10 +311,13 @@ export class Membership {
   }
 
   /** This replica has lost its log: the leader of the partition lets go of it. See LogRepairPorts. */
-  async release(partition: string, options: ReleaseOptions): Promise<LogIndex> {
-    const request = { call: 'release', replica: this.#members.self }
+  async release(
+    { partition, ...history }: Parameters<LogRepairPorts['release']>[0],
+    options: ReleaseOptions,
+  ): Promise<Release> {
+    const request = { call: 'release', replica: this.#members.self, ...history }
     const answer = await this.#leaderCalls.runElsewhere(partition, request, options)
-    return asIndex(readInteger(answer, 'index'))
+    return { index: asIndex(readInteger(answer, 'index')), epoch: Number(answer['epoch'] ?? 0) }
   }
 
   opened(partition: Partition): void {
@@ -283,6 +364,64 @@ export class Membership {
     return this.#anchors.close()
   }
 
+  /** Nothing may be voted before it is known where the node belongs, and whether the logs here are its newest ones. */
+  async #find(): Promise<void> {
+    const members = this.#members
+    const { signal } = this.#ending
+    this.#former.contested.then((reason) => this.#contest(reason)).catch(this.#onProblem)
+    if (members.record.isContested === true) {
+      await this.#former.listen(signal)
+      signal.throwIfAborted()
+      await members.update({ isContested: undefined })
+    }
+    await this.#search.run()
+    // A full disk must not keep the node from starting; the next write of `node.json` repeats this one.
+    await members
+      .advertiseTo([...(this.#config.join ?? []), ...members.peers.map(({ address }) => address)])
+      .catch(() => undefined)
+    // It ends with the node.
+    this.#discovery.run().catch(() => undefined)
+    await this.#anchors.ask()
+  }
+
+  async #contest(reason: ClustorError): Promise<void> {
+    if (this.#ending.signal.aborted) return
+    this.halt(reason)
+    await this.#members.update({ isContested: true })
+  }
+
+  #openControl(
+    { machines, credentials, keys }: MembershipPorts,
+    parts: Omit<ControlPlanePorts, 'machines' | 'obey' | 'emptyTrash'>,
+  ): ControlPlane | null {
+    if (machines === undefined) return null
+    const obey: ControlPlanePorts['obey'] = (rules) => {
+      credentials?.obey(rules)
+      keys.follow(rules.keyEpoch)
+      parts.members.keepRules(rules).catch(parts.onProblem)
+    }
+    return new ControlPlane({
+      ...parts,
+      machines,
+      obey,
+      emptyTrash: () => this.copies.emptyTrash(),
+    })
+  }
+
+  #unusedCopies(): UnusedCopies {
+    const host = this.#host
+    const guard = new CopyGuard({
+      clusterId: () => this.clusterId,
+      state: () => this.control?.currentState ?? null,
+      confirm: (partition) =>
+        this.#leaderCalls.run(partition, { call: 'confirm' }, confirmTimeoutMs),
+      keys: () => host.keys,
+    })
+    const isRepairing = (name: string): boolean =>
+      host.repairs.list().some(({ partition, state }) => partition === name && state !== 'done')
+    return new UnusedCopies({ dataDir: this.#config.dataDir, guard, isRepairing })
+  }
+
   /** Resolves when another node leads the partition, and a majority follows it. @throws when this node closes. */
   async #untilDispensable(partition: string): Promise<void> {
     for (;;) {
@@ -323,14 +462,18 @@ export class Membership {
 }
 
 const peerCaller =
-  ({ config, credentials }: MembershipPorts) =>
+  ({ config, credentials, members }: MembershipPorts) =>
   (address: string, request: ControlMap, timeoutMs = callTimeoutMs): Promise<ControlMap> =>
-    callPeer(address, request, {
-      cluster: config.cluster,
-      timers: systemTimers,
-      timeoutMs,
-      secure: credentials?.dialOptions(),
-    })
+    callPeer(
+      address,
+      members.clusterId === null ? request : { ...request, clusterId: members.clusterId },
+      {
+        cluster: config.cluster,
+        timers: systemTimers,
+        timeoutMs,
+        secure: credentials?.dialOptions(),
+      },
+    )
 
 const barriersOf = (control: ControlPlane | null): StandingFacts['barriers'] =>
   control === null
@@ -338,3 +481,6 @@ const barriersOf = (control: ControlPlane | null): StandingFacts['barriers'] =>
     : feedsOf(control.state)
         .barriers.map((barrier) => judgeBarrier(control.state, barrier, Date.now()))
         .filter(({ state }) => state === 'Pending' || state === 'Expired')
+
+const noControl = (): ClustorError =>
+  new ClustorError('ERR_CONTROL_UNAVAILABLE', 'this node has no control plane')

@@ -114,8 +114,12 @@ export class Node {
     const transport = await listenForPeers(config, members, {
       onCall,
       onPull,
+      introduce: () => node.#membership.introduce(),
+      onHello: (hello) => node.#membership.greet(hello),
       onProblem: (error) => {
-        leftBehind.note(error, members.self, (name) => node.#partitions.repairs.wasReplaced(name))
+        const wasReplaced = (name: string): boolean => node.#partitions.repairs.wasReplaced(name)
+        // With a control plane only the replica concerned is replaced.
+        if (machines === undefined) leftBehind.note(error, members.self, wasReplaced)
         if (!isPartOfLeaving(node.#membership.phase, error)) onProblem(error)
       },
       credentials,
@@ -133,6 +137,7 @@ export class Node {
       const { listen, clientListen } = node.status()
       members.noteListening({ listen, clientListen })
       await node.#administration.open(admin, registry, credentials)
+      await node.#membership.firstStart
       return node
     } catch (error) {
       await node.close()
@@ -172,6 +177,12 @@ export class Node {
       assertNewest: (log) => {
         this.#membership.assertNewest(log)
       },
+      isAnchored: (name, created) => anchors.get(members.self, name)?.created === created,
+      isAbsentEverywhere: (name, signal) =>
+        this.#membership.census.isAbsentEverywhere(name, signal),
+      hasControl: machines !== undefined,
+      isConnected: (replica) => this.#membership.isConnected(replica),
+      halt: (reason) => this.#membership.halt(reason),
       membershipRestored: (configuration) => {
         this.#membership.restored(configuration)
       },
@@ -181,7 +192,7 @@ export class Node {
       readGateOf: (name) => this.#membership.control?.proofs.gateOf(name),
       observerOf: (name) => this.#administration.writes.observerOf(name),
       closed: (name) => this.#administration.writes.forget(name),
-      release: (name, options) => this.#membership.release(name, options),
+      release: (log, options) => this.#membership.release(log, options),
       onProblem,
     })
     this.#membership = new Membership({
@@ -290,8 +301,8 @@ export class Node {
     return this.#partitions.whenOpen(name)
   }
 
-  /** Resolves with the reason when it turns out that the data of this node count no more: the cluster was recovered by force without
-   *  it, or a log of it was lost. Close it, put its data aside (`setAside`), and open it again: it rejoins. */
+  /** Resolves with the reason when the node must join its cluster again: close it, put its data aside (`setAside`), and open it again.
+   *  With `machines` that is so only if a forced recovery has lost the record of its joining; a lost or stale log is replaced on its own. */
   whenLeftBehind(): Promise<ClustorError> {
     return this.#leftBehind.seen
   }
@@ -301,8 +312,8 @@ export class Node {
     const { repairs } = this.#partitions
     return {
       list: () => repairs.list(),
-      damagedFiles: () => repairs.damagedFiles(),
-      forget: () => repairs.forget(),
+      damagedFiles: () => this.#membership.copies.damagedFiles(),
+      forget: () => this.#membership.copies.forget(),
       replace: (name) => this.#partitions.replace(name),
     }
   }
@@ -417,8 +428,10 @@ export class Node {
 
   /** Answers another node. */
   #answer(request: ControlMap): Promise<ControlMap> {
+    const answer = this.#membership.answer(request)
+    if (answer !== null) return answer
     if (request['call'] === 'facts') return this.#administration.watch.answer()
-    return this.#membership.answer(request) ?? Promise.reject(unknownCall(request))
+    return Promise.reject(unknownCall(request))
   }
 }
 

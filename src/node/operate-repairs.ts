@@ -2,7 +2,8 @@
 import type { CallGuard } from '../security/call-guard.js'
 import type { Caller } from '../security/identity.js'
 import type { Operation } from '../transport/client-service.js'
-import type { DamagedFiles, LogRepair } from './recovery/log-repairs.js'
+import type { LogRepair } from './recovery/log-repairs.js'
+import type { DamagedFiles } from './recovery/unused-copies.js'
 
 /** What a node does about damaged data of its own. */
 export interface NodeRepairs {
@@ -10,7 +11,7 @@ export interface NodeRepairs {
   list(): readonly LogRepair[]
   /** What was put aside. */
   damagedFiles(): Promise<readonly DamagedFiles[]>
-  /** Removes it. @throws ERR_BUSY while a partition is not whole again. */
+  /** Removes what of it is redundant or abandoned. @throws ERR_BUSY if a copy had to stay. */
   forget(): Promise<readonly DamagedFiles[]>
   /** Replaces what the node holds of a partition by a copy from the others; that has begun when it returns. @throws ERR_NOT_FOUND */
   replace(partition: string): void

@@ -64,6 +64,8 @@ export class TestCluster extends Layout {
       dataDir: this.dataDir(name),
       members: this.membersFor(name),
       segmentBytes,
+      // A lone founder listens that long for a former cluster, and a new directory on new ports has none.
+      ...(this.names.length === 1 && { reconnectMsMax: 20 }),
       onProblem: (error) => this.problems.push(error),
       ...this.#common,
       ...more,

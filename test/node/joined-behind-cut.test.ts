@@ -42,5 +42,7 @@ test('S16: who joined while a node was away is known to it, although the entry w
       .peers.filter(({ node }) => node === 'n4')
     return known?.state === 'connected'
   }, 'n4 is reached')
-  t.is(cluster.partition(away).status().configuration.incoming.length, 4)
+  const voterCount = (): number => cluster.partition(away).status().configuration.incoming.length
+  await eventually(() => voterCount() === 4, 'the snapshot is installed')
+  t.is(voterCount(), 4)
 })

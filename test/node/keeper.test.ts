@@ -38,7 +38,7 @@ class Directory {
       trash: {
         put: (creation) => step(() => trash.put(creation)),
         restore: (creation) => step(() => trash.restore(creation)),
-        empty: () => trash.empty(),
+        empty: () => trash.empty(Date.now(), () => Promise.resolve(true)),
       },
       held: () => this.#held,
       hold: (held) => step(() => (this.#held = held)),
@@ -110,7 +110,7 @@ test('the trash keeps files for a day, and no longer', async (t) => {
   const path = temporaryDirectory(t)
   await keep(await keep(new Directory(path).keeper(), 2), 3)
   const left = async (hours: number): Promise<number> => {
-    await new Trash(path).empty(Date.now() + hours * 3_600_000)
+    await new Trash(path).empty(Date.now() + hours * 3_600_000, () => Promise.resolve(true))
     return readdirSync(join(path, 'trash')).length
   }
 

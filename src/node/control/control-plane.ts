@@ -4,9 +4,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { ClustorError } from '../../base/errors.js'
 import { asReplica } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
-import type { ControlChange } from '../../control-plane/control-command.js'
+import type { ControlChange, ControlCommand } from '../../control-plane/control-command.js'
 import { readControlCommand } from '../../control-plane/control-command.js'
-import { isAsKnown } from '../../control-plane/apply-control.js'
+import { fateOf } from '../../control-plane/control-epochs.js'
 import type {
   ClusterRules,
   ControlNode,
@@ -25,12 +25,14 @@ import type { Logger } from '../../telemetry/logger.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import { assertNameIsFree } from '../members/admission.js'
 import type { AdmissionPorts } from '../members/admission.js'
+import { announcement, epochBeginning, founding, identification } from './control-chores.js'
 import { ControlMachine, encodeControlCommand } from './control-machine.js'
 import { isHeldBy, partitionIn, PlacementSource } from './placement-source.js'
 import { Keeper } from './keeper.js'
 import type { Machines } from './keeper.js'
 import { Trash } from './trash.js'
 import type { LeaderCalls } from './leader-calls.js'
+import { firstEpoch } from '../members/log-epoch.js'
 import type { MembershipSource } from '../members/membership-source.js'
 import { readBelonging } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
@@ -47,6 +49,8 @@ export interface ControlPlanePorts extends AdmissionPorts {
   readonly host: PartitionHost
   readonly machines: Machines
   readonly leaderCalls: LeaderCalls
+  /** Removes what is expired and redundant. */
+  readonly emptyTrash: () => Promise<void>
   readonly logger: Logger | undefined
   /** Roles and revoked certificates apply here from now on. */
   readonly obey: (rules: ClusterRules) => void
@@ -73,7 +77,8 @@ const decideMsMax = 10_000
 export class ControlPlane implements MembershipSource {
   readonly proofs: ProofCoordinator
   readonly placement = new PlacementSource({
-    state: () => (this.#isCurrent() ? this.state : null),
+    state: () => this.currentState,
+    epochOf: (name) => this.#ports.host.historyOf(name)?.epoch,
     partition: (name) => this.#ports.host.get(name),
     decide: (change) => this.decide(change, { timeoutMs: enterTimeoutMs }),
   })
@@ -86,6 +91,7 @@ export class ControlPlane implements MembershipSource {
   #following: Promise<void> = Promise.resolve()
   #followAgainMs = Infinity
   #isLeaving = false
+  #emptying: Promise<void> | null = null
 
   constructor(ports: ControlPlanePorts) {
     const { members, config, host, machines, onProblem } = ports
@@ -103,14 +109,23 @@ export class ControlPlane implements MembershipSource {
       },
       onProblem,
     })
+    const trash = new Trash(config.dataDir, () => members.self)
     this.#keeper = new Keeper({
-      trash: new Trash(config.dataDir),
+      trash: {
+        put: (each) => trash.put(each),
+        restore: (each) => trash.restore(each),
+        empty: () => this.#tidy(),
+      },
       machines,
       held: () => members.held,
-      hold: (held) => members.hold(held),
+      hold: (held) => Promise.all([host.logs.save(), members.hold(held)]).then(() => undefined),
       isOpen: (name) => host.get(name) !== undefined || host.opening().includes(name),
-      open: ({ name, ...origin }, stateMachine) =>
-        unlessRepairing((repairing) => host.open(name, { ...origin, stateMachine, repairing })),
+      open: ({ name, created, founders, holders }, stateMachine) => {
+        const origin = { created, founders, hasChanged: holders.index > 0 }
+        return unlessRepairing((repairing) =>
+          host.open(name, { ...origin, stateMachine, repairing }),
+        )
+      },
       close: (name) => host.close(name),
       onProblem,
     })
@@ -119,6 +134,11 @@ export class ControlPlane implements MembershipSource {
   /** What this node has heard of, at once and possibly old. */
   get state(): ControlState {
     return this.#machine.state
+  }
+
+  /** The same; null while a restarted node replays its log. */
+  get currentState(): ControlState | null {
+    return this.#isCurrent() ? this.state : null
   }
 
   /** The gates in use. While a restarted node replays its log, that is what it knew before. */
@@ -134,7 +154,6 @@ export class ControlPlane implements MembershipSource {
   /** Takes part in `_control`, and opens what it wanted last: for that a restarted node needs nobody. */
   async start(): Promise<void> {
     const { members, host } = this.#ports
-    this.#keeper.tidy()
     this.#keeper.want(this.#heldHere(members.belonging?.partitions ?? []))
     // One that is opened again begins with an empty state.
     const stateMachine = (): ControlMachine => (this.#machine = this.#newMachine())
@@ -157,6 +176,7 @@ export class ControlPlane implements MembershipSource {
     this.proofs.close()
     for (const timer of this.#timers) clearInterval(timer)
     await this.#keeper.close()
+    await this.#emptying
   }
 
   /** Changes what the cluster is to be, from whichever node, exactly once.
@@ -168,6 +188,18 @@ export class ControlPlane implements MembershipSource {
     const timeoutMs = Math.min(options.timeoutMs ?? Infinity, decideMsMax)
     const answer = await this.#ports.leaderCalls.run(controlPartition, request, timeoutMs)
     return answer['value']
+  }
+
+  /** Decides at the leader of `_control`, whose clock counts. */
+  async decideHere(partition: Partition, { command }: ControlMap): Promise<ControlMap> {
+    const checked = readControlCommand(command)
+    const epoch = this.#ports.host.historyOf(controlPartition)?.epoch ?? 0
+    if (epoch > firstEpoch) {
+      // No decision may get a version that the lost majority had used.
+      const change = await partition.read(() => epochBeginning(this.state, epoch))
+      if (change !== null) await proposeDecision(partition, { change })
+    }
+    return proposeDecision(partition, checked)
   }
 
   /** The same for a change that may be applied twice: its answer is not kept, so frequent ones push no others out. */
@@ -265,9 +297,10 @@ export class ControlPlane implements MembershipSource {
     if (members.belonging === null || !members.knowsRules) throw hasNoCluster()
     assertGatesKnown(members.belonging.gates, gates)
     assertNameIsFree(member, members, isConnected)
+    await members.advertiseTo([member.listen])
     const replica = asReplica(Number(await this.decide({ kind: 'join', member })))
     const { belonging } = members
-    const others = belonging.members.filter((each) => each.replica !== replica)
+    const others = members.listed.filter((each) => each.replica !== replica)
     // What `_control` wants to be open comes with its log.
     const base = { ...belonging, version: 0, partitions: [] }
     return { ...base, replica, members: [...others, { ...member, replica }] }
@@ -307,8 +340,9 @@ export class ControlPlane implements MembershipSource {
     if (performance.now() > this.#followAgainMs) this.#follow()
     if (this.#isTending) return
     const isLeader = this.#ports.host.get(controlPartition)?.status().role === 'leader'
-    const ofLeader = isLeader ? (this.#beginning() ?? this.#farewell()) : null
-    const change = ofLeader ?? this.#moved()
+    const ofLeader = isLeader ? this.#choreOfLeader() : null
+    const change =
+      ofLeader ?? (this.#isCurrent() ? announcement(this.state, this.#ports.members) : null)
     if (change === null) return
     this.#isTending = true
     this.decide(change, { timeoutMs: enterTimeoutMs })
@@ -318,14 +352,32 @@ export class ControlPlane implements MembershipSource {
       })
   }
 
-  #beginning(): ControlChange | null {
-    const { members, config, machines } = this.#ports
-    const { belonging } = members
+  #choreOfLeader(): ControlChange | null {
+    const { members, config, machines, host } = this.#ports
     const [machine] = Object.keys(machines)
-    if (this.state.version > 0 || belonging === null || machine === undefined) return null
-    const partitions = config.partitions.map((name) => ({ name, machine }))
-    const { founders, members: known, gates } = belonging
-    return { kind: 'found', founders, members: known, partitions, gates }
+    return (
+      (machine === undefined ? null : founding(this.state, members, { config, machine })) ??
+      epochBeginning(this.state, host.historyOf(controlPartition)?.epoch ?? 0) ??
+      identification(this.state, members) ??
+      this.#farewell()
+    )
+  }
+
+  /** Deletes expired copies, and forgets the logs of partitions that can no longer be undeleted. */
+  async #tidy(): Promise<void> {
+    const { host, emptyTrash } = this.#ports
+    const state = this.currentState
+    if (state === null) return
+    // A leader that does not answer must not hold up the keeper.
+    this.#emptying ??= emptyTrash()
+      .catch((error: unknown) => this.#ports.onProblem(asClustorError(withDiskCode(error))))
+      .finally(() => (this.#emptying = null))
+    const mayReturn = (name: string, created: number): boolean =>
+      created === 0 ||
+      partitionIn(state, name)?.created === created ||
+      state.deleted.some((each) => each.created === created) ||
+      fateOf(state, { name, created }) === 'unknown'
+    await host.logs.prune((name, created) => !mayReturn(name, created))
   }
 
   /** A node that leaves is gone when it belongs to no partition any more. */
@@ -351,14 +403,6 @@ export class ControlPlane implements MembershipSource {
     const { own, self: replica } = this.#ports.members
     return partitions.filter((each) => isHeldBy(each, { node: own.node, replica }))
   }
-
-  /** This node listens elsewhere than the cluster knows. */
-  #moved(): ControlChange | null {
-    const { own, self } = this.#ports.members
-    const known = this.state.nodes.find(({ replica }) => replica === self)
-    if (!this.#isCurrent() || known === undefined || own.listen === '') return null
-    return isAsKnown(this.state, own, known) ? null : { kind: 'join', member: own }
-  }
 }
 
 /** Waits until a partition is open, or it turns out that its log has to come from the others first: then nobody waits for it. */
@@ -369,12 +413,11 @@ const unlessRepairing = (open: (repairing: () => void) => Promise<unknown>): Pro
     }, reject)
   })
 
-/** Decides at the leader of `_control`, whose clock counts. */
-export async function decideHere(
+async function proposeDecision(
   partition: Partition,
-  { command }: ControlMap,
+  command: Omit<ControlCommand, 'atMs'>,
 ): Promise<ControlMap> {
-  const checked = { ...readControlCommand(command), atMs: Date.now() }
+  const checked = { ...command, atMs: Date.now() }
   const { result } = await partition.propose(encodeControlCommand(checked))
   const decision = result as ControlResult
   if (!decision.ok) throw new ClustorError(decision.code, decision.message)

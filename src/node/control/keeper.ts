@@ -9,7 +9,7 @@ export type Machines = Readonly<Record<string, MachineFactory>>
 
 /** What a keeper needs from its node. */
 export interface KeeperPorts {
-  readonly trash: Pick<Trash, 'put' | 'restore' | 'empty'>
+  readonly trash: Pick<Trash, 'put' | 'restore'> & { readonly empty: () => Promise<void> }
   readonly machines: Machines
   /** Which creation of each partition the directories here belong to, durably. */
   readonly held: () => HeldPartitions

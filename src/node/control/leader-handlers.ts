@@ -4,6 +4,7 @@ import type { MemberRow } from '../../control-plane/administration.js'
 import { handOver } from '../../control-plane/membership-plan.js'
 import { readCount, readReplica } from '../../control-plane/known-member.js'
 import { ClustorError } from '../../base/errors.js'
+import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { asReplica } from '../../base/ids.js'
 import { memberIds } from '../../raft/membership.js'
@@ -13,16 +14,24 @@ import type { ControlMap } from '../../transport/control-codec.js'
 import type { LeaderHandler } from './leader-calls.js'
 import { leaderView } from '../members/membership-steward.js'
 
+type History = Pick<PartitionHistory, 'created' | 'epoch'>
+
 /** @param idle replicas that are not chosen to lead. */
 export const leaderHandlers = (
   idle: () => readonly ReplicaId[],
+  historyOf: (partition: string) => History | undefined,
 ): Readonly<Record<string, LeaderHandler>> => ({
   transfer: (partition, request) => transfer(partition, request, idle()),
   confirm: async (partition) => {
+    const history = historyOf(partition.name)
     await partition.read(() => null, { readGate: 'quorum' })
-    return {}
+    return { ...history, commitIndex: partition.status().commitIndex }
   },
-  release: (partition, { replica }) => release(partition, readReplica(replica)),
+  release: async (partition, request) => {
+    const history = historyOf(partition.name)
+    assertSameHistory(partition.name, history, request)
+    return { ...(await release(partition, readReplica(request['replica']))), epoch: history.epoch }
+  },
   fence: async (partition, { kind, epoch }) => {
     const change = { kind: kind === 'thaw' ? 'thaw' : 'freeze', epoch: readCount(epoch, 'epoch') }
     return { ...(await partition.changeFence(change as FenceChange)) }
@@ -39,6 +48,17 @@ async function transfer(
   const to = readCount(request['to'], 'to') || heirOf(status, idle)
   if (to !== status.replica) await partition.transferLeadership(asReplica(to))
   return { leader: to }
+}
+
+/** A leader of a deleted partition or an abandoned epoch may still run. Older versions ask for no history. */
+function assertSameHistory(
+  name: string,
+  history: History | undefined,
+  { created, epochMin }: ControlMap,
+): asserts history is History {
+  const isSameCreation = created === undefined || created === history?.created
+  if (history !== undefined && isSameCreation && history.epoch >= Number(epochMin ?? 0)) return
+  throw new ClustorError('ERR_NOT_LEADER', `this node leads another history of ${name}`)
 }
 
 /** A replica has lost its log: it leaves the partition, to come back as one that has promised nothing.

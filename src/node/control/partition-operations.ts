@@ -9,12 +9,14 @@ import type {
   ClusterAdministration,
   PartitionRow,
 } from '../../control-plane/administration.js'
+import type { ControlPartition } from '../../control-plane/control-state.js'
 import { gateClosedText } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import type { ClusterKeys } from '../keys/cluster-keys.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { ControlPlane } from './control-plane.js'
+import type { CopyCensus } from './copy-census.js'
 import type { LeaderCalls } from './leader-calls.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { withSilentNodes } from './placement-views.js'
@@ -29,6 +31,7 @@ export interface ClusterOperationsPorts {
   readonly leaderCalls: LeaderCalls
   readonly host: PartitionHost
   readonly views: PlacementViews
+  readonly census: CopyCensus
   readonly upgrades: Upgrades
   readonly keys: ClusterKeys
   readonly isConnected: (replica: ReplicaId) => boolean
@@ -94,6 +97,11 @@ export class PartitionOperations {
     }
     await control.decide({ kind: 'create-partition', name, machine, ...wanted }, options)
     await this.#untilLed(name, options)
+    // `_control` takes the creation of an existing partition for a repetition.
+    const found = control.partition(name)?.replicas
+    if (replicas === undefined || found === undefined || found === wanted.replicas) return
+    const message = `partition ${name} already exists with ${found ?? 'all'} replicas, not ${wanted.replicas ?? 'all'}; the number cannot be changed`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
   }
 
   async movePartition({
@@ -139,12 +147,14 @@ export class PartitionOperations {
 
   async undeletePartition({ partition: name, ...options }: Named): Promise<void> {
     const control = this.control()
-    if (control.partition(name) !== undefined) await control.hearsAll()
+    await control.hearsAll()
     const present = control.partition(name)
     if (present !== undefined && control.state.deleted.some((each) => each.name === name)) {
       const message = `another partition is called ${name} by now, so the deleted one cannot come back; its files are in trash/ on its nodes for a day`
       throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
     }
+    const deleted = control.state.deleted.findLast((each) => each.name === name)
+    if (deleted !== undefined) await this.#assertRecoverable(deleted)
     await control.decide({ kind: 'undelete-partition', name }, options)
     await this.#untilLed(name, options)
   }
@@ -164,13 +174,27 @@ export class PartitionOperations {
       (host.get(name) ?? control?.partition(name)) !== undefined || host.opening().includes(name)
     // It may have been created through another node a moment ago.
     if (!isKnown()) await control?.hearsAll()
-    if (isKnown()) return
+    // Before the cluster is founded, a partition that the program has opened has no replica yet.
+    if (isKnown() || (control === null && this.#ports.members.belonging === null)) return
     const all = [...(control?.state.partitions ?? []), ...host.ofUser()]
     const known = [...new Set(all.map((each) => each.name))]
     const others = known.length > namesMax ? `${known.length} others` : known.join(', ') || 'none'
     const message = `there is no partition ${name}; there are ${others}`
     // Not ERR_PARTITION_UNKNOWN, with which clients go on to ask the next node.
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
+  }
+
+  /** A partition that came back without its files would be listed and never serve. @throws ERR_PLACEMENT_REFUSED */
+  async #assertRecoverable(deleted: ControlPartition): Promise<void> {
+    const { name, replicas, holders } = deleted
+    const { nodes } = this.control().state
+    const present = holders.replicas.filter((id) => nodes.some(({ replica }) => replica === id))
+    const isHeld = replicas === null || present.length > 0
+    if (isHeld && (await this.#ports.census.hasCopy(deleted))) return
+    const message = isHeld
+      ? `partition ${name} stays deleted: no running node has its files. Start the nodes that held it and try again, or restore it from a backup`
+      : `partition ${name} stays deleted: the nodes that held it (${deleted.members.join(', ')}) have left the cluster. Its files are in trash/ of their data directories`
+    throw new ClustorError('ERR_PLACEMENT_REFUSED', message, { fields: { partition: name } })
   }
 
   /** What is said twice changes nothing, so the request needs no key. */

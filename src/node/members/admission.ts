@@ -147,6 +147,7 @@ export class Admission implements MembershipSource, StewardSource {
         `node ${member.node} was removed permanently: start it with an empty directory to let it join again`,
       )
     assertNameIsFree(member, members, isConnected)
+    await members.advertiseTo([member.listen])
     await members.learn(member)
     return {}
   }

@@ -79,9 +79,18 @@ export class AnchorExchange {
     const isSame = anchor?.incarnation === incarnation && anchor.epoch === epoch
     if (!isSame || holdsAnchor(entries, anchor)) return
     const { index, term } = anchor
-    const message = `partition ${partition} of ${config.nodeId} once held entry ${index} of term ${term}, and its log ends with ${entries.lastIndex}: the data directory was restored from an older copy. The replica stays offline, because its later votes and acknowledgements are lost`
+    // If the directory's own file knows better too, only this partition was put back.
+    const own = this.#table.found(members.self, partition)
+    const isWholeDirectory = own === undefined || holdsAnchor(entries, own)
+    const message = `partition ${partition} of ${config.nodeId} once held entry ${index} of term ${term}, and its log ends with ${entries.lastIndex}: the data directory was restored from an older copy, and the replica's later votes and acknowledgements are lost`
     throw new ClustorError('ERR_LOG_ROLLED_BACK', message, {
-      fields: { replica: members.self, partition, index, lastIndex: entries.lastIndex },
+      fields: {
+        replica: members.self,
+        partition,
+        index,
+        lastIndex: entries.lastIndex,
+        isWholeDirectory,
+      },
     })
   }
 
@@ -124,6 +133,8 @@ export class AnchorExchange {
     const { config, members, anchors, call } = this.#ports
     // Entries that were answered before their sync may be missing after a crash of the honest log.
     const rows = config.options.answerBeforeSync ? [] : anchors().filter(({ index }) => index > 0)
+    if (members.peers.length === 0) return
+    this.#table.learn(rows)
     const byText = new Map(rows.map((row) => [JSON.stringify(row), row]))
     const told = members.peers.map(async ({ replica, address }) => {
       const known = this.#told.get(replica)
@@ -135,7 +146,7 @@ export class AnchorExchange {
       this.#told.set(replica, new Set(byText.keys()))
     })
     // Whoever did not hear it hears it the next time.
-    await Promise.allSettled(told)
+    await Promise.allSettled([...told, this.#save()])
   }
 
   #save(): Promise<void> {

@@ -22,6 +22,8 @@ export interface Anchor {
 export interface AnchorRow extends Anchor {
   readonly replica: ReplicaId
   readonly partition: string
+  /** The creation of the partition; absent from an older version. */
+  readonly created?: number
 }
 
 const format = 1
@@ -32,12 +34,20 @@ export const anchorsFileOf = (dataDir: string): string => path.join(dataDir, 'an
 export class AnchorTable {
   readonly #file: string
   #rows: ReadonlyMap<string, AnchorRow>
+  /** What the file held when the node was opened. */
+  readonly #found: ReadonlyMap<string, AnchorRow>
   #isSaved = true
 
   /** @throws ERR_LOG_CORRUPT when the file has not its form. */
   constructor(dataDir: string) {
     this.#file = anchorsFileOf(dataDir)
     this.#rows = new Map(readFile(this.#file).map((row) => [keyOf(row), row]))
+    this.#found = this.#rows
+  }
+
+  /** The anchor that this data directory held itself, before any peer was asked. */
+  found(replica: ReplicaId, partition: string): AnchorRow | undefined {
+    return this.#found.get(keyOf({ replica, partition }))
   }
 
   get(replica: ReplicaId, partition: string): AnchorRow | undefined {
@@ -76,6 +86,7 @@ export function readAnchorRow(value: unknown): AnchorRow {
   return {
     replica: readReplica(map['replica']),
     partition: readWord(map, 'partition'),
+    ...(map['created'] !== undefined && { created: readCount(map['created'], 'created') }),
     incarnation: readCount(map['incarnation'], 'incarnation'),
     epoch: readCount(map['epoch'], 'epoch'),
     index: readCount(map['index'], 'index'),

@@ -10,8 +10,19 @@ import type { PeerConfig } from '../../transport/handshake.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import type { Belonging, HeldPartitions, NodeRecord } from './node-file.js'
 import { holdsPartitions, newRecord, readNodeFile, writeNodeFile } from './node-file.js'
+import { clusterIdOf } from './cluster-id.js'
+import { isWildcard, OwnAddresses } from './own-addresses.js'
+import type { Announcement } from './own-addresses.js'
+import {
+  assertRestoredAlone,
+  readRestoredCluster,
+  removeRestoredCluster,
+  restoredGates,
+} from './restored-cluster.js'
+import type { RestoredCluster } from './restored-cluster.js'
 
 const partitionsPerMs = 20
+const addressesMax = 16
 
 /** The members of the cluster as this node knows them, on its disk and in memory. */
 export class ClusterMembers {
@@ -22,7 +33,15 @@ export class ClusterMembers {
   #record: NodeRecord
   #writing: Promise<void> = Promise.resolve()
   #isWriteWaiting = false
-  #listening = { listen: '', clientListen: '' }
+  readonly #own: OwnAddresses
+  /** Members that peers with a newer copy of `_control` have listed. */
+  #heard: { readonly version: number; readonly members: readonly KnownMember[] } = {
+    version: 0,
+    members: [],
+  }
+  /** Where members have said that they listen, until `_control` says so too. */
+  readonly #announced = new Map<ReplicaId, Announcement>()
+  #restored: RestoredCluster | null = null
   #changed: () => void = () => undefined
 
   /** Reads what the directory says, and decides what its configuration alone can decide.
@@ -36,7 +55,9 @@ export class ClusterMembers {
     const record = found ?? newRecord(cluster, node)
     assertGatesKnown(record.belonging?.gates ?? [], knownGates)
     const members = new ClusterMembers(config, record, knownGates)
+    if (members.version === 0) members.#restored = readRestoredCluster(dataDir)
     const belonging = record.belonging ?? members.#evident()
+    if (members.#restored !== null) members.#record = { ...record, rules: members.#restored.rules }
     if (belonging !== null) await members.belongTo(belonging)
     else if (found === null) await writeNodeFile(dataDir, record)
     return members
@@ -46,6 +67,7 @@ export class ClusterMembers {
     this.knownGates = knownGates
     this.#config = config
     this.#record = record
+    this.#own = new OwnAddresses(config, record.addresses?.at(-1))
   }
 
   /** 0 while the node belongs to no cluster. */
@@ -104,18 +126,76 @@ export class ClusterMembers {
 
   /** This node, as the others are to know it. */
   get own(): KnownMember {
-    const { nodeId: node, members, zone, ...given } = this.#config
-    const told = members.find(({ name }) => name === node) ?? given
-    const listen = isChosen(told.listen) ? this.#listening.listen : told.listen
-    const clientListen = isChosen(told.clientListen)
-      ? this.#listening.clientListen
-      : told.clientListen
-    return { replica: this.self, node, directory: this.directory, listen, clientListen, zone }
+    const { nodeId: node, zone } = this.#config
+    return { replica: this.self, node, directory: this.directory, ...this.#own.advertised, zone }
+  }
+
+  /** The members, for a node that joins; this one at the address that it advertises by now. */
+  get listed(): readonly KnownMember[] {
+    const { listen, clientListen } = this.own
+    return (this.#record.belonging?.members ?? []).map((each) =>
+      each.replica === this.self && isWildcard(each.listen)
+        ? { ...each, listen, clientListen }
+        : each,
+    )
+  }
+
+  /** Where this node says that it listens; null while it cannot tell. */
+  get announcement(): Announcement | null {
+    const { listen, clientListen } = this.own
+    if (listen === '' || isWildcard(listen)) return null
+    const former = (this.#record.addresses ?? []).filter((each) => each !== listen)
+    return { listen, clientListen, former }
   }
 
   /** Where the node listens: port 0 lets the system choose. */
   noteListening(addresses: Pick<KnownMember, 'listen' | 'clientListen'>): void {
-    this.#listening = addresses
+    this.#own.noteListening(addresses)
+  }
+
+  /** Settles the address that this node advertises, and records it.
+   *  @param peers addresses of other nodes; see OwnAddresses.routeTo. */
+  async advertiseTo(peers: readonly string[]): Promise<void> {
+    await this.#own.routeTo(peers)
+    const { listen, former = [] } = this.announcement ?? {}
+    if (listen === undefined || this.#record.addresses?.at(-1) === listen) return
+    await this.update({ addresses: [...former, listen].slice(-addressesMax) })
+  }
+
+  /** A member listens at these addresses now. */
+  noteAnnouncement(replica: ReplicaId, announcement: Announcement): void {
+    const member = this.get(replica)
+    if (member === null || replica === this.self) return
+    const before = this.#reachable(member).listen
+    this.#announced.set(replica, announcement)
+    if (this.#reachable(member).listen !== before) this.#changed()
+  }
+
+  announcementOf(replica: ReplicaId): Announcement | undefined {
+    return this.#announced.get(replica)
+  }
+
+  /** A peer has followed `_control` further: its members are accepted as peers until this node has caught up. */
+  noteNewerMembers(version: number, members: readonly KnownMember[]): void {
+    if (version <= Math.max(this.version, this.#heard.version)) return
+    this.#heard = { version, members }
+    this.#changed()
+  }
+
+  /** What a restore left for the founding of the cluster; null for any other directory. */
+  get restored(): RestoredCluster | null {
+    return this.#restored
+  }
+
+  /** What `node.json` holds, or is about to. */
+  get record(): NodeRecord {
+    return this.#record
+  }
+
+  /** Changes fields of `node.json`; undefined removes one. Resolves when that is durable. */
+  update(fields: Pick<NodeRecord, 'logs' | 'addresses' | 'isContested'>): Promise<void> {
+    this.#record = { ...this.#record, ...fields }
+    return this.#write()
   }
 
   /** How far `_control` was when it was followed last. */
@@ -172,14 +252,21 @@ export class ClusterMembers {
   }
 
   /** Takes over what `_control` says. A copy that replays its log says nothing newer than what is known. */
-  async follow({ version, nodes, partitions, gates }: ControlState): Promise<void> {
+  async follow({ version, nodes, partitions, gates, clusterId }: ControlState): Promise<void> {
     const { belonging } = this.#record
     const isMember = nodes.some(({ replica }) => replica === this.self)
     if (belonging === null || version <= belonging.version) return this.#written()
     if (!isMember) return
     const members = nodes.map(({ state: _, ...member }) => member)
     const used = [...new Set([...belonging.gates, ...gates])]
-    await this.#put({ ...belonging, version, members, partitions, gates: used })
+    for (const { replica, listen } of members) {
+      if (this.get(replica)?.listen !== listen) this.#announced.delete(replica)
+    }
+    const identified = clusterId === undefined ? belonging : { ...belonging, clusterId }
+    await this.#put({ ...identified, version, members, partitions, gates: used })
+    if (this.#restored === null) return
+    this.#restored = null
+    await removeRestoredCluster(this.#config.dataDir)
   }
 
   /** Notes which gates the cluster may use from now on, before it does: from then on no version that lacks one opens the directory.
@@ -259,22 +346,24 @@ export class ClusterMembers {
     return this.#writing
   }
 
-  /** Where a node belongs that needs to ask nobody: one alone, one that its table tells to join, and one whose directory was
-   *  made before there was a `node.json`. */
+  /** Where a node belongs that needs to ask nobody: one that its table tells to join, one restored from a backup, and one whose
+   *  directory was made before there was a `node.json`. */
   #evident(): Belonging | null {
     const { members, nodeId, dataDir } = this.#config
     const self = members.find(({ name }) => name === nodeId)
-    const isAlone = members.length === 1 && this.#config.join === null
-    const hasBegun = holdsPartitions(dataDir)
-    if (!isAlone && self?.joins !== true && !hasBegun) return null
-    return {
+    if (self?.joins !== true && !holdsPartitions(dataDir)) return null
+    const belonging = {
       version: 0,
       partitions: [],
       replica: asReplica(self?.replica ?? 0),
       founders: this.configuredFounders.map(({ replica }) => replica),
       members: this.#configured(),
-      gates: isAlone && !hasBegun ? this.knownGates : [],
+      gates: [],
     }
+    if (this.#restored === null) return belonging
+    assertRestoredAlone(this.#config)
+    const gates = restoredGates(this.#restored, this.knownGates)
+    return { ...belonging, clusterId: clusterIdOf(belonging.members), gates }
   }
 
   #configured(): KnownMember[] {
@@ -290,7 +379,12 @@ export class ClusterMembers {
 
   /** The members, and those that the table names as joining: they are reached, and belong when a change of membership says so. */
   #all(): readonly KnownMember[] {
-    const members = this.#record.belonging?.members ?? []
+    const known = this.#record.belonging?.members ?? []
+    const heard = this.#heard.version > this.version ? this.#heard.members : []
+    const members = [
+      ...known,
+      ...heard.filter((each) => !known.some(({ replica }) => replica === each.replica)),
+    ]
     const joining = this.#config.members.filter(({ joins }) => joins)
     const isNew = (each: KnownMember): boolean =>
       joining.some(({ name }) => name === each.node) &&
@@ -298,10 +392,11 @@ export class ClusterMembers {
     return [...members, ...this.#configured().filter(isNew)]
   }
 
-  /** Where this node reaches a member: its own table knows the way through its network. */
+  /** Where this node reaches a member: its own table knows the way through its network, unless it names an address that the member has left. */
   #reachable(member: KnownMember): Pick<KnownMember, 'listen' | 'clientListen'> {
-    return this.#config.members.find(({ name }) => name === member.node) ?? member
+    const listed = this.#config.members.find(({ name }) => name === member.node)
+    const announced = this.#announced.get(member.replica)
+    if (listed === undefined) return announced ?? member
+    return announced?.former.includes(listed.listen) === true ? announced : listed
   }
 }
-
-const isChosen = (address: string): boolean => address.endsWith(':0')

@@ -1,8 +1,12 @@
-import type { ClustorError } from '../../base/errors.js'
+import { EventEmitter, once } from 'node:events'
+
+import { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { readList, readWord, readWords } from '../../control-plane/known-member.js'
 import type { ControlMap } from '../../transport/control-codec.js'
+import { clusterIdOf } from './cluster-id.js'
 import type { ClusterMembers } from './cluster-members.js'
+import type { FormerCluster } from './former-cluster.js'
 import type { Whereabouts } from './founding.js'
 import { readBelonging } from './node-file.js'
 import type { Belonging } from './node-file.js'
@@ -14,6 +18,7 @@ export interface ClusterSearchPorts {
   readonly members: ClusterMembers
   readonly hasControl: boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
+  readonly former: Pick<FormerCluster, 'listen'>
   /** Gets this node into a cluster that exists. */
   readonly enter: (cluster: Belonging, found: readonly string[]) => Promise<Belonging>
   /** Ends with the node. */
@@ -27,12 +32,19 @@ export class ClusterSearch {
   /** Name or address → address. */
   readonly #others: Map<string, string>
 
+  /** Whether the configuration lets this node found a cluster without asking anybody. */
+  readonly foundsAlone: boolean
+  /** The former cluster has dialled: this node founds none. */
+  readonly #rounds = new EventEmitter().setMaxListeners(0)
+  readonly #claimed = new AbortController()
+
   constructor(ports: ClusterSearchPorts) {
     const { config, members } = ports
     this.#ports = ports
     const founders = members.configuredFounders.filter(({ node }) => node !== config.nodeId)
     const named = founders.map(({ node, listen }) => [node, listen] as const)
     this.#others = new Map(config.join?.map((address) => [address, address]) ?? named)
+    this.foundsAlone = members.belonging === null && config.join === null && named.length === 0
   }
 
   /** Resolves when the node knows where it belongs, and that is on its disk.
@@ -40,21 +52,36 @@ export class ClusterSearch {
   async run(): Promise<void> {
     const { members, config, hasControl, signal, enter, onProblem } = this.#ports
     if (members.belonging !== null) return
+    const isClaimed = this.foundsAlone && (await this.#isClaimed())
     const step = await whereToBelong({
       self: config.nodeId,
       directory: members.directory,
       hasControl,
       gates: members.knownGates,
-      mayFound: config.join === null,
+      mayFound: config.join === null && !isClaimed,
       founders: members.configuredFounders,
       others: this.#others,
       ask: (address) => this.#ask(address),
       signal,
       onWait: onProblem,
+      onRound: () => this.#rounds.emit('wait'),
     })
     const found = [...this.#others.values()]
-    const isIn = step.kind !== 'join'
-    await members.belongTo(isIn ? step.belonging : await enter(step.belonging, found))
+    await members.advertiseTo(found)
+    const { kind, belonging } = step
+    const getsId = kind === 'found' && (!hasControl || belonging.gates.includes('cluster-id'))
+    const known = getsId ? { ...belonging, clusterId: clusterIdOf(belonging.members) } : belonging
+    await members.belongTo(kind === 'join' ? await enter(known, found) : known)
+  }
+
+  /** Resolves when a node that could have founded a cluster alone has found that it belongs to one. */
+  async whenClaimed(): Promise<void> {
+    if (!this.#claimed.signal.aborted) await once(this.#claimed.signal, 'abort')
+  }
+
+  /** Resolves when a round of questions has ended without a cluster. */
+  async nextWait(): Promise<void> {
+    await once(this.#rounds, 'wait')
   }
 
   /** Members of a cluster call this node to join them. */
@@ -70,11 +97,29 @@ export class ClusterSearch {
       node: config.nodeId,
       directory: members.directory,
       // An answer has no room for thousands of partitions; they come with the log of `_control`.
-      belonging: belonging && { ...belonging, version: 0, partitions: [] },
-      founders: config.join === null ? members.configuredFounders.map(({ node }) => node) : [],
+      belonging: belonging && { ...belonging, members: members.listed, version: 0, partitions: [] },
+      founders:
+        config.join === null && !this.#claimed.signal.aborted
+          ? members.configuredFounders.map(({ node }) => node)
+          : [],
       hasControl,
       gates: members.knownGates,
     }
+  }
+
+  async #isClaimed(): Promise<boolean> {
+    const { former, config, signal, onProblem } = this.#ports
+    const peer = await former.listen(signal)
+    if (peer === null) return false
+    this.#claimed.abort()
+    if (peer.listen !== null) this.invite([peer.listen])
+    const next =
+      peer.listen === null
+        ? 'restart it with --join and the address of a member'
+        : 'it is rejoining'
+    const message = `${config.nodeId} has an empty directory, but ${peer.node} counts it as a member of cluster ${config.cluster}: ${next}. To found a new cluster instead, stop the other nodes first`
+    onProblem(new ClustorError('ERR_REPLICA_REPLACED', message, { fields: { node: peer.node } }))
+    return true
   }
 
   async #ask(address: string): Promise<Whereabouts> {

@@ -1,5 +1,6 @@
 /** Where a node with an empty directory belongs, decided from what the others answer. Pure. */
 import type { KnownMember } from '../../control-plane/known-member.js'
+import { areOtherClusters } from './cluster-id.js'
 import type { Belonging } from './node-file.js'
 
 /** What a node answers when another asks where it belongs. */
@@ -102,6 +103,7 @@ function foundedBy(
 
 /** Nodes that founded clusters of their own under one name gave the same ids to different members. */
 const isSameCluster = (a: Belonging, b: Belonging): boolean =>
+  !areOtherClusters(a.clusterId, b.clusterId) &&
   a.founders.join() === b.founders.join() &&
   a.members.every(({ replica, node }) =>
     b.members.every((other) => other.replica !== replica || other.node === node),

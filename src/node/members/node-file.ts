@@ -1,9 +1,9 @@
 /** `node.json` in the data directory of a node: who it is, and the members of its cluster (docs/reference/data-directory.md). */
-import { randomUUID } from 'node:crypto'
+import { createHash, randomUUID } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { replaceFile } from '../../wal/replace-file.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
@@ -40,6 +40,16 @@ export interface Belonging {
 /** Name of a partition → the creation that its directory belongs to. */
 export type HeldPartitions = Readonly<Record<string, number>>
 
+/** A log that this node has had. If it is missing later, the replica has lost its votes and entries and must not begin anew by itself. */
+export interface LogRecord {
+  /** The creation of the partition. */
+  readonly created: number
+  /** The log counts only if its epoch is at least this. */
+  readonly epochMin?: number
+  /** The leader has released the earlier log, and its successor may be created. */
+  readonly isReleased?: true
+}
+
 /** What the file holds. */
 export interface NodeRecord {
   readonly cluster: string
@@ -52,6 +62,12 @@ export interface NodeRecord {
   readonly held: HeldPartitions
   /** As `_control` said last; absent until it says any. */
   readonly rules?: ClusterRules
+  /** By partition name; absent in a file of an older version. */
+  readonly logs?: Readonly<Record<string, LogRecord>>
+  /** The peer addresses that this node has advertised, the newest last. */
+  readonly addresses?: readonly string[]
+  /** The node's former cluster has dialled it; the next start listens for that cluster before it serves. */
+  readonly isContested?: true | undefined
 }
 
 /** Gates are written as format 2, so that versions from before there were any refuse the file as well. */
@@ -82,7 +98,9 @@ export async function writeNodeFile(dataDir: string, record: NodeRecord): Promis
   const format = hasGates ? formats.withGates : formats.withoutGates
   // It is written at every change, and with many partitions indentation would be most of it.
   const indent = (record.belonging?.partitions.length ?? 0) > 20 ? 0 : 2
-  await replaceFile(pathIn(dataDir), `${JSON.stringify({ format, ...record }, null, indent)}\n`)
+  const content = { format, ...record }
+  const text = JSON.stringify({ ...content, checksum: checksumOf(content) }, null, indent)
+  await replaceFile(pathIn(dataDir), `${text}\n`)
 }
 
 /** The record of a directory that holds nothing yet. */
@@ -101,7 +119,8 @@ export const holdsPartitions = (dataDir: string): boolean =>
 
 function parse(file: string): NodeRecord {
   try {
-    const map = readRecord(JSON.parse(readFileSync(file, 'utf8')))
+    const { checksum, ...map } = readRecord(JSON.parse(readFileSync(file, 'utf8')))
+    if (checksum !== undefined && checksum !== checksumOf(map)) throw new Error('wrong checksum')
     if (typeof map['format'] === 'number' && map['format'] > formats.withGates) {
       throw newer(map['format'])
     }
@@ -112,10 +131,13 @@ function parse(file: string): NodeRecord {
       belonging: map['belonging'] === null ? null : readBelonging(map['belonging']),
       held: readHeld(map['held']),
       ...(map['rules'] === undefined ? {} : { rules: readRules(map['rules']) }),
+      ...(map['logs'] !== undefined && { logs: readLogs(map['logs']) }),
+      ...(map['addresses'] !== undefined && { addresses: readWords(map, 'addresses') }),
+      ...(map['isContested'] === true && { isContested: true }),
     }
   } catch (cause) {
     if (cause instanceof ClustorError && cause.code === 'ERR_FORMAT_NEWER') throw cause
-    const message = `${file} is malformed`
+    const message = `${file} is corrupt (${messageOf(cause)}). If the other nodes hold all its partitions, move the data directory aside and start the node with an empty one; keep the old directory until clustor why reports no problems`
     throw new ClustorError('ERR_LOG_CORRUPT', message, { cause, fields: { path: file } })
   }
 }
@@ -132,6 +154,22 @@ export function readBelonging(value: unknown): Belonging {
     partitions: readRows(map['partitions'], readControlPartition),
     gates: readWords(map, 'gates'),
   }
+}
+
+const checksumOf = (content: object): string =>
+  createHash('sha256').update(JSON.stringify(content)).digest('hex').slice(0, 16)
+
+function readLogs(value: unknown): Record<string, LogRecord> {
+  const rows = Object.entries(readRecord(value)).map(([name, row]) => {
+    const { created, epochMin, isReleased } = readRecord(row)
+    const log: LogRecord = {
+      created: readCount(created, 'created'),
+      ...(epochMin !== undefined && { epochMin: readCount(epochMin, 'epochMin') }),
+      ...(isReleased === true && { isReleased }),
+    }
+    return [name, log] as const
+  })
+  return Object.fromEntries(rows)
 }
 
 const readHeld = (value: unknown): HeldPartitions =>

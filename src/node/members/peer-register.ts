@@ -18,6 +18,10 @@ export interface PeerRegisterOptions {
   readonly log: ReplicaLog
   /** Whether this replica is one of the voters with which the partition began. */
   readonly isFounder: boolean
+  /** The epoch of an empty log that takes the place of a released one: it must not adopt another. */
+  readonly epochOfRelease?: number | undefined
+  /** Hears every refusal that is about this replica's own log. */
+  readonly onRefused?: (error: ClustorError) => void
 }
 
 /** Which logs a replica's peers have, and the epoch of the partition (docs/explanation/replica-loss.md, "A lost disk").
@@ -30,6 +34,7 @@ export class PeerRegister implements PeerAdmission {
   readonly #partition: string
   readonly #replica: ReplicaId
   readonly #incarnation: number
+  readonly #onRefused: PeerRegisterOptions['onRefused']
   /** Of the file, when it was read. */
   readonly #knownEpoch: number
   #epoch: number
@@ -50,17 +55,23 @@ export class PeerRegister implements PeerAdmission {
   /** @throws ERR_LOG_CORRUPT when the file cannot be read; as newestForcedOf. */
   static async open(options: PeerRegisterOptions): Promise<PeerRegister> {
     const forced = await newestForcedOf(options.log)
-    const register = new PeerRegister(options, forced?.epoch ?? 0)
+    const { epochOfRelease = 0 } = options
+    const register = new PeerRegister(options, Math.max(forced?.epoch ?? 0, epochOfRelease))
     if (register.#epoch > Math.max(register.#knownEpoch, firstEpoch)) register.#learn()
+    if (epochOfRelease > register.#knownEpoch) {
+      register.#learn()
+      await register.save()
+    }
     return register
   }
 
   private constructor(
-    { partition, replica, directory, log, isFounder }: PeerRegisterOptions,
+    { partition, replica, directory, log, isFounder, onRefused }: PeerRegisterOptions,
     logEpoch: number,
   ) {
     this.#file = peersFileOf(directory)
     this.#partition = partition
+    this.#onRefused = onRefused
     this.#replica = replica
     this.#incarnation = log.recovered.incarnation
     const { epoch, peers } = readPeersFile(this.#file)
@@ -102,12 +113,21 @@ export class PeerRegister implements PeerAdmission {
   admit(replica: ReplicaId, greeting: ChannelGreeting): Promise<void> | undefined {
     const { epoch, incarnation, known } = greeting
     if (this.#isClosed) throw this.#leaving()
-    this.#assertSameEpoch(replica, epoch)
-    this.#assertSameLog(replica, greeting)
-    this.#assertKnown(replica, known)
+    try {
+      this.#assertSameEpoch(replica, epoch)
+      this.#assertSameLog(replica, greeting)
+      this.#assertKnown(replica, known)
+    } catch (error) {
+      this.refused(error as ClustorError)
+      throw error
+    }
     if (this.#epoch === 0 && epoch > 0) this.#learn(() => (this.#epoch = epoch))
     if (this.#isNews(replica, incarnation)) this.#learn(() => this.#know(replica, incarnation))
     return this.#version === this.#durableVersion ? undefined : this.#write()
+  }
+
+  refused(error: ClustorError): void {
+    if (!this.#isClosed && error.fields['replica'] === this.#replica) this.#onRefused?.(error)
   }
 
   /** Resolves when all that is known is in the file: the log that told it may be cut. */
@@ -187,7 +207,7 @@ export class PeerRegister implements PeerAdmission {
     if (own === epoch || own === 0 || epoch === 0) return
     const what = `partition ${this.#partition} was recovered by force and is in epoch ${Math.max(own, epoch)}`
     const older = own < epoch ? this.#replica : replica
-    const message = `${what}; replica ${older} is of epoch ${Math.min(own, epoch)}, and its log may conflict with the recovered one. Move its directory aside and let it join with an empty one (docs/explanation/replica-loss.md)`
+    const message = `${what}; replica ${older} is of epoch ${Math.min(own, epoch)}, and its log may conflict with the recovered one. A node with a control plane replaces that copy by itself; any other must move it aside and join with an empty one (docs/explanation/replica-loss.md)`
     throw new ClustorError('ERR_EPOCH_MISMATCH', message, {
       fields: { replica: older, epoch: Math.min(own, epoch), epochNow: Math.max(own, epoch) },
     })

@@ -8,6 +8,7 @@ export type Phase = 'member' | keyof typeof phrases
 const phrases = {
   outside: 'has not joined a cluster yet',
   joining: 'is still joining its cluster',
+  halted: 'has stopped serving (see clustor why)',
   leaving: 'is leaving the cluster',
   left: 'was removed from the cluster, or lost contact while leaving',
 } as const
@@ -25,7 +26,7 @@ export function assertServes(
   if (phase === 'joining' && isRead) return
   if (phase === 'leaving' && (isRead || isOwnRemoval || call === 'resumeNode')) return
   // A script may send its first change while the nodes are still finding each other.
-  const lasting = isRead || phase === 'leaving' || phase === 'left'
+  const lasting = isRead || (phase !== 'outside' && phase !== 'joining')
   const message = `${node} ${phrases[phase]}; use another node`
   throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { lasting } })
 }

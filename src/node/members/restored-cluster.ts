@@ -3,8 +3,10 @@ import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
+import type { NodeConfig } from '../../config/node-config.js'
 import { readRules } from '../../control-plane/control-command.js'
 import type { ClusterRules } from '../../control-plane/control-state.js'
+import { assertGatesKnown, gateTable } from '../../control-plane/gates.js'
 import {
   readCount,
   readRecord,
@@ -12,6 +14,7 @@ import {
   readWord,
   readWords,
 } from '../../control-plane/known-member.js'
+import { diskFiles } from '../../snapshot/files.js'
 import { replaceFile } from '../../wal/replace-file.js'
 
 /** A partition whose files were restored. */
@@ -58,6 +61,28 @@ export function readRestoredCluster(dataDir: string): RestoredCluster | null {
   }
   const message = `${file} was written by a newer version; update clustor`
   throw new ClustorError('ERR_FORMAT_NEWER', message, { fields })
+}
+
+/** Once `_control` has taken it over. */
+export const removeRestoredCluster = (dataDir: string): Promise<void> =>
+  diskFiles.remove(pathIn(dataDir))
+
+/** The gates of the new cluster: all of the engine's, and those of the program that the old cluster had opened.
+ *  @param known by this node; none without a control plane. @throws ERR_FORMAT_NEWER */
+export function restoredGates(
+  { gates }: RestoredCluster,
+  known: readonly string[],
+): readonly string[] {
+  if (known.length === 0) return []
+  assertGatesKnown(gates ?? [], known)
+  return known.filter((gate) => gate in gateTable || gates?.includes(gate) === true)
+}
+
+/** The restored logs name this node as their only voter. @throws ERR_INVALID_ARGUMENT */
+export function assertRestoredAlone({ dataDir, members, join }: NodeConfig): void {
+  if (join === null && members.filter(({ joins }) => !joins).length === 1) return
+  const message = `${dataDir} was restored as a new cluster: start this node without other members and without join, then add the others`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: dataDir } })
 }
 
 function readEntry(value: unknown): RestoredPartitionEntry {

@@ -20,6 +20,8 @@ export interface SearchPorts {
   readonly signal: AbortSignal
   /** Hears what is waited for, once until it changes. */
   onWait(error: ClustorError): void
+  /** Called after each round that leaves the node waiting. */
+  onRound(): void
 }
 
 /** Between two rounds of questions. */
@@ -37,6 +39,7 @@ export async function whereToBelong(
     const refusals: string[] = []
     const step = nextFoundingStep({ ...ports, answers: await askAll(ports, refusals) })
     if (step.kind !== 'wait') return step
+    ports.onRound()
     const why = [step.why, ...refusals.sort()].join('; ')
     if (round >= quietRounds && why !== told) {
       told = why

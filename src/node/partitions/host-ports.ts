@@ -1,4 +1,5 @@
 import type { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { Gate } from '../../control-plane/gates.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
@@ -27,6 +28,14 @@ export interface PartitionHostPorts {
   readonly opened: (partition: Partition) => void
   /** @throws ERR_LOG_ROLLED_BACK when an older copy of the log was put back. */
   readonly assertNewest: (log: FoundLog) => void
+  /** Whether the peers know of a log that this replica had for that creation of a partition. */
+  readonly isAnchored: (partition: string, created: number) => boolean
+  /** Resolves once it is known whether no other node has entries of a partition. */
+  readonly isAbsentEverywhere: (partition: string, signal: AbortSignal) => Promise<boolean>
+  readonly hasControl: boolean
+  readonly isConnected: (replica: ReplicaId) => boolean
+  /** Stops the node's partitions until it is restarted. */
+  readonly halt: (reason: ClustorError) => void
   readonly membershipApplied: (change: MembershipChange) => void
   /** A configuration came with a snapshot. */
   readonly membershipRestored: (configuration: MembershipConfiguration) => void

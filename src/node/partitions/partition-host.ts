@@ -1,40 +1,37 @@
-import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import path from 'node:path'
 
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { asReplica } from '../../base/ids.js'
-import type { LogIndex, ReplicaId } from '../../base/ids.js'
-import { SeededRandom } from '../../base/random.js'
-import type { NodeConfig } from '../../config/node-config.js'
-import type { MembershipConfiguration } from '../../raft/membership.js'
+import type { ReplicaId } from '../../base/ids.js'
 import type { TimeCount } from '../../native/log-stats.js'
-import type { RestoredSnapshot } from '../../replica/replica-start.js'
-import { Replica } from '../../replica/replica.js'
-import type { Partition } from '../../replica/replica.js'
+import type { Partition, Replica } from '../../replica/replica.js'
 import { SystemTicks } from '../../replica/ticks.js'
-import { formatIdentity, sessionOwnerOf } from '../../security/identity.js'
 import { asClustorError, readInteger, readText } from '../../transport/control-codec.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import type { PieceSource } from '../../transport/pull.js'
-import { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
 import type { PartitionService } from '../../transport/client-service.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import type { AnchorRow } from '../members/anchors.js'
 import { anchorOf } from './anchor-of.js'
 import { ReplicaService } from './client-service.js'
+import { createReplica } from './create-replica.js'
+import type { PartitionIdentity, PartitionParts } from './create-replica.js'
 import type { PartitionHostPorts } from './host-ports.js'
 import { internalService } from './internal-service.js'
 import { machineDirectory } from '../data-directory.js'
 import { isDamage, isReplaceable, LogRepairs } from '../recovery/log-repairs.js'
+import { isFinal } from '../recovery/set-aside.js'
+import { KnownLogs } from './known-logs.js'
+import { LogOpener } from './log-opener.js'
+import { LogWatch } from './log-watch.js'
 import { PartitionDisk } from './partition-disk.js'
-import { retainOptions } from '../option-groups.js'
 import type { Retain } from '../option-groups.js'
-import { isInternal, partitionSettings } from './partition-settings.js'
-import { openStorage, restoreNewest, storageSettings } from './partition-storage.js'
-import type { PartitionStorage } from './partition-storage.js'
-import { PeerRegister } from '../members/peer-register.js'
+import { isInternal } from './partition-settings.js'
+import { isMissingLog, restoreNewest } from './partition-storage.js'
+import type { PeerRegister } from '../members/peer-register.js'
 import { PartitionProof } from '../proofs/partition-proof.js'
 import { StateBudget } from './state-budget.js'
 
@@ -45,6 +42,8 @@ export interface OpenPartitionOptions<Machine extends StateMachine> {
   readonly created?: number
   /** The voters before its first entry; by default the founders of the cluster. */
   readonly founders?: readonly ReplicaId[]
+  /** Its members have changed since it was created, so an empty log here is no founder's. */
+  readonly hasChanged?: boolean
   /** What stays of its log although snapshots cover it; by default what the options retainLogMs and retainLogBytes say. */
   readonly retain?: Retain
   /** Called when its log is damaged: it is open once the other nodes have given back what is lost. */
@@ -77,6 +76,9 @@ interface OpenPartition {
 /** The partitions of a node: their logs, replicas and machines, from opening to closing. */
 export class PartitionHost {
   readonly repairs: LogRepairs
+  readonly logs: KnownLogs
+  readonly #logOpener: LogOpener
+  readonly #watch: LogWatch
   readonly #ports: PartitionHostPorts
   readonly #open = new Map<string, OpenPartition>()
   readonly #opening = new Map<string, Opening>()
@@ -92,8 +94,24 @@ export class PartitionHost {
     this.#ports = ports
     this.#keys = ports.keys
     this.#disk = new PartitionDisk(ports.config)
+    this.logs = new KnownLogs(ports.members)
+    this.#logOpener = new LogOpener({
+      ...ports,
+      logs: this.logs,
+      disk: this.#disk,
+      keys: () => this.#keys,
+    })
+    this.#watch = new LogWatch(
+      () =>
+        [...this.#open]
+          .filter(([, { replica }]) => !isClosing.has(replica))
+          .map(([name, { log }]) => ({ name, log, directory: this.#directoryOf(name) })),
+      (name) => this.#unlinked(name),
+    )
     this.repairs = new LogRepairs({
       ...ports,
+      logs: this.logs,
+      clusterId: () => ports.members.clusterId,
       dataDir: ports.config.dataDir,
       hasPeers: () => ports.members.peers.length > 0,
     })
@@ -120,6 +138,16 @@ export class PartitionHost {
     return this.#open.get(name)?.replica
   }
 
+  get keys(): KeyRing | undefined {
+    return this.#keys
+  }
+
+  /** Of a partition that is open. */
+  historyOf(name: string): { readonly created: number; readonly epoch: number } | undefined {
+    const open = this.#open.get(name)
+    return open && { created: open.options.created ?? 0, epoch: open.register.epoch }
+  }
+
   proofOf(name: string): PartitionProof | undefined {
     return this.#open.get(name)?.proof
   }
@@ -137,9 +165,10 @@ export class PartitionHost {
 
   /** How far the open logs have come. */
   anchors(): AnchorRow[] {
-    return [...this.#open].map(([partition, { log, register, replica }]) => ({
+    return [...this.#open].map(([partition, { log, register, replica, options }]) => ({
       replica: this.#ports.members.self,
       partition,
+      created: options.created ?? 0,
       incarnation: log.recovered.incarnation,
       epoch: register.epoch,
       ...anchorOf(replica),
@@ -178,6 +207,7 @@ export class PartitionHost {
     const opening = this.#opening.get(name)
     opening?.ending.abort(closedNode())
     await opening?.done.catch(() => undefined)
+    this.repairs.drop(name)
     const open = this.#open.get(name)
     if (open === undefined) return
     await closeOne(open)
@@ -190,6 +220,7 @@ export class PartitionHost {
   async closeAll(): Promise<void> {
     this.#isClosed = true
     this.repairs.close()
+    this.#watch.close()
     this.#wake()
     // What is being opened finds the node closed, and closes its log again.
     const opening = [...this.#opening.values()]
@@ -253,17 +284,66 @@ export class PartitionHost {
     { closed, damage: known, signal }: Reopening & { readonly signal: AbortSignal },
   ): Promise<Partition<Machine>> {
     await closed
+    const log = { partition: name, created: options.created ?? 0 }
     for (let damage = known; ;) {
       if (damage !== undefined) {
         options.repairing?.()
-        await this.repairs.replace(name, damage, signal)
+        await this.repairs.replace(log, damage, signal)
+        if (damage.fields['isWholeDirectory'] === true) this.#replaceOthers(name)
       }
       try {
-        return await this.#openAndStart(name, options)
+        return await this.#openAndStart(name, options, signal)
       } catch (error) {
-        if (!isDamage(error) || !this.repairs.isPossible) throw error
+        if (!this.#needsNewCopy(error)) throw error
         damage = error
       }
+    }
+  }
+
+  /** Without a control plane, a node whose log is out of date is left behind as a whole, and its program decides. */
+  #needsNewCopy(error: unknown): error is ClustorError {
+    if (isMissingLog(error)) return true
+    if (isDamage(error)) return this.repairs.isPossible
+    return error instanceof ClustorError && isFinal(error) && this.#ports.hasControl
+  }
+
+  /** The whole data directory is an old copy. The other logs in it may have lost votes and entries that no anchor tells of, so each is
+   *  replaced if a majority runs without it. */
+  #replaceOthers(rolledBack: string): void {
+    const { members, isConnected } = this.#ports
+    for (const [name, open] of [...this.#open]) {
+      const { voters } = open.replica.status()
+      const others = voters.filter((id) => id !== members.self && isConnected(id))
+      if (this.repairs.isNew(name) || others.length <= voters.length / 2) continue
+      const message = `the data directory was restored from an older copy, as the log of ${rolledBack} shows`
+      this.#reopen(name, open, new ClustorError('ERR_LOG_ROLLED_BACK', message))
+    }
+  }
+
+  /** A peer has refused this replica's log. Peers that have not heard of a repair yet refuse the new log for a while. */
+  #refused(name: string, error: ClustorError): void {
+    const open = this.#open.get(name)
+    const isExpected = error.code === 'ERR_REPLICA_REPLACED' && this.repairs.wasReplaced(name)
+    if (open === undefined || isExpected || !this.#needsNewCopy(error)) return
+    // Not within the transport's call, which may come from the replica's own loop.
+    queueMicrotask(() => {
+      if (this.#open.get(name) === open && !isClosing.has(open.replica))
+        this.#reopen(name, open, error)
+    })
+  }
+
+  /** Files of an open log were deleted. Opening it again finds out what is left. */
+  #unlinked(name: string): void {
+    const { config, halt } = this.#ports
+    const open = this.#open.get(name)
+    if (open === undefined || this.#isClosed) return
+    if (existsSync(path.join(config.dataDir, 'node.json'))) {
+      const message = `log files in ${this.#directoryOf(name)} were deleted while they were in use`
+      this.#ports.onProblem(stopped(name, new ClustorError('ERR_LOG_CORRUPT', message)))
+      this.#reopen(name, open)
+    } else {
+      const message = `${config.nodeId} has stopped serving: its data directory ${config.dataDir} was deleted, moved or unmounted. Put it back and restart the node. If it is gone and the other nodes hold the data, restart the node to let it rejoin`
+      halt(new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: config.dataDir } }))
     }
   }
 
@@ -289,28 +369,30 @@ export class PartitionHost {
   async #openAndStart<Machine extends StateMachine>(
     name: string,
     options: OpenPartitionOptions<Machine>,
+    signal: AbortSignal,
   ): Promise<Partition<Machine>> {
     await this.#belong()
     const replaced = await this.repairs.replacedLog(name)
     const keys = this.#keys
-    const storage = await this.#openStorage(name, options.created)
+    const founders = options.founders ?? this.#ports.members.belonging?.founders ?? []
+    const identity = { name, created: options.created ?? 0, founders }
+    const { register, ...storage } = await this.#logOpener.open(identity, {
+      directory: this.#directoryOf(name),
+      isReplaced: replaced !== null,
+      hasChanged: options.hasChanged ?? false,
+      onRefused: (error) => this.#refused(name, error),
+      signal,
+    })
     const { log } = storage
     try {
-      const founders = options.founders ?? this.#ports.members.belonging?.founders ?? []
-      // Who lost its log has to be let in by the others, whatever it was before.
-      const register = await this.#openRegister(name, log, replaced === null ? founders : [])
-      const { incarnation, entries } = log.recovered
-      const { epoch } = register
-      this.#ports.assertNewest({ partition: name, incarnation, epoch, entries })
       const directory = await machineDirectory(this.#directoryOf(name))
       const machine = await options.stateMachine({ partition: name, directory })
       const restored = await restoreNewest(machine, storage)
       // A rotation passes over logs that are still being opened.
       if (this.#keys !== keys && this.#keys !== undefined) await log.rotateKeys(this.#keys)
       this.#assertOpen()
-      const identity = { name, created: options.created ?? 0, founders }
       const stored = { ...storage, restored, abstainBefore: replaced?.votesFrom }
-      return this.#start(identity, { stored, register, machine, options })
+      return this.#start(identity, { stored, register, machine, retain: options.retain }, options)
     } catch (error) {
       await log.close()
       throw error
@@ -328,11 +410,20 @@ export class PartitionHost {
   #start<Machine extends StateMachine>(
     identity: PartitionIdentity,
     parts: PartitionParts<Machine>,
+    options: OpenPartitionOptions<Machine>,
   ): Partition<Machine> {
-    const replica = this.#createReplica(identity, parts)
+    this.#stateBudget.add(parts.machine)
+    const replica = createReplica(identity, parts, {
+      ports: this.#ports,
+      stateRoom: this.#stateBudget,
+      disk: this.#disk,
+      ticks: this.#ticks,
+      keys: () => this.#keys,
+      onStopped: (error) => this.#stopped(identity.name, error),
+    })
     // A replica is a Replica<StateMachine> for everybody but its opener: nobody else sees the machine's own type.
     const plain = replica as unknown as Replica
-    const { register, machine, stored, options } = parts
+    const { register, machine, stored } = parts
     const service = new ReplicaService(plain)
     const { log } = stored
     const proof = new PartitionProof(plain, identity.created, register)
@@ -340,100 +431,8 @@ export class PartitionHost {
     this.#open.set(identity.name, open)
     this.#ports.opened(plain)
     if (stored.abstainBefore !== undefined) register.noteRepair(() => !plain.status().abstains)
-    if (plain.status().abstains) this.repairs.follow(plain)
+    if (plain.status().abstains) this.repairs.follow(plain, identity.created)
     return replica
-  }
-
-  #createReplica<Machine extends StateMachine>(
-    { name, created, founders }: PartitionIdentity,
-    { stored, register, machine, options }: PartitionParts<Machine>,
-  ): Replica<Machine> {
-    const { config, members, transport, membershipApplied, observerOf } = this.#ports
-    const id = `${config.cluster}/${name}${created > 0 ? `/${created}` : ''}`
-    this.#stateBudget.add(machine)
-    const start = stored.restored?.description
-    const membershipRestored = (found: MembershipConfiguration, index: LogIndex): void => {
-      register.noteMembership(found, index)
-      this.#ports.membershipRestored(found)
-    }
-    if (start !== undefined) membershipRestored(start.configuration, start.index)
-    return new Replica({
-      name,
-      stateRoom: this.#stateBudget,
-      id: members.self,
-      voters: founders,
-      history: () => ({ clusterId: members.clusterId, created, epoch: register.epoch }),
-      usesHistories: () => this.#ports.mayUse('histories'),
-      ...stored,
-      backup: this.#backupOf(name, created, register),
-      onBackupFailed: (error) => this.#ports.onProblem(backupFailed(name, error)),
-      beforeCut: () => register.save(),
-      disk: this.#disk,
-      membershipRestored,
-      pullSnapshot: (replica, contentHash) =>
-        transport.pull(replica, { partition: name, replica: members.self, contentHash }),
-      machine,
-      random: new SeededRandom(randomBytes(4).readUInt32LE()),
-      ticks: this.#ticks,
-      settings: {
-        ...partitionSettings(config.options, name, created),
-        ...retainOptions(options.retain),
-      },
-      tenants: new Map(Object.entries(config.tenants)),
-      observer: observerOf(name),
-      readGate: isInternal(name) ? undefined : this.#ports.readGateOf(name),
-      connect: (receive, unreachable) => {
-        const link = transport.attach({ name, id }, receive, unreachable, register)
-        register.onReadmission((peer) => {
-          link.reopen(peer)
-        })
-        return link
-      },
-      addressOf: (replica) => members.addressOf(replica),
-      sessionOwner: (asked) => {
-        const isKnown = config.tls !== null && this.#ports.mayUse('session-owners')
-        return isKnown ? (asked ?? ownerAt(config)) : null
-      },
-      membershipApplied: (configuration, index, change) => {
-        register.noteMembership(configuration, index)
-        membershipApplied(change)
-      },
-      onStopped: (error) => {
-        this.#stopped(name, error)
-      },
-    })
-  }
-
-  #openRegister(
-    name: string,
-    log: ReplicaLog,
-    founders: readonly ReplicaId[],
-  ): Promise<PeerRegister> {
-    const { self } = this.#ports.members
-    const directory = this.#directoryOf(name)
-    const isFounder = founders.includes(self)
-    return PeerRegister.open({ partition: name, replica: self, directory, log, isFounder })
-  }
-
-  #openStorage(name: string, created?: number): Promise<PartitionStorage> {
-    const { config, members } = this.#ports
-    return openStorage({
-      ...storageSettings({ ...config, options: partitionSettings(config.options, name, created) }),
-      spendReserve: () => this.#disk.spendReserve(),
-      currentKeys: () => this.#keys,
-      directory: this.#directoryOf(name),
-      identity: { cluster: config.cluster, partition: name, replica: members.self },
-    })
-  }
-
-  #backupOf(partition: string, created: number, at: PeerRegister): PartitionBackup | undefined {
-    const { archive, config, members } = this.#ports
-    if (archive === null || isInternal(partition)) return undefined
-    const line = () => ({ created, epoch: at.epoch })
-    const writers = () => [...members.directories, ...at.logs]
-    const owner = { cluster: config.cluster, partition }
-    const isBound = () => this.#ports.mayUse('bound-backups')
-    return new PartitionBackup({ archive, owner, keys: () => this.#keys, line, writers, isBound })
   }
 
   #directoryOf(name: string): string {
@@ -451,31 +450,15 @@ export class PartitionHost {
   }
 }
 
-interface PartitionIdentity {
-  readonly name: string
-  readonly created: number
-  readonly founders: readonly ReplicaId[]
-}
-
-interface PartitionParts<Machine extends StateMachine> {
-  readonly options: OpenPartitionOptions<Machine>
-  readonly stored: PartitionStorage & {
-    readonly restored: RestoredSnapshot | undefined
-    readonly abstainBefore: LogIndex | undefined
-  }
-  readonly register: PeerRegister
-  readonly machine: Machine
-}
+/** Replicas stay listed while they close. */
+const isClosing = new WeakSet<Replica>()
 
 /** The register first: the log holds the lock of their directory. */
 async function closeOne({ register, replica }: OpenPartition): Promise<void> {
+  isClosing.add(replica)
   await register.close()
   await replica.close()
 }
-
-/** What this process opens, for itself or for its owner, belongs to the name of its node. */
-const ownerAt = ({ cluster, nodeId: name }: NodeConfig): string =>
-  sessionOwnerOf(formatIdentity({ cluster, kind: 'node', name, tenant: null }))
 
 const closedNode = (): ClustorError => new ClustorError('ERR_CLOSED', 'the node was closed')
 
@@ -484,8 +467,3 @@ const stopped = (partition: string, error: ClustorError): ClustorError =>
     cause: error,
     fields: { ...error.fields, partition },
   })
-
-function backupFailed(partition: string, cause: ClustorError): ClustorError {
-  const message = `the backup of partition ${partition} failed and will be retried: ${cause.message}`
-  return new ClustorError(cause.code, message, { cause, fields: { partition } })
-}

@@ -15,6 +15,8 @@ import { PendingPartition } from './pending-partition.js'
 export interface ClusterSearchState {
   /** Resolves when the node has founded or joined its cluster; rejects when the node closes first. */
   readonly found: Promise<void>
+  /** Resolves when the next attempt to find the cluster has failed. */
+  nextWait(): Promise<void>
   readonly phase: Phase
   /** Null without a control plane. */
   readonly control: object | null
@@ -33,6 +35,7 @@ const foundingGraceMs = 1_000
 export class PartitionOpener {
   readonly #config: NodeConfig
   readonly #host: PartitionHost
+  readonly #search: ClusterSearchState
   readonly #onProblem: (error: ClustorError) => void
   readonly #waiting = new Map<string, Waiting>()
   readonly #graceEndsMs = performance.now() + foundingGraceMs
@@ -43,9 +46,11 @@ export class PartitionOpener {
   constructor(
     config: NodeConfig,
     host: PartitionHost,
-    { found, phase, control }: ClusterSearchState,
+    search: ClusterSearchState,
     onProblem: (error: ClustorError) => void,
   ) {
+    const { found, phase, control } = search
+    this.#search = search
     this.#config = config
     this.#host = host
     this.#onProblem = onProblem
@@ -95,7 +100,8 @@ export class PartitionOpener {
     const grace = new Promise((resolve) => {
       timer = setTimeout(resolve, Math.max(0, this.#graceEndsMs - performance.now()))
     })
-    await Promise.race([this.#searched, grace])
+    // A search that is only slow, as on a busy machine, is waited for.
+    await Promise.race([this.#searched, grace.then(() => this.#search.nextWait())])
     clearTimeout(timer)
     return this.#isSearching
   }

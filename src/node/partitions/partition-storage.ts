@@ -36,6 +36,8 @@ export interface StorageOptions extends Omit<OpenLogOptions, 'walDirectory' | 's
   /** Where logs and snapshots belong; absent: they stay where they are. */
   readonly volumes?: Volumes
   readonly spendReserve?: FreeSome
+  /** The replica has had a log, so no empty one may be created. */
+  readonly mustExist?: boolean
   readonly snapshotsKept: number
   /** Whether entries are answered before the disk has them. */
   readonly answerBeforeSync: boolean
@@ -66,8 +68,15 @@ export async function openStorage(
   options: StorageOptions,
   host: StorageHost = disk,
 ): Promise<PartitionStorage> {
-  const { snapshotsKept, answerBeforeSync, currentKeys, volumes, spendReserve, ...logOptions } =
-    options
+  const {
+    snapshotsKept,
+    answerBeforeSync,
+    currentKeys,
+    volumes,
+    spendReserve,
+    mustExist,
+    ...logOptions
+  } = options
   const { directory, identity } = logOptions
   const openLog = (more: Partial<OpenLogOptions>): Promise<ReplicaLog> =>
     host.openLog({ ...logOptions, keys: currentKeys() ?? logOptions.keys, ...more })
@@ -89,6 +98,8 @@ export async function openStorage(
     spendReserve,
   })
   await assertLogThere(snapshots, host)
+  if (mustExist === true && !(await host.hasLog(snapshots.logDirectory)))
+    throw missingLog(snapshots.logDirectory)
   const log = await openLog({ walDirectory: snapshots.logDirectory })
   try {
     // The lock is held from here on. Whoever held it before may have changed what counts.
@@ -175,3 +186,14 @@ async function assertLogThere(
   const message = `${logDirectory} is missing, and with it the log after the snapshot of entry ${newest.index}`
   throw new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: logDirectory } })
 }
+
+const missingLog = (path: string): ClustorError =>
+  new ClustorError(
+    'ERR_REPLICA_REPLACED',
+    `the log that this node had in ${path} is missing, and with it the replica's votes and entries`,
+    { fields: { path, isMissing: true } },
+  )
+
+/** Whether opening failed because of `mustExist`. */
+export const isMissingLog = (error: unknown): error is ClustorError =>
+  error instanceof ClustorError && error.fields['isMissing'] === true

@@ -1,5 +1,5 @@
 /** Replaces logs that rotted by copies from the other members (docs/explanation/replica-loss.md, "A corrupt log"). */
-import { readdir } from 'node:fs/promises'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 
@@ -7,10 +7,12 @@ import { ClustorError } from '../../base/errors.js'
 import type { ErrorCode } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import type { Partition } from '../../replica/replica.js'
-import { directoryBytes } from '../directory-bytes.js'
-import { removeWithVolumes, withVolumes } from '../partitions/volumes.js'
+import type { KnownLogs } from '../partitions/known-logs.js'
+import { writeCopyOrigin } from './copy-origin.js'
 import { readReplacedLog, replaceLog } from './replaced-log.js'
 import type { ReplacedLog } from './replaced-log.js'
+
+export type { DamagedFiles } from './unused-copies.js'
 
 /** A partition whose log this node has lost, and how far it is back. */
 export interface LogRepair {
@@ -25,10 +27,18 @@ export interface LogRepair {
   readonly obstacle: string | null
 }
 
-/** What was put aside and is not needed any more. */
-export interface DamagedFiles {
-  readonly directory: string
-  readonly bytes: number
+/** The log to be replaced. */
+export interface LostLog {
+  readonly partition: string
+  readonly created: number
+}
+
+/** What a leader answers when it has let go of a lost log. */
+export interface Release {
+  /** Behind everything that the lost log had acknowledged. */
+  readonly index: LogIndex
+  /** Of the partition; 0 from an older version. */
+  readonly epoch: number
 }
 
 /** What repairs need of their node. */
@@ -36,9 +46,13 @@ export interface LogRepairPorts {
   readonly dataDir: string
   /** Whether there are other nodes that may have what is lost here. */
   readonly hasPeers: () => boolean
-  /** Asks the leader of a partition, until there is one, to let go of this replica.
-   *  @returns the index behind everything that the lost log had acknowledged. */
-  readonly release: (partition: string, options: ReleaseOptions) => Promise<LogIndex>
+  readonly clusterId: () => string | null
+  readonly logs: KnownLogs
+  /** Asks the leader of a partition, until there is one in at least that epoch, to let go of this replica. */
+  readonly release: (
+    log: LostLog & { readonly epochMin: number },
+    options: ReleaseOptions,
+  ) => Promise<Release>
   readonly onProblem: (error: ClustorError) => void
 }
 
@@ -103,6 +117,11 @@ export class LogRepairs {
     return this.#replaced.has(partition)
   }
 
+  /** Whether the log of a partition was begun since the node was opened. */
+  isNew(partition: string): boolean {
+    return this.#repairs.has(partition)
+  }
+
   /** To be asked before a log is opened. @throws as readReplacedLog. */
   async replacedLog(partition: string): Promise<ReplacedLog | null> {
     const replaced = await readReplacedLog(this.#ports.dataDir, partition)
@@ -118,8 +137,9 @@ export class LogRepairs {
   }
 
   /** Puts a log aside that nobody has open, as soon as the others count on it no more. @throws the reason of the signal. */
-  async replace(partition: string, damage: ClustorError, signal: AbortSignal): Promise<void> {
-    const { dataDir, release, onProblem } = this.#ports
+  async replace(log: LostLog, damage: ClustorError, signal: AbortSignal): Promise<void> {
+    const { dataDir, logs, clusterId, onProblem } = this.#ports
+    const { partition, created } = log
     const begun = { partition, damage: damage.message, sinceMs: Date.now() }
     const note = (state: LogRepair['state'], obstacle: string | null = null): void => {
       this.#repairs.set(partition, { ...begun, state, obstacle })
@@ -130,20 +150,33 @@ export class LogRepairs {
     const onWait = (why: string): void => {
       note('waiting', why)
     }
-    const votesFrom = await release(partition, { signal, onWait })
-    await replaceLog(dataDir, partition, votesFrom)
+    const { epochNow } = damage.fields
+    if (typeof epochNow === 'number') await logs.noteEpoch(partition, created, epochNow)
+    const { index, epoch } = await this.#release(log, { signal, onWait })
+    const directory = join(dataDir, partition)
+    if (existsSync(join(directory, 'identity.json')))
+      await writeCopyOrigin(directory, { clusterId: clusterId(), created })
+    await replaceLog(dataDir, partition, index)
+    await logs.noteReleased(partition, created, epoch)
     note('filling')
   }
 
   /** Looks after a replica whose log began anew, until it has back what it had lost. */
-  follow(replica: Partition): void {
+  follow(replica: Partition, created: number): void {
     const { name: partition } = replica
     const interrupted = { partition, damage: 'found before this node was started' }
     const begun = this.#repairs.get(partition) ?? { ...interrupted, sinceMs: Date.now() }
     this.#repairs.set(partition, { ...begun, state: 'filling', obstacle: null })
     this.#filling.set(partition, replica)
     // It ends with the node.
-    this.#insist(replica).catch(() => undefined)
+    this.#insist(replica, created).catch(() => undefined)
+  }
+
+  /** The partition has left this node, or was deleted. */
+  drop(partition: string): void {
+    this.#repairs.delete(partition)
+    this.#filling.delete(partition)
+    this.#replaced.delete(partition)
   }
 
   /** No replica begins anew any more. */
@@ -152,37 +185,24 @@ export class LogRepairs {
   }
 
   /** A change that was under way may have made the lost log a member again: then nobody talks to the new one. */
-  async #insist(replica: Partition): Promise<void> {
+  async #insist(replica: Partition, created: number): Promise<void> {
     const { signal } = this.#ending
     for (;;) {
       await pause(askAgainMs, undefined, { signal, ref: false })
       const { abstains, role, leader } = replica.status()
       if (!abstains || role === 'stopped') return
       const isWaiting = leader === null
-      if (isWaiting) await this.#ports.release(replica.name, { signal, onWait: () => undefined })
+      if (isWaiting)
+        await this.#release(
+          { partition: replica.name, created },
+          { signal, onWait: () => undefined },
+        )
     }
   }
 
-  /** What stands in `damaged-<ms>/`. */
-  async damagedFiles(): Promise<readonly DamagedFiles[]> {
-    const { dataDir } = this.#ports
-    const names = (await readdir(dataDir)).filter((name) => /^damaged-\d+$/.test(name)).sort()
-    const found = names.map(async (name) => {
-      const directory = join(dataDir, name)
-      const sizes = await Promise.all((await withVolumes(directory)).map(directoryBytes))
-      return { directory, bytes: sizes.reduce((sum, bytes) => sum + bytes) }
-    })
-    return await Promise.all(found)
-  }
-
-  /** Removes what was put aside. @returns what that was.
-   *  @throws ERR_BUSY while a partition is not whole again: its old files may be the only ones. */
-  async forget(): Promise<readonly DamagedFiles[]> {
-    const open = this.list().find(({ state }) => state !== 'done')
-    if (open !== undefined) throw notWhole(open)
-    const found = await this.damagedFiles()
-    for (const { directory } of found) await removeWithVolumes(directory)
-    return found
+  #release(log: LostLog, options: ReleaseOptions): Promise<Release> {
+    const epochMin = this.#ports.logs.get(log.partition, log.created)?.epochMin ?? 0
+    return this.#ports.release({ ...log, epochMin }, options)
   }
 }
 
@@ -191,11 +211,4 @@ const begins = (partition: string, damage: ClustorError): ClustorError =>
     damage.code,
     `partition ${partition} gets a new copy from the other nodes: ${damage.message}`,
     { cause: damage, fields: { ...damage.fields, partition } },
-  )
-
-const notWhole = ({ partition }: LogRepair): ClustorError =>
-  new ClustorError(
-    'ERR_BUSY',
-    `partition ${partition} is still being repaired; the files that were set aside are kept until then`,
-    { fields: { partition } },
   )

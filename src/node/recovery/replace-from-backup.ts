@@ -6,6 +6,8 @@ import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { verifyDirectory } from '../../wal/inspect.js'
+import { isHeldBy } from '../control/placement-source.js'
+import { writeCopyOrigin } from './copy-origin.js'
 import { forceRecovery } from './force-recovery.js'
 import { readAnyNodeFile } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
@@ -30,13 +32,12 @@ export interface StoppedMember {
   readonly cluster: string
   readonly node: string
   readonly replica: ReplicaId
-  /** Its partitions but for the one that is replaced. */
+  /** The other partitions that continue from this node's copy: none once the gate `histories` is open. */
   readonly others: readonly Survivor[]
 }
 
-/** Goes back to a backup with a partition of a cluster that goes on under its name. The node whose data directory it is decides alone
- *  from then on, in a new epoch of each of its partitions: the restored one, and the others as they are here. All other
- *  members put their data aside when they meet it, and rejoin (docs/guide/backup.md).
+/** Goes back to a backup with a partition of a cluster that goes on under its name. The node whose data directory it is becomes the only
+ *  voter of that partition, in a new epoch, and the other members replace their copies when they meet it (docs/guide/backup.md).
  *
  *  What was there is removed nowhere. Interrupted, it may be called again.
  *  @throws ERR_LOCKED while the node runs; ERR_INVALID_ARGUMENT when the directory is no member's; as `restoreBackup`. */
@@ -47,14 +48,21 @@ export async function replaceFromBackup(options: ReplaceOptions): Promise<Replac
   return await staging(options, async (staged) => {
     const restored = await restoreTo(options, staged, { cluster, partition, replica })
     // Where the old log cannot be read any more the clock alone makes the epoch a new one.
-    const epochBefore = await inspectSurvivor(directory, { keys }).then(({ epoch }) => epoch, zero)
-    await forceRecovery(staged, { keys, epochBefore })
+    const before = await inspectSurvivor(directory, { keys }).catch(() => null)
+    const record = readAnyNodeFile(to)
+    const epochBefore = Math.max(before?.epoch ?? 0, record?.logs?.[partition]?.epochMin ?? 0)
+    const lastIndexBefore = Math.max(before?.lastIndex ?? 0, restored.lastIndexOfBackup)
+    await forceRecovery(staged, { keys, epochBefore, lastIndexBefore })
     for (const other of others) {
       if (!other.isRecovered) await forceRecovery(other.directory, { keys })
     }
     const aside = path.join(to, `damaged-${Date.now()}`)
     await diskFiles.makeDirectory(aside)
-    if (existsSync(directory)) await diskFiles.move(directory, path.join(aside, partition))
+    if (existsSync(directory)) {
+      const clusterId = record?.belonging?.clusterId ?? null
+      await writeCopyOrigin(directory, { clusterId, created: record?.held[partition] ?? 0 })
+      await diskFiles.move(directory, path.join(aside, partition))
+    }
     await diskFiles.move(staged, directory)
     return { ...restored, directory, aside }
   })
@@ -72,14 +80,22 @@ export async function inspectMember({
   const directory = path.join(to, partition)
   if (existsSync(directory)) {
     if ((await verifyDirectory(directory, { keys })).locked) throw running(to)
-  } else if (!mayHold(belonging, partition)) {
-    throw noMember(to, partition)
+  } else {
+    assertHolds(to, record.node, belonging, partition)
   }
   const names = (await readdir(to)).filter((name) =>
     existsSync(path.join(to, name, 'identity.json')),
   )
   const others: Survivor[] = []
+  // Nodes that do not know the gate set all their partitions aside when one is stale, so all must go on from here.
+  const isAlone = belonging.gates.includes('histories')
   for (const name of names.filter((each) => each !== partition)) {
+    if (isAlone) {
+      // The node may run without this partition, but never without `_control`.
+      if (name === '_control' && (await verifyDirectory(path.join(to, name), { keys })).locked)
+        throw running(to)
+      continue
+    }
     const survivor = await inspectSurvivor(path.join(to, name), { keys })
     if (survivor.locked) throw running(to)
     others.push(survivor)
@@ -89,10 +105,19 @@ export async function inspectMember({
 }
 
 /** A call that was interrupted may have put the old files aside already. Without `_control` nobody knows which partitions there are. */
-const mayHold = ({ version, partitions }: Belonging, partition: string): boolean =>
-  version === 0 || partitions.some(({ name }) => name === partition)
-
-const zero = (): number => 0
+function assertHolds(
+  to: string,
+  node: string,
+  { version, partitions, replica }: Belonging,
+  partition: string,
+): void {
+  if (version === 0) return
+  const known = partitions.find(({ name }) => name === partition)
+  if (known === undefined) throw noMember(to, partition)
+  if (isHeldBy(known, { node, replica })) return
+  const message = `${node} does not hold partition ${partition}: restore it on ${known.members.join(' or ')}. If those are lost, first run clustor partitions move ${partition} ${known.members[0] ?? 'FROM'} ${node}, which cannot finish until the restore`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: to, partition } })
+}
 
 function noMember(to: string, partition: string): ClustorError {
   const message = `${to} is not the data directory of a member with partition ${partition}. Name that of a stopped member, or restore a new cluster with --as clone`

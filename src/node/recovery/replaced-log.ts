@@ -26,7 +26,10 @@ export async function replaceLog(
   votesFrom: LogIndex,
   files: Files = diskFiles,
 ): Promise<void> {
-  await write(files, join(dataDir, partition), { votesFrom, moving: `damaged-${Date.now()}` })
+  const directory = join(dataDir, partition)
+  await files.makeDirectory(directory)
+  const hasFiles = (await files.list(directory)).some((name) => name !== fileName)
+  await write(files, directory, { votesFrom, moving: hasFiles ? `damaged-${Date.now()}` : null })
   await readReplacedLog(dataDir, partition, files)
 }
 

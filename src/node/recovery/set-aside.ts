@@ -14,7 +14,7 @@ export async function setAside(dataDir: string): Promise<string> {
   const names = await readdir(dataDir)
   const logs = names.filter((name) => existsSync(path.join(dataDir, name, 'identity.json')))
   // Who it was goes last: after a crash in between it is still known that these files are nobody's any more.
-  for (const name of [...logs, 'node.json']) {
+  for (const name of [...logs, 'restored.json', 'node.json']) {
     if (names.includes(name)) await diskFiles.move(path.join(dataDir, name), path.join(aside, name))
   }
   return aside
@@ -33,6 +33,10 @@ export class LeftBehind {
     })
   }
 
+  declare(reason: ClustorError): void {
+    this.#resolve(reason)
+  }
+
   /** To be told every problem with another node.
    *  @param wasReplaced whether the log of a partition was replaced on purpose: who has not heard of it yet will. */
   note(
@@ -49,7 +53,7 @@ export class LeftBehind {
 }
 
 /** A log that is older than the known one may be an old copy that somebody put back by mistake: the newer one may be found. */
-function isFinal({ code, fields }: ClustorError): boolean {
+export function isFinal({ code, fields }: ClustorError): boolean {
   if (code === 'ERR_EPOCH_MISMATCH' || code === 'ERR_LOG_ROLLED_BACK') return true
   return code === 'ERR_REPLICA_REPLACED' && Number(fields['incarnation']) > Number(fields['known'])
 }

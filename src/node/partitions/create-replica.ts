@@ -1,0 +1,131 @@
+/** Connects the log and state machine of a partition to the rest of the node. */
+import { randomBytes } from 'node:crypto'
+
+import type { StateMachine, StateRoom } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import { SeededRandom } from '../../base/random.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import type { MembershipConfiguration } from '../../raft/membership.js'
+import type { ReplicaDisk } from '../../replica/replica-options.js'
+import type { RestoredSnapshot } from '../../replica/replica-start.js'
+import { Replica } from '../../replica/replica.js'
+import type { TickDriver } from '../../replica/ticks.js'
+import { formatIdentity, sessionOwnerOf } from '../../security/identity.js'
+import { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
+import type { KeyRing } from '../../wal/key-ring.js'
+import type { PeerRegister } from '../members/peer-register.js'
+import { retainOptions } from '../option-groups.js'
+import type { Retain } from '../option-groups.js'
+import type { PartitionHostPorts } from './host-ports.js'
+import { isInternal, partitionSettings } from './partition-settings.js'
+import type { PartitionStorage } from './partition-storage.js'
+
+export interface PartitionIdentity {
+  readonly name: string
+  readonly created: number
+  readonly founders: readonly ReplicaId[]
+}
+
+export interface PartitionParts<Machine extends StateMachine> {
+  readonly retain: Retain | undefined
+  readonly stored: PartitionStorage & {
+    readonly restored: RestoredSnapshot | undefined
+    readonly abstainBefore: LogIndex | undefined
+  }
+  readonly register: PeerRegister
+  readonly machine: Machine
+}
+
+/** What the replicas of a node share. */
+export interface ReplicaHost {
+  readonly ports: PartitionHostPorts
+  readonly stateRoom: StateRoom
+  readonly disk: ReplicaDisk
+  readonly ticks: TickDriver
+  readonly keys: () => KeyRing | undefined
+  readonly onStopped: (error: ClustorError) => void
+}
+
+/** Makes the replica, which takes part in its partition from then on. */
+export function createReplica<Machine extends StateMachine>(
+  { name, created, founders }: PartitionIdentity,
+  { stored, register, machine, retain }: PartitionParts<Machine>,
+  host: ReplicaHost,
+): Replica<Machine> {
+  const { config, members, transport, membershipApplied, observerOf } = host.ports
+  const id = `${config.cluster}/${name}${created > 0 ? `/${created}` : ''}`
+  const start = stored.restored?.description
+  const membershipRestored = (found: MembershipConfiguration, index: LogIndex): void => {
+    register.noteMembership(found, index)
+    host.ports.membershipRestored(found)
+  }
+  if (start !== undefined) membershipRestored(start.configuration, start.index)
+  return new Replica({
+    name,
+    stateRoom: host.stateRoom,
+    id: members.self,
+    voters: founders,
+    history: () => ({ clusterId: members.clusterId, created, epoch: register.epoch }),
+    usesHistories: () => host.ports.mayUse('histories'),
+    ...stored,
+    backup: backupOf(name, created, register, host),
+    onBackupFailed: (error) => host.ports.onProblem(backupFailed(name, error)),
+    beforeCut: () => register.save(),
+    disk: host.disk,
+    membershipRestored,
+    pullSnapshot: (replica, contentHash) =>
+      transport.pull(replica, { partition: name, replica: members.self, contentHash }),
+    machine,
+    random: new SeededRandom(randomBytes(4).readUInt32LE()),
+    ticks: host.ticks,
+    settings: {
+      ...partitionSettings(config.options, name, created),
+      ...retainOptions(retain),
+    },
+    tenants: new Map(Object.entries(config.tenants)),
+    observer: observerOf(name),
+    readGate: isInternal(name) ? undefined : host.ports.readGateOf(name),
+    connect: (receive, unreachable) => {
+      const link = transport.attach({ name, id }, receive, unreachable, register)
+      register.onReadmission((peer) => {
+        link.reopen(peer)
+      })
+      return link
+    },
+    addressOf: (replica) => members.addressOf(replica),
+    sessionOwner: (asked) => {
+      const isKnown = config.tls !== null && host.ports.mayUse('session-owners')
+      return isKnown ? (asked ?? ownerAt(config)) : null
+    },
+    membershipApplied: (configuration, index, change) => {
+      register.noteMembership(configuration, index)
+      membershipApplied(change)
+    },
+    onStopped: host.onStopped,
+  })
+}
+
+function backupOf(
+  partition: string,
+  created: number,
+  at: PeerRegister,
+  { ports, keys }: ReplicaHost,
+): PartitionBackup | undefined {
+  const { archive, config, members, mayUse } = ports
+  if (archive === null || (isInternal(partition) && !mayUse('control-backups'))) return undefined
+  const line = () => ({ created, epoch: at.epoch })
+  const writers = () => [...members.directories, ...at.logs]
+  const owner = { cluster: config.cluster, partition }
+  const isBound = () => mayUse('bound-backups')
+  return new PartitionBackup({ archive, owner, keys, line, writers, isBound })
+}
+
+/** What this process opens, for itself or for its owner, belongs to the name of its node. */
+const ownerAt = ({ cluster, nodeId: name }: NodeConfig): string =>
+  sessionOwnerOf(formatIdentity({ cluster, kind: 'node', name, tenant: null }))
+
+function backupFailed(partition: string, cause: ClustorError): ClustorError {
+  const message = `the backup of partition ${partition} failed and will be retried: ${cause.message}`
+  return new ClustorError(cause.code, message, { cause, fields: { partition } })
+}

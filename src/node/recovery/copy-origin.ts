@@ -1,0 +1,40 @@
+/** `origin.json` in a copy that was set aside: which history of which partition it belongs to (docs/reference/data-directory.md). */
+import { readFileSync } from 'node:fs'
+import { dirname, join, basename } from 'node:path'
+
+import { readCount, readRecord, readWord } from '../../control-plane/known-member.js'
+import { diskFiles } from '../../snapshot/files.js'
+import { readAnyNodeFile } from '../members/node-file.js'
+
+/** What a log's own files do not say about it. Null where it is not known. */
+export interface CopyOrigin {
+  readonly clusterId: string | null
+  readonly created: number | null
+}
+
+/** To be called before the files of a partition's directory are set aside. */
+export const writeCopyOrigin = (directory: string, origin: CopyOrigin): Promise<void> =>
+  diskFiles.replace(join(directory, 'origin.json'), `${JSON.stringify({ format: 1, ...origin })}\n`)
+
+/** A whole node that was set aside has its `node.json` beside the copies; one copy from an older version has nothing.
+ *  @throws when the file that tells is there and cannot be read. */
+export function readCopyOrigin(directory: string): CopyOrigin {
+  const node = readAnyNodeFile(dirname(directory))
+  if (node !== null) {
+    return {
+      clusterId: node.belonging?.clusterId ?? null,
+      created: node.held[basename(directory)] ?? 0,
+    }
+  }
+  try {
+    const map = readRecord(JSON.parse(readFileSync(join(directory, 'origin.json'), 'utf8')))
+    return {
+      clusterId: map['clusterId'] === null ? null : readWord(map, 'clusterId'),
+      created: readCount(map['created'], 'created'),
+    }
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT')
+      return { clusterId: null, created: null }
+    throw error
+  }
+}

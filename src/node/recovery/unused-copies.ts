@@ -1,0 +1,143 @@
+/** What a node keeps in `damaged-<ms>/` and `trash/`, and its deletion. */
+import { join } from 'node:path'
+
+import { ClustorError, messageOf } from '../../base/errors.js'
+import { diskFiles } from '../../snapshot/files.js'
+import { Trash } from '../control/trash.js'
+import { directoryBytes } from '../directory-bytes.js'
+import { removeWithVolumes, withVolumes } from '../partitions/volumes.js'
+import type { CopyGuard } from './copy-guard.js'
+import { readCopyOrigin } from './copy-origin.js'
+
+/** What a repair or a rollback has set aside. */
+export interface DamagedFiles {
+  readonly directory: string
+  readonly bytes: number
+}
+
+/** A copy that may be the last one of some writes. */
+export interface KeptCopy {
+  readonly partition: string
+  readonly directory: string
+  readonly why: string
+}
+
+/** What the copies need from their node. */
+export interface UnusedCopyPorts {
+  readonly dataDir: string
+  readonly guard: Pick<CopyGuard, 'whyNeeded'>
+  /** Whether this node's replica of a partition is still being filled. */
+  readonly isRepairing: (partition: string) => boolean
+}
+
+/** How long `clustor why` may show an earlier evaluation. */
+const freshMs = 2_000
+/** Asking a leader wakes an idle partition, so a copy that was not needed is evaluated less often. */
+const redundantMs = 30_000
+
+/** Lists and deletes them. Nothing goes without the guard's consent. */
+export class UnusedCopies {
+  readonly #ports: UnusedCopyPorts
+  #kept: readonly KeptCopy[] = []
+  #dueMs = 0
+  readonly #redundantUntilMs = new Map<string, number>()
+
+  constructor(ports: UnusedCopyPorts) {
+    this.#ports = ports
+  }
+
+  /** The copies that were needed at the last evaluation. Starts the next one when that is due. */
+  kept(): readonly KeptCopy[] {
+    if (performance.now() >= this.#dueMs) {
+      this.#dueMs = Infinity
+      const end = (): void => {
+        this.#dueMs = performance.now() + freshMs
+      }
+      this.#evaluate().then(end, end)
+    }
+    return this.#kept
+  }
+
+  /** What stands in `damaged-<ms>/`. */
+  async damagedFiles(): Promise<readonly DamagedFiles[]> {
+    const found = (await this.#damagedDirectories()).map(async (directory) => {
+      const sizes = await Promise.all((await withVolumes(directory)).map(directoryBytes))
+      return { directory, bytes: sizes.reduce((sum, bytes) => sum + bytes) }
+    })
+    return await Promise.all(found)
+  }
+
+  /** Removes every `damaged-<ms>/` that is not needed. @returns what that was. @throws ERR_BUSY naming what was kept. */
+  async forget(): Promise<readonly DamagedFiles[]> {
+    const found = await this.damagedFiles()
+    const needed = await Promise.all(found.map(({ directory }) => this.#neededIn(directory)))
+    const removed = found.filter((_, at) => needed[at]?.length === 0)
+    for (const { directory } of removed) await removeWithVolumes(directory)
+    this.#kept = this.#kept.filter(
+      (each) => !removed.some(({ directory }) => each.directory.startsWith(directory)),
+    )
+    const [first, ...others] = needed.flat()
+    if (first !== undefined) throw stillNeeded(first, others.length, removed.length)
+    return removed
+  }
+
+  /** Removes what has been in the trash for more than a day and is not needed. */
+  async emptyTrash(): Promise<void> {
+    const { dataDir, guard } = this.#ports
+    await new Trash(dataDir).empty(
+      Date.now(),
+      async (copy) => (await guard.whyNeeded(copy)) === null,
+    )
+  }
+
+  async #evaluate(): Promise<void> {
+    const { dataDir, guard, isRepairing } = this.#ports
+    const nowMs = performance.now()
+    const due = (await this.#damagedDirectories()).filter(
+      (each) => (this.#redundantUntilMs.get(each) ?? 0) <= nowMs,
+    )
+    const damaged = due.map(async (directory) => {
+      const needed = await this.#neededIn(directory)
+      if (needed.length === 0) this.#redundantUntilMs.set(directory, nowMs + redundantMs)
+      // A repair is a reason of its own.
+      return needed.filter(({ partition }) => !isRepairing(partition))
+    })
+    const trashed = (await new Trash(dataDir).expired(Date.now())).map(async (copy) => {
+      const why = await guard.whyNeeded(copy)
+      return why === null ? [] : [{ partition: copy.partition, directory: copy.directory, why }]
+    })
+    this.#kept = (await Promise.all([...damaged, ...trashed])).flat()
+  }
+
+  async #neededIn(aside: string): Promise<readonly KeptCopy[]> {
+    const names = (await diskFiles.list(aside)).filter((name) => !name.endsWith('.json'))
+    const copies = names.map(async (partition) => {
+      const directory = join(aside, partition)
+      const why = await this.#whyNeeded(partition, directory).catch(messageOf)
+      return why === null ? [] : [{ partition, directory, why }]
+    })
+    return (await Promise.all(copies)).flat()
+  }
+
+  async #whyNeeded(partition: string, directory: string): Promise<string | null> {
+    const { guard, isRepairing } = this.#ports
+    if (isRepairing(partition)) return `partition ${partition} is still being repaired`
+    return await guard.whyNeeded({ partition, directory, ...readCopyOrigin(directory) })
+  }
+
+  async #damagedDirectories(): Promise<readonly string[]> {
+    const { dataDir } = this.#ports
+    const names = (await diskFiles.list(dataDir)).filter((name) => /^damaged-\d+$/.test(name))
+    return names.map((name) => join(dataDir, name))
+  }
+}
+
+function stillNeeded(
+  { partition, directory, why }: KeptCopy,
+  otherCount: number,
+  removedCount: number,
+): ClustorError {
+  const others = otherCount > 0 ? `, as are ${otherCount} more` : ''
+  const message = `${directory} is kept${others}, because it may be the last copy: ${why}. Removed ${removedCount} other directories; repeat the command once clustor why shows no problem with ${partition}`
+  return new ClustorError('ERR_BUSY', message, { fields: { partition, path: directory } })
+}
