@@ -19,7 +19,8 @@ export const gateTable = {
     'The cluster has a random id, and a node announces a new address under its replica id.',
   histories:
     'Sessions, subscriptions and `_control` tell the histories of a partition apart, and a rollback affects one partition.',
-  'control-backups': '`_control` is backed up like any other partition.',
+  'control-backups':
+    '`_control` is backed up like any other partition, backups record their gaps, and nodes compare their clocks and corrupt replicas.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -36,6 +36,7 @@ import { replicaOperations } from './partitions/client-service.js'
 import { BusiestPartitions, nodeSamples } from './observe/node-metrics.js'
 import { findUnsafeMounts } from './observe/mounts.js'
 import { partitionMoves } from './observe/partition-moves.js'
+import { PeerChecks } from './observe/peer-checks.js'
 import { partitionWork } from './observe/partition-work.js'
 import { plainPeers, plainStatus } from './node-status.js'
 import type { NodeStatus } from './node-status.js'
@@ -132,7 +133,8 @@ export class Administration {
     for (const check of checkNames) {
       this.health.add(check, () => checkHealth(check, this.#facts()))
     }
-    this.why.add('clustor', () => this.reasons())
+    const peers = new PeerChecks(view)
+    this.why.add('clustor', async () => explain(await peers.complete(this.#facts())))
     this.operations.add('clustor', () => {
       const { partitions } = this.#status()
       return [

@@ -88,7 +88,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     const successor = control.state.nodes.findLast((each) => each.node === name)
     if (successor === undefined) throw unknownNode(by, nodes)
     if (successor.node === node) {
-      const message = `${node} cannot replace itself; a node that is started with an empty directory under that name takes its place without this call`
+      const message = `${node} cannot replace itself; if it lost its disk, start it under the same name: it takes its former place without this call`
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
     }
     const { members, call } = this.#ports
@@ -244,7 +244,7 @@ const noNodeAt = (address: string, cause: unknown): ClustorError => {
 const belongsElsewhere = (node: string, address: string): ClustorError =>
   new ClustorError(
     'ERR_MEMBERSHIP_REFUSED',
-    `node ${node} at ${address} belongs to a cluster already; start it with --join invitation and an empty directory`,
+    `node ${node} at ${address} belongs to a cluster already; keep its data directory, which may be that cluster's last copy, and start it with --join invitation and a new one`,
   )
 
 const unknownNode = (node: string, nodes: readonly { readonly node: string }[]): ClustorError =>

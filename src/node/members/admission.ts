@@ -144,7 +144,7 @@ export class Admission implements MembershipSource, StewardSource {
     if (members.isRetired(member.replica))
       throw new ClustorError(
         'ERR_MEMBERSHIP_REFUSED',
-        `node ${member.node} was removed permanently: start it with an empty directory to let it join again`,
+        `node ${member.node} was removed permanently: to let it join again, move its data directory aside and start it with a new one; keep the old one until clustor why reports no problems`,
       )
     assertNameIsFree(member, members, isConnected)
     await members.advertiseTo([member.listen])

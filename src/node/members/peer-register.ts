@@ -233,7 +233,7 @@ export class PeerRegister implements PeerAdmission {
       incarnation > known
         ? 'its log was recreated, so its votes and acknowledgements are lost'
         : 'an older directory was restored'
-    const message = `replica ${replica} has log ${incarnation} in partition ${this.#partition}, expected ${known}: ${what}. Remove the replica from the partition, start it empty, add it as a learner (docs/explanation/replica-loss.md)`
+    const message = `replica ${replica} has log ${incarnation} in partition ${this.#partition}, expected ${known}: ${what}. If the partition has a leader without it, remove the replica, move its directory aside, and add it as a learner; otherwise keep its files (docs/explanation/replica-loss.md)`
     return new ClustorError('ERR_REPLICA_REPLACED', message, {
       fields: { partition: this.#partition, replica, incarnation, known },
     })

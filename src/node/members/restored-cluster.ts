@@ -46,8 +46,10 @@ export function readRestoredCluster(dataDir: string): RestoredCluster | null {
   const file = pathIn(dataDir)
   if (!existsSync(file)) return null
   const fields = { path: file }
+  let isUnfinished = false
   try {
     const map = readRecord(JSON.parse(readFileSync(file, 'utf8')))
+    isUnfinished = map['restoring'] !== undefined
     if (readCount(map['format'], 'format') <= format) {
       return {
         partitions: readRows(map['partitions'], readEntry),
@@ -56,7 +58,9 @@ export function readRestoredCluster(dataDir: string): RestoredCluster | null {
       }
     }
   } catch (cause) {
-    const message = `${file} is malformed; restore the backup again into an empty directory`
+    const message = isUnfinished
+      ? `the restore into ${dataDir} was interrupted; run the same clustor backup restore again`
+      : `${file} is malformed; restore the backup again into an empty directory`
     throw new ClustorError('ERR_LOG_CORRUPT', message, { cause, fields })
   }
   const message = `${file} was written by a newer version; update clustor`

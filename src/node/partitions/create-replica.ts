@@ -71,6 +71,7 @@ export function createReplica<Machine extends StateMachine>(
     ...stored,
     backup: backupOf(name, created, register, host),
     onBackupFailed: (error) => host.ports.onProblem(backupFailed(name, error)),
+    onSnapshotFailed: (error) => host.ports.onProblem(error),
     beforeCut: () => register.save(),
     disk: host.disk,
     membershipRestored,

@@ -1,3 +1,6 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+
 import type { LogIndex, ReplicaId, Term } from '../../base/ids.js'
 import { asReplica, asTerm } from '../../base/ids.js'
 import type { RecoveredEntries } from '../../raft/core-options.js'
@@ -7,6 +10,7 @@ import { inspectReplicaLog, proveEntry } from '../../wal/inspect.js'
 import type { InspectOptions } from '../../wal/inspect.js'
 import { entryOfProof } from '../../wal/proof.js'
 import { firstEpoch, newestForced } from '../members/log-epoch.js'
+import { readAnyNodeFile } from '../members/node-file.js'
 import { peersFileOf, readPeersFile } from '../members/peers-file.js'
 
 /** What a replica that is not running has, as far as its own files tell. */
@@ -54,6 +58,21 @@ export async function inspectSurvivor(
     lastTerm: entries.runs.length > 0 ? lastTermOf(entries) : await snapshotTermOf(directory),
     isRecovered: forced !== null && forced.index === entries.lastIndex,
   }
+}
+
+/** The partitions of its cluster that a stopped node has no log of: forcing that node recovers none of them.
+ *  @returns each with the nodes that are to hold it; nothing for a directory without `node.json`. @throws ERR_LOG_CORRUPT */
+export function missingPartitions(
+  dataDir: string,
+): { readonly partition: string; readonly nodes: readonly string[] }[] {
+  const { partitions = [], members = [] } = readAnyNodeFile(dataDir)?.belonging ?? {}
+  const everyNode = [...new Set(members.map(({ node }) => node))]
+  return partitions
+    .filter(({ name }) => !existsSync(join(dataDir, name, 'identity.json')))
+    .map((each) => ({
+      partition: each.name,
+      nodes: each.replicas === null ? everyNode : each.members,
+    }))
 }
 
 /** The most advanced first: by epoch, by the term of the last entry, by its index (Raft §5.4.1). A log that comes first holds every
