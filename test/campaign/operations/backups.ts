@@ -2,6 +2,7 @@
 import { mkdirSync, mkdtempSync, renameSync } from 'node:fs'
 import path from 'node:path'
 
+import type { Nodes } from '../nodes.js'
 import type { Operator } from '../operator.js'
 import type { StepContext } from '../step-context.js'
 import { eventually, expect, Violation } from '../violation.js'
@@ -38,8 +39,7 @@ export async function backup(step: StepContext): Promise<void> {
 /** All nodes are lost, and a new cluster continues from the backup ("Catastrophic recovery"). */
 export async function restore(step: StepContext): Promise<void> {
   const { operator, nodes } = step
-  const indexes = new Map<string, number>()
-  for (const name of operator.live.keys()) indexes.set(name, await createBackup(operator, name))
+  const indexes = await backUpCluster(operator)
   await Promise.all(nodes.names.map((name) => operator.discard(name)))
   await operator.stopClients()
   for (const [name, index] of indexes) operator.live.get(name)?.workload.abandon(index, 'uncertain')
@@ -83,17 +83,33 @@ export async function rollback(step: StepContext): Promise<void> {
   await Promise.all(nodes.names.filter((name) => name !== first).map((name) => nodes.start(name)))
 }
 
+/** @returns for each partition, an entry that its backup must reach. */
+async function backUpCluster(operator: Operator): Promise<Map<string, number>> {
+  const { nodes, live } = operator
+  const indexes = new Map([...live].map(([name, { workload }]) => [name, workload.lastVersion]))
+  const output = await runCreate(nodes)
+  // Without `--partition`, earlier releases back up only `default`.
+  const omitted = [...live.keys()].filter((name) => !output.includes(`"partition":"${name}"`))
+  for (const name of omitted) await createBackup(operator, name)
+  return indexes
+}
+
 /** @returns the last entry in the backup, which covers every write acknowledged before the call. */
 async function createBackup({ nodes, live }: Operator, partition: string): Promise<number> {
   const acknowledged = live.get(partition)?.workload.lastVersion ?? 0
-  const index = await eventually(`backup create succeeds for ${partition}`, async () => {
-    const flags = [`--partition=${partition}`, '--timeout=20s', '--json']
-    const { code, stdout, stderr } = await nodes.command('backup', 'create', ...flags)
-    expect(code === 0, `${stderr}${stdout}`.trim())
-    return numberIn(stdout, 'index')
-  })
+  const index = numberIn(await runCreate(nodes, `--partition=${partition}`), 'index')
   if (index >= acknowledged) return index
   throw new Violation(
     `backup create stopped at entry ${index} of ${partition}, before the acknowledged ${acknowledged}`,
   )
+}
+
+/** Repeats `backup create` until it succeeds. @returns its JSON output. */
+function runCreate(nodes: Nodes, ...flags: readonly string[]): Promise<string> {
+  const words = ['backup', 'create', ...flags]
+  return eventually(`${words.join(' ')} succeeds`, async () => {
+    const { code, stdout, stderr } = await nodes.command(...words, '--timeout=20s', '--json')
+    expect(code === 0, `${stderr}${stdout}`.trim())
+    return stdout
+  })
 }
