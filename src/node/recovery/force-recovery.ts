@@ -11,6 +11,7 @@ import { openReplicaLog } from '../../wal/native-replica-log.js'
 import { persist } from '../../wal/replica-log.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { newestForcedOf } from '../members/log-epoch.js'
+import { withDirectoryOwner } from './directory-owner.js'
 import { endReplacement } from './replaced-log.js'
 import { inspectSurvivor, lastTermOf } from './survivor.js'
 import type { Survivor } from './survivor.js'
@@ -44,9 +45,16 @@ const entriesPerWriteMax = 65_536
  *  @param directory of the partition, of the most advanced survivor.
  *  @throws ERR_LOCKED while a process has the log open; ERR_INVALID_ARGUMENT when the replica is recovered already; as
  *  opening the log and appending to it. */
-export async function forceRecovery(
+export function forceRecovery(
   directory: string,
-  { keys, epochBefore = 0, lastIndexBefore = 0 }: ForceOptions = {},
+  options: ForceOptions = {},
+): Promise<ForcedRecovery> {
+  return withDirectoryOwner(directory, () => openAndForce(directory, options))
+}
+
+async function openAndForce(
+  directory: string,
+  { keys, epochBefore = 0, lastIndexBefore = 0 }: ForceOptions,
 ): Promise<ForcedRecovery> {
   const found = await inspectSurvivor(directory, { keys })
   const survivor = { ...found, epoch: Math.max(found.epoch, epochBefore) }
