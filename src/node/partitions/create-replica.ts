@@ -114,12 +114,13 @@ function backupOf(
   { ports, keys }: ReplicaHost,
 ): PartitionBackup | undefined {
   const { archive, config, members, mayUse } = ports
-  if (archive === null || (isInternal(partition) && !mayUse('control-backups'))) return undefined
+  if (archive === null) return undefined
   const line = () => ({ created, epoch: at.epoch })
   const writers = () => [...members.directories, ...at.logs]
   const owner = { cluster: config.cluster, partition }
   const isBound = () => mayUse('bound-backups')
-  return new PartitionBackup({ archive, owner, keys, line, writers, isBound })
+  const usesControlBackups = () => mayUse('control-backups')
+  return new PartitionBackup({ archive, owner, keys, line, writers, isBound, usesControlBackups })
 }
 
 /** What this process opens, for itself or for its owner, belongs to the name of its node. */
