@@ -44,13 +44,21 @@ export type { DamagedFiles, LogRepair } from './node/recovery/log-repairs.js'
 export type { NodeRepairs } from './node/operate-repairs.js'
 export { setAside } from './node/recovery/set-aside.js'
 export type { NodeStatus } from './node/node-status.js'
-export { inspectSurvivor, mostAdvancedFirst, type Survivor } from './node/recovery/survivor.js'
+export {
+  inspectSurvivor,
+  missingPartitions,
+  mostAdvancedFirst,
+  type Survivor,
+} from './node/recovery/survivor.js'
 export type {
   MembershipChange,
   MembershipConfiguration,
   MembershipTransition,
   ReplicaChange,
 } from './raft/membership.js'
+export type { PartitionHistory } from './base/history.js'
+export type { Payload } from './base/values.js'
+export type { HistoryOptions } from './replica/replica-api.js'
 export type { ProposeResult } from './replica/proposals.js'
 export type { PartitionStatus, PeerProgress } from './replica/partition-status.js'
 export type { LocalRead, ReadOptions } from './replica/read-gate.js'
@@ -64,3 +72,13 @@ export type { CallOptions } from './transport/call-options.js'
 export type { PeerStatus } from './transport/transport.js'
 export type { SnapshotStatus } from './replica/snapshots/snapshots.js'
 export type { Progress } from './snapshot/progress.js'
+export {
+  pruneBackup,
+  type PrunedPartition,
+  type PruneOptions,
+} from './node/recovery/prune-backup.js'
+export {
+  restoreCluster,
+  type ClusterRestore,
+  type RestoreClusterOptions,
+} from './node/recovery/restore-cluster.js'
