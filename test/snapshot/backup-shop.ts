@@ -6,7 +6,7 @@ import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import { restoreBackup } from '../../src/node/recovery/restore-backup.js'
-import type { RestoreOptions } from '../../src/node/recovery/restore-backup.js'
+import type { RestoredPartition, RestoreOptions } from '../../src/node/recovery/restore-backup.js'
 import type { Partition } from '../../src/replica/replica.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
@@ -67,7 +67,7 @@ export class BackupShop {
       .sort()
   }
 
-  async restore(target: Partial<RestoreOptions> = {}) {
+  async restore(target: Partial<RestoreOptions> = {}): Promise<RestoredPartition & { to: string }> {
     const to = mkdtempSync(join(this.directory, 'restored-'))
     const names = { cluster: 'shop', partition: 'orders', newCluster: 'again' }
     return { to, ...(await restoreBackup({ ...names, from: this.place, to, ...target })) }

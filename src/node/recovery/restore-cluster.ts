@@ -40,6 +40,10 @@ export async function restoreCluster(options: RestoreClusterOptions): Promise<Cl
   const { to } = options
   assertValid(options)
   const plan = planCluster(await readClusterBackup(options), options)
+  if (holdsNode(to)) {
+    const partitions = await restorePartitions(plan, options)
+    return { partitions, warnings: partitions.flatMap((each) => each.warnings) }
+  }
   return await withDirectoryOwner(to, async () => {
     await prepareDataDirectory(to)
     await discardUnfinished(to)
@@ -71,11 +75,15 @@ function assertValid({ to, newCluster, partition, index }: RestoreClusterOptions
     const message = 'an index belongs to one partition; name the partition, or restore to a time'
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
-  if (existsSync(path.join(to, 'node.json'))) {
+  // A program without a control plane opens its partitions itself, so it can be given one more.
+  const isAddition = partition !== undefined && !existsSync(path.join(to, controlName))
+  if (holdsNode(to) && !isAddition) {
     const message = `${to} holds a node; restore into an empty directory, or roll one partition back with --as replace`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: to } })
   }
 }
+
+const holdsNode = (dataDir: string): boolean => existsSync(path.join(dataDir, 'node.json'))
 
 async function readClusterBackup(options: RestoreClusterOptions): Promise<ClusterBackup> {
   const { from, cluster, keys, signal, atMs } = options
