@@ -1,28 +1,15 @@
 import { row, when } from './reason-row.js'
 
-/** What a node knows of data that it has stopped serving. */
-export interface CopyFacts {
-  /** Why the node has stopped all its partitions, with the remedy. */
-  readonly halted?: string | null
-  /** Copies that were set aside or trashed, and may be the last ones. */
-  readonly keptCopies?: readonly {
-    readonly partition: string
-    readonly directory: string
-    readonly why: string
-  }[]
-}
+export type { CopyFacts } from './facts.js'
 
-/** The rows of the table in reasons.ts that are about those facts. */
+/** The rows of the table in reasons.ts that are about data that a node has stopped serving. */
 export const copyReasons = {
   'node-halted': row({
     meaning:
       'The node has stopped serving: its former cluster has dialled it, or its data directory is gone.',
     check: 'lifecycle',
     errors: [],
-    find: (facts) => {
-      const { halted = null }: CopyFacts = facts as CopyFacts
-      return when(halted !== null, facts.node, { halted })
-    },
+    find: ({ halted = null, node }) => when(halted !== null, node, { halted }),
     sentence: ({ halted }) => halted ?? '',
     help: 'Follow those steps without deleting anything, and check the result with `clustor nodes list`.',
   }),
@@ -32,8 +19,8 @@ export const copyReasons = {
       'A copy in `damaged-<ms>/` or an expired one in `trash/` is not known to be redundant.',
     check: null,
     errors: [],
-    find: (facts) =>
-      ((facts as CopyFacts).keptCopies ?? []).map((evidence) => ({
+    find: ({ keptCopies = [] }) =>
+      keptCopies.map((evidence) => ({
         subject: evidence.partition,
         evidence,
       })),

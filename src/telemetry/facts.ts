@@ -54,8 +54,20 @@ export interface IntactCopyFacts {
   readonly unheard: readonly string[]
 }
 
+/** What a node knows of data that it has stopped serving. */
+export interface CopyFacts {
+  /** Why the node has stopped all its partitions, with the remedy. */
+  readonly halted?: string | null
+  /** Copies that were set aside or trashed, and may be the last ones. */
+  readonly keptCopies?: readonly {
+    readonly partition: string
+    readonly directory: string
+    readonly why: string
+  }[]
+}
+
 /** How a node stands in its cluster. */
-export interface StandingFacts {
+export interface StandingFacts extends CopyFacts {
   /** Why it has not opened its partitions yet; null once it has. */
   readonly startWaitsFor: string | null
   readonly state: 'active' | 'drained' | 'leaving'

@@ -5,13 +5,13 @@ import { row, when } from './reason-row.js'
 export const peerReasons = {
   'majority-damaged': row({
     meaning:
-      'So many replicas of a partition are corrupt that the intact ones cannot elect a leader. The node with the most advanced intact copy reports it.',
+      'So many replicas of a partition are corrupt or missing that the intact ones cannot elect a leader. The node with the most advanced intact copy reports it.',
     check: null,
     errors: [],
     find: ({ intactCopies = [] }) =>
       intactCopies.map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, damaged, lastIndex }, node) =>
-      `${partition} cannot repair itself: its replica is corrupt on ${damaged.join(' and ')}; ${node} has an intact copy, up to entry ${lastIndex}`,
+      `${partition} cannot repair itself: its replica is corrupt or missing on ${damaged.join(' and ')}; ${node} has an intact copy, up to entry ${lastIndex}`,
     help: 'Stop the node with the intact copy, run `clustor recover force DATA_DIR/PARTITION --yes` there, and start it again. Delete nothing.',
     helpOf: continueFrom,
   }),
@@ -37,7 +37,7 @@ function continueFrom({ directory, lastIndex, alsoIntact, unheard }: IntactCopyF
     alsoIntact.length === 0
       ? ''
       : ` There is also an intact copy on ${alsoIntact.join(' and ')}; \`clustor recover compare\` confirms which is the most advanced.`
-  return `${first}To continue from this copy, stop NODE, run \`clustor recover force ${quoted(directory)} --yes\` on its machine (with --keys FILE if the log is encrypted), and start NODE again. The corrupt replicas are then replaced automatically. Entries after ${lastIndex}, if the others had any, are lost. Delete nothing.${compare}`
+  return `${first}To continue from this copy, stop NODE, run \`clustor recover force ${quoted(directory)} --yes\` on its machine (with --keys FILE if the log is encrypted), and start NODE again. The other replicas are then replaced automatically. Entries after ${lastIndex}, if the others had any, are lost. Delete nothing.${compare}`
 }
 
 const quoted = (path: string): string =>

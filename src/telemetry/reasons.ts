@@ -2,6 +2,7 @@ import { formatBytes } from '../config/units.js'
 import type { Reason } from './explanations.js'
 import { throttleReasons } from '../flow/throttle.js'
 import { controlReasons } from './control-reasons.js'
+import { copyReasons } from './copy-reasons.js'
 import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
 import { peerReasons } from './peer-reasons.js'
 import { inPartitions, row, when } from './reason-row.js'
@@ -21,6 +22,7 @@ const transientLagBytesMax = 64 * mib
 /** Every reason for which something is not as it should be: how it is found, said and mended. Status, readiness, `clustor why`, the help of
  *  refusals and docs/reference/reasons.md all read this table. */
 export const reasonTable = {
+  ...copyReasons,
   starting: row({
     meaning: 'The node has not found its cluster, or not opened its partitions yet.',
     check: 'lifecycle',
@@ -49,18 +51,19 @@ export const reasonTable = {
   }),
   ...peerReasons,
   'partition-repairing': row({
-    meaning: 'A corrupt replica is being replaced with a copy from the others.',
+    meaning:
+      'A corrupt, missing or outdated replica is being replaced with a copy from the others.',
     check: null,
     errors: ['ERR_LOG_QUARANTINED', 'ERR_LOG_CORRUPT', 'ERR_SNAPSHOT_CORRUPT'],
     find: ({ repairing }) =>
       repairing.map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, damage, obstacle }, node) =>
       `${node} is repairing its replica of ${partition} (${damage})${obstacle === null ? '' : `, but is blocked: ${obstacle}`}`,
-    help: "The repair is automatic; follow it with `clustor repair`. Check that machine's disk, which has lost data.",
+    help: "The repair is automatic; follow it with `clustor repair`. If the replica was corrupt, check that machine's disk.",
     helpOf: ({ obstacle }) =>
       obstacle === null
         ? null
-        : 'Delete nothing. The repair needs a leader among the other replicas, so start their nodes. If too many copies are corrupt, `clustor why` names an intact one; if none is, restore a backup or use `clustor log salvage`.',
+        : 'Delete nothing. If the directory was moved, put it back. The repair needs a leader among the other replicas, so start their nodes; if too few are intact, `clustor why` names the copy to continue from. If no copy is intact, use `clustor backup restore --as replace` or `clustor log salvage`.',
   }),
   'apply-failed': row({
     meaning: 'A replica has stopped because its state machine threw an error.',
@@ -300,9 +303,10 @@ export interface NodeReason extends Reason {
 
 /** Everything that is not as it should be. */
 export function explain(facts: Facts): readonly NodeReason[] {
-  return reasonCodes.flatMap((code) =>
-    reasonsOf(code, reasonTable[code] as ReasonRow<object>, facts),
-  )
+  // A halted node has closed its replicas, which the other rows would report as failures.
+  const codes: readonly ReasonCode[] =
+    typeof facts.halted === 'string' ? ['node-halted'] : reasonCodes
+  return codes.flatMap((code) => reasonsOf(code, reasonTable[code] as ReasonRow<object>, facts))
 }
 
 /** Of a refusal: what helps; null for those that say it themselves. */

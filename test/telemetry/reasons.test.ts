@@ -119,6 +119,14 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ role: 'stopped', stopped: 'the disk failed' }),
     'orders stopped on n1: the disk failed.',
   ],
+  'node-halted': [
+    { halted: 'n1 has lost its data directory', ...orders({ role: 'stopped', stopped: 'closed' }) },
+    'n1 has lost its data directory.',
+  ],
+  'copy-kept': [
+    { keptCopies: [{ partition: 'orders', directory: '/d/trash/1', why: 'it has no leader' }] },
+    'n1 keeps /d/trash/1, which may be the last copy of writes to orders: it has no leader.',
+  ],
   'apply-failed': [
     orders({ role: 'stopped', stopped: 'entry 7 threw', isApplyFault: true }),
     'orders stopped on n1: entry 7 threw.',
@@ -136,7 +144,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
         },
       ],
     },
-    'orders cannot repair itself: its replica is corrupt on n2 and n3; n1 has an intact copy, up to entry 9.',
+    'orders cannot repair itself: its replica is corrupt or missing on n2 and n3; n1 has an intact copy, up to entry 9.',
   ],
   'clock-differs': [
     { clockSkew: { aheadMs: -hourMs, others: ['n2', 'n3'] } },

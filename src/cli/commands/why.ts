@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events'
 import type { Command } from 'commander'
 import { Client, ClustorError } from '../../client.js'
 import type { NodeRow } from '../../client.js'
@@ -26,7 +27,7 @@ interface Answer {
 }
 
 /** These reasons cause others, such as `no-leader`, whose remedies do not help then. They are listed first. */
-const causes = ['majority-damaged', 'apply-failed']
+const causes = ['node-halted', 'majority-damaged', 'apply-failed']
 
 /** `clustor why`: one sentence for each thing that is not as it should be, with what helps. */
 export function addWhy(program: Command, context: CommandContext): void {
@@ -73,6 +74,8 @@ const isAbout = ({ subject, code, sentence }: Told, name: string): boolean =>
 
 /** One address is enough: each node knows only its own troubles, so the others are asked where it says they listen. */
 async function askCluster(flags: ClientFlags, context: CommandContext): Promise<Told[]> {
+  // Every request to every node listens to the signal.
+  setMaxListeners(0, context.signal)
   const ask = (endpoint: string): Promise<Answer> => askNode(endpoint, flags, context)
   const first = await Promise.all(flags.endpoints.map(ask))
   const members = first.flatMap((answer) => answer.members)
