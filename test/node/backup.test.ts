@@ -134,7 +134,7 @@ test('a cluster that went back to its backup is backed up as it went on, not as 
   t.is(await keysOf(after.partition), 10)
   t.true(existsSync(join(aside, 'orders', 'identity.json')))
   const last = await put(after.partition, 100, 105)
-  t.true(last < given)
+  t.true(last > given)
   await after.partition.snapshots.backUp()
   await after.node.close()
 

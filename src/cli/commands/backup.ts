@@ -188,7 +188,7 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
   output.line(`restored ${partition} up to entry ${replaced.index} in ${replaced.directory}`)
   output.line(`its previous data is in ${replaced.aside}`)
   output.line(
-    `start this node first, with its usual command; the others replace their copy of ${partition} when they start`,
+    `start this node first, then the others without waiting; they replace their copy of ${partition}`,
   )
   output.line(`if the other nodes are lost for good, also run: clustor recover force ${to}`)
 }

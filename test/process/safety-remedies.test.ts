@@ -1,0 +1,61 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+
+import type { Reason } from '../../src/telemetry/explanations.js'
+import { until } from '../../src/testing.js'
+import { clustor } from '../cluster/command.js'
+import { rot } from '../cluster/rot.js'
+import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { temporaryDirectory } from '../support/temporary-directory.js'
+
+const names = ['n1', 'n2', 'n3'] as const
+
+/** Resolves with the reasons of a code as soon as `clustor why` reports any. */
+const untilTold = (nodes: StartedNodes, code: string): Promise<readonly Reason[]> =>
+  until(async () => {
+    const { stdout } = await nodes.command(['why', code, '--json'], names)
+    const { reasons } = JSON.parse(stdout) as { reasons: readonly Reason[] }
+    return reasons.length > 0 && reasons
+  })
+
+test('with two of three copies corrupt, why names the intact one, and its command heals', async (t) => {
+  const nodes = await StartedNodes.create(t)
+  await Promise.all(names.map((name) => nodes.start(name, names)))
+  await nodes.ask(names, (client) => writeRows(client, 'rotting'))
+  await nodes.ask(names, writeRows)
+  const { lastIndex } = await nodes.status(await nodes.leader())
+  for (const name of names) {
+    await until(async () => (await nodes.status(name)).appliedIndex >= lastIndex)
+  }
+  await Promise.all(names.map((name) => nodes.kill(name, 'SIGTERM')))
+  for (const name of ['n1', 'n2']) rot(join(nodes.dataDir(name), 'default'), 'rotting7')
+  const starts = Promise.all(names.map((name) => nodes.start(name, names)))
+
+  const [reason, ...others] = await untilTold(nodes, 'majority-damaged')
+
+  t.regex(reason?.sentence ?? '', /corrupt or missing on n1 and n2; n3 has an intact copy/)
+  t.deepEqual(others, [])
+  const [, command = ''] = /stop n3, run `clustor ([^`]+)`/.exec(reason?.help ?? '') ?? []
+  await nodes.kill('n3', 'SIGTERM')
+  const forced = await clustor(command.split(' '))
+  t.is(forced.code, 0, forced.stderr)
+  await nodes.start('n3', names)
+  await starts
+  await nodes.untilVoters('n3', 3)
+  await until(async () => !(await nodes.command(['why'], names)).stdout.includes('repair'))
+  await nodes.kill('n3')
+  t.is(await nodes.ask(['n1', 'n2'], countRows), 2 * rowCount)
+})
+
+test('why names the node whose clock differs', async (t) => {
+  const script = join(temporaryDirectory(t), 'late-clock.cjs')
+  writeFileSync(script, 'const { now } = Date\nDate.now = () => now() - 3_600_000\n')
+  const late = { environment: { NODE_OPTIONS: `--require ${script}` } }
+  const nodes = await StartedNodes.create(t)
+  await Promise.all(names.map((name) => nodes.start(name, names, [], name === 'n2' ? late : {})))
+
+  const reasons = await untilTold(nodes, 'clock-differs')
+
+  t.regex(reasons.map(({ sentence }) => sentence).join(), /The clock of n2 is 60 min behind/)
+})
