@@ -1,0 +1,4 @@
+import { declareScenario } from './declare.js'
+import { clusterScenario } from './scenarios/cluster.js'
+
+declareScenario(clusterScenario)

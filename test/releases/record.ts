@@ -1,0 +1,104 @@
+// npm run release:record -- RELEASE CHECKOUT [PART…]: records the fixtures of a release from its compiled checkout.
+// RELEASE must be listed in releases.json. The parts are `lists`, `programs` and the names of the scenarios; by default all.
+import { existsSync } from 'node:fs'
+import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import path from 'node:path'
+
+import { directoryOnDisk } from '../support/temporary-directory.js'
+import { Api } from './api.js'
+import { Build } from './build.js'
+import { fixturePath, pack, releases } from './fixtures.js'
+import { listFlags, listOptions, listRoutes } from './lists.js'
+import { copyPrograms, linkPackage, programs, runProgram } from './programs.js'
+import { Site } from './scenario.js'
+import type { Expected, Scenario } from './scenario.js'
+import { caxtonScenario } from './scenarios/caxton.js'
+import { ceptraScenario } from './scenarios/ceptra.js'
+import { clusterScenario } from './scenarios/cluster.js'
+import { cratonScenario } from './scenarios/craton.js'
+import { logScenario } from './scenarios/log.js'
+
+const [release = '', checkout, ...parts] = process.argv.slice(2)
+if (checkout === undefined || !releases.includes(release)) {
+  console.error(`usage: npm run release:record -- ${releases.join('|')} CHECKOUT [PART…]`)
+  process.exit(2)
+}
+const build = new Build(checkout)
+const isWanted = (part: string): boolean => parts.length === 0 || parts.includes(part)
+
+await mkdir(fixturePath(release, '.'), { recursive: true })
+if (isWanted('lists')) {
+  await writeList('api.txt', new Api(build).list())
+  await writeList('options.txt', await listOptions(build))
+  await writeList('flags.txt', await listFlags(build))
+}
+if (isWanted('programs')) await recordPrograms()
+for (const each of [logScenario, clusterScenario, cratonScenario, ceptraScenario, caxtonScenario]) {
+  if (isWanted(each.name) && each.isIn(build)) await recordScenario(each)
+}
+
+async function recordPrograms(): Promise<void> {
+  const printed: Record<string, string[]> = {}
+  await withSite(async (site) => {
+    await copyPrograms(site)
+    await linkPackage(site)
+    for (const name of Object.keys(programs)) printed[name] = await runProgram(site, name)
+  })
+  await withSite(async (site) => {
+    await copyPrograms(site)
+    await save(site, 'programs', printed)
+  })
+}
+
+async function recordScenario(scenario: Scenario): Promise<void> {
+  await withSite(async (site) => {
+    await scenario.create(site)
+    const expected: Expected = { data: await scenario.read(site, 'data') }
+    await site.stop()
+    const routes = listRoutes(site.routesFile)
+    if (routes.length > 0) await writeList(`${scenario.name}-routes.txt`, routes)
+    for (const name of [
+      site.routesFile,
+      ...(scenario.omitted ?? []).map((each) => site.path(each)),
+    ]) {
+      await rm(name, { recursive: true, force: true })
+    }
+    if (existsSync(site.path('backup'))) expected.restored = await readBackup(scenario, site)
+    await save(site, scenario.name, expected)
+  })
+}
+
+/** Restores in a copy, which leaves the fixture as the servers left it. */
+function readBackup(scenario: Scenario, original: Site): Promise<unknown> {
+  return withSite(async (site) => {
+    await cp(original.directory, site.directory, { recursive: true })
+    await scenario.restore?.(site)
+    await scenario.start(site, 'restored')
+    return scenario.read(site, 'restored')
+  })
+}
+
+async function save(site: Site, name: string, expected: object): Promise<void> {
+  await writeFile(site.path('expected.json'), JSON.stringify(expected, null, 1))
+  pack(site.directory, fixturePath(release, `${name}.tar.gz`))
+  console.log(`recorded ${name}.tar.gz`)
+}
+
+async function writeList(name: string, lines: readonly string[]): Promise<void> {
+  await writeFile(fixturePath(release, name), `${lines.join('\n')}\n`)
+  console.log(`recorded ${name}: ${lines.length} lines`)
+}
+
+async function withSite<Result>(use: (site: Site) => Promise<Result>): Promise<Result> {
+  const directory = await mkdtemp(path.join(directoryOnDisk(), 'clustor-release-'))
+  const site = new Site(build, directory, releases.indexOf(release))
+  try {
+    return await use(site)
+  } catch (error) {
+    console.error(site.log)
+    throw error
+  } finally {
+    await site.stop('SIGKILL')
+    await rm(directory, { recursive: true, force: true })
+  }
+}

@@ -1,0 +1,113 @@
+import { existsSync } from 'node:fs'
+
+import type * as Remote from '../../../src/client.js'
+import { until } from '../../../src/testing.js'
+import type { Scenario, Site, Source } from '../scenario.js'
+
+const nodesOf = (source: Source): number[] => (source === 'data' ? [1, 2, 3] : [1])
+const endpointOf = ({ host }: Site, node: number): string => `${host}:${7410 + node}`
+const endpointsOf = (site: Site, source: Source): string[] =>
+  nodesOf(source).map((node) => endpointOf(site, node))
+/** The first release had no control plane, snapshots or backups. */
+const isManaged = (site: Site): boolean => existsSync(site.path('keys.json'))
+const partitionsOf = (site: Site): string[] =>
+  isManaged(site) ? ['default', 'orders'] : ['default']
+
+/** Three nodes of `clustor start`: keys in a snapshot and in the log after it, a partition on two nodes, and a role. */
+export const clusterScenario: Scenario = {
+  name: 'cluster',
+  isIn: () => true,
+
+  async create(site) {
+    const clustor = (words: string): Promise<string> =>
+      site.run(`clustor ${words} --endpoints=${endpointsOf(site, 'data').join()}`)
+    if (site.build.has('src/cli/commands/backup.ts'))
+      await site.run('clustor keys create keys.json')
+    await this.start(site, 'data')
+    if (isManaged(site)) await clustor('partitions create orders --replicas=2')
+    await putRows(site, 'data', 'early')
+    if (isManaged(site)) {
+      await clustor('roles set spiffe://mesh/shop/web observer')
+      for (const name of partitionsOf(site)) await clustor(`snapshot create --partition=${name}`)
+    }
+    await putRows(site, 'data', 'late')
+    await clustor('delete early/7')
+    await clustor('put early/8 overwritten')
+    if (!isManaged(site)) return
+    for (const name of partitionsOf(site)) await clustor(`backup create --partition=${name}`)
+  },
+
+  async restore(site) {
+    await site.run('clustor backup verify backup --keys=keys.json')
+    await site.run('clustor backup restore backup --keys=keys.json --to=restored/n1')
+  },
+
+  async start(site, source) {
+    const members = nodesOf(source).map(
+      (node) => `n${node}=${site.host}:${7400 + node}/${endpointOf(site, node)}`,
+    )
+    const flags = [
+      `--cluster=${source === 'data' ? 'shop' : 'shop-restored'} --members=${members.join()}`,
+      '--segment-bytes=256KiB',
+      ...(source === 'restored' ? ['--partitions=default,orders'] : []),
+      ...(site.build.has('src/admin.ts') ? [`--admin-listen=${site.host}:0`] : []),
+      ...(isManaged(site) ? ['--keys-file=keys.json --log-keep-bytes=0'] : []),
+      ...(isManaged(site) && source === 'data' ? ['--backup-to=backup'] : []),
+    ].join(' ')
+    const servers = nodesOf(source).map((node) =>
+      site.serve(`clustor start --json --node-id=n${node} --data-dir=${source}/n${node} ${flags}`),
+    )
+    await Promise.all(servers.map((server) => server.printed()))
+  },
+
+  async read(site, source) {
+    const rows = await withClient(site, source, async (client) => {
+      const found: string[] = []
+      for (const name of partitionsOf(site)) {
+        for await (const { key, value, version } of client.keyValue(name).scan()) {
+          found.push(`${name} ${key} ${Buffer.from(value).toString()} ${version}`)
+        }
+      }
+      return found
+    })
+    if (source === 'restored' || !isManaged(site)) return { rows }
+    return { rows, ...(await readControl(site)) }
+  },
+
+  write: (site, source) => putRows(site, source, 'new'),
+}
+
+async function readControl(site: Site): Promise<object> {
+  const flags = `--json --endpoints=${endpointsOf(site, 'data').join()}`
+  await until(() => site.run(`clustor snapshot verify ${flags}`))
+  return withClient(site, 'data', async ({ cluster }) => ({
+    placement: (await cluster.partitions()).map(({ partition, nodes }) => ({ partition, nodes })),
+    nodes: (await cluster.nodes()).map(({ node, replica }) => ({ node, replica })),
+    roles: await site.json(`clustor roles list ${flags}`),
+  }))
+}
+
+function putRows(site: Site, source: Source, prefix: string): Promise<void> {
+  return withClient(site, source, async (client) => {
+    for (const name of partitionsOf(site)) {
+      const store = client.keyValue(name)
+      const keys = Array.from({ length: 60 }, (_, at) => `${prefix}/${at}`)
+      await Promise.all(keys.map((key) => store.put(key, `${name}:${key}`)))
+    }
+  })
+}
+
+async function withClient<Result>(
+  site: Site,
+  source: Source,
+  use: (client: Remote.Client) => Promise<Result>,
+): Promise<Result> {
+  const { Client } = await site.build.import<typeof Remote>('dist/src/client.js')
+  const endpoints = endpointsOf(site, source)
+  const client = await Client.connect({ endpoints, requestTimeoutMs: 60_000 })
+  try {
+    return await use(client)
+  } finally {
+    await client.close()
+  }
+}

@@ -1,0 +1,77 @@
+import { copyFile, writeFile } from 'node:fs/promises'
+
+import type { Scenario, Site } from '../scenario.js'
+
+const urlOf = ({ host }: Site): string => `http://${host}:7420`
+const migration = `CREATE TABLE carts (id text PRIMARY KEY, total int);
+CREATE RULE carts AS ON INSERT TO events WHERE NEW.type = 'Added' DO ALSO INSERT INTO carts
+  VALUES (NEW.data->>'cart', (NEW.data->>'total')::int) ON CONFLICT (id) DO UPDATE SET total = excluded.total;`
+
+/** One craton node: sealed and open segments, a migration, a snapshot of its Raft log, and both kinds of backup. */
+export const cratonScenario: Scenario = {
+  name: 'craton',
+  // A tenant's SQL database takes 40 MB, and is rebuilt from the log.
+  omitted: ['data/projections', 'receipt'],
+  isIn: (build) => build.has('src/services/craton'),
+
+  async create(site) {
+    await this.start(site, 'data')
+    await append(site, 'early')
+    await writeFile(site.path('001_carts.sql'), migration)
+    await site.run(`craton-admin -s ${urlOf(site)} migrate --migration-file 001_carts.sql`)
+    await site.run('clustor snapshot create --data-dir=data/wal --partition=craton')
+    await append(site, 'late')
+    await site.run('craton-backup stream --source data/log --destination backup --once')
+    await site.run('craton-backup snapshot --data-dir data --output snapshot.tar.gz')
+  },
+
+  async restore(site) {
+    await site.run('craton-restore --source backup --data-dir restored')
+    await copyFile(site.path('data/meta/master.key'), site.path('restored/meta/master.key'))
+    await site.run('craton-restore --source snapshot.tar.gz --data-dir from-snapshot')
+    const verify = (name: string): Promise<string> =>
+      site.run(`craton-admin log verify --data-dir ${name} --json`)
+    const [streamed, archived] = [await verify('restored'), await verify('from-snapshot')]
+    if (streamed !== archived) throw new Error(`the backups differ: ${streamed}${archived}`)
+  },
+
+  async start(site, source) {
+    const { host } = site
+    const server = site.serve(`craton-server --data-dir ${source} --bind ${host}:7420`, {
+      CRATON_SERVER_CLUSTER_ADDRESS: `${host}:7421`,
+      CRATON_SERVER_HTTP_ADDRESS: `${host}:7422`,
+      CRATON_TELEMETRY_METRICS_ADDRESS: `${host}:7423`,
+      CRATON_STORAGE_SEGMENT_SIZE: '100KB',
+    })
+    await server.printed()
+  },
+
+  async read(site) {
+    const events = await call(site, '/v1/tenants/1/events?limit=1000')
+    const table = await call(site, '/v1/tenants/1/sql', { sql: 'SELECT * FROM carts ORDER BY id' })
+    await writeFile(
+      site.path('receipt'),
+      await site.run(`craton-admin -s ${urlOf(site)} receipt 5`),
+    )
+    await site.run('craton-admin verify --receipt receipt')
+    return { events, table }
+  },
+
+  write: (site) => append(site, 'new'),
+}
+
+async function append(site: Site, label: string): Promise<void> {
+  const events = Array.from({ length: 100 }, (_, at) => ({
+    subject: `cart-${at % 5}`,
+    type: 'Added',
+    data: { cart: `${label}-${at % 5}`, total: at },
+  }))
+  await call(site, '/v1/tenants/1/events', { events })
+}
+
+async function call(site: Site, route: string, body?: object): Promise<unknown> {
+  const post = { method: 'POST', body: JSON.stringify(body) }
+  const response = await fetch(urlOf(site) + route, body === undefined ? {} : post)
+  if (!response.ok) throw new Error(`${route}: HTTP ${response.status}: ${await response.text()}`)
+  return response.json()
+}
