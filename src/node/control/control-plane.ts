@@ -32,7 +32,6 @@ import { Keeper } from './keeper.js'
 import type { Machines } from './keeper.js'
 import { Trash } from './trash.js'
 import type { LeaderCalls } from './leader-calls.js'
-import { firstEpoch } from '../members/log-epoch.js'
 import type { MembershipSource } from '../members/membership-source.js'
 import { readBelonging } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
@@ -193,10 +192,9 @@ export class ControlPlane implements MembershipSource {
   /** Decides at the leader of `_control`, whose clock counts. */
   async decideHere(partition: Partition, { command }: ControlMap): Promise<ControlMap> {
     const checked = readControlCommand(command)
-    const epoch = this.#ports.host.historyOf(controlPartition)?.epoch ?? 0
-    if (epoch > firstEpoch) {
-      // No decision may get a version that the lost majority had used.
-      const change = await partition.read(() => epochBeginning(this.state, epoch))
+    if (this.#prerequisite() !== null) {
+      // The state may only be replaying.
+      const change = await partition.read(() => this.#prerequisite())
       if (change !== null) await proposeDecision(partition, { change })
     }
     return proposeDecision(partition, checked)
@@ -352,14 +350,19 @@ export class ControlPlane implements MembershipSource {
       })
   }
 
-  #choreOfLeader(): ControlChange | null {
+  /** What must be decided before anything else: the founding, or the epoch after a forced recovery. */
+  #prerequisite(): ControlChange | null {
     const { members, config, machines, host } = this.#ports
     const [machine] = Object.keys(machines)
     return (
       (machine === undefined ? null : founding(this.state, members, { config, machine })) ??
-      epochBeginning(this.state, host.historyOf(controlPartition)?.epoch ?? 0) ??
-      identification(this.state, members) ??
-      this.#farewell()
+      epochBeginning(this.state, host.historyOf(controlPartition)?.epoch ?? 0)
+    )
+  }
+
+  #choreOfLeader(): ControlChange | null {
+    return (
+      this.#prerequisite() ?? identification(this.state, this.#ports.members) ?? this.#farewell()
     )
   }
 
