@@ -54,7 +54,8 @@ export class PartitionOpener {
     this.#config = config
     this.#host = host
     this.#onProblem = onProblem
-    this.#isSearching = phase === 'outside' && control === null && config.join === null
+    const needsFounders = config.members.length > 1 && config.join === null
+    this.#isSearching = needsFounders && phase === 'outside' && control === null
     const ended = (): void => {
       this.#isSearching = false
     }
