@@ -179,13 +179,16 @@ const wrongSnapshots: Readonly<Record<string, () => unknown>> = {
 }
 
 for (const [mistake, snapshot] of Object.entries(wrongSnapshots)) {
-  test(`a snapshot() that ${mistake} fails, and the state survives a restart`, async (t) => {
-    const { partition, reopen } = await start(t, () => Object.assign(new Counter(), { snapshot }))
+  test(`a snapshot() that ${mistake} is reported, and the state survives a restart`, async (t) => {
+    const { partition, reopen, problems } = await start(t, () =>
+      Object.assign(new Counter(), { snapshot }),
+    )
     for (let count = 0; count < 3; count++) await partition.propose('x')
 
     const error = await t.throwsAsync(partition.snapshot(), invalidReturn)
     await partition.compact()
 
+    t.like(problems, [{ ...invalidReturn, fields: { partition: 'p' } }])
     t.like(partition.status().snapshots, { index: 0, lastError: error.message })
     t.like(await (await reopen()).read((machine) => machine), { total: 3 })
   })
