@@ -24,7 +24,7 @@ export const peerReasons = {
       when(clockSkew !== null, node, clockSkew ?? { aheadMs: 0, others: [] }),
     sentence: ({ aheadMs, others }, node) =>
       `The clock of ${node} is ${formatSkew(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} that of ${others.join(' and ')}`,
-    help: 'Synchronize the clocks (NTP). Certificates and the upload times for `clustor backup restore --at` depend on them.',
+    help: 'Synchronize the clocks (NTP), and check with `clustor why`. Certificates and restoring a backup to a time depend on them.',
   }),
 } as const
 

@@ -8,6 +8,7 @@ clustor snapshot list
 clustor snapshot verify
 clustor log compact --partition default
 clustor backup create --partition default
+prints deleted clustor backup prune backups
 
 clustor repair n2 --wait
 prints n2 clustor repair --wait
@@ -26,7 +27,9 @@ log=data/n1/default
 clustor log verify data/n1
 prints entries clustor log stats data/n1
 prints entry clustor log dump --from 1 $log
+prints entry clustor log dump data/n1/default
 clustor log salvage $log --out saved
+prints 'only voter' clustor recover force data/n2/default --yes
 clustor keys create keys.json
 grep -rq word $log
 clustor log reencrypt --allow-plain $log --keys keys.json
