@@ -12,6 +12,7 @@ import { codeOf, eventually, expect, Violation } from './violation.js'
 import { ledgerPrefix, WriteLedger } from './write-ledger.js'
 
 const timeoutMs = 3_000
+const backoffMsMax = 1_000
 
 /** The clients of one partition name. They keep their sessions and subscriptions through every
  *  operation, including a deletion. The last client writes only during checks, so its session
@@ -136,10 +137,13 @@ export class Workload {
     const recorder = new Recorder(name, { random, startedNs: this.#startedNs })
     this.#recorders.push(recorder)
     for (let turn = 0; !signal.aborted; turn++) {
+      const beganMs = performance.now()
       if (turn % 2 === 0) await recorder.operate(store, `${this.#ledger.history}/`)
       // The ledger has recorded the failure, and operations make writes fail.
       else await this.#put(store).catch(() => undefined)
-      await sleep(integerBetween(random, 20, 250))
+      // Slow answers lengthen the pause, which leaves an overloaded machine time for the step.
+      const backoffMs = Math.min(4 * (performance.now() - beganMs), backoffMsMax)
+      await sleep(integerBetween(random, 20, 250) + backoffMs)
     }
   }
 
