@@ -9,7 +9,7 @@ import { longProcessFiles, longThreadFiles } from './test-share.mjs'
  * @typedef {object} Job
  * @property {string} name
  * @property {string[]} command
- * @property {number} seconds how long it takes on an idle two-core machine
+ * @property {number} seconds its estimated time on an idle two-core machine
  * @property {'engine' | 'products' | 'any' | 'alone'} lane Jobs run two at a time, but never two of `engine` or two of
  *   `products`, which may use the same fixed ports. A job that compiles or fills both cores runs `alone`.
  */
@@ -31,9 +31,30 @@ const safetyFiles = {
   'src/services/caxton/test/process': 'partition|runbook|upgrade',
 }
 
-/** Seconds of the test files that take much longer than `defaultSeconds`. */
-const fileSeconds = {}
-const defaultSeconds = 20
+/** Estimated seconds of the test files that take much longer than `defaultSeconds`. */
+const fileSeconds = {
+  'src/services/caxton/test/process/agents.test.ts': 90,
+  'src/services/caxton/test/process/mcp.test.ts': 60,
+  'src/services/caxton/test/process/partition.test.ts': 60,
+  'src/services/caxton/test/process/runbook.test.ts': 150,
+  'src/services/caxton/test/process/upgrade-apt.test.ts': 120,
+  'src/services/caxton/test/process/upgrade.test.ts': 150,
+  'src/services/ceptra/test/process/failover.test.ts': 50,
+  'src/services/ceptra/test/process/recovery.test.ts': 60,
+  'src/services/ceptra/test/process/runbook.test.ts': 60,
+  'src/services/craton/test/process/backup.test.ts': 35,
+  'src/services/craton/test/process/guide.test.ts': 120,
+  'src/services/craton/test/process/quorum.test.ts': 45,
+  'src/services/craton/test/process/sql.test.ts': 60,
+  'src/services/craton/test/process/tables.test.ts': 60,
+  'test/packaging/tarball.test.ts': 60,
+  'test/packaging/upgrade.test.ts': 60,
+  'test/process/containers.test.ts': 420,
+  'test/process/help.test.ts': 90,
+  'test/process/procedures.test.ts': 90,
+  'test/process/typed-pages.test.ts': 300,
+}
+const defaultSeconds = 25
 
 /** These pack the checkout. Its release binaries are compiled first, outside the time limit of a test. */
 const packingFiles =

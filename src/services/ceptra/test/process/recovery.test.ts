@@ -135,7 +135,7 @@ test('a lost majority: the survivor is forced, stale senders are fenced, and an 
   await client.define(watchBundle({ version: 2 }))
   await client.activate('watch')
   await cluster.startNodes(['n1'])
-  t.regex(cluster.said['n1'] ?? '', /rejoins/)
+  await eventually(() => /partition p0 gets a new copy/.test(cluster.said['n1'] ?? ''))
   await eventually(async () => (await cluster.taken('n1')) === 40)
   await cluster.must('n3', `clustor nodes remove n2 ${ownNode}`)
 })
