@@ -1,5 +1,6 @@
 import { copyFile, writeFile } from 'node:fs/promises'
 
+import { until } from '../../../src/testing.js'
 import type { Scenario, Site } from '../scenario.js'
 
 const urlOf = ({ host }: Site): string => `http://${host}:7420`
@@ -44,10 +45,15 @@ export const cratonScenario: Scenario = {
       CRATON_STORAGE_SEGMENT_SIZE: '100KB',
     })
     await server.printed()
+    await until(() => call(site, '/v1/tenants/1/events?limit=1'))
   },
 
   async read(site) {
-    const events = await call(site, '/v1/tenants/1/events?limit=1000')
+    const page = (await call(site, '/v1/tenants/1/events?limit=1000')) as {
+      events: { type: string }[]
+    }
+    // A restore appends this event, with the time at which it ran.
+    const events = page.events.filter(({ type }) => type !== 'craton.recovery')
     const table = await call(site, '/v1/tenants/1/sql', { sql: 'SELECT * FROM carts ORDER BY id' })
     await writeFile(
       site.path('receipt'),
