@@ -122,7 +122,7 @@ export class MembershipSteward {
       if (!isDeepStrictEqual(basisOf(partition.status()), basisOf(status))) return
     }
     await partition.changeMembership(this.#withContext(change))
-    if (change.changes.some(({ kind }) => kind === 'remove')) await storeCommitIndex(partition)
+    if (change.changes.some(({ kind }) => kind !== 'add-learner')) await storeCommitIndex(partition)
   }
 
   #withContext(change: MembershipChange): MembershipChange {
@@ -159,7 +159,7 @@ export class MembershipSteward {
 }
 
 /** Commits an entry without effect (there is no session 0). A commit index reaches a disk only with the next entry, and a replica that
- *  restarts without it would ask for the vote of a member that is gone. */
+ *  restarts without it would ask for the vote of a member that is gone, or not for that of a new one. */
 export const storeCommitIndex = (partition: Partition): Promise<void> =>
   partition.closeSession(asIndex(0))
 
