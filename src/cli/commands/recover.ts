@@ -48,6 +48,16 @@ async function compare(
     if (flags.json) for (const [rank, each] of ranked.entries()) output.json({ rank, ...each })
     else printRanking(ranked, output)
   }
+  for (const path of paths) await noteMissing(path, output)
+}
+
+async function noteMissing(dataDir: string, output: Output): Promise<void> {
+  const { missingPartitions } = await loadEngine()
+  for (const { partition, nodes } of missingPartitions(dataDir)) {
+    output.note(
+      `${dataDir} has no copy of ${partition}, which is on ${nodes.join(', ')}; if it has lost its majority, force it on one of those`,
+    )
+  }
 }
 
 async function inspectAll(paths: readonly string[], flags: LogFlags): Promise<Survivor[]> {
@@ -84,11 +94,19 @@ function printRanking(ranked: readonly Survivor[], output: Output): void {
 
 async function force(path: string, flags: ForceFlags, context: CommandContext): Promise<void> {
   const { output } = context
-  const survivors = await inspectAll([path], flags)
-  for (const each of survivors) {
-    if (each.locked) throw locked(each)
-    for (const line of describe(each)) output.note(line)
+  const found = await inspectAll([path], flags)
+  for (const each of found) if (each.locked) throw locked(each)
+  // A replica that has just been added would make an empty partition of the others' copies.
+  const isPassedOver = ({ lastIndex }: Survivor): boolean =>
+    lastIndex === 0 && found.some((each) => each.lastIndex > 0)
+  const survivors = found.filter((each) => !isPassedOver(each))
+  for (const line of survivors.flatMap(describe)) output.note(line)
+  for (const { directory } of found.filter(isPassedOver)) {
+    output.note(
+      `${directory} is empty and is not forced; if no other copy is left, give that directory to recover force`,
+    )
   }
+  await noteMissing(path, output)
   const waiting = survivors.filter(({ isRecovered }) => !isRecovered)
   if (waiting.length > 0 && !flags.yes) await confirmAll(waiting, context)
   for (const each of survivors) {

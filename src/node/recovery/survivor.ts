@@ -11,6 +11,7 @@ import type { InspectOptions } from '../../wal/inspect.js'
 import { entryOfProof } from '../../wal/proof.js'
 import { firstEpoch, newestForced } from '../members/log-epoch.js'
 import { readAnyNodeFile } from '../members/node-file.js'
+import type { Belonging } from '../members/node-file.js'
 import { peersFileOf, readPeersFile } from '../members/peers-file.js'
 
 /** What a replica that is not running has, as far as its own files tell. */
@@ -61,11 +62,11 @@ export async function inspectSurvivor(
 }
 
 /** The partitions of its cluster that a stopped node has no log of: forcing that node recovers none of them.
- *  @returns each with the nodes that are to hold it; nothing for a directory without `node.json`. @throws ERR_LOG_CORRUPT */
+ *  @returns each with the nodes that are to hold it; nothing for a directory without a readable `node.json`. */
 export function missingPartitions(
   dataDir: string,
 ): { readonly partition: string; readonly nodes: readonly string[] }[] {
-  const { partitions = [], members = [] } = readAnyNodeFile(dataDir)?.belonging ?? {}
+  const { partitions = [], members = [] } = belongingIn(dataDir) ?? {}
   const everyNode = [...new Set(members.map(({ node }) => node))]
   return partitions
     .filter(({ name }) => !existsSync(join(dataDir, name, 'identity.json')))
@@ -73,6 +74,15 @@ export function missingPartitions(
       partition: each.name,
       nodes: each.replicas === null ? everyNode : each.members,
     }))
+}
+
+/** A corrupt `node.json` must not stand in the way of recovering the logs beside it. */
+function belongingIn(dataDir: string): Belonging | null {
+  try {
+    return readAnyNodeFile(dataDir)?.belonging ?? null
+  } catch {
+    return null
+  }
 }
 
 /** The most advanced first: by epoch, by the term of the last entry, by its index (Raft §5.4.1). A log that comes first holds every
