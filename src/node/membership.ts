@@ -6,7 +6,7 @@ import type { ReplicaId } from '../base/ids.js'
 import type { NodeConfig } from '../config/node-config.js'
 import type { ClusterFacts } from '../console/facts.js'
 import { feedsOf, judgeBarrier } from '../control-plane/apply-feeds.js'
-import { readList, readWords } from '../control-plane/known-member.js'
+import { readWords } from '../control-plane/known-member.js'
 import type { MembershipChange, MembershipConfiguration } from '../raft/membership.js'
 import type { Credentials } from '../security/credentials.js'
 import { asClustorError, readInteger } from '../transport/control-codec.js'
@@ -19,7 +19,7 @@ import { AnchorExchange } from './members/anchor-exchange.js'
 import type { FoundLog } from './members/anchor-exchange.js'
 import type { AnchorTable } from './members/anchors.js'
 import type { ClusterMembers } from './members/cluster-members.js'
-import { ClusterSearch } from './members/cluster-search.js'
+import { ClusterContact } from './members/cluster-contact.js'
 import type { Phase } from './members/phase.js'
 import { ClusterOperations } from './control/cluster-operations.js'
 import { CopyCensus } from './control/copy-census.js'
@@ -27,13 +27,11 @@ import { ControlPlane } from './control/control-plane.js'
 import type { ControlPlanePorts } from './control/control-plane.js'
 import type { Machines } from './control/keeper.js'
 import { LeaderCalls } from './control/leader-calls.js'
+import type { LeaderCallPorts } from './control/leader-calls.js'
 import { leaderHandlers } from './control/leader-handlers.js'
 import { CopyGuard } from './recovery/copy-guard.js'
 import type { LogRepairPorts, Release, ReleaseOptions } from './recovery/log-repairs.js'
 import { UnusedCopies } from './recovery/unused-copies.js'
-import { FormerCluster, otherCluster } from './members/former-cluster.js'
-import { areOtherClusters } from './members/cluster-id.js'
-import { PeerDiscovery } from './members/peer-discovery.js'
 import type { MembershipSource, StewardSource } from './members/membership-source.js'
 import { PlacementViews } from './control/placement-views.js'
 import { MembershipSteward } from './members/membership-steward.js'
@@ -79,21 +77,16 @@ export class Membership {
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   /** Null without `machines`. */
   readonly control: ControlPlane | null
-  /** Resolves when a node that may found a cluster alone has done so, or has been claimed by its former cluster. */
-  readonly firstStart: Promise<void>
+  readonly contact: ClusterContact
   readonly census: CopyCensus
   readonly copies: UnusedCopies
   /** What people ask of the cluster. */
   readonly operations: ClusterOperations
-  readonly #config: NodeConfig
   readonly #host: PartitionHost
-  readonly #former: FormerCluster
-  readonly #discovery: PeerDiscovery
   readonly #members: ClusterMembers
   readonly #leaderCalls: LeaderCalls
   readonly #transport: TcpPeerTransport
   readonly #source: MembershipSource
-  readonly #search: ClusterSearch
   readonly #steward: MembershipSteward
   readonly #anchors: AnchorExchange
   readonly #keys: ClusterKeys
@@ -107,7 +100,6 @@ export class Membership {
 
   constructor(ports: MembershipPorts) {
     const { config, members, transport, host, facts, onProblem } = ports
-    this.#config = config
     this.#host = host
     this.#members = members
     this.#transport = transport
@@ -129,78 +121,35 @@ export class Membership {
       onProblem,
     }
     this.call = common.call
-    const leaderCalls = new LeaderCalls({
-      ...common,
-      partition: (name) => host.get(name),
-      holdersOf: (name) => this.#addressesOf(name),
-      handlers: {
-        ...leaderHandlers(
-          () => wishes.idle(),
-          (name) => host.historyOf(name),
-        ),
-        decide: (partition, request) =>
-          this.control?.decideHere(partition, request) ?? Promise.reject(noControl()),
-      },
-    })
+    const leaderCalls = this.#callsToLeaders(common.call, () => wishes.idle())
     this.#leaderCalls = leaderCalls
     this.census = new CopyCensus(common)
-    this.copies = this.#unusedCopies()
+    this.copies = this.#unusedCopies(config.dataDir)
     const control = this.#openControl(ports, { ...common, leaderCalls })
     this.control = control
     const whyNotSettled = (partition: string): string | null => this.whyNotSettled(partition)
     this.#views = new PlacementViews({ ...common, whyNotSettled })
     const upgrades = new Upgrades({ ...common, control, leaderCalls, facts })
     this.#keys = new ClusterKeys({ ...common, keys: ports.keys })
-    const parts = {
-      leaderCalls,
-      views: this.#views,
-      upgrades,
-      keys: this.#keys,
-      census: this.census,
-    }
-    this.operations = new ClusterOperations({ ...common, control, ...parts })
+    const parts = { leaderCalls, views: this.#views, upgrades, keys: this.#keys }
+    this.operations = new ClusterOperations({ ...common, ...parts, control, census: this.census })
     const source = control ?? new Admission(common)
     this.#source = source
     const wishes: StewardSource = source instanceof ControlPlane ? source.placement : source
-    const enter: MembershipSource['enter'] = (cluster, found) => source.enter(cluster, found)
-    this.#former = new FormerCluster(config, members)
-    this.#search = new ClusterSearch({
+    this.contact = new ClusterContact({
       ...common,
       hasControl: control !== null,
-      enter,
-      former: this.#former,
-    })
-    this.#discovery = new PeerDiscovery({
-      ...common,
+      enter: (cluster, found) => source.enter(cluster, found),
       nextReplica: () => control?.currentState?.nextReplica ?? null,
       onForgotten: (reason) => ports.leftBehind.declare(reason),
+      halt: (reason) => this.halt(reason),
     })
     this.#steward = new MembershipSteward({ ...common, source: wishes, timers: systemTimers })
     this.#anchors = new AnchorExchange({ ...common, anchors: () => host.anchors() }, ports.anchors)
-    this.found = this.#find()
-    this.firstStart = this.#search.foundsAlone
-      ? Promise.race([this.found, this.#search.whenClaimed()])
-      : Promise.resolve()
-    // A node that fails to open closes before it waits for this.
-    this.firstStart.catch(() => undefined)
+    // Nothing may be voted before it is known whether the logs here are the newest ones of this node.
+    this.found = this.contact.found.then(() => this.#anchors.ask())
     this.#started = this.found.then(() => control?.start())
     this.#followStart()
-  }
-
-  /** See ClusterSearch.nextWait. */
-  nextWait(): Promise<void> {
-    return this.#search.nextWait()
-  }
-
-  /** Further keys of this node's hello. */
-  introduce(): ControlMap {
-    return { ...this.#former.introduce(), ...this.#discovery.introduce() }
-  }
-
-  /** Another node has dialled. @throws ERR_CLUSTER_MISMATCH */
-  greet(hello: ControlMap): void {
-    this.#former.check(hello)
-    this.#discovery.meet(hello)
   }
 
   /** Stops every partition until the node is restarted. It still answers `clustor why`. */
@@ -235,11 +184,12 @@ export class Membership {
     } catch (error) {
       throw this.#halted ?? error
     }
+    if (this.#halted !== null) throw this.#halted
   }
 
-  /** See ClusterMembers.clusterId. */
+  /** The id that clients are told. A halted node tells none: a client would keep to it, and refuse the nodes that serve. */
   get clusterId(): string | null {
-    return this.#members.clusterId
+    return this.#halted === null ? this.#members.clusterId : null
   }
 
   get phase(): Phase {
@@ -263,34 +213,19 @@ export class Membership {
 
   /** Answers another node; null for a call that is not about members. */
   answer(request: ControlMap): Promise<ControlMap> | null {
-    const isForeign = areOtherClusters(request['clusterId'], this.#members.clusterId)
-    switch (request['call']) {
-      case 'invite':
-        this.#search.invite(readList(request['addresses']).map(String))
-        return Promise.resolve({ ...this.#search.whereabouts() })
-      case 'whereabouts':
-        if (!isForeign && request['at'] !== undefined) this.#discovery.meet(request)
-        return Promise.resolve({ ...this.#search.whereabouts(), ...this.#discovery.answer() })
-      default:
-        if (isForeign) throw otherCluster(this.#config, 'the calling node')
-        return this.#answerMember(request)
+    const answer = this.contact.answer(request)
+    if (answer !== null) return answer
+    if (request['call'] === 'admit-gates') {
+      return this.#members.admitGates(readWords(request, 'gates')).then(() => ({}))
     }
-  }
-
-  #answerMember(request: ControlMap): Promise<ControlMap> | null {
-    switch (request['call']) {
-      case 'admit-gates':
-        return this.#members.admitGates(readWords(request, 'gates')).then(() => ({}))
-      default:
-        return (
-          this.#anchors.answer(request) ??
-          this.census.answer(request) ??
-          this.#keys.answer(request) ??
-          this.#views.answer(request) ??
-          this.#source.answer(request) ??
-          this.#leaderCalls.answer(request)
-        )
-    }
+    return (
+      this.#anchors.answer(request) ??
+      this.census.answer(request) ??
+      this.#keys.answer(request) ??
+      this.#views.answer(request) ??
+      this.#source.answer(request) ??
+      this.#leaderCalls.answer(request)
+    )
   }
 
   /** @throws ERR_LOG_ROLLED_BACK; without a control plane its owner hears of it, too, when the others can do without this node. */
@@ -364,30 +299,19 @@ export class Membership {
     return this.#anchors.close()
   }
 
-  /** Nothing may be voted before it is known where the node belongs, and whether the logs here are its newest ones. */
-  async #find(): Promise<void> {
-    const members = this.#members
-    const { signal } = this.#ending
-    this.#former.contested.then((reason) => this.#contest(reason)).catch(this.#onProblem)
-    if (members.record.isContested === true) {
-      await this.#former.listen(signal)
-      signal.throwIfAborted()
-      await members.update({ isContested: undefined })
-    }
-    await this.#search.run()
-    // A full disk must not keep the node from starting; the next write of `node.json` repeats this one.
-    await members
-      .advertiseTo([...(this.#config.join ?? []), ...members.peers.map(({ address }) => address)])
-      .catch(() => undefined)
-    // It ends with the node.
-    this.#discovery.run().catch(() => undefined)
-    await this.#anchors.ask()
-  }
-
-  async #contest(reason: ClustorError): Promise<void> {
-    if (this.#ending.signal.aborted) return
-    this.halt(reason)
-    await this.#members.update({ isContested: true })
+  #callsToLeaders(call: LeaderCallPorts['call'], idle: () => readonly ReplicaId[]): LeaderCalls {
+    const host = this.#host
+    return new LeaderCalls({
+      members: this.#members,
+      call,
+      partition: (name) => host.get(name),
+      holdersOf: (name) => this.#addressesOf(name),
+      handlers: {
+        ...leaderHandlers(idle, (name) => host.historyOf(name)),
+        decide: (partition, request) =>
+          this.control?.decideHere(partition, request) ?? Promise.reject(noControl()),
+      },
+    })
   }
 
   #openControl(
@@ -408,10 +332,10 @@ export class Membership {
     })
   }
 
-  #unusedCopies(): UnusedCopies {
+  #unusedCopies(dataDir: string): UnusedCopies {
     const host = this.#host
     const guard = new CopyGuard({
-      clusterId: () => this.clusterId,
+      clusterId: () => this.#members.clusterId,
       state: () => this.control?.currentState ?? null,
       confirm: (partition) =>
         this.#leaderCalls.run(partition, { call: 'confirm' }, confirmTimeoutMs),
@@ -419,7 +343,7 @@ export class Membership {
     })
     const isRepairing = (name: string): boolean =>
       host.repairs.list().some(({ partition, state }) => partition === name && state !== 'done')
-    return new UnusedCopies({ dataDir: this.#config.dataDir, guard, isRepairing })
+    return new UnusedCopies({ dataDir, guard, isRepairing })
   }
 
   /** Resolves when another node leads the partition, and a majority follows it. @throws when this node closes. */

@@ -114,8 +114,8 @@ export class Node {
     const transport = await listenForPeers(config, members, {
       onCall,
       onPull,
-      introduce: () => node.#membership.introduce(),
-      onHello: (hello) => node.#membership.greet(hello),
+      introduce: () => node.#membership.contact.introduce(),
+      onHello: (hello) => node.#membership.contact.greet(hello),
       onProblem: (error) => {
         const wasReplaced = (name: string): boolean => node.#partitions.repairs.wasReplaced(name)
         // With a control plane only the replica concerned is replaced.
@@ -137,7 +137,7 @@ export class Node {
       const { listen, clientListen } = node.status()
       members.noteListening({ listen, clientListen })
       await node.#administration.open(admin, registry, credentials)
-      await node.#membership.firstStart
+      await node.#membership.contact.firstStart
       return node
     } catch (error) {
       await node.close()
@@ -424,6 +424,7 @@ export class Node {
       this.#administration.close(),
     ])
     await this.#guard.close()
+    await this.#members.idle()
   }
 
   /** Answers another node. */

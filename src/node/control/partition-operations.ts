@@ -100,7 +100,7 @@ export class PartitionOperations {
     // `_control` takes the creation of an existing partition for a repetition.
     const found = control.partition(name)?.replicas
     if (replicas === undefined || found === undefined || found === wanted.replicas) return
-    const message = `partition ${name} already exists with ${found ?? 'all'} replicas, not ${wanted.replicas ?? 'all'}; the number cannot be changed`
+    const message = `partition ${name} already exists with ${found === 1 ? '1 replica' : `${found ?? 'all'} replicas`}, not ${wanted.replicas ?? 'all'}; the number cannot be changed`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
   }
 

@@ -162,6 +162,11 @@ export class ClusterMembers {
     await this.update({ addresses: [...former, listen].slice(-addressesMax) })
   }
 
+  /** Resolves when no write of `node.json` is under way. */
+  async idle(): Promise<void> {
+    await this.#writing.catch(() => undefined)
+  }
+
   /** A member listens at these addresses now. */
   noteAnnouncement(replica: ReplicaId, announcement: Announcement): void {
     const member = this.get(replica)

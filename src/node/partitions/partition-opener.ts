@@ -7,6 +7,7 @@ import type { NodeConfig } from '../../config/node-config.js'
 import type { Partition } from '../../replica/replica.js'
 import { asClustorError } from '../../transport/control-codec.js'
 import { machineDirectory } from '../data-directory.js'
+import type { ClusterContact } from '../members/cluster-contact.js'
 import type { Phase } from '../members/phase.js'
 import type { OpenPartitionOptions, PartitionHost } from './partition-host.js'
 import { PendingPartition } from './pending-partition.js'
@@ -15,8 +16,7 @@ import { PendingPartition } from './pending-partition.js'
 export interface ClusterSearchState {
   /** Resolves when the node has founded or joined its cluster; rejects when the node closes first. */
   readonly found: Promise<void>
-  /** Resolves when the next attempt to find the cluster has failed. */
-  nextWait(): Promise<void>
+  readonly contact: Pick<ClusterContact, 'nextWait'>
   readonly phase: Phase
   /** Null without a control plane. */
   readonly control: object | null
@@ -102,7 +102,7 @@ export class PartitionOpener {
       timer = setTimeout(resolve, Math.max(0, this.#graceEndsMs - performance.now()))
     })
     // A search that is only slow, as on a busy machine, is waited for.
-    await Promise.race([this.#searched, grace.then(() => this.#search.nextWait())])
+    await Promise.race([this.#searched, grace.then(() => this.#search.contact.nextWait())])
     clearTimeout(timer)
     return this.#isSearching
   }

@@ -1,0 +1,97 @@
+/** A node's contact with its cluster below Raft: finding it, telling it from another of its name, and finding its members. */
+import type { ClustorError } from '../../base/errors.js'
+import { readList } from '../../control-plane/known-member.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import { areOtherClusters } from './cluster-id.js'
+import { ClusterSearch } from './cluster-search.js'
+import type { ClusterSearchPorts } from './cluster-search.js'
+import { FormerCluster, otherCluster } from './former-cluster.js'
+import { PeerDiscovery } from './peer-discovery.js'
+import type { PeerDiscoveryPorts } from './peer-discovery.js'
+
+/** What the contact needs from its node. */
+export interface ClusterContactPorts
+  extends Omit<ClusterSearchPorts, 'former'>, PeerDiscoveryPorts {
+  /** Stops the node's partitions until it is restarted. */
+  readonly halt: (reason: ClustorError) => void
+}
+
+export class ClusterContact {
+  /** Resolves when the node belongs to a cluster, durably. Rejects when the node closes or halts first. */
+  readonly found: Promise<void>
+  /** Resolves when a node that may found a cluster alone has done so, or has been claimed by its former cluster. */
+  readonly firstStart: Promise<void>
+  readonly #ports: ClusterContactPorts
+  readonly #former: FormerCluster
+  readonly #search: ClusterSearch
+  readonly #discovery: PeerDiscovery
+
+  constructor(ports: ClusterContactPorts) {
+    this.#ports = ports
+    this.#former = new FormerCluster(ports.config, ports.members)
+    this.#search = new ClusterSearch({ ...ports, former: this.#former })
+    this.#discovery = new PeerDiscovery(ports)
+    this.#former.contested.then((reason) => this.#contest(reason)).catch(ports.onProblem)
+    this.found = this.#find()
+    this.firstStart = this.#search.foundsAlone
+      ? Promise.race([this.found, this.#search.whenClaimed()])
+      : Promise.resolve()
+    // A node that fails to open closes before it waits for this.
+    this.firstStart.catch(() => undefined)
+  }
+
+  /** See ClusterSearch.nextWait. */
+  nextWait(): Promise<void> {
+    return this.#search.nextWait()
+  }
+
+  /** Further keys of this node's hello. */
+  introduce(): ControlMap {
+    return { ...this.#former.introduce(), ...this.#discovery.introduce() }
+  }
+
+  /** Another node has dialled. @throws ERR_CLUSTER_MISMATCH */
+  greet(hello: ControlMap): void {
+    this.#former.check(hello)
+    this.#discovery.meet(hello)
+  }
+
+  /** Answers the calls that any node may make; null for the others. @throws ERR_CLUSTER_MISMATCH for those, from another cluster. */
+  answer(request: ControlMap): Promise<ControlMap> | null {
+    const { members, config } = this.#ports
+    const isForeign = areOtherClusters(request['clusterId'], members.clusterId)
+    switch (request['call']) {
+      case 'invite':
+        this.#search.invite(readList(request['addresses']).map(String))
+        return Promise.resolve({ ...this.#search.whereabouts() })
+      case 'whereabouts':
+        if (!isForeign && request['at'] !== undefined) this.#discovery.meet(request)
+        return Promise.resolve({ ...this.#search.whereabouts(), ...this.#discovery.answer() })
+      default:
+        if (isForeign) throw otherCluster(config, 'the calling node')
+        return null
+    }
+  }
+
+  async #find(): Promise<void> {
+    const { members, config, signal } = this.#ports
+    if (members.record.isContested === true) {
+      await this.#former.listen(signal)
+      signal.throwIfAborted()
+      await members.update({ isContested: undefined })
+    }
+    await this.#search.run()
+    const peers = [...(config.join ?? []), ...members.peers.map(({ address }) => address)]
+    // A full disk must not keep the node from starting; the next write of `node.json` repeats this one.
+    await members.advertiseTo(peers).catch(() => undefined)
+    // It ends with the node.
+    this.#discovery.run().catch(() => undefined)
+  }
+
+  async #contest(reason: ClustorError): Promise<void> {
+    const { members, signal, halt } = this.#ports
+    if (signal.aborted) return
+    halt(reason)
+    await members.update({ isContested: true })
+  }
+}
