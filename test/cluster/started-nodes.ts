@@ -2,6 +2,7 @@ import type { ExecutionContext } from 'ava'
 
 import { until } from '../../src/testing.js'
 import type { Client } from '../../src/client.js'
+import type { LogRepair } from '../../src/node/recovery/log-repairs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { startCommand } from './command.js'
 import type { Surroundings } from './command.js'
@@ -87,6 +88,19 @@ export class StartedNodes extends Processes {
       const voters = (await this.status(name)).configuration.incoming
       return voters.length === 3 && !voters.includes(before)
     })
+  }
+
+  /** Resolves when a node has replaced its copy of a partition, and is one of its three voters again. */
+  async untilRepaired(name: Name, partition: string): Promise<void> {
+    const isRepaired = async (client: Client): Promise<boolean> => {
+      const { repairs } = (await client.operate(null, { operation: 'repairs' })) as {
+        repairs: LogRepair[]
+      }
+      const { voters } = (await client.status({ partition })) as { voters: number[] }
+      const isDone = repairs.some((each) => each.partition === partition && each.state === 'done')
+      return isDone && voters.length === 3
+    }
+    await until(() => this.ask([name], isRepaired))
   }
 
   /** Resolves when a node sees so many voters. */

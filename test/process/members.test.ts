@@ -124,7 +124,7 @@ test('a data directory that was put back to an earlier state is refused, and its
   putBack()
   await Promise.all([nodes.start('n1', founders), nodes.start('n3', founders)])
 
-  await nodes.untilReplaced('n1', 1)
+  await nodes.untilRepaired('n1', 'default')
   await nodes.kill('n2')
   t.is(await nodes.ask(['n1', 'n3'], countRows), 2 * rowCount)
   t.true(readdirSync(nodes.dataDir('n1')).some((name) => name.startsWith('damaged-')))
@@ -148,7 +148,7 @@ test('an old copy of _control alone is refused as well, and what was decided sin
   cpSync(copy, control, { recursive: true })
   await Promise.all([nodes.start('n1', founders), nodes.start('n3', founders)])
 
-  await nodes.untilReplaced('n1', 1)
+  await nodes.untilRepaired('n1', '_control')
   t.is(await nodes.ask(founders, (client) => client.keyValue('late').count()), 1)
   t.true(readdirSync(nodes.dataDir('n1')).some((name) => name.startsWith('damaged-')))
 })

@@ -46,7 +46,7 @@ const situations: Readonly<Record<string, Situation>> = {
       await nodes.ask(three, writeRows)
       await untilApplied(nodes, 'n3')
       await follow()
-      await nodes.untilReplaced('n3', 3)
+      await nodes.untilRepaired('n3', 'default')
       t.true(hasDamaged(nodes, 'n3'))
     },
   },

@@ -1,0 +1,80 @@
+import test from 'ava'
+
+import { until } from '../../src/testing.js'
+import { OperatedCluster } from '../cluster/operated-cluster.js'
+
+test('a node is not replaced by one that is down', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  await cluster.run('n4', { join: 'n1' })
+  await cluster.untilVoters('default', 4)
+  await cluster.stop('n4')
+  await cluster.fill('default')
+  const { cluster: operations } = cluster.node('n2')
+
+  await t.throwsAsync(operations.replaceNode({ node: 'n1', by: 'n4', timeoutMs: 2_000 }), {
+    code: 'ERR_MEMBERSHIP_REFUSED',
+    message: /n1 stays in the cluster: n4 does not answer/,
+  })
+
+  t.like(await operations.nodes(), [{ node: 'n1', state: 'active' }])
+})
+
+test('the successor of a node, and no other node, gets its replicas', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const [node = ''] = await cluster.createFilled('solo', 1)
+  const index = await cluster.fill('default')
+  for (const name of ['n4', 'n5']) await cluster.run(name, { join: node })
+  await cluster.untilVoters('default', 5)
+
+  await cluster.node('n4').cluster.replaceNode({ node, by: 'n5' })
+  await cluster.stop(node)
+
+  t.like(cluster.node('n5').partition('solo')?.status(), { role: 'leader' })
+  t.true((cluster.node('n5').partition('default')?.status().lastIndex ?? 0) >= index)
+  t.is(await cluster.count('solo'), 50)
+})
+
+test('a deleted partition stays deleted once its files are out of reach', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const [node = ''] = await cluster.createFilled('orders', 1)
+  const { cluster: operations } = cluster.node(cluster.running.find((name) => name !== node) ?? '')
+  const undelete = (): Promise<void> => operations.undeletePartition({ partition: 'orders' })
+  await operations.deletePartition({ partition: 'orders' })
+  await until(() => cluster.trashOf(node).length > 0)
+
+  cluster.wipe(node, 'trash')
+  await t.throwsAsync(undelete(), { code: 'ERR_PLACEMENT_REFUSED', message: /no running node has/ })
+  await operations.removeNode({ node })
+  await t.throwsAsync(undelete(), { code: 'ERR_PLACEMENT_REFUSED', message: /have left/ })
+
+  t.deepEqual(
+    (await operations.partitions()).map(({ partition }) => partition),
+    ['default'],
+  )
+})
+
+test('an undeleted partition replaces the replica of a node that left meanwhile', async (t) => {
+  const cluster = await OperatedCluster.found(t, ['n1', 'n2', 'n3', 'n4'])
+  const [node = '', other = ''] = await cluster.createFilled('orders', 3)
+  const { cluster: operations } = cluster.node(other)
+  await operations.deletePartition({ partition: 'orders' })
+  await operations.removeNode({ node })
+  await cluster.stop(node)
+
+  await operations.undeletePartition({ partition: 'orders' })
+
+  await cluster.untilVoters('orders', 3)
+  t.is(await cluster.count('orders'), 50)
+})
+
+test('creating a partition again with another number of replicas is refused', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  await cluster.createFilled('orders', 1)
+  const create = (replicas: number): Promise<void> =>
+    cluster
+      .node('n1')
+      .cluster.createPartition({ partition: 'orders', machine: 'key-value', replicas })
+
+  await t.throwsAsync(create(3), { code: 'ERR_INVALID_ARGUMENT', message: /exists with 1 replica/ })
+  await t.notThrowsAsync(create(1))
+})
