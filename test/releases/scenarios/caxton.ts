@@ -47,7 +47,7 @@ export const caxtonScenario: Scenario = {
     const config = {
       node: { id: 'node-1', data_dir: source, workers: 1 },
       api: { listen: `${host}:7440` },
-      metrics: { listen: `${host}:7441` },
+      metrics: { listen: `${host}:7443` },
       coordination: { cluster: { bind_addr: `${host}:7442` } },
     }
     await writeFile(site.path('config.yaml'), JSON.stringify(config))
