@@ -236,7 +236,7 @@ export class Node {
       administration: () => this.cluster,
       feeds: this.control,
       guard: this.#guard,
-      opening: () => this.#partitions.opening(),
+      opening: () => this.#opener.opening(),
       repairs: () => this.repairs,
       syncTimes: () => this.#partitions.syncTimes(),
     })

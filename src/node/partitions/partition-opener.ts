@@ -89,6 +89,12 @@ export class PartitionOpener {
     return this.#host.close(name)
   }
 
+  /** The partitions that were asked for and do not run yet. */
+  opening(): string[] {
+    const waiting = [...this.#waiting.keys()].filter((name) => this.#host.get(name) === undefined)
+    return [...new Set([...this.#host.opening(), ...waiting])]
+  }
+
   /** The handles whose replicas do not run yet. */
   pending(): Partition[] {
     return [...this.#waiting].flatMap(([name, { handle }]) =>
