@@ -2,6 +2,7 @@ import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 
+import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
 import { until } from '../../src/testing.js'
 import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
@@ -117,4 +118,37 @@ test('a flipped bit in node.json is reported as corruption, whichever field it h
     writeFileSync(file, text.replace(whole, flipped))
     await t.throwsAsync(cluster.run('n1'), { code: 'ERR_LOG_CORRUPT', message: /is corrupt/ })
   }
+})
+
+test('an upgraded cluster goes on when a node that was removed before it had an id returns', async (t) => {
+  const three = ['n1', 'n2', 'n3']
+  const cluster = await OperatedCluster.create(t)
+  await cluster.grow('n1', 'n2', 'n3')
+  await cluster.stop('n3')
+  for (const node of ['n3', 'n2']) await cluster.node('n1').cluster.removeNode({ node })
+  await cluster.stopAll()
+  // As an upgrade leaves them: n1 with an id that is not from its founding, and n3 with none.
+  for (const name of three) {
+    const { belonging, ...record } = readAnyNodeFile(cluster.dataDir(name))!
+    const { clusterId: _, ...rest } = belonging!
+    const directory = name === 'n1' ? 'from-an-earlier-release' : record.directory
+    await writeNodeFile(cluster.dataDir(name), {
+      ...record,
+      directory,
+      belonging: name === 'n1' ? belonging : rest,
+    })
+  }
+  await cluster.run('n1')
+
+  await cluster.run('n3')
+
+  await until(() =>
+    cluster
+      .node('n3')
+      .status()
+      .peers.some(
+        ({ node, lastError }) => node === 'n1' && lastError?.code === 'ERR_REPLICA_MISMATCH',
+      ),
+  )
+  t.is(await cluster.count('default', ['n1']), 0)
 })

@@ -8,7 +8,7 @@ import type { NodeConfig } from '../../config/node-config.js'
 import { readInteger, readText } from '../../transport/control-codec.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import type { ClusterMembers } from './cluster-members.js'
-import { areOtherClusters } from './cluster-id.js'
+import { areOtherClusters, clusterIdOf } from './cluster-id.js'
 import { readAnnouncement } from './own-addresses.js'
 
 /** A member of a cluster that has this cluster's name and counts this node among its members. */
@@ -56,7 +56,7 @@ export class FormerCluster {
 
   /** @throws ERR_CLUSTER_MISMATCH for the hello of a node that belongs to another cluster of this name. */
   check(hello: ControlMap): void {
-    const { belonging, self } = this.#members
+    const { belonging } = this.#members
     const node = readText(hello, 'node')
     if (belonging !== null && !this.#isForeign(hello, node)) {
       this.#adoptId(hello, node)
@@ -66,8 +66,7 @@ export class FormerCluster {
       const listen = hello['at'] === undefined ? null : readAnnouncement(hello['at']).listen
       this.#peer = { node, listen }
       this.#dialled.abort()
-      const isLoneFounder = belonging?.founders.every((id) => id === self) === true
-      if (isLoneFounder) this.#contest(foundedTwice(this.#config, this.#peer))
+      if (this.#hasFoundedAlone) this.#contest(foundedTwice(this.#config, this.#peer))
     }
     if (belonging !== null) throw otherCluster(this.#config, node)
   }
@@ -78,7 +77,7 @@ export class FormerCluster {
     // A cluster that was founded with an id has no unknown member without it. One that got its id in an upgrade may have.
     const isKnown = this.#members.get(asReplica(readInteger(hello, 'replica')))?.node === node
     const isAlone = this.#members.belonging?.members.length === 1
-    return clusterId !== null && isAlone && !isKnown && hello['isNewcomer'] !== true
+    return this.#hasFoundedAlone && isAlone && !isKnown && hello['isNewcomer'] !== true
   }
 
   /** Older versions say neither whom they dial nor whether they have ever been let in. */
@@ -95,6 +94,12 @@ export class FormerCluster {
     if (this.#members.named(node).length === 0) return
     // The next write of `node.json` repeats one that failed.
     this.#members.belongTo({ ...belonging, clusterId }).catch(() => undefined)
+  }
+
+  /** Whether the cluster's id derives from this node's directory alone. */
+  get #hasFoundedAlone(): boolean {
+    const { clusterId, own } = this.#members
+    return clusterId === clusterIdOf([own])
   }
 
   get #isNewcomer(): boolean {
