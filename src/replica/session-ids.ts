@@ -43,6 +43,8 @@ export class SessionIds {
   }
 
   #currentOffset(): number {
+    // A leader of an earlier release would not understand the id.
+    if (this.#options.usesHistories?.() === false) return 0
     const epoch = Math.max(this.#options.history?.().epoch ?? 0, originalEpoch)
     if (epoch !== this.#epoch) {
       this.#epoch = epoch
