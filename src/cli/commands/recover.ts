@@ -108,6 +108,11 @@ async function force(path: string, flags: ForceFlags, context: CommandContext): 
   }
   await noteMissing(path, output)
   const waiting = survivors.filter(({ isRecovered }) => !isRecovered)
+  if (waiting.length > 1) {
+    output.note(
+      `All ${waiting.length} partitions are forced, also any whose majority still runs. To force only one, name its directory.`,
+    )
+  }
   if (waiting.length > 0 && !flags.yes) await confirmAll(waiting, context)
   for (const each of survivors) {
     const made = each.isRecovered ? null : await forceOne(each, flags)
