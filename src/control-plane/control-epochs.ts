@@ -20,10 +20,14 @@ export function beginEpoch(state: ControlState, epoch: number): ControlOutcome {
 /** What became of a partition that was created at some time.
  *  `unknown`: this state has no record of its creation, so nobody is known to have deleted it. */
 export function fateOf(
-  { partitions, version, skipped = [] }: ControlState,
+  state: ControlState,
   { name, created }: { readonly name: string; readonly created: number },
 ): 'exists' | 'deleted' | 'unknown' {
-  if (partitions.some((each) => each.name === name && each.created === created)) return 'exists'
-  const isSkipped = skipped.some(({ after, before }) => after < created && created < before)
-  return isSkipped || created > version ? 'unknown' : 'deleted'
+  if (state.partitions.some((each) => each.name === name && each.created === created))
+    return 'exists'
+  return isForgotten(state, created) || created > state.version ? 'unknown' : 'deleted'
 }
+
+/** Whether a creation was decided by a majority that a forced recovery has lost. */
+export const isForgotten = ({ skipped = [] }: ControlState, created: number): boolean =>
+  skipped.some(({ after, before }) => after < created && created < before)

@@ -1,5 +1,6 @@
 /** Decides which partitions, gates and rules a restored cluster gets. */
 import { ClustorError } from '../../base/errors.js'
+import { isForgotten } from '../../control-plane/control-epochs.js'
 import type { ControlState } from '../../control-plane/control-state.js'
 import { chooseLine } from '../../snapshot/backup/catalogue.js'
 import type { RestoreTarget } from '../../snapshot/backup/catalogue.js'
@@ -111,6 +112,8 @@ function creationOf(
     newest !== undefined && created > (state?.version ?? 0) && isUploadedBy(newest, target)
   if (known !== undefined && !isNewer) return known.created
   if (state === null || isNewer || target.partition !== undefined) return created
+  // Nobody deleted a partition of which a forced recovery lost the record.
+  if (isForgotten(state, created)) return created
   // `_control` does not know the partitions that a program opens itself.
   return created === 0 && !state.deleted.some((each) => each.name === name) ? 0 : null
 }

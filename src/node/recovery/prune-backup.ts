@@ -1,5 +1,6 @@
 /** Deletes from a backup what its retention no longer needs (docs/guide/backup.md, "Delete old backups"). */
 import { ClustorError } from '../../base/errors.js'
+import { isForgotten } from '../../control-plane/control-epochs.js'
 import type { ControlState } from '../../control-plane/control-state.js'
 import { openArchive } from '../../snapshot/backup/archive.js'
 import { earliestOf } from '../../snapshot/backup/catalogue.js'
@@ -124,6 +125,8 @@ function fateOf({ backup }: History, { atCutoff, newest }: ControlStates): Creat
       (each) => each.name === backup.owner.partition && each.created === created,
     ) === true
   if (isIn(atCutoff) || isIn(newest)) return 'in-use'
+  // A forced recovery has lost the record of its creation, so its backup may be all that is left.
+  if (newest !== null && isForgotten(newest, created)) return 'in-use'
   const wasKnown =
     atCutoff !== null && newest !== null && created > 0 && created <= atCutoff.version
   return wasKnown ? 'deleted' : 'unknown'
