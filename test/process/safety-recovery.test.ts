@@ -2,7 +2,7 @@ import { existsSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 
-import { forceRecovery, replaceFromBackup, setAside } from '../../src/index.js'
+import { forceRecovery, pruneBackup, replaceFromBackup, setAside } from '../../src/index.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
@@ -163,4 +163,53 @@ test('a forced recovery passes over a replica that has no entries yet', async (t
   t.regex(forced.stderr, /orders is empty and is not forced/)
   await until(() => cluster.setAsideOn(from).includes('default'))
   t.is(await cluster.count('orders'), 50)
+})
+
+test('a rollback on a node that has missed its move takes effect, and then moves on', async (t) => {
+  const cluster = await OperatedCluster.found(t, four)
+  const holders = await cluster.createFilled('orders', 3)
+  const [from = ''] = holders
+  const to = four.find((name) => !holders.includes(name)) ?? ''
+  const good = await cluster.fill('orders')
+  await cluster.stop(from)
+  await cluster.fill('orders', 'bad', 20)
+  await cluster.node(to).cluster.movePartition({ partition: 'orders', from, to })
+  await backUp(cluster, 'orders')
+  await cluster.stopAll()
+  await rollBack(cluster, 'orders', from, good)
+  await cluster.run(from)
+  await cluster.fill('orders', 'new', 5)
+
+  for (const name of four.filter((each) => each !== from)) await cluster.run(name)
+
+  await until(() => cluster.trashOf(from).length > 0)
+  await cluster.untilVoters('orders', 3)
+  t.is(await cluster.count('orders'), 55)
+})
+
+test('the backup of a partition that a forced recovery has forgotten is kept and restored', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  await cluster.stop('n1')
+  await cluster.createFilled('late', 2)
+  await backUp(cluster, 'late')
+  await cluster.stopAll()
+  await clustor(['recover', 'force', cluster.dataDir('n1'), '--yes'])
+  await cluster.run('n1')
+  await cluster.node('n1').cluster.resumeNode({ node: 'n1' })
+  for (const partition of ['default', '_control']) await backUp(cluster, partition)
+
+  const pruned = await pruneBackup(cluster.backup, { keepMs: 0 })
+  const restored = await clustor([
+    'backup',
+    'restore',
+    cluster.backup,
+    '--to',
+    cluster.dataDir('n5'),
+  ])
+
+  t.like(
+    pruned.find(({ partition }) => partition === 'late'),
+    { histories: 0 },
+  )
+  t.regex(restored.stdout, /restored late up to entry 5\d/)
 })

@@ -7,6 +7,7 @@ import type { NodeConfig } from '../../config/node-config.js'
 import type { ControlChange, ControlCommand } from '../../control-plane/control-command.js'
 import { readControlCommand } from '../../control-plane/control-command.js'
 import { fateOf } from '../../control-plane/control-epochs.js'
+import { emptyControlState } from '../../control-plane/control-state.js'
 import type {
   ClusterRules,
   ControlNode,
@@ -32,6 +33,7 @@ import { Keeper } from './keeper.js'
 import type { Machines } from './keeper.js'
 import { Trash } from './trash.js'
 import type { LeaderCalls } from './leader-calls.js'
+import { firstEpoch } from '../members/log-epoch.js'
 import type { MembershipSource } from '../members/membership-source.js'
 import { readBelonging } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
@@ -88,6 +90,8 @@ export class ControlPlane implements MembershipSource {
   #isTending = false
   /** What `_control` said last is written down, and then the keeper hears of it. */
   #following: Promise<void> = Promise.resolve()
+  /** Until the logs found at the start are open, it is not known which of them were recovered while the node was stopped. */
+  #firstOpened: Promise<void> = Promise.resolve()
   #followAgainMs = Infinity
   #isLeaving = false
   #emptying: Promise<void> | null = null
@@ -153,7 +157,9 @@ export class ControlPlane implements MembershipSource {
   /** Takes part in `_control`, and opens what it wanted last: for that a restarted node needs nobody. */
   async start(): Promise<void> {
     const { members, host } = this.#ports
-    this.#keeper.want(this.#heldHere(members.belonging?.partitions ?? []))
+    this.#keeper.want(this.#heldHere(members.belonging ?? emptyControlState))
+    // A failure is reported by the keeper.
+    this.#firstOpened = this.#keeper.settled().catch(() => undefined)
     // One that is opened again begins with an empty state.
     const stateMachine = (): ControlMachine => (this.#machine = this.#newMachine())
     await unlessRepairing((repairing) => host.open(controlPartition, { stateMachine, repairing }))
@@ -315,17 +321,19 @@ export class ControlPlane implements MembershipSource {
     if (!this.#isCurrent()) return
     this.#followAgainMs = Infinity
     this.#ports.obey(this.state)
-    const partitions = this.#heldHere(this.state.partitions)
-    this.#following = members.follow(this.state).then(
-      () => {
-        // An open partition serves clients, among them those whose revocation is still to be replayed.
-        if (members.knowsRules) this.#keeper.want(partitions)
-      },
-      (error: unknown) => {
-        this.#followAgainMs = performance.now() + writeAgainMs
-        onProblem(asClustorError(withDiskCode(error)))
-      },
-    )
+    const { state } = this
+    this.#following = this.#firstOpened
+      .then(() => members.follow(state))
+      .then(
+        () => {
+          // An open partition serves clients, among them those whose revocation is still to be replayed.
+          if (members.knowsRules) this.#keeper.want(this.#heldHere(state))
+        },
+        (error: unknown) => {
+          this.#followAgainMs = performance.now() + writeAgainMs
+          onProblem(asClustorError(withDiskCode(error)))
+        },
+      )
     const own = this.state.nodes.find(({ replica }) => replica === members.self)
     if (own === undefined) return
     if (own.state === 'leaving' && !this.#isLeaving) this.#ports.logger?.info({}, leaves(own.node))
@@ -402,9 +410,19 @@ export class ControlPlane implements MembershipSource {
     return gone === undefined ? null : { kind: 'forget-replica', replica: gone.replica }
   }
 
-  #heldHere(partitions: readonly ControlPartition[]): readonly ControlPartition[] {
-    const { own, self: replica } = this.#ports.members
-    return partitions.filter((each) => isHeldBy(each, { node: own.node, replica }))
+  /** A copy that was rolled back or forced here stays until `_control` has heard from its epoch: the holders that it knows are those of
+   *  the abandoned history. */
+  #heldHere({
+    partitions,
+    gates,
+  }: Pick<ControlState, 'partitions' | 'gates'>): readonly ControlPartition[] {
+    const { members, host } = this.#ports
+    const self = { node: members.own.node, replica: members.self }
+    const isAhead = ({ name, created, holders }: ControlPartition): boolean =>
+      gates.includes('histories') &&
+      members.held[name] === created &&
+      (host.logs.get(name, created)?.epoch ?? 0) > (holders.epoch ?? firstEpoch)
+    return partitions.filter((each) => isHeldBy(each, self) || isAhead(each))
   }
 }
 

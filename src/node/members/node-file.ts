@@ -44,6 +44,8 @@ export type HeldPartitions = Readonly<Record<string, number>>
 export interface LogRecord {
   /** The creation of the partition. */
   readonly created: number
+  /** The log's epoch when it was last opened; absent for the first epoch. */
+  readonly epoch?: number
   /** The log counts only if its epoch is at least this. */
   readonly epochMin?: number
   /** The leader has released the earlier log, and its successor may be created. */
@@ -161,9 +163,10 @@ const checksumOf = (content: object): string =>
 
 function readLogs(value: unknown): Record<string, LogRecord> {
   const rows = Object.entries(readRecord(value)).map(([name, row]) => {
-    const { created, epochMin, isReleased } = readRecord(row)
+    const { created, epoch, epochMin, isReleased } = readRecord(row)
     const log: LogRecord = {
       created: readCount(created, 'created'),
+      ...(epoch !== undefined && { epoch: readCount(epoch, 'epoch') }),
       ...(epochMin !== undefined && { epochMin: readCount(epochMin, 'epochMin') }),
       ...(isReleased === true && { isReleased }),
     }

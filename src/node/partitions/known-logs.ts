@@ -1,6 +1,7 @@
 /** Which logs this node has had. An empty log may vote from its first entry only if the node never had another one for that partition:
  *  otherwise it could outvote the replicas that hold the data (docs/explanation/replica-loss.md, "A missing or stale log"). */
 import type { ClusterMembers } from '../members/cluster-members.js'
+import { firstEpoch } from '../members/log-epoch.js'
 import type { LogRecord } from '../members/node-file.js'
 
 /** Keeps the field `logs` of `node.json`. Every change is durable when it resolves. */
@@ -28,14 +29,19 @@ export class KnownLogs {
   }
 
   /** The log exists. To be awaited before its replica takes part in the partition. */
-  async noteOpened(name: string, created: number): Promise<void> {
+  async noteOpened(name: string, created: number, openedEpoch: number): Promise<void> {
     const record = this.get(name, created)
-    if (record !== undefined && record.isReleased !== true) {
+    const epoch = Math.max(firstEpoch, openedEpoch)
+    if (
+      record !== undefined &&
+      record.isReleased !== true &&
+      (record.epoch ?? firstEpoch) === epoch
+    ) {
       await this.#written.catch(() => this.#put(this.#logs))
       return
     }
-    const { isReleased: _, ...kept } = record ?? { created }
-    await this.#put({ ...this.#logs, [name]: kept })
+    const { isReleased: _isReleased, epoch: _epoch, ...kept } = record ?? { created }
+    await this.#put({ ...this.#logs, [name]: epoch === firstEpoch ? kept : { ...kept, epoch } })
   }
 
   /** The partition has gone on in a later epoch, so a log of an earlier one must not open again. */

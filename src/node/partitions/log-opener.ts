@@ -68,7 +68,7 @@ export class LogOpener {
       if (epoch < epochMin) throw abandoned(partition, epochMin)
       assertNewest({ partition, incarnation, epoch, entries })
       // A full disk must not keep an existing log closed: only a running replica can compact it.
-      await logs.noteOpened(partition, created).catch((error: unknown) => {
+      await logs.noteOpened(partition, created, epoch).catch((error: unknown) => {
         if (entries.lastIndex === 0) throw error
       })
       return { ...storage, register }
