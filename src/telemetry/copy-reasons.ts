@@ -26,6 +26,6 @@ export const copyReasons = {
       })),
     sentence: ({ partition, directory, why }, node) =>
       `${node} keeps ${directory}, which may be the last copy of writes to ${partition}: ${why}`,
-    help: 'Do not delete it while the partition lacks a leader. `clustor recover compare` ranks it with the other copies.',
+    help: 'Do not delete it while the partition lacks a leader. `clustor recover compare DATA_DIRS` ranks it with the other copies.',
   }),
 } as const
