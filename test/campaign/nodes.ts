@@ -154,6 +154,9 @@ export class Nodes {
   async discard(name: string): Promise<void> {
     await this.stop(name, 'SIGKILL')
     this.wipe(name)
+    // Its row stays in the members table, which must not list the address that another node takes.
+    const [unused = ''] = await freeAddresses(1)
+    this.settings(name).clientListen = unused
     this.#settings.delete(name)
   }
 
