@@ -2,7 +2,13 @@ import { existsSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 
-import { forceRecovery, pruneBackup, replaceFromBackup, setAside } from '../../src/index.js'
+import {
+  forceRecovery,
+  pruneBackup,
+  replaceFromBackup,
+  restoreBackup,
+  setAside,
+} from '../../src/index.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
@@ -54,6 +60,12 @@ test('a rollback leaves the other partitions alone, also on a node that lags in 
     ['default', 'orders', 'everywhere'].map((each) => cluster.count(each)),
   )
   t.deepEqual(counts, [50, 50, 100])
+
+  await backUp(cluster, 'default')
+  const clone = { from: cluster.backup, cluster: 'test', partition: 'default', newCluster: 'copy' }
+  await t.throwsAsync(restoreBackup({ ...clone, to: cluster.dataDir('n5'), index: good + 20 }), {
+    message: /abandoned by a rollback/,
+  })
 })
 
 test('moves and removals finish after a rollback', async (t) => {

@@ -11,6 +11,7 @@ import type {
   RestoreTarget,
 } from '../../snapshot/backup/catalogue.js'
 import type { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
+import { startsWithAbandoned } from '../../replica/abandoned-indexes.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { IncomingSnapshot, removeTransfers } from '../../snapshot/incoming-snapshot.js'
 import { countProgress } from '../../snapshot/progress.js'
@@ -193,7 +194,7 @@ async function fetchSnapshot(
 async function restoreLog(
   { snapshot, pieces, index }: RestorePlan,
   backup: PartitionBackup,
-  { directory, identity, source: { keys, onProgress } }: Place,
+  { directory, identity, source: { keys, onProgress, index: wanted } }: Place,
 ): Promise<void> {
   const startIndex = (snapshot?.index ?? 0) + 1
   const log = await openReplicaLog({ directory, identity, keys, startIndex, durability: 'group' })
@@ -208,6 +209,9 @@ async function restoreLog(
     let next = asIndex(startIndex)
     for (const piece of pieces) {
       const frames = await backup.log(piece)
+      const isLast = wanted === index && frames.range.lastIndex >= index
+      if (isLast && startsWithAbandoned(sliceBatch(frames, asIndex(index), 1), log))
+        throw rolledBack(identity.partition, index)
       const count = Math.min(frames.range.lastIndex, index) - next + 1
       next = await append(log, sliceBatch(frames, next, count))
       onProgress?.({ step: 'restoring the log', unit: 'entries', done: next - 1, total: index })
@@ -233,3 +237,10 @@ async function append(log: ReplicaLog, frames: FrameBatch): Promise<LogIndex> {
   }
   return asIndex(lastIndex + 1)
 }
+
+const rolledBack = (partition: string, index: number): ClustorError =>
+  new ClustorError(
+    'ERR_BACKUP_INCOMPLETE',
+    `entry ${index} of ${partition} was abandoned by a rollback; to restore it, also give --at with a time just before that rollback`,
+    { fields: { partition, index } },
+  )
