@@ -4,6 +4,7 @@ import test from 'ava'
 
 import { asReplica } from '../../src/base/ids.js'
 import { ClustorError } from '../../src/base/errors.js'
+import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
 import type { MembershipChange, ReplicaChange } from '../../src/raft/membership.js'
 import { eventually } from '../support/eventually.js'
 import {
@@ -18,10 +19,14 @@ const change = (kind: ReplicaChange['kind'], id: number): MembershipChange => ({
   changes: [{ kind, id: asReplica(id) }],
 })
 
-/** Starts a node again without the log that it had. */
+/** Starts a node again without the log that it had, and without its record of that log: only its peers can tell. */
 async function wipe(cluster: LoopbackCluster, name: string): Promise<void> {
   await cluster.stop(name)
   await rm(path.join(cluster.options(name).dataDir, partitionName), { recursive: true })
+  await writeNodeFile(cluster.dataDir(name), {
+    ...readAnyNodeFile(cluster.dataDir(name))!,
+    logs: {},
+  })
   await cluster.start(name)
 }
 

@@ -106,12 +106,15 @@ test('without a control plane, two nodes that lose a partition wait; all three m
   for (const name of three) await cluster.stop(name)
   for (const name of ['n1', 'n2']) cluster.wipe(name, 'default')
 
-  const opened = Promise.all(['n1', 'n2'].map((name) => cluster.start(name, { anchorWaitMs: 0 })))
+  for (const name of ['n1', 'n2']) await cluster.start(name, { anchorWaitMs: 0 })
 
-  const waited = new Promise((resolve) => setTimeout(resolve, 2_000, 'waiting'))
-  t.is(await Promise.race([opened, waited]), 'waiting')
+  await until(() => cluster.problems.some(({ message }) => /default is missing/.test(message)))
+  t.deepEqual(
+    ['n1', 'n2'].map((name) => cluster.partition(name).status().leader),
+    [null, null],
+  )
   cluster.wipe('n3', 'default')
-  await Promise.all([cluster.start('n3'), opened])
+  await cluster.start('n3')
   t.is(await (await cluster.leader()).read((machine) => machine.keyCount), 0)
 })
 

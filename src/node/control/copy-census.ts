@@ -18,12 +18,15 @@ export interface CopyCensusPorts {
   readonly members: ClusterMembers
   readonly host: Pick<PartitionHost, 'get'>
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
+  readonly onProblem: (error: ClustorError) => void
 }
 
 /** `closed`: a log whose contents the node cannot tell yet. `unknown`: the node's version does not answer the question. */
 type CopyState = 'none' | 'empty' | 'filled' | 'closed' | 'trashed' | 'unknown' | 'unreachable'
 
 const askAgainMs = 250
+/** Nodes that start together are no reason to say anything. */
+const quietRounds = 12
 
 export class CopyCensus {
   readonly #ports: CopyCensusPorts
@@ -43,10 +46,11 @@ export class CopyCensus {
 
   /** Waits until some node has entries of a partition that its program opens itself, or all have none. @throws the reason of the signal. */
   async isAbsentEverywhere(name: string, signal: AbortSignal): Promise<boolean> {
-    for (;;) {
+    for (let round = 1; ; round++) {
       const states = await this.#askPeers({ name, created: 0 })
       if (states.some((state) => state === 'filled' || state === 'unknown')) return false
       if (states.every((state) => state === 'none' || state === 'empty')) return true
+      if (round === quietRounds) this.#ports.onProblem(waitsForAll(name))
       await pause(askAgainMs, undefined, { signal }).catch(() => signal.throwIfAborted())
     }
   }
@@ -85,3 +89,10 @@ export class CopyCensus {
       : 'trashed'
   }
 }
+
+const waitsForAll = (partition: string): ClustorError =>
+  new ClustorError(
+    'ERR_UNAVAILABLE',
+    `the log of partition ${partition} is missing on this node; start the other nodes, which give it back or confirm that none has it`,
+    { fields: { partition } },
+  )

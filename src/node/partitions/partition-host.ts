@@ -138,6 +138,17 @@ export class PartitionHost {
     return this.#open.get(name)?.replica
   }
 
+  /** Whether a partition that the program opens itself had a directory here, and has none now. */
+  isMissing(name: string): boolean {
+    const isKnown = this.logs.get(name, 0) !== undefined && this.#ports.members.peers.length > 0
+    return (
+      isKnown &&
+      !this.#opening.has(name) &&
+      !this.#open.has(name) &&
+      !existsSync(this.#directoryOf(name))
+    )
+  }
+
   get keys(): KeyRing | undefined {
     return this.#keys
   }

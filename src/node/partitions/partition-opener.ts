@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import path from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
 
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
@@ -70,7 +71,11 @@ export class PartitionOpener {
     if (this.#waiting.has(name)) {
       throw new ClustorError('ERR_INVALID_ARGUMENT', `partition ${name} is open already`)
     }
-    if (!this.#isSearching) return this.#host.open(name, options)
+    if (!this.#isSearching) {
+      return this.#host.isMissing(name)
+        ? this.#openMissing(name, options)
+        : this.#host.open(name, options)
+    }
     const waiting: Waiting = { closing: new AbortController(), handle: null }
     this.#waiting.set(name, waiting)
     try {
@@ -102,6 +107,28 @@ export class PartitionOpener {
     )
   }
 
+  /** A partition whose directory was deleted waits for the other nodes, which the program may open only after this call has returned. */
+  async #openMissing<Machine extends StateMachine>(
+    name: string,
+    options: OpenPartitionOptions<Machine>,
+  ): Promise<Partition<Machine>> {
+    const { dataDir, options: settings } = this.#config
+    const directory = await machineDirectory(path.join(dataDir, name))
+    const machine = await options.stateMachine({ partition: name, directory })
+    const opened = this.#host.open(name, {
+      ...options,
+      stateMachine: startingWith(machine, options.stateMachine),
+    })
+    const early = await Promise.race([opened, pause(foundingGraceMs, null, { ref: false })])
+    if (early !== null) return early
+    const { requestTimeoutMs } = settings
+    const handle = new PendingPartition({ name, machine, requestTimeoutMs, opened })
+    const waiting: Waiting = { closing: new AbortController(), handle }
+    this.#waiting.set(name, waiting)
+    this.#whenOpened(name, opened, waiting).catch(() => undefined)
+    return handle
+  }
+
   async #outlastsGrace(): Promise<boolean> {
     let timer: NodeJS.Timeout | undefined
     const grace = new Promise((resolve) => {
@@ -126,7 +153,11 @@ export class PartitionOpener {
     const machine = await options.stateMachine({ partition: name, directory })
     signal.throwIfAborted()
     const stateMachine = startingWith(machine, options.stateMachine)
-    const opened = this.#openWhenFound(name, { ...options, stateMachine }, waiting)
+    const opened = this.#whenOpened(
+      name,
+      this.#openWhenFound(name, { ...options, stateMachine }, waiting),
+      waiting,
+    )
     const { requestTimeoutMs } = settings
     const handle = new PendingPartition({ name, machine, requestTimeoutMs, opened })
     waiting.handle = handle
@@ -136,13 +167,21 @@ export class PartitionOpener {
   async #openWhenFound<Machine extends StateMachine>(
     name: string,
     options: OpenPartitionOptions<Machine>,
-    waiting: Waiting,
+    { closing: { signal } }: Waiting,
   ): Promise<Partition<Machine>> {
-    const { signal } = waiting.closing
+    await Promise.race([this.#searched, once(signal, 'abort')])
+    signal.throwIfAborted()
+    return this.#host.open(name, options)
+  }
+
+  /** The caller has its handle already, so a failure goes to the node's owner. */
+  async #whenOpened<Opened>(
+    name: string,
+    opened: Promise<Opened>,
+    waiting: Waiting,
+  ): Promise<Opened> {
     try {
-      await Promise.race([this.#searched, once(signal, 'abort')])
-      signal.throwIfAborted()
-      return await this.#host.open(name, options)
+      return await opened
     } catch (cause) {
       const error = asClustorError(cause)
       if (error.code !== 'ERR_CLOSED') this.#onProblem(openFailed(name, error))

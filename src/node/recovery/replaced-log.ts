@@ -28,7 +28,10 @@ export async function replaceLog(
 ): Promise<void> {
   const directory = join(dataDir, partition)
   await files.makeDirectory(directory)
-  const hasFiles = (await files.list(directory)).some((name) => name !== fileName)
+  // Without a log, the state machine's directory is that of the machine which is about to start.
+  const hasFiles = (await files.list(directory)).some(
+    (name) => name !== fileName && name !== 'machine',
+  )
   await write(files, directory, { votesFrom, moving: hasFiles ? `damaged-${Date.now()}` : null })
   await readReplacedLog(dataDir, partition, files)
 }
