@@ -63,7 +63,7 @@ export const reasonTable = {
     helpOf: ({ obstacle }) =>
       obstacle === null
         ? null
-        : 'Delete nothing. If the directory was moved, put it back. The repair needs a leader among the other replicas, so start their nodes; if too few are intact, `clustor why` names the copy to continue from. If no copy is intact, use `clustor backup restore --as replace` or `clustor log salvage`.',
+        : 'Delete nothing. If you moved or replaced the directory, put it back and restart the node. If the partition has other replicas, start their nodes; if too few are intact, `clustor why` names the copy to continue from. Otherwise stop the node and continue from an old or salvaged copy with `clustor recover force DATA_DIR/PARTITION`, or restore a backup: `--as replace`, or `--as clone` for `_control`.',
   }),
   'apply-failed': row({
     meaning: 'A replica has stopped because its state machine threw an error.',
