@@ -46,7 +46,7 @@ test('two empty nodes found nothing while the third, which may have data, does n
 
 for (const partition of ['', 'default']) {
   const what = partition === '' ? 'its disk' : 'the log of one partition'
-  test(`a node that lost ${what} comes back by itself, under another id`, (t) =>
+  test(`a node that lost ${what} comes back by itself`, (t) =>
     comesBack(t, partition))
 }
 
@@ -60,7 +60,7 @@ async function comesBack(t: ExecutionContext, partition: string): Promise<void> 
 
   await nodes.start('n3', names)
 
-  await nodes.untilReplaced('n3', 3)
+  await (partition === '' ? nodes.untilReplaced('n3', 3) : nodes.untilRepaired('n3', partition))
   t.deepEqual(before.configuration.incoming, [1, 2, 3])
   await nodes.kill('n1')
   t.is(await nodes.ask(['n3'], countRows), rowCount)

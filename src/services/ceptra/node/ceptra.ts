@@ -8,7 +8,7 @@ import { Feed } from '../cluster/feeds.js'
 import { Identity, NodeNames, nodeOf } from '../cluster/identity.js'
 import { Peers } from '../cluster/peers.js'
 import { Versions } from '../cluster/versions.js'
-import { CeptraError, hasCode } from '../errors.js'
+import { CeptraError } from '../errors.js'
 import { boundedGate } from '../engine/installed.js'
 import { routes } from '../http/routes.js'
 import { startDuties } from '../partition/duties.js'
@@ -116,10 +116,7 @@ export class Ceptra {
    *  @throws why a log cannot be opened; ERR_SETTING when the cluster has another number of partitions; ERR_CLOSED. */
   async started(): Promise<void> {
     const { node, partitions } = this.services
-    await node.ready().catch((error: unknown) => {
-      // An old copy of the directory is left behind as soon as the others can do without it.
-      if (!hasCode(error, 'ERR_LOG_ROLLED_BACK')) throw error
-    })
+    await node.ready()
     const { signal } = this.#background
     while (!node.control.hasBegun) await setTimeout(20, undefined, { signal })
     const count = node.control.routing().length
