@@ -46,8 +46,7 @@ test('two empty nodes found nothing while the third, which may have data, does n
 
 for (const partition of ['', 'default']) {
   const what = partition === '' ? 'its disk' : 'the log of one partition'
-  test(`a node that lost ${what} comes back by itself`, (t) =>
-    comesBack(t, partition))
+  test(`a node that lost ${what} comes back by itself`, (t) => comesBack(t, partition))
 }
 
 async function comesBack(t: ExecutionContext, partition: string): Promise<void> {
