@@ -47,6 +47,7 @@ export function nextMembershipStep(view: LeaderView, wanted: WantedMembers): Mem
   if (configuration.outgoing.length > 0) return wait('a joint configuration change is in progress')
   return (
     addition(view, wanted) ??
+    removalOfAbsent(view, wanted) ??
     promotion(view, wanted) ??
     demotion(view, wanted) ??
     removal(view, wanted) ??
@@ -70,6 +71,15 @@ function addition({ configuration }: LeaderView, wanted: WantedMembers): MaybeSt
   const members = new Set([...configuration.incoming, ...configuration.learners])
   const missing = [...wanted.voters, ...wanted.learners].find((id) => !members.has(id))
   return missing === undefined ? undefined : change('add-learner', missing)
+}
+
+/** Promoting its successor first would raise the majority while the absent voter still counts: one more failure would stop the partition. */
+function removalOfAbsent(view: LeaderView, { voters, learners }: WantedMembers): MaybeStep {
+  const absent = view.configuration.incoming.find(
+    (id) => !voters.includes(id) && !learners.includes(id) && !isActive(view, id),
+  )
+  const step = absent === undefined ? undefined : withoutVote(view, 'remove', absent, [])
+  return step?.kind === 'change' ? step : undefined
 }
 
 function promotion(view: LeaderView, { voters }: WantedMembers): MaybeStep {

@@ -67,6 +67,12 @@ const cases: readonly {
     expected: change('add-voter', 2),
   },
   {
+    name: 'one that is lost goes before its successor votes, although that has caught up',
+    given: { voters: [1, 2, 3], learners: [4], active: [2, 4] },
+    wanted: [1, 2, 4],
+    expected: change('remove', 3),
+  },
+  {
     name: 'a learner that lags does not vote yet',
     given: { voters: [1], learners: [2], active: [2], behind: [2] },
     wanted: [1, 2],
