@@ -22,7 +22,7 @@ const campaignSeeds = 4
 /** Failover, recovery, backup and upgrade, by the folder of the test files. */
 const safetyFiles = {
   'test/process':
-    'safety-.*|backup-s3|cli-repair|full-leader|history|log-kill|members|placement|recover|repair|replacement-under-load|restore|stop|survivors|upgrade',
+    'safety-.*|backup-s3|cli-repair|full-leader|history|members|placement|recover|repair|replacement-under-load|restore|stop|survivors|upgrade',
   'test/packaging': 'upgrade',
   'test/releases/process': '.*',
   'src/services/craton/test/process':
@@ -51,6 +51,7 @@ const fileSeconds = {
   'test/packaging/upgrade.test.ts': 60,
   'test/process/containers.test.ts': 420,
   'test/process/help.test.ts': 90,
+  'test/process/log-kill.test.ts': 190,
   'test/process/procedures.test.ts': 90,
   'test/process/typed-pages.test.ts': 300,
 }
@@ -68,7 +69,7 @@ const prebuildSeconds = 180
  */
 export function safetyJobs(commit) {
   const seeds = ['--seeds', campaignSeeds, '--first-seed', 1 + commit * campaignSeeds]
-  const campaign = { ...script('campaign', 25 * campaignSeeds, ...seeds), lane: 'any' }
+  const campaign = { ...script('campaign', 35 * campaignSeeds, ...seeds), lane: 'any' }
   return [campaign, ...longFiles().filter(isSafetyFile).map(fileJob)]
 }
 

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { asIndex } from '../../src/base/ids.js'
+import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import { forceRecovery } from '../../src/node/recovery/force-recovery.js'
 import { replaceLog } from '../../src/node/recovery/replaced-log.js'
@@ -76,6 +77,8 @@ test.serial('a survivor that is forced in the middle of its repair leads', async
   const cluster = await started(t)
   for (const name of cluster.names) await cluster.stop(name)
   await replaceLog(cluster.dataDir('n1'), partitionName, asIndex(1_000))
+  const logs = { [partitionName]: { created: 0, isReleased: true } } as const
+  await writeNodeFile(cluster.dataDir('n1'), { ...readAnyNodeFile(cluster.dataDir('n1'))!, logs })
   await cluster.start('n1', { anchorWaitMs: 0 })
   await cluster.stop('n1')
 
