@@ -1,6 +1,7 @@
 import { CeptraError } from '../errors.js'
 import { bundleId, compileBundle } from '../language/bundle.js'
-import type { Bundle, Sink } from '../language/bundle.js'
+import type { Bundle } from '../language/bundle.js'
+import type { Sink } from '../language/sink.js'
 import { Clock } from './clock.js'
 import type { ClockState } from './clock.js'
 import type { Entry } from './entries.js'

@@ -9,6 +9,8 @@ import type { Query } from './promql.js'
 import { parseQuery } from './promql.js'
 import { readRules } from './rules.js'
 import type { NamedQuery, Rule } from './rules.js'
+import { readSink } from './sink.js'
+import type { Sink } from './sink.js'
 import type { TimePolicy } from './time-policy.js'
 import { readTimePolicy } from './time-policy.js'
 
@@ -20,14 +22,6 @@ export interface Source {
   readonly labels: readonly NamedExpression[]
   /** A number is a sample, true is 1, anything else is none. */
   readonly samples: readonly NamedExpression[]
-}
-
-/** Where the derived events of a channel go. */
-export interface Sink {
-  readonly name: string
-  readonly channel: string
-  readonly format: 'cloudevents' | 'alertmanager'
-  readonly url: string
 }
 
 /** A bundle that can run: everything in it was parsed, resolved and type-checked. */
@@ -204,17 +198,4 @@ function checkQuery(field: Field, { range, by }: Query, { labels, metrics }: Dec
   for (const { operator, text } of range.matchers) {
     if (operator.endsWith('~')) located(field, () => compilePattern(text))
   }
-}
-
-function readSink(phase: Field): Sink {
-  const options = phase.get('options').allow(['channel', 'format', 'url'])
-  const format = options.get('format').textOr('cloudevents')
-  if (format !== 'cloudevents' && format !== 'alertmanager') {
-    return options.get('format').fail('format is cloudevents or alertmanager')
-  }
-  const url = options.get('url').text()
-  if (!/^https?:\/\//.test(url) || !URL.canParse(url)) {
-    options.get('url').fail('url must begin with http:// or https://')
-  }
-  return { name: nameOf(phase), channel: options.get('channel').text(), format, url }
 }

@@ -1,7 +1,7 @@
 import type { Derived } from '../engine/outbox.js'
 import { isRetryable, messageOf } from '../errors.js'
 import { send } from '../http-request.js'
-import type { Sink } from '../language/bundle.js'
+import type { Sink } from '../language/sink.js'
 import type { SystemLog } from '../telemetry/system-log.js'
 import type { PartitionService } from './partition-service.js'
 
