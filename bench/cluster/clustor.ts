@@ -5,17 +5,19 @@ import type { TlsSettings } from '../../src/security.js'
 import type { NodeAddresses } from '../../src/cli/dev/local-cluster.js'
 import { LocalCluster } from '../../src/cli/dev/local-cluster.js'
 import { waitForLeader } from '../../src/cli/cluster-view.js'
-import { runClosedLoop } from './closed-loop.js'
-import { cpuSecondsOf, residentBytesOf } from './processes.js'
+import { measureLoad } from './measure-load.js'
 import type { LoadedSystem, LoadSample, LoadShape } from './systems.js'
 
 const partition = 'default'
-const warmUpMs = 1_000
+/** Concurrent puts that store the keys before the first get. */
+const fillClients = 64
 /** A cluster that has no leader by then has failed. */
 const readyTimeoutMs = 20_000
 
 /** How the three nodes run and how they are loaded. */
 export interface ClustorPlan {
+  /** The system's name in reports; `clustor` by default. */
+  readonly name?: string
   readonly directory: string
   readonly addresses: readonly NodeAddresses[]
   readonly nodeFlags: readonly string[]
@@ -29,15 +31,21 @@ export interface ClustorPlan {
 
 /** Three node processes on loopback, loaded from this process through `clustor/client`. */
 export class ClustorSystem implements LoadedSystem {
-  readonly name = 'clustor'
-  readonly loader = 'clustor/client'
+  readonly name: string
   readonly #cluster: LocalCluster
   readonly #plan: ClustorPlan
   readonly #clients: Client[] = []
+  readonly #keys: readonly string[]
+  #isFilled = false
 
   private constructor(cluster: LocalCluster, plan: ClustorPlan) {
     this.#cluster = cluster
     this.#plan = plan
+    this.name = plan.name ?? 'clustor'
+    this.#keys = Array.from(
+      { length: plan.keyCount ?? 10_000 },
+      (_, position) => `k${String(position).padStart(8, '0')}`,
+    )
   }
 
   static async start(plan: ClustorPlan, signal: AbortSignal): Promise<ClustorSystem> {
@@ -47,7 +55,7 @@ export class ClustorSystem implements LoadedSystem {
       cluster: 'bench',
       directory: plan.directory,
       addresses: plan.addresses,
-      nodeFlags: ['--admin-listen=none', ...plan.nodeFlags],
+      nodeFlags: plan.nodeFlags,
       ephemeral: true,
       onLine: (name, line) => lines.push(`${name}: ${line}`),
       onExit: (name, how) => {
@@ -74,38 +82,23 @@ export class ClustorSystem implements LoadedSystem {
     return this.#cluster.pids
   }
 
+  loaderOf(): string {
+    return 'clustor/client'
+  }
+
   async load(shape: LoadShape, signal: AbortSignal): Promise<LoadSample> {
-    const connections = Math.min(this.#plan.connections, shape.clients)
-    const stores = await this.connect(connections, signal)
+    const stores = await this.connect(Math.min(this.#plan.connections, shape.clients), signal)
     const value = Buffer.alloc(shape.payloadBytes, 'x')
-    const keyCount = this.#plan.keyCount ?? 10_000
-    let [sent, cpuSeconds] = [0, 0]
-    const put = (client: number): Promise<unknown> => {
-      const store = stores[client % connections]
-      sent += 1
-      return store === undefined
-        ? Promise.reject(new Error('no connection'))
-        : store.put(`k${String(sent % keyCount).padStart(8, '0')}`, value)
+    const isGet = shape.load === 'get'
+    if (isGet && !this.#isFilled) await this.#fill(value, signal)
+    let sent = 0
+    const request = (client: number): Promise<unknown> => {
+      const store = stores[client % stores.length]
+      const key = this.#keys[sent++ % this.#keys.length]
+      if (store === undefined || key === undefined) throw new Error('no connection or no key')
+      return isGet ? store.get(key) : store.put(key, value)
     }
-    const result = await runClosedLoop({
-      clients: shape.clients,
-      warmUpMs,
-      measuredMs: shape.seconds * 1000,
-      request: put,
-      signal,
-      onMeasured: (edge) => {
-        const used = cpuSecondsOf(this.pids)
-        cpuSeconds = edge === 'begin' ? used : used - cpuSeconds
-      },
-    })
-    return {
-      operationsPerSecond: result.operations / result.seconds,
-      failed: result.failed,
-      p50Us: result.p50Us,
-      p99Us: result.p99Us,
-      serverCpuUs: (cpuSeconds * 1e6) / Math.max(1, result.operations),
-      serverBytes: residentBytesOf(this.pids),
-    }
+    return measureLoad(shape, request, this.pids, signal)
   }
 
   /** So many connections to the cluster, those of earlier loads among them. */
@@ -122,5 +115,19 @@ export class ClustorSystem implements LoadedSystem {
     await Promise.all(this.#clients.map((client) => client.close()))
     await this.#cluster.stopAll()
     await rm(this.#plan.directory, { recursive: true, force: true })
+  }
+
+  /** Stores every key, so that each get returns a value. */
+  async #fill(value: Uint8Array, signal: AbortSignal): Promise<void> {
+    const [store] = await this.connect(1, signal)
+    const keys = this.#keys.values()
+    const putRemaining = async (): Promise<void> => {
+      for (const key of keys) {
+        signal.throwIfAborted()
+        await store?.put(key, value)
+      }
+    }
+    await Promise.all(Array.from({ length: fillClients }, putRemaining))
+    this.#isFilled = true
   }
 }

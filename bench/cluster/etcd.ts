@@ -1,11 +1,13 @@
 import type { ChildProcess } from 'node:child_process'
 import { execFile, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { cpuSecondsOf, residentBytesOf } from './processes.js'
+import type { EtcdRequest } from './etcd-requests.js'
+import { EtcdConnection, getRequest, putRequest } from './etcd-requests.js'
+import { measureLoad } from './measure-load.js'
+import { cpuSecondsOf, killChildren, residentBytesOf } from './processes.js'
 import { percentile } from './statistics.js'
 import type { LoadedSystem, LoadShape, LoadSample } from './systems.js'
 
@@ -31,10 +33,9 @@ export async function whatIsMissing(): Promise<string | null> {
   return `${programs} not found; on Debian: apt-get install ${packages}`
 }
 
-/** Three etcd processes on loopback, loaded by h2load with prepared Put requests. */
+/** Three etcd processes on loopback, loaded with prepared requests for one key. */
 export class EtcdSystem implements LoadedSystem {
   readonly name: string
-  readonly loader = 'h2load'
   readonly #directory: string
   readonly #children: ChildProcess[]
   readonly #leader: string
@@ -67,39 +68,28 @@ export class EtcdSystem implements LoadedSystem {
       const [, version = ''] = /etcd Version: (\S+)/.exec(stdout) ?? []
       return new EtcdSystem(directory, children, leader, `etcd ${version}`)
     } catch (error) {
-      await stopChildren(children)
+      await killChildren(children)
       throw error
     }
   }
 
+  /** h2load measures from the actual send time, so the open loop runs in this process. */
+  loaderOf({ rate = null }: LoadShape): string {
+    return rate === null ? 'h2load' : 'node:http2'
+  }
+
   async load(shape: LoadShape, signal: AbortSignal): Promise<LoadSample> {
-    const request = join(this.#directory, 'put.bin')
-    const log = join(this.#directory, 'h2load.log')
-    await writeFile(request, putRequest(shape.payloadBytes))
-    await rm(log, { force: true })
-    const cpuBefore = cpuSecondsOf(this.pids)
-    const putsBefore = await this.#revision()
-    const { stdout } = await run('h2load', h2loadArguments(shape, request, log, this.#leader), {
-      signal,
-    })
-    const cpuSeconds = cpuSecondsOf(this.pids) - cpuBefore
-    const puts = (await this.#revision()) - putsBefore
-    const [, succeeded = '0', failed = '0'] = /(\d+) succeeded, (\d+) failed/.exec(stdout) ?? []
-    const latencies = (await readFile(log, 'utf8')).trimEnd().split('\n').map(durationUs)
-    latencies.sort((left, right) => left - right)
-    return {
-      operationsPerSecond: Number(succeeded) / shape.seconds,
-      failed: Number(failed),
-      p50Us: percentile(latencies, 0.5),
-      p99Us: percentile(latencies, 0.99),
-      // The revision counts every put, those of the warm-up too, and so does the CPU time.
-      serverCpuUs: (cpuSeconds * 1e6) / Math.max(1, puts),
-      serverBytes: residentBytesOf(this.pids),
-    }
+    using connection = await EtcdConnection.open(this.#leader, signal)
+    const put = putRequest(shape.payloadBytes)
+    if (shape.load === 'get') await connection.call(put)
+    const request = shape.load === 'get' ? getRequest() : put
+    return await (this.loaderOf(shape) === 'h2load'
+      ? this.#runH2load(shape, request, signal)
+      : measureLoad(shape, () => connection.call(request), this.pids, signal))
   }
 
   async stop(): Promise<void> {
-    await stopChildren(this.#children)
+    await killChildren(this.#children)
     await rm(this.#directory, { recursive: true, force: true })
   }
 
@@ -107,9 +97,43 @@ export class EtcdSystem implements LoadedSystem {
     return this.#children.flatMap(({ pid }) => (pid === undefined ? [] : [pid]))
   }
 
-  async #revision(): Promise<number> {
-    const [status] = await endpointStatus(this.#leader)
-    return status?.Status.header.revision ?? 0
+  async #runH2load(
+    shape: LoadShape,
+    { method, path, body }: EtcdRequest,
+    signal: AbortSignal,
+  ): Promise<LoadSample> {
+    const request = join(this.#directory, 'request.bin')
+    const log = join(this.#directory, 'h2load.log')
+    await writeFile(request, body)
+    await rm(log, { force: true })
+    const callsBefore = await this.#successfulCalls(method)
+    const cpuBefore = cpuSecondsOf(this.pids)
+    const words = h2loadArguments(shape, request, log, `${this.#leader}${path}`)
+    const { stdout } = await run('h2load', words, { signal })
+    const cpuSeconds = cpuSecondsOf(this.pids) - cpuBefore
+    const calls = (await this.#successfulCalls(method)) - callsBefore
+    const [, answered = '0', failed = '0'] = /(\d+) succeeded, (\d+) failed/.exec(stdout) ?? []
+    // gRPC reports its errors with HTTP status 200, which h2load counts as a success.
+    const succeeded = Math.min(Number(answered), calls)
+    const latencies = (await readFile(log, 'utf8')).trimEnd().split('\n').map(durationUs)
+    latencies.sort((left, right) => left - right)
+    return {
+      operationsPerSecond: succeeded / shape.seconds,
+      failed: Number(failed) + Number(answered) - succeeded,
+      p50Us: percentile(latencies, 0.5),
+      p99Us: percentile(latencies, 0.99),
+      p999Us: percentile(latencies, 0.999),
+      // Both the count of calls and the CPU time include the warm-up.
+      serverCpuUs: (cpuSeconds * 1e6) / Math.max(1, calls),
+      serverBytes: residentBytesOf(this.pids),
+    }
+  }
+
+  async #successfulCalls(method: EtcdRequest['method']): Promise<number> {
+    const metrics = await (await fetch(`${this.#leader}/metrics`)).text()
+    const prefix = `grpc_server_handled_total{grpc_code="OK",grpc_method="${method}",`
+    const line = metrics.split('\n').find((each) => each.startsWith(prefix))
+    return Number(line?.split(' ').at(-1) ?? 0)
   }
 }
 
@@ -144,7 +168,7 @@ function startMember(
 interface EndpointStatus {
   readonly Endpoint: string
   readonly Status: {
-    readonly header: { readonly revision: number; readonly member_id: number }
+    readonly header: { readonly member_id: number }
     readonly leader: number
   }
 }
@@ -167,29 +191,18 @@ async function waitForLeader(endpoints: string, signal: AbortSignal): Promise<st
   throw new Error('etcd elected no leader within 15 s')
 }
 
-async function stopChildren(children: readonly ChildProcess[]): Promise<void> {
-  await Promise.all(
-    children.map(async (child) => {
-      if (child.exitCode !== null || child.signalCode !== null) return
-      const exited = once(child, 'exit')
-      child.kill('SIGKILL')
-      await exited
-    }),
-  )
-}
-
 function h2loadArguments(
   { clients, seconds }: LoadShape,
   request: string,
   log: string,
-  leader: string,
+  url: string,
 ): string[] {
   const connections = connectionsFor(clients)
   return [
     ...['-t', '1', '-c', String(connections), '-m', String(clients / connections)],
     ...['-D', String(seconds), '--warm-up-time', '1', '-d', request, '--log-file', log],
     ...['-H', 'content-type: application/grpc', '-H', 'te: trailers'],
-    `${leader}/etcdserverpb.KV/Put`,
+    url,
   ]
 }
 
@@ -200,24 +213,6 @@ function connectionsFor(clients: number): number {
     if (clients % connections === 0) return connections
   }
   return 1
-}
-
-/** One gRPC message: `PutRequest{key: 1, value: 2}` in protobuf behind the five-byte gRPC frame header. */
-function putRequest(payloadBytes: number): Buffer {
-  const message = Buffer.concat([
-    protobufBytes(1, Buffer.from('k00000001')),
-    protobufBytes(2, Buffer.alloc(payloadBytes, 'x')),
-  ])
-  const header = Buffer.alloc(5)
-  header.writeUInt32BE(message.length, 1)
-  return Buffer.concat([header, message])
-}
-
-function protobufBytes(field: number, value: Buffer): Buffer {
-  const length: number[] = []
-  let rest = value.length
-  for (; rest > 127; rest = Math.floor(rest / 128)) length.push((rest % 128) + 128)
-  return Buffer.concat([Buffer.from([(field << 3) | 2, ...length, rest]), value])
 }
 
 // A line of h2load's log: start time, status, duration in microseconds.

@@ -1,5 +1,6 @@
 import { formatMachine } from './machine.js'
-import type { ClusterFigures, ClusterRatio, ClusterReport } from './run.js'
+import type { ClusterFigures, ClusterRatio, LoadPoint } from './figures.js'
+import type { ClusterReport } from './run.js'
 import type { Spread } from './statistics.js'
 
 /** A table of a report, as rows of text; the caller draws it. */
@@ -14,10 +15,10 @@ const otherCoresMax = 0.3
 
 /** The report for people: what was measured where, then figures with units, then ratios. */
 export function formatReport(report: ClusterReport): { notes: string[]; tables: ReportTable[] } {
-  const { payloadBytes, rounds, seconds, nodeFlags } = report.settings
+  const { payloadBytes, rounds, seconds, nodeFlags, tls } = report.settings
   const notes = [
     formatMachine(report.machine),
-    `three processes on loopback, puts of ${payloadBytes} B, ${rounds} rounds of ${seconds} s, ` +
+    `three processes on loopback${tls ? ' with mutual TLS' : ''}, values of ${payloadBytes} B, ${rounds} rounds of ${seconds} s, ` +
       `node flags: ${nodeFlags.join(' ') || 'none'}`,
     ...(report.figures.some(({ otherCores }) => otherCores.median > otherCoresMax)
       ? [
@@ -38,22 +39,25 @@ function figuresTable(figures: readonly ClusterFigures[]): ReportTable {
     title: 'median (min..max) over the rounds',
     head: [
       'system',
+      'load',
       'clients',
-      'puts/s',
+      'ops/s',
       'p50 ms',
       'p99 ms',
-      'server CPU µs/put',
+      'p99.9 ms',
+      'server CPU µs/op',
       'RSS MiB',
       'failed',
       'other cores',
     ],
     rows: figures.map((row) => [
       row.system,
-      String(row.clients),
-      range(row.putsPerSecond, (value) => value.toFixed(0)),
+      ...loadCells(row),
+      range(row.operationsPerSecond, (value) => value.toFixed(0)),
       range(row.p50Us, milliseconds),
       range(row.p99Us, milliseconds),
-      row.serverCpuUsPerPut.median.toFixed(1),
+      milliseconds(row.p999Us.median),
+      row.serverCpuUs.median.toFixed(1),
       (row.serverBytes.median / 2 ** 20).toFixed(0),
       String(row.failed),
       row.otherCores.median.toFixed(2),
@@ -64,18 +68,20 @@ function figuresTable(figures: readonly ClusterFigures[]): ReportTable {
 function ratiosTable(ratios: readonly ClusterRatio[]): ReportTable {
   return {
     title:
-      'clustor ÷ the other, median over pairs of rounds (puts/s: more is better; the rest: less is better)',
-    head: ['against', 'clients', 'puts/s', 'p50', 'p99', 'server CPU/put'],
+      'clustor ÷ the other, median over pairs of rounds (ops/s: more is better; the rest: less is better)',
+    head: ['against', 'load', 'clients', 'ops/s', 'p50', 'p99', 'p99.9', 'server CPU/op', 'RSS'],
     rows: ratios.map((row) => [
       row.against,
-      String(row.clients),
-      `${row.putsPerSecond.toFixed(2)} ×`,
-      `${row.p50.toFixed(2)} ×`,
-      `${row.p99.toFixed(2)} ×`,
-      `${row.serverCpu.toFixed(2)} ×`,
+      ...loadCells(row),
+      ...[row.operationsPerSecond, row.p50, row.p99, row.p999, row.serverCpu, row.serverBytes].map(
+        (ratio) => `${ratio.toFixed(2)} ×`,
+      ),
     ]),
   }
 }
+
+const loadCells = ({ load, clients, rate }: LoadPoint): string[] =>
+  rate === null ? [load, String(clients)] : [`${load} at ${rate}/s`, 'open loop']
 
 const milliseconds = (microseconds: number): string => (microseconds / 1000).toFixed(2)
 

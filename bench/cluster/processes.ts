@@ -1,4 +1,6 @@
+import type { ChildProcess } from 'node:child_process'
 import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 
 /** CPU seconds that processes have used so far, all their threads together, from /proc. Ended processes count as 0. */
@@ -23,6 +25,18 @@ export function machineCpuSeconds(): number {
   // user nice system idle iowait irq softirq steal; idle and iowait are no use of a CPU.
   const ticks = line.split(/\s+/).slice(1, 9).map(Number)
   return sum(ticks.filter((_, position) => position !== 3 && position !== 4)) / ticksPerSecond()
+}
+
+/** Kills child processes and resolves when they have exited. */
+export async function killChildren(children: readonly ChildProcess[]): Promise<void> {
+  await Promise.all(
+    children.map(async (child) => {
+      if (child.exitCode !== null || child.signalCode !== null) return
+      const exited = once(child, 'exit')
+      child.kill('SIGKILL')
+      await exited
+    }),
+  )
 }
 
 function cpuTicks(pid: number): number {
@@ -52,6 +66,8 @@ function read(path: string): string {
 let cachedTicksPerSecond = 0
 
 function ticksPerSecond(): number {
+  // Without /proc every count of ticks is 0.
+  if (process.platform !== 'linux') return 1
   if (cachedTicksPerSecond === 0) {
     cachedTicksPerSecond = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }))
   }

@@ -1,19 +1,21 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { freeAddresses, freePorts } from '../../src/cli/dev/free-ports.js'
-import { ClustorSystem } from './clustor.js'
-import { EtcdSystem } from './etcd.js'
+import type { RunContext } from '../flags.js'
+import type { ClusterFigures, ClusterRatio, LoadPoint, Sample } from './figures.js'
+import { summarize } from './figures.js'
 import { cpuSecondsOf, machineCpuSeconds, ownCpuSeconds } from './processes.js'
 import type { Machine } from './machine.js'
 import { describeMachine } from './machine.js'
-import type { Spread } from './statistics.js'
-import { median, spread } from './statistics.js'
-import type { LoadedSystem, LoadSample } from './systems.js'
+import type { NodeSettings, SystemName } from './start-system.js'
+import { flagsOf, startSystem } from './start-system.js'
+import type { LoadedSystem, LoadName } from './systems.js'
 
 /** What to measure. */
-export interface ClusterBench {
-  readonly directory: string
+export interface ClusterBench extends RunContext {
+  readonly loads: readonly LoadName[]
+  /** Each load runs in a closed loop with each of these client counts, and in an open loop at each of the rates. */
   readonly clients: readonly number[]
+  readonly rates: readonly number[]
   readonly payloadBytes: number
   readonly rounds: number
   /** Measured time of each load, after a second of warm-up. */
@@ -22,37 +24,8 @@ export interface ClusterBench {
    *  time on compiling its code. */
   readonly warmUpSeconds: number
   readonly connections: number
-  readonly nodeFlags: readonly string[]
-  readonly against: readonly 'etcd'[]
-  readonly onProgress: (text: string) => void
-  readonly signal: AbortSignal
-}
-
-/** The figures of one system under one number of clients, over all rounds. */
-export interface ClusterFigures {
-  readonly system: string
-  readonly loader: string
-  readonly clients: number
-  readonly putsPerSecond: Spread
-  readonly p50Us: Spread
-  readonly p99Us: Spread
-  readonly serverCpuUsPerPut: Spread
-  readonly serverBytes: Spread
-  readonly failed: number
-  /** CPU cores that everything else on the machine used meanwhile. */
-  readonly otherCores: Spread
-}
-
-/** clustor compared with another system: medians of the ratios within each round. */
-export interface ClusterRatio {
-  readonly against: string
-  readonly clients: number
-  /** Above 1: clustor does more. */
-  readonly putsPerSecond: number
-  /** Below 1: clustor answers sooner. */
-  readonly p50: number
-  readonly p99: number
-  readonly serverCpu: number
+  readonly node: NodeSettings
+  readonly against: readonly Exclude<SystemName, 'clustor'>[]
 }
 
 /** The whole measurement, as `--json` prints it. */
@@ -67,18 +40,21 @@ export interface ClusterReport {
     readonly warmUpSeconds: number
     readonly connections: number
     readonly nodeFlags: readonly string[]
+    readonly tls: boolean
   }
   readonly figures: readonly ClusterFigures[]
   readonly ratios: readonly ClusterRatio[]
 }
 
-interface Sample extends LoadSample {
-  readonly system: string
-  readonly loader: string
-  readonly clients: number
-  readonly round: number
-  readonly otherCores: number
+/** One start of a system, and the loads that it serves. */
+interface Stage {
+  readonly name: SystemName
+  readonly embedded: boolean
+  readonly points: readonly LoadPoint[]
 }
+
+/** Clients of the warm-up, and callers that an open loop spreads its requests over. */
+const defaultClients = 64
 
 /** Measures three node processes, and the systems to compare with, in interleaved rounds: only ratios within a round
  *  hold on a machine whose speed drifts. Each system has the machine to itself while it is measured. */
@@ -87,46 +63,67 @@ export async function benchCluster(bench: ClusterBench): Promise<ClusterReport> 
   const directory = await mkdtemp(join(bench.directory, 'clustor-bench-'))
   try {
     const samples: Sample[] = []
+    const stages = stagesOf(bench)
     for (let round = 0; round < bench.rounds; round += 1) {
       // Every other round runs in the opposite order, so that no system always has the warm machine.
-      const order = round % 2 === 0 ? systemsOf(bench) : systemsOf(bench).reverse()
-      for (const system of order) {
-        samples.push(...(await measure(system, round, directory, bench)))
+      for (const stage of round % 2 === 0 ? stages : stages.toReversed()) {
+        samples.push(...(await measure(stage, round, directory, bench)))
       }
     }
-    return report(samples, describeMachine(directory), bench)
+    const { payloadBytes, rounds, seconds, warmUpSeconds, connections, node } = bench
+    const load = { payloadBytes, rounds, seconds, warmUpSeconds, connections }
+    return {
+      benchmark: 'cluster',
+      machine: describeMachine(directory),
+      settings: { nodes: 3, ...load, nodeFlags: flagsOf(node), tls: node.tls },
+      ...summarize(samples),
+    }
   } finally {
     await rm(directory, { recursive: true, force: true })
   }
 }
 
-type SystemName = 'clustor' | 'etcd'
-
-const systemsOf = (bench: ClusterBench): SystemName[] => ['clustor', ...bench.against]
+function stagesOf({ loads, clients, rates, against }: ClusterBench): Stage[] {
+  const points = loads.flatMap((load): LoadPoint[] => [
+    ...[...new Set(clients)].map((count) => ({ load, clients: count, rate: null })),
+    ...[...new Set(rates)].map((rate) => ({ load, clients: null, rate })),
+  ])
+  const names: SystemName[] = ['clustor', ...against]
+  const remote = points.filter(({ load }) => load !== 'propose')
+  const local = points.filter(({ load }) => load === 'propose')
+  return [
+    ...names.map((name) => ({ name, embedded: false, points: remote })),
+    ...names
+      .filter((name) => name !== 'etcd')
+      .map((name) => ({ name, embedded: true, points: local })),
+  ].filter((stage) => stage.points.length > 0)
+}
 
 async function measure(
-  name: SystemName,
+  { name, embedded, points }: Stage,
   round: number,
-  directory: string,
+  parent: string,
   bench: ClusterBench,
 ): Promise<Sample[]> {
-  const system = await start(name, join(directory, `${name}-${round}`), bench)
+  const { node, connections, seconds, payloadBytes, signal } = bench
+  const directory = join(parent, `${name}-${round}`)
+  const system = await startSystem({ name, embedded, directory, node, connections }, signal)
+  const place = `round ${round + 1} of ${bench.rounds}: ${system.name}`
   const samples: Sample[] = []
   try {
-    bench.onProgress(`round ${round + 1} of ${bench.rounds}: ${system.name}, warming up`)
-    await system.load(
-      { clients: 64, seconds: bench.warmUpSeconds, payloadBytes: bench.payloadBytes },
-      bench.signal,
-    )
-    for (const clients of bench.clients) {
-      const place = `round ${round + 1} of ${bench.rounds}`
-      bench.onProgress(`${place}: ${system.name}, ${clients} clients`)
-      const { seconds, payloadBytes } = bench
+    for (const point of points) {
+      const { load, clients, rate } = point
+      if (samples.at(-1)?.point.load !== load) {
+        bench.onProgress(`${place}, ${load}, warming up`)
+        const warmUp = { load, clients: defaultClients, seconds: bench.warmUpSeconds, payloadBytes }
+        await system.load(warmUp, signal)
+      }
+      bench.onProgress(`${place}, ${load}, ${rate === null ? `${clients} clients` : `${rate}/s`}`)
+      const shape = { load, clients: clients ?? defaultClients, rate, seconds, payloadBytes }
       const others = new OthersMeter(system)
-      const sample = await system.load({ clients, seconds, payloadBytes }, bench.signal)
-      const { name: systemName, loader } = system
-      const otherCores = others.cores()
-      samples.push({ ...sample, system: systemName, loader, clients, round, otherCores })
+      const sample = await system.load(shape, signal)
+      const source = { system: system.name, loader: system.loaderOf(shape) }
+      samples.push({ ...sample, ...source, point, round, otherCores: others.cores() })
     }
   } finally {
     await system.stop()
@@ -152,81 +149,5 @@ class OthersMeter {
 
   #seconds(): number {
     return machineCpuSeconds() - ownCpuSeconds() - cpuSecondsOf(this.#system.pids)
-  }
-}
-
-async function start(
-  name: SystemName,
-  directory: string,
-  { nodeFlags, connections, signal }: ClusterBench,
-): Promise<LoadedSystem> {
-  switch (name) {
-    case 'clustor': {
-      const addresses = await freeAddresses(3)
-      return ClustorSystem.start({ directory, addresses, nodeFlags, connections }, signal)
-    }
-    case 'etcd':
-      return EtcdSystem.start(directory, await freePorts(6), signal)
-  }
-}
-
-function report(samples: readonly Sample[], machine: Machine, bench: ClusterBench): ClusterReport {
-  const { payloadBytes, rounds, seconds, warmUpSeconds, connections, nodeFlags } = bench
-  const systems = [...new Set(samples.map(({ system }) => system))].sort((left, right) =>
-    left === 'clustor' ? -1 : right === 'clustor' ? 1 : 0,
-  )
-  const figures = systems.flatMap((system) =>
-    bench.clients.map((clients) => figuresOf(samples.filter(matching(system, clients)))),
-  )
-  const ratios = systems
-    .filter((system) => system !== 'clustor')
-    .flatMap((system) => bench.clients.map((clients) => ratioOf(samples, system, clients)))
-  return {
-    benchmark: 'cluster',
-    machine,
-    settings: { nodes: 3, payloadBytes, rounds, seconds, warmUpSeconds, connections, nodeFlags },
-    figures,
-    ratios,
-  }
-}
-
-const matching =
-  (system: string, clients: number) =>
-  (sample: Sample): boolean =>
-    sample.system === system && sample.clients === clients
-
-function figuresOf(samples: readonly Sample[]): ClusterFigures {
-  const of = (figure: (sample: Sample) => number): Spread => spread(samples.map(figure))
-  return {
-    system: samples[0]?.system ?? '',
-    loader: samples[0]?.loader ?? '',
-    clients: samples[0]?.clients ?? 0,
-    putsPerSecond: of((sample) => sample.operationsPerSecond),
-    p50Us: of((sample) => sample.p50Us),
-    p99Us: of((sample) => sample.p99Us),
-    serverCpuUsPerPut: of((sample) => sample.serverCpuUs),
-    serverBytes: of((sample) => sample.serverBytes),
-    failed: samples.reduce((total, sample) => total + sample.failed, 0),
-    otherCores: of((sample) => sample.otherCores),
-  }
-}
-
-function ratioOf(samples: readonly Sample[], against: string, clients: number): ClusterRatio {
-  const own = samples.filter(matching('clustor', clients))
-  const other = samples.filter(matching(against, clients))
-  const ratio = (figure: (sample: Sample) => number): number =>
-    median(
-      own.flatMap((sample) => {
-        const pair = other.find(({ round }) => round === sample.round)
-        return pair === undefined || figure(pair) === 0 ? [] : [figure(sample) / figure(pair)]
-      }),
-    )
-  return {
-    against,
-    clients,
-    putsPerSecond: ratio((sample) => sample.operationsPerSecond),
-    p50: ratio((sample) => sample.p50Us),
-    p99: ratio((sample) => sample.p99Us),
-    serverCpu: ratio((sample) => sample.serverCpuUs),
   }
 }

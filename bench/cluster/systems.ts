@@ -1,6 +1,17 @@
+/** The operations that `--load` selects. `propose` runs inside the leader's process; the others go through a client. */
+export const loadNames = ['put', 'get', 'propose'] as const
+
+/** One of `loadNames`. */
+export type LoadName = (typeof loadNames)[number]
+
 /** What is asked of a system in one measurement. */
 export interface LoadShape {
+  /** `put` by default. */
+  readonly load?: LoadName
+  /** Closed-loop clients. With `rate`, the number of callers that the requests are spread over. */
   readonly clients: number
+  /** Requests per second of an open loop; null or absent for a closed loop. */
+  readonly rate?: number | null
   readonly seconds: number
   readonly payloadBytes: number
 }
@@ -11,6 +22,7 @@ export interface LoadSample {
   readonly failed: number
   readonly p50Us: number
   readonly p99Us: number
+  readonly p999Us: number
   /** CPU time of all server processes together for one operation, microseconds. */
   readonly serverCpuUs: number
   /** Resident memory of all server processes together. */
@@ -20,9 +32,10 @@ export interface LoadSample {
 /** Three running server processes and what loads them. */
 export interface LoadedSystem {
   readonly name: string
-  readonly loader: string
   /** Ids of the server processes. */
   readonly pids: readonly number[]
+  /** Names the load generator of a measurement. */
+  loaderOf(shape: LoadShape): string
   load(shape: LoadShape, signal: AbortSignal): Promise<LoadSample>
   stop(): Promise<void>
 }

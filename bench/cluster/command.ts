@@ -1,0 +1,106 @@
+import type { Command } from 'commander'
+import { Option } from 'commander'
+import { ClustorError } from '../../src/base/errors.js'
+import type { CommandContext } from '../../src/cli/context.js'
+import type { EncryptionFlags } from '../../src/cli/encryption-flags.js'
+import { addEncryptionFlags, withKeys } from '../../src/cli/encryption-flags.js'
+import { readChoices, readPositive, readPositives } from '../../src/cli/flags.js'
+import type { Options } from '../../src/config/options.js'
+import { optionTable } from '../../src/config/options.js'
+import { valueBytesMax } from '../../src/key-value/codec.js'
+import type { BenchFlags } from '../flags.js'
+import { addBenchFlags, runContextOf } from '../flags.js'
+import { printReport } from '../report.js'
+import { whatIsMissing } from './etcd.js'
+import { formatReport } from './format.js'
+import { benchCluster } from './run.js'
+import { baselineNames } from './start-system.js'
+import type { LoadName } from './systems.js'
+import { loadNames } from './systems.js'
+
+interface ClusterFlags extends BenchFlags, EncryptionFlags {
+  readonly load: readonly LoadName[]
+  readonly clients: readonly number[]
+  readonly rate?: readonly number[]
+  readonly seconds: number
+  readonly warmUp: number
+  readonly connections: number
+  readonly durability: Options['durability']
+  readonly tls?: true
+  readonly against?: readonly (typeof baselineNames)[number][]
+}
+
+/** `clustor bench cluster`. */
+export function addBenchCluster(bench: Command, context: CommandContext): void {
+  const command = bench
+    .command('cluster')
+    .description('measure three nodes under closed-loop clients or at a fixed rate')
+    .addOption(listOption('--load <loads>', 'operations to measure', loadNames).default(['put']))
+    .option(
+      '--clients <counts>',
+      'concurrent clients, comma-separated',
+      readPositives,
+      [1, 64, 256, 1000],
+    )
+    .option('--rate <counts>', 'open loop: requests per second, comma-separated', readPositives)
+    .option(
+      '--seconds <count>',
+      'measured seconds of a load, after one of warm-up',
+      readPositive,
+      2,
+    )
+    .option('--warm-up <seconds>', 'load before the first measurement of a round', readPositive, 15)
+    .option('--connections <count>', 'connections of the loading process', readPositive, 4)
+    .addOption(
+      new Option('--durability <mode>', 'how the nodes sync')
+        .choices(optionTable.durability.choices)
+        .default(optionTable.durability.default),
+    )
+    .option('--tls', 'use mutual TLS with throwaway certificates')
+    .addOption(listOption('--against <systems>', 'also measure in each round', baselineNames))
+  addEncryptionFlags(addBenchFlags(command, 3)).action(async (flags: ClusterFlags) => {
+    await checkFlags(flags)
+    const { rate: rates = [], durability, ledger } = flags
+    const isOpenLoopOnly = rates.length > 0 && command.getOptionValueSource('clients') === 'default'
+    const report = await withKeys(flags, (keysFile) =>
+      benchCluster({
+        ...runContextOf(flags, context),
+        loads: flags.load,
+        clients: isOpenLoopOnly ? [] : flags.clients,
+        rates,
+        payloadBytes: flags.payload,
+        rounds: flags.rounds,
+        seconds: flags.seconds,
+        warmUpSeconds: flags.warmUp,
+        connections: flags.connections,
+        node: { durability, ledger, keysFile, tls: flags.tls === true },
+        against: flags.against ?? [],
+      }),
+    )
+    printReport(report, formatReport, flags, context)
+  })
+}
+
+/** `choices` feeds the help and shell completion; the parser that follows it accepts a list of them. */
+function listOption(flags: string, description: string, choices: readonly string[]): Option {
+  return new Option(flags, `${description}, comma-separated`)
+    .choices(choices)
+    .argParser(readChoices(choices))
+}
+
+async function checkFlags({ against = [], load, ...flags }: ClusterFlags): Promise<void> {
+  if (flags.payload > valueBytesMax && load.some((name) => name !== 'propose')) {
+    throw invalid(`--payload ${flags.payload} exceeds the largest value, ${valueBytesMax} bytes`)
+  }
+  if (against.includes('plain') && (flags.tls ?? flags.aead ?? flags.keys) === undefined) {
+    throw invalid('--against plain needs --tls, --aead or --keys; otherwise both systems are equal')
+  }
+  if (!against.includes('etcd')) return
+  if (load.every((name) => name === 'propose')) {
+    throw invalid('--against etcd needs --load put or get; etcd has no in-process proposals')
+  }
+  const missing = await whatIsMissing()
+  if (missing !== null) throw invalid(`--against etcd is not possible: ${missing}`)
+}
+
+const invalid = (message: string): ClustorError => new ClustorError('ERR_INVALID_ARGUMENT', message)

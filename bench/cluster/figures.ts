@@ -1,0 +1,117 @@
+import type { Spread } from './statistics.js'
+import { median, spread } from './statistics.js'
+import type { LoadName, LoadSample } from './systems.js'
+
+/** One line of a report: a load under either closed-loop clients or a fixed rate. */
+export interface LoadPoint {
+  readonly load: LoadName
+  /** Closed-loop clients, or proposals in flight; null at a fixed rate. */
+  readonly clients: number | null
+  /** Scheduled requests per second; null in a closed loop. */
+  readonly rate: number | null
+}
+
+/** One measurement of one system in one round. */
+export interface Sample extends LoadSample {
+  readonly system: string
+  readonly loader: string
+  readonly point: LoadPoint
+  readonly round: number
+  readonly otherCores: number
+}
+
+/** The figures of one system under one load, over all rounds. */
+export interface ClusterFigures extends LoadPoint {
+  readonly system: string
+  readonly loader: string
+  readonly operationsPerSecond: Spread
+  readonly p50Us: Spread
+  readonly p99Us: Spread
+  readonly p999Us: Spread
+  readonly serverCpuUs: Spread
+  readonly serverBytes: Spread
+  readonly failed: number
+  /** CPU cores that everything else on the machine used meanwhile. */
+  readonly otherCores: Spread
+  /** For puts, the same as `operationsPerSecond` and `serverCpuUs`. */
+  readonly putsPerSecond?: Spread
+  readonly serverCpuUsPerPut?: Spread
+}
+
+/** clustor compared with another system: medians of the ratios within each round. */
+export interface ClusterRatio extends LoadPoint {
+  readonly against: string
+  /** Above 1: clustor does more. */
+  readonly operationsPerSecond: number
+  /** Below 1: clustor answers sooner. */
+  readonly p50: number
+  readonly p99: number
+  readonly p999: number
+  readonly serverCpu: number
+  readonly serverBytes: number
+  /** For puts, the same as `operationsPerSecond`. */
+  readonly putsPerSecond?: number
+}
+
+/** Reduces the samples of all rounds. Systems and loads keep the order of the first round. */
+export function summarize(samples: readonly Sample[]): {
+  figures: ClusterFigures[]
+  ratios: ClusterRatio[]
+} {
+  const rounds = (system: string, point: LoadPoint): Sample[] =>
+    samples.filter((sample) => sample.system === system && sample.point === point)
+  const firsts = samples.filter(({ round }) => round === 0)
+  return {
+    figures: firsts.map((first) => figuresOf(first, rounds(first.system, first.point))),
+    ratios: firsts
+      .filter(({ system }) => system !== 'clustor')
+      .map((first) =>
+        ratioOf(first, rounds('clustor', first.point), rounds(first.system, first.point)),
+      ),
+  }
+}
+
+function figuresOf({ system, loader, point }: Sample, samples: readonly Sample[]): ClusterFigures {
+  const of = (figure: keyof LoadSample | 'otherCores'): Spread =>
+    spread(samples.map((sample) => sample[figure]))
+  const puts = { putsPerSecond: of('operationsPerSecond'), serverCpuUsPerPut: of('serverCpuUs') }
+  return {
+    system,
+    loader,
+    ...point,
+    operationsPerSecond: of('operationsPerSecond'),
+    p50Us: of('p50Us'),
+    p99Us: of('p99Us'),
+    p999Us: of('p999Us'),
+    serverCpuUs: of('serverCpuUs'),
+    serverBytes: of('serverBytes'),
+    failed: samples.reduce((total, sample) => total + sample.failed, 0),
+    otherCores: of('otherCores'),
+    ...(point.load === 'put' ? puts : {}),
+  }
+}
+
+function ratioOf(
+  { system, point }: Sample,
+  own: readonly Sample[],
+  other: readonly Sample[],
+): ClusterRatio {
+  const ratio = (figure: keyof LoadSample): number =>
+    median(
+      own.flatMap((sample) => {
+        const pair = other.find(({ round }) => round === sample.round)
+        return pair === undefined || pair[figure] === 0 ? [] : [sample[figure] / pair[figure]]
+      }),
+    )
+  return {
+    against: system,
+    ...point,
+    operationsPerSecond: ratio('operationsPerSecond'),
+    p50: ratio('p50Us'),
+    p99: ratio('p99Us'),
+    p999: ratio('p999Us'),
+    serverCpu: ratio('serverCpuUs'),
+    serverBytes: ratio('serverBytes'),
+    ...(point.load === 'put' ? { putsPerSecond: ratio('operationsPerSecond') } : {}),
+  }
+}

@@ -1,0 +1,40 @@
+import type { ClosedLoop } from './closed-loop.js'
+import { runClosedLoop } from './closed-loop.js'
+import { runFixedRate } from './fixed-rate.js'
+import { cpuSecondsOf, residentBytesOf } from './processes.js'
+import type { LoadSample, LoadShape } from './systems.js'
+
+const warmUpMs = 1_000
+
+/** Generates a load in this process, and measures the server processes `pids` meanwhile. */
+export async function measureLoad(
+  { clients, rate = null, seconds }: LoadShape,
+  request: ClosedLoop['request'],
+  pids: readonly number[],
+  signal: AbortSignal,
+): Promise<LoadSample> {
+  let cpuSeconds = 0
+  const loop: ClosedLoop = {
+    clients,
+    warmUpMs,
+    measuredMs: seconds * 1000,
+    request,
+    signal,
+    onMeasured: (edge) => {
+      const used = cpuSecondsOf(pids)
+      cpuSeconds = edge === 'begin' ? used : used - cpuSeconds
+    },
+  }
+  const result = await (rate === null
+    ? runClosedLoop(loop)
+    : runFixedRate({ ...loop, perSecond: rate }))
+  return {
+    operationsPerSecond: result.operations / result.seconds,
+    failed: result.failed,
+    p50Us: result.p50Us,
+    p99Us: result.p99Us,
+    p999Us: result.p999Us,
+    serverCpuUs: (cpuSeconds * 1e6) / Math.max(1, result.operations),
+    serverBytes: residentBytesOf(pids),
+  }
+}
