@@ -1,9 +1,9 @@
 import type { Node } from 'clustor'
 import { warningsOf } from '../engine/budget.js'
-import { boundedGate } from '../engine/installed.js'
+import { boundedGate, compileVersion, lifecycleGate } from '../engine/installed.js'
 import { assertNewer } from '../engine/partition.js'
 import type { Definition } from '../engine/partition.js'
-import { CeptraError, hasCode } from '../errors.js'
+import { CeptraError, hasCode, messageOf } from '../errors.js'
 import type { Bundle } from '../language/bundle.js'
 import { bundleId } from '../language/bundle.js'
 import type { PartitionService } from '../partition/partition-service.js'
@@ -49,6 +49,7 @@ export class Versions {
   /** Stages a version in every partition, and activates it when it is the first. @throws ERR_BUNDLE_VERSION; as `activate`. */
   async define(bundle: Bundle): Promise<DefinitionAnswer> {
     const { name, version } = bundle
+    if (!this.#ports.node.usesGate(lifecycleGate)) assertLegacy(bundle)
     const warnings = warningsOf(bundle)
     const id = bundleId(bundle)
     const all = await this.#ports.partitions.caughtUp()
@@ -145,6 +146,7 @@ export class Versions {
       text: bundle.text,
       from: Math.max(wanted, ...firsts),
       ...(this.#ports.node.usesGate(boundedGate) && { bounded: true }),
+      ...(this.#ports.node.usesGate(lifecycleGate) && { ordered: true }),
     }
     await this.#ports.peers.propose(partition, 'define', JSON.stringify(definition))
     if (definition.from === wanted) return []
@@ -213,6 +215,15 @@ export class Versions {
 
 export const logStartsOf = ({ open }: Partitions): LogStarts =>
   Object.fromEntries(open.map(({ name, status }) => [name, status.firstIndex]))
+
+/** @throws ERR_BUNDLE_INVALID for an option that a node of an earlier release would refuse. */
+function assertLegacy({ text }: Bundle): void {
+  try {
+    compileVersion({ text })
+  } catch (error) {
+    throw new CeptraError('ERR_BUNDLE_INVALID', messageOf(error), { cause: error })
+  }
+}
 
 function notInForce(name: string, barrier: string, { blocked }: GateVerdict): CeptraError {
   const states = blocked.map(({ partition, state }) => `, ${partition} is ${state}`).join('')

@@ -3,9 +3,8 @@ import { createHash } from 'node:crypto'
 import { readLongLists, writeJsonLines } from './json-lines.js'
 import type { Partition, PartitionState } from './partition.js'
 
-const format = 4
-/** It has all its JSON in the first line. */
-const previousFormat = 3
+/** Format 3 has all its JSON in the first line, 4 has long lists in further lines, and 5 may hold `ordered` versions. */
+const formats = [3, 4, 5]
 
 /** The state of a partition: lines of JSON, then the records of the ids that it knows. Numbers are written so that they read
  *  back as the same doubles, and maps in the order of their insertion, which the log decides: replicas with the same state write the
@@ -17,13 +16,17 @@ export function encodeState(partition: Partition): Uint8Array[] {
     parts.push(records as Uint8Array)
     return (records as Uint8Array).length
   })
-  if (isPastGate(saved)) return [...writeJsonLines({ format, ...state }), ...parts]
-  return [Buffer.from(`${JSON.stringify({ format: previousFormat, ...state })}\n`), ...parts]
+  const format = formatOf(saved)
+  if (format > 3) return [...writeJsonLines({ format, ...state }), ...parts]
+  return [Buffer.from(`${JSON.stringify({ format, ...state })}\n`), ...parts]
 }
 
-/** A bounded version proves that every node reads the new format. */
-const isPastGate = ({ active, staged }: PartitionState): boolean =>
-  [...active, ...staged.map(({ installed }) => installed)].some(({ bounded }) => bounded)
+/** The flag of a version proves that every node reads the format behind its gate. */
+function formatOf({ active, staged }: PartitionState): number {
+  const versions = [...active, ...staged.map(({ installed }) => installed)]
+  if (versions.some(({ ordered }) => ordered)) return 5
+  return versions.some(({ bounded }) => bounded) ? 4 : 3
+}
 
 /** Replaces the state of a partition by what `encodeState` wrote, however it was cut into chunks. */
 export function decodeState(partition: Partition, chunks: readonly Uint8Array[]): void {
@@ -36,12 +39,12 @@ export function decodeState(partition: Partition, chunks: readonly Uint8Array[])
     return rest.toString('utf8', 0, length)
   }
   const saved = JSON.parse(nextLine()) as PartitionState & { format: number }
-  if (saved.format === format) readLongLists(saved, nextLine)
-  else if (saved.format !== previousFormat) {
+  if (!formats.includes(saved.format)) {
     throw new Error(
-      `the snapshot has format ${saved.format}; this version of ceptra reads ${previousFormat} and ${format}`,
+      `the snapshot has format ${saved.format}; this version of ceptra reads ${formats.join(', ')}`,
     )
   }
+  if (saved.format > 3) readLongLists(saved, nextLine)
   const state = mapRecords(saved, (length) => {
     const start = offset
     offset += length as number

@@ -13,19 +13,28 @@ import { Rereader } from './rereading.js'
 /** Behind this gate new versions are `bounded`, and a partition that has one writes format 4. */
 export const boundedGate = 'ceptra-bounded-rules'
 
-/** A version of a bundle. Its proposer sets `bounded`, so that all replicas treat it alike. */
+/** Behind this gate new versions are `ordered`, and a partition that has one writes format 5. */
+export const lifecycleGate = 'ceptra-alert-lifecycle'
+
+/** A version of a bundle. Its proposer sets the flags, so that all replicas treat it alike. */
 export interface Version {
   readonly text: string
   readonly bounded?: true
+  /** Its events are evaluated in the order of their times. */
+  readonly ordered?: true
 }
+
+/** @throws BundleError */
+export const compileVersion = ({ text, ordered }: Version): Bundle =>
+  compileBundle(text, { legacy: ordered !== true })
 
 /** A bundle at work in a partition, with what is needed to explain it later. */
 export class Installed {
   readonly pipeline: Pipeline
   readonly marks = new Marks()
 
-  constructor(partition: string, { text, bounded }: Version, emit: (firing: Firing) => void) {
-    this.pipeline = new Pipeline(partition, compileBundle(text), emit, bounded === true)
+  constructor(partition: string, version: Version, emit: (firing: Firing) => void) {
+    this.pipeline = new Pipeline(partition, compileVersion(version), emit, version.bounded === true)
   }
 
   get bundle(): Bundle {
@@ -47,6 +56,7 @@ export class Installed {
     return {
       text: this.bundle.text,
       ...(bounded && { bounded }),
+      ...(!this.bundle.dialect.legacy && { ordered: true }),
       marks: this.marks.save(),
       pipeline: this.pipeline.save(),
     }

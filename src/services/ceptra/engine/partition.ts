@@ -1,5 +1,5 @@
 import { CeptraError } from '../errors.js'
-import { bundleId, compileBundle } from '../language/bundle.js'
+import { bundleId } from '../language/bundle.js'
 import type { Bundle } from '../language/bundle.js'
 import type { Sink } from '../language/sink.js'
 import { Clock } from './clock.js'
@@ -8,7 +8,7 @@ import type { Entry } from './entries.js'
 import { derivedId } from './hash.js'
 import type { Stall } from './horizon.js'
 import { horizonOf, stallOf } from './horizon.js'
-import { Installed, Staged } from './installed.js'
+import { compileVersion, Installed, Staged } from './installed.js'
 import type { InstalledState, StagedState, Version } from './installed.js'
 import { Intake } from './intake.js'
 import type { Duplicate, IntakeState, Refusal } from './intake.js'
@@ -246,7 +246,7 @@ export class Partition {
 
   #define(definition: Definition, index: number): unknown {
     const { text, from } = definition
-    const bundle = compileBundle(text)
+    const bundle = compileVersion(definition)
     const { name, version } = bundle
     const inForce = this.active.get(name)?.bundle.version ?? 0
     assertNewer(bundle, inForce)

@@ -24,6 +24,7 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
         'text',
         'from',
         'bounded',
+        'ordered',
         'epoch',
         'routes',
         'patch',
@@ -39,10 +40,12 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
 function checked(kind: EntryKind, fields: Fields): object {
   if (kind === 'define') {
     const bounded = fields.any('bounded') === true
+    const ordered = fields.any('ordered') === true
     return {
       text: fields.text('text') ?? '',
       from: fields.number('from'),
       ...(bounded && { bounded }),
+      ...(ordered && { ordered }),
     }
   }
   // The engine checks a patch itself.

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { compileAs, located } from './compile.js'
-import type { NamedExpression } from './compile.js'
+import type { Dialect, NamedExpression } from './compile.js'
 import { Field } from './fields.js'
 import type { Expression } from './cel.js'
 import { Expressions } from './cel.js'
@@ -29,6 +29,7 @@ export interface Bundle {
   readonly name: string
   readonly version: number
   readonly text: string
+  readonly dialect: Dialect
   readonly time: TimePolicy
   /** The most values of a label in one partition. */
   readonly laneDomains: ReadonlyMap<string, number>
@@ -44,7 +45,7 @@ export interface Bundle {
 
 /** Compiles the YAML of a bundle.
  *  @throws BundleError whose message begins with the line. */
-export function compileBundle(text: string): Bundle {
+export function compileBundle(text: string, dialect: Dialect = { legacy: false }): Bundle {
   const root = Field.parse(text).allow(['bundle', 'workflow'])
   const head = root.get('bundle')
   head.allow(['name', 'def_version', 'policy_version', 'lane_domains', 'time'])
@@ -81,6 +82,7 @@ export function compileBundle(text: string): Bundle {
     name: readBundleName(head.get('name')),
     version: head.get('def_version').present ? head.get('def_version').count() : 1,
     text,
+    dialect,
     time: readTimePolicy(head.get('time')),
     laneDomains: readLaneDomains(head.get('lane_domains'), declared),
     labels: declared.labels,

@@ -8,6 +8,20 @@ export interface NamedExpression {
   readonly expression: Expression
 }
 
+/** Which language a version is written in. */
+export interface Dialect {
+  /** Defined before the gate `ceptra-alert-lifecycle` opened: it has neither the options nor the corrections behind that gate. */
+  readonly legacy: boolean
+}
+
+/** Refuses an option that nodes of an earlier release do not know. */
+export function requireGate(field: Field, { legacy }: Dialect, option = field.name): void {
+  if (!legacy || !field.present) return
+  field.fail(
+    `${option} needs the feature gate ceptra-alert-lifecycle: upgrade every node, then run \`clustor upgrade finalize\``,
+  )
+}
+
 /** Compiles the expression in a field, so that an error names its line. */
 export function compileAs(expressions: Expressions, field: Field, type?: 'bool'): Expression {
   const expression = located(field, () => expressions.compile(field.text()))

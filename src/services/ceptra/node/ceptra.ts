@@ -9,7 +9,7 @@ import { Identity, NodeNames, nodeOf } from '../cluster/identity.js'
 import { Peers } from '../cluster/peers.js'
 import { Versions } from '../cluster/versions.js'
 import { CeptraError } from '../errors.js'
-import { boundedGate } from '../engine/installed.js'
+import { boundedGate, lifecycleGate } from '../engine/installed.js'
 import { routes } from '../http/routes.js'
 import { startDuties } from '../partition/duties.js'
 import { Partitions } from '../partition/partitions.js'
@@ -66,7 +66,7 @@ export class Ceptra {
       retainLogMs: bootSettings.values.log_retention_ms,
       retainLogBytes: Math.floor(bootSettings.values.log_retention_bytes / partitionCount),
       ...options.node,
-      gates: [boundedGate],
+      gates: [boundedGate, lifecycleGate],
       machines: { ceptra: partitions.makeMachine },
       partitions: partitions.names,
       admin: { listen: adminBind, routes: [(app) => routes(services)(app as never)] },
