@@ -34,6 +34,10 @@ add_library(clustor_core STATIC ${CLUSTOR_SOURCES})
 target_include_directories(clustor_core PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
 target_compile_options(clustor_core PUBLIC -Wall -Wextra -Werror -fno-exceptions -fno-rtti
   -fno-strict-aliasing $<$<CXX_COMPILER_ID:Clang>:-Wthread-safety>)
+# Options are written as {.field = value}, with defaults for the rest; clang 18 and later warn.
+if(CMAKE_CXX_COMPILER_ID MATCHES "Clang")
+  target_compile_options(clustor_core PUBLIC -Wno-missing-field-initializers)
+endif()
 # Bugs that tests switch on to show that they would be found; the shipped addon has none.
 target_compile_definitions(clustor_core PUBLIC CLUSTOR_PLANTED_BUGS)
 target_link_libraries(clustor_core PUBLIC Threads::Threads ${CMAKE_DL_LIBS})

@@ -61,7 +61,7 @@
       ['OS=="linux" and link_time_optimisation=="yes"', {
         # Fat objects: an ar without gcc's plugin can list them as well.
         'cflags': ['-flto', '-ffat-lto-objects'],
-        # One partition: the .symver lines of os/thread.cc and crypto/evp.cc must stay beside what they rename.
+        # One partition: the .symver lines of os/posix_thread.cc and os/posix_library.cc must stay beside what they rename.
         'ldflags': ['-flto', '-flto-partition=one'],
       }],
       ['OS=="linux"', {

@@ -139,7 +139,7 @@ export const bench = {
 export const nativeRooms = {
   base: [],
   os: ['base'],
-  crypto: ['base'],
+  crypto: ['base', 'os'],
   wal: ['base', 'os', 'crypto'],
   binding: ['base', 'os', 'crypto', 'wal'],
   simulation: ['base', 'os', 'wal', 'binding'],

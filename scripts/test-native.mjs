@@ -1,6 +1,6 @@
 // Builds the C++ tests with CMake and runs them with ctest.
 //   node scripts/test-native.mjs [--clang] [--sanitize address,undefined | --sanitize thread]
-// --clang builds with clang, which also checks the annotations of native/base/mutex.h.
+// --clang builds with clang, which also checks the annotations of native/os/mutex.h.
 
 import os from 'node:os'
 import path from 'node:path'

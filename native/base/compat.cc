@@ -3,6 +3,8 @@
 // reads the result out of the release binary.
 #include <cstdlib>
 
+#if defined(__GLIBCXX__) && defined(__ELF__)
+
 namespace std {
 
 // GLIBCXX_3.4.29: containers call it since GCC 12.
@@ -27,3 +29,5 @@ __attribute__((visibility("hidden"))) bool _ZNSt19_Sp_make_shared_tag5_S_eqERKSt
 }
 
 }  // extern "C"
+
+#endif

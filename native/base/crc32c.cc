@@ -8,10 +8,13 @@
 #include "base/crc_fold.h"
 
 #if defined(__x86_64__)
+#include <cpuid.h>
 #include <nmmintrin.h>
 #elif defined(__aarch64__)
 #include <arm_acle.h>
+#if defined(__linux__)
 #include <sys/auxv.h>
+#endif
 #ifndef HWCAP_CRC32
 #define HWCAP_CRC32 (1 << 7)
 #endif
@@ -102,8 +105,8 @@ uint32_t ShiftOneStream(uint32_t state) {
          kShiftTables[2][state >> 16 & 0xff] ^ kShiftTables[3][state >> 24];
 }
 
-__attribute__((target("sse4.2"))) uint32_t ExtendHardware(uint32_t crc, const std::byte* at,
-                                                          size_t bytes) {
+__attribute__((target("sse4.2,crc32"))) uint32_t ExtendHardware(uint32_t crc, const std::byte* at,
+                                                                size_t bytes) {
   uint64_t state = ~crc;
   while (bytes >= 3 * kStreamBytes) {
     uint64_t second = 0;
@@ -131,8 +134,9 @@ void StoreAround(std::byte* to, uint64_t word) {
 }
 
 // REQUIRES: `to` is a multiple of 8, bytes of 3 * kStreamBytes.
-__attribute__((target("sse4.2"))) uint32_t CopyAroundCaches(uint32_t crc, std::byte* to,
-                                                            const std::byte* from, size_t bytes) {
+__attribute__((target("sse4.2,crc32"))) uint32_t CopyAroundCaches(uint32_t crc, std::byte* to,
+                                                                  const std::byte* from,
+                                                                  size_t bytes) {
   uint64_t state = ~crc;
   for (const std::byte* end = from + bytes; from < end;) {
     uint64_t second = 0;
@@ -169,8 +173,8 @@ uint32_t CopyHardware(uint32_t crc, std::byte* to, std::span<const std::byte> by
   return CopyThroughCaches(crc, to + front + middle, bytes.subspan(front + middle));
 }
 
-__attribute__((target("sse4.2"))) void ExtendLanesHardware(std::array<uint32_t, 4>* crcs,
-                                                           std::span<const std::byte> rows) {
+__attribute__((target("sse4.2,crc32"))) void ExtendLanesHardware(std::array<uint32_t, 4>* crcs,
+                                                                 std::span<const std::byte> rows) {
   std::array<uint32_t, 4> state;
   for (size_t lane = 0; lane < 4; ++lane) state[lane] = ~(*crcs)[lane];
   for (size_t at = 0; at < rows.size(); at += 16) {
@@ -181,7 +185,11 @@ __attribute__((target("sse4.2"))) void ExtendLanesHardware(std::array<uint32_t, 
   for (size_t lane = 0; lane < 4; ++lane) (*crcs)[lane] = ~state[lane];
 }
 
-bool HasHardware() { return __builtin_cpu_supports("sse4.2") != 0; }
+// Not __builtin_cpu_supports: it needs a part of the compiler's runtime that zig lacks.
+bool HasHardware() {
+  unsigned eax, ebx, ecx, edx;
+  return __get_cpuid(1, &eax, &ebx, &ecx, &edx) != 0 && (ecx & bit_SSE4_2) != 0;
+}
 
 #elif defined(__aarch64__)
 
@@ -205,7 +213,12 @@ __attribute__((target("+crc"))) void ExtendLanesHardware(std::array<uint32_t, 4>
   for (size_t lane = 0; lane < 4; ++lane) (*crcs)[lane] = ~state[lane];
 }
 
+#if defined(__linux__)
 bool HasHardware() { return (getauxval(AT_HWCAP) & HWCAP_CRC32) != 0; }
+#else
+// Every ARM processor that runs macOS or Windows has the instructions.
+bool HasHardware() { return true; }
+#endif
 
 #else
 

@@ -4,6 +4,7 @@
 
 #if defined(__x86_64__)
 
+#include <cpuid.h>
 #include <immintrin.h>
 
 #include "base/coding.h"
@@ -28,7 +29,13 @@ constexpr long long kMoveSecond = static_cast<long long>(uint64_t{PowerOfX(512 -
 constexpr uint16_t kAllWords = 0xffff;
 constexpr uint8_t kAllPairs = 0xff;
 
-#define CLUSTOR_FOLDS __attribute__((target("avx512f,vpclmulqdq,sse4.2")))
+// zig disables every feature by name, including those that others imply.
+#if defined(__clang__) && __clang_major__ >= 18 && __clang_major__ <= 20 && \
+    !defined(__apple_build_version__)
+#define CLUSTOR_FOLDS __attribute__((target("avx512f,evex512,vpclmulqdq,sse4.2,crc32")))
+#else
+#define CLUSTOR_FOLDS __attribute__((target("avx512f,vpclmulqdq,sse4.2,crc32")))
+#endif
 
 // Sixteen words of each lane.
 struct Lanes {
@@ -76,8 +83,15 @@ CLUSTOR_FOLDS inline uint32_t Reduce(__m512i lane) {
 }  // namespace
 
 bool CanFoldLanes() {
-  return __builtin_cpu_supports("avx512f") != 0 && __builtin_cpu_supports("vpclmulqdq") != 0 &&
-         __builtin_cpu_supports("sse4.2") != 0;
+  unsigned eax, ebx, ecx, edx;
+  if (__get_cpuid(1, &eax, &ebx, &ecx, &edx) == 0) return false;
+  if ((ecx & bit_SSE4_2) == 0 || (ecx & bit_OSXSAVE) == 0) return false;
+  // The system must save the SSE, AVX, mask and ZMM registers when it switches threads.
+  constexpr unsigned kAvx512State = 0xe6;
+  __asm__ volatile("xgetbv" : "=a"(eax), "=d"(edx) : "c"(0));
+  if ((eax & kAvx512State) != kAvx512State) return false;
+  return __get_cpuid_count(7, 0, &eax, &ebx, &ecx, &edx) != 0 && (ebx & bit_AVX512F) != 0 &&
+         (ecx & bit_VPCLMULQDQ) != 0;
 }
 
 CLUSTOR_FOLDS void FoldLanes(std::array<uint32_t, 4>* crcs, std::span<const std::byte> rows) {

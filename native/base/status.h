@@ -3,11 +3,17 @@
 // on code().
 #pragma once
 
+#include <cerrno>
 #include <cstdint>
 #include <memory>
 #include <string>
 #include <utility>
 #include <variant>
+
+// The C library of Windows has no EDQUOT; this is the number that Winsock gives it.
+#ifndef EDQUOT
+#define EDQUOT 10069
+#endif
 
 namespace clustor {
 

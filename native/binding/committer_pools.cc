@@ -1,6 +1,6 @@
 #include "binding/committer_pools.h"
 
-#include "base/mutex.h"
+#include "os/mutex.h"
 
 namespace clustor {
 

@@ -14,8 +14,8 @@
 #include <deque>
 #include <vector>
 
-#include "base/mutex.h"
 #include "base/status.h"
+#include "os/mutex.h"
 #include "wal/log.h"
 
 namespace clustor {

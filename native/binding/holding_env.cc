@@ -1,8 +1,5 @@
 #include "binding/holding_env.h"
 
-#include <time.h>
-#include <unistd.h>
-
 #include <cstdlib>
 #include <memory>
 #include <span>
@@ -10,10 +7,17 @@
 #include <utility>
 #include <vector>
 
+#include "os/thread.h"
+
 namespace clustor {
 namespace {
 
-constexpr long kPollNs = 2'000'000;
+constexpr uint32_t kPollMs = 2;
+
+bool Exists(const std::string& path) {
+  const StatusOr<bool> exists = PosixEnv()->FileExists(path);
+  return exists.ok() && *exists;
+}
 
 class HoldingFile final : public File {
  public:
@@ -27,10 +31,7 @@ class HoldingFile final : public File {
     return file_->ReadAt(offset, into);
   }
   Status SyncData() override {
-    while (access(hold_.c_str(), F_OK) == 0) {
-      const timespec pause{0, kPollNs};
-      nanosleep(&pause, nullptr);
-    }
+    while (Exists(hold_)) SleepMs(kPollMs);
     return file_->SyncData();
   }
   Status Allocate(uint64_t bytes) override { return file_->Allocate(bytes); }

@@ -18,10 +18,16 @@ StatusOr<std::shared_ptr<LogHandle>> LogHandle::Create(Napi::Env env, Napi::Func
 
 Status LogHandle::OpenLog(LogOptions options, LogHost host) {
   host_ = std::move(host);
+  env_ = std::make_unique<ClosingEnv>(host_.env.get());
   StatusOr<std::unique_ptr<Log>> log =
-      Log::Open(host_.env.get(), std::move(options), host_.pool.get(), &completions_);
+      Log::Open(env_.get(), std::move(options), host_.pool.get(), &completions_);
   if (log.ok()) log_ = std::move(log.value());
   return log.status();
+}
+
+void LogHandle::CloseLog() {
+  static_cast<void>(log_->Close());
+  env_->CloseFiles();
 }
 
 void LogHandle::Release(Napi::Env env) {
@@ -38,7 +44,7 @@ void LogHandle::OnEnvironmentCleanup(void* data) {
   if (handle == nullptr) return;
   handle->completions_.Stop();
   // Bounded by the I/O in flight. Its result has nobody left to hear it.
-  if (handle->log_ != nullptr) static_cast<void>(handle->log_->Close());
+  if (handle->log_ != nullptr) handle->CloseLog();
 }
 
 }  // namespace clustor

@@ -9,6 +9,7 @@
 
 #include "base/status.h"
 #include "binding/completion_queue.h"
+#include "os/closing_env.h"
 #include "os/env.h"
 #include "wal/committer_pool.h"
 #include "wal/log.h"
@@ -32,6 +33,9 @@ class LogHandle final : public std::enable_shared_from_this<LogHandle> {
 
   // REQUIRES: OpenLog succeeded.
   Log& log() { return *log_; }
+  // Closes the log and its files. Blocks. A poisoned log closes as well: every write has got its
+  // error, and the lock is free.
+  void CloseLog();
   CompletionQueue& completions() { return completions_; }
 
   // Undoes Create: after the log was closed, or when it could not be opened. JavaScript thread.
@@ -43,6 +47,7 @@ class LogHandle final : public std::enable_shared_from_this<LogHandle> {
 
   // Destroyed last to first: the log before what it calls into.
   LogHost host_;
+  std::unique_ptr<ClosingEnv> env_;
   CompletionQueue completions_;
   std::unique_ptr<Log> log_;
   // Keeps the handle alive as long as the hook may run. JavaScript thread only.

@@ -432,8 +432,7 @@ Napi::Value LogObject::Close(const Napi::CallbackInfo& info) {
   return AsyncTask<Nothing>::Run(
       info.Env(), "clustor.close",
       [handle = handle_]() -> StatusOr<Nothing> {
-        // A poisoned log closes as well: every write has got its error, and the lock is free.
-        static_cast<void>(handle->log().Close());
+        handle->CloseLog();
         return Nothing{};
       },
       [handle = handle_](Napi::Env env, Nothing&) -> Napi::Value {

@@ -1,25 +1,9 @@
 #include "crypto/evp.h"
 
-#if defined(_WIN32)
-#include <windows.h>
-#else
-#include <dlfcn.h>
-#endif
-
 #include <atomic>
 #include <string>
 
-// As in os/thread.cc: the old version keeps the binary loadable wherever Node itself runs.
-#if defined(__linux__) && defined(__GLIBC__) && !defined(__SANITIZE_ADDRESS__) && \
-    !defined(__SANITIZE_THREAD__)
-#if defined(__x86_64__)
-__asm__(".symver dlopen,dlopen@GLIBC_2.2.5");
-__asm__(".symver dlsym,dlsym@GLIBC_2.2.5");
-#elif defined(__aarch64__)
-__asm__(".symver dlopen,dlopen@GLIBC_2.17");
-__asm__(".symver dlsym,dlsym@GLIBC_2.17");
-#endif
-#endif
+#include "os/library.h"
 
 namespace clustor {
 
@@ -33,40 +17,16 @@ struct Provider {
 // Relaxed: changed by tests of one thread.
 std::atomic<int> g_hidden{0};
 
-#if defined(_WIN32)
-
-constexpr const char* kLibraries[] = {"libcrypto-3-x64.dll", "libcrypto-3-arm64.dll"};
-
-void* OwnProcess() { return GetModuleHandleA(nullptr); }
-void* OpenLibrary(const char* name) { return LoadLibraryA(name); }
-void* Lookup(void* library, const char* name) {
-  return reinterpret_cast<void*>(GetProcAddress(static_cast<HMODULE>(library), name));
-}
-
-#else
-
-#if defined(__APPLE__)
-constexpr const char* kLibraries[] = {"libcrypto.3.dylib"};
-#else
-constexpr const char* kLibraries[] = {"libcrypto.so.3"};
-#endif
-
-void* OwnProcess() { return RTLD_DEFAULT; }
-void* OpenLibrary(const char* name) { return dlopen(name, RTLD_NOW | RTLD_LOCAL); }
-void* Lookup(void* library, const char* name) { return dlsym(library, name); }
-
-#endif
-
 Provider Find() {
   Provider provider;
-  if (ResolveEvp(Lookup, OwnProcess(), &provider.functions)) {
+  if (ResolveEvp(FindSymbol, OwnProcess(), &provider.functions)) {
     provider.name = "process";
     return provider;
   }
-  for (const char* name : kLibraries) {
+  for (const char* name : CryptoLibraries()) {
     // Never closed: the functions are used until the process ends.
     void* const library = OpenLibrary(name);
-    if (library == nullptr || !ResolveEvp(Lookup, library, &provider.functions)) continue;
+    if (library == nullptr || !ResolveEvp(FindSymbol, library, &provider.functions)) continue;
     provider.name = name;
     return provider;
   }
@@ -119,7 +79,7 @@ const char* CryptoProvider() { return Evp() == nullptr ? nullptr : TheProvider()
 Status CryptoUnavailable(const char* purpose) {
   return Status(StatusCode::kCryptoUnavailable,
                 std::string(purpose) + " needs OpenSSL 3: this process does not export it and " +
-                    kLibraries[0] + " cannot be loaded");
+                    CryptoLibraries()[0] + " cannot be loaded");
 }
 
 Status CryptoFailed(const char* function) {

@@ -1,6 +1,6 @@
 // The functions of OpenSSL that the log uses, found at run time: in the process (Node exports
-// them), else in libcrypto.so.3 (Bun, Deno, the native tests). So one binary loads everywhere,
-// needs no headers and follows the security fixes of its host. All functions or none.
+// them), else in the system's libcrypto (Bun, Deno, the native tests). So one binary loads
+// everywhere, needs no headers and follows the security fixes of its host. All functions or none.
 #pragma once
 
 #include <cstddef>

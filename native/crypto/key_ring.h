@@ -12,8 +12,8 @@
 #include <span>
 #include <utility>
 
-#include "base/mutex.h"
 #include "base/status.h"
+#include "os/mutex.h"
 
 namespace clustor {
 

@@ -57,6 +57,11 @@ Status AllocateFile(int fd, uint64_t bytes, const std::string& path) {
   return Status::Ok();
 }
 
+Status BypassPageCache(int fd, const std::string& path) {
+  if (fcntl(fd, F_NOCACHE, 1) == -1) return Status::FromErrno(errno, "F_NOCACHE", path);
+  return Status::Ok();
+}
+
 StatusOr<FileSystem> StatFileSystem(const std::string& path) {
   struct statfs info;
   if (statfs(path.c_str(), &info) != 0) return Status::FromErrno(errno, "statfs", path);

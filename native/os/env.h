@@ -67,7 +67,8 @@ class Env {
   // Errors name syscall, path and errno; a missing file is kIo with os_errno ENOENT.
   virtual StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) = 0;
   virtual Status RemoveFile(const std::string& path) = 0;
-  // Atomic; replaces `to`.
+  // Atomic; replaces `to`. Fails with EBUSY, and changes nothing, where an open `to` cannot be
+  // replaced: on Windows, outside of NTFS.
   virtual Status RenameFile(const std::string& from, const std::string& to) = 0;
   virtual StatusOr<bool> FileExists(const std::string& path) = 0;
   // Makes the directory and missing parents.
@@ -96,5 +97,10 @@ class Env {
 
 // The one Env of the operating system; lives forever.
 Env* PosixEnv();
+
+// Opens an existing file so that reads and writes bypass the page cache: O_DIRECT, F_NOCACHE or
+// FILE_FLAG_NO_BUFFERING. Offsets, lengths and memory must be aligned to 4096 bytes.
+// Errors: as Env::OpenFile; os_errno is EINVAL when the file system has no such mode.
+StatusOr<std::unique_ptr<File>> OpenDirectFile(const std::string& path);
 
 }  // namespace clustor

@@ -42,6 +42,11 @@ Status AllocateFile(int fd, uint64_t bytes, const std::string& path) {
   return Status::Ok();
 }
 
+Status BypassPageCache(int fd, const std::string& path) {
+  if (fcntl(fd, F_SETFL, O_DIRECT) == -1) return Status::FromErrno(errno, "O_DIRECT", path);
+  return Status::Ok();
+}
+
 StatusOr<FileSystem> StatFileSystem(const std::string& path) {
   struct statfs info;
   int result;

@@ -112,12 +112,12 @@ class PosixFile final : public File {
     return static_cast<uint64_t>(end);
   }
 
-  void DropCache(uint64_t offset, uint64_t bytes) override {
 #if defined(POSIX_FADV_DONTNEED)
+  void DropCache(uint64_t offset, uint64_t bytes) override {
     posix_fadvise(descriptor_.get(), static_cast<off_t>(offset), static_cast<off_t>(bytes),
                   POSIX_FADV_DONTNEED);
-#endif
   }
+#endif
 
  private:
   // One write of what follows the first `done` bytes: as much as one call takes.
@@ -332,6 +332,13 @@ class PosixEnvImpl final : public Env {
 Env* PosixEnv() {
   static PosixEnvImpl* const kEnv = new PosixEnvImpl();
   return kEnv;
+}
+
+StatusOr<std::unique_ptr<File>> OpenDirectFile(const std::string& path) {
+  Descriptor descriptor = OpenRetrying(path, O_RDWR);
+  if (!descriptor.valid()) return Status::FromErrno(errno, "open", path);
+  RETURN_IF_ERROR(BypassPageCache(descriptor.get(), path));
+  return std::unique_ptr<File>(std::make_unique<PosixFile>(std::move(descriptor), path));
 }
 
 }  // namespace clustor

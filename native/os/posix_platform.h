@@ -18,6 +18,8 @@ Status SyncDirectoryFile(int fd, const std::string& path);
 Status StartFileWriteback(int fd, uint64_t offset, uint64_t bytes, const std::string& path);
 // File::Allocate.
 Status AllocateFile(int fd, uint64_t bytes, const std::string& path);
+// For OpenDirectFile.
+Status BypassPageCache(int fd, const std::string& path);
 // Of a path that exists.
 StatusOr<FileSystem> StatFileSystem(const std::string& path);
 

@@ -1,16 +1,12 @@
 #include "os/raw_bench.h"
 
-#include <fcntl.h>
-#include <time.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <memory>
 
-#include "base/mutex.h"
 #include "os/env.h"
+#include "os/mutex.h"
 #include "os/prompt_wakeups.h"
 #include "os/thread.h"
 
@@ -31,69 +27,46 @@ constexpr uint64_t RoundUpToPages(uint64_t bytes) {
   return (bytes + kPageBytes - 1) / kPageBytes * kPageBytes;
 }
 
-int OpenDirect(const char* path) {
-#ifdef O_DIRECT
-  return open(path, O_RDWR | O_DIRECT | O_CLOEXEC);
-#else
-  (void)path;
-  errno = EINVAL;
-  return -1;
-#endif
-}
-
 // A file of the loop, removed at the end.
 class BenchFile {
  public:
   ~BenchFile() {
-    if (fd_ < 0) return;
-    close(fd_);
-    unlink(path_.c_str());
+    if (file_ == nullptr) return;
+    file_.reset();
+    static_cast<void>(PosixEnv()->RemoveFile(path_));
   }
 
   Status Open(std::string path, uint64_t zeroed_bytes) {
     path_ = std::move(path);
-    fd_ = open(path_.c_str(), O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-    if (fd_ < 0) return Status::FromErrno(errno, "open", path_);
+    StatusOr<std::unique_ptr<File>> file = PosixEnv()->OpenFile(path_, OpenMode::kTruncate);
+    if (!file.ok()) return file.status();
+    file_ = std::move(*file);
     const std::vector<std::byte> zeros(kZeroPieceBytes);
     for (uint64_t at = 0; at < zeroed_bytes; at += kZeroPieceBytes) {
       const uint64_t bytes = std::min(kZeroPieceBytes, zeroed_bytes - at);
-      RETURN_IF_ERROR(Write({zeros.data(), bytes}, at));
+      RETURN_IF_ERROR(file_->WriteAt(at, {zeros.data(), bytes}));
     }
-    if (fsync(fd_) != 0) return Status::FromErrno(errno, "fsync", path_);
-    return Status::Ok();
+    return file_->SyncData();
   }
 
   // From here on writes go past the page cache.
   Status ReopenDirect() {
-    const int direct = OpenDirect(path_.c_str());
-    if (direct < 0 && errno == EINVAL) {
+    StatusOr<std::unique_ptr<File>> direct = OpenDirectFile(path_);
+    if (direct.status().details().os_errno == EINVAL) {
       return Status(StatusCode::kInvalidArgument, "there is no O_DIRECT for " + path_);
     }
-    if (direct < 0) return Status::FromErrno(errno, "open", path_);
-    close(fd_);
-    fd_ = direct;
-    return Status::Ok();
-  }
-
-  Status Write(std::span<const std::byte> bytes, uint64_t offset) {
-    while (!bytes.empty()) {
-      const ssize_t written = pwrite(fd_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
-      if (written < 0 && errno == EINTR) continue;
-      if (written <= 0) return Status::FromErrno(written == 0 ? EIO : errno, "pwrite", path_);
-      offset += static_cast<uint64_t>(written);
-      bytes = bytes.subspan(static_cast<size_t>(written));
-    }
+    if (!direct.ok()) return direct.status();
+    file_ = std::move(*direct);
     return Status::Ok();
   }
 
   Status WriteAndSync(std::span<const std::byte> bytes, uint64_t offset) {
-    RETURN_IF_ERROR(Write(bytes, offset));
-    if (fdatasync(fd_) != 0) return Status::FromErrno(errno, "fdatasync", path_);
-    return Status::Ok();
+    RETURN_IF_ERROR(file_->WriteAt(offset, bytes));
+    return file_->SyncData();
   }
 
  private:
-  int fd_ = -1;
+  std::unique_ptr<File> file_;
   std::string path_;
 };
 

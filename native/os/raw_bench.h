@@ -1,5 +1,6 @@
-// The raw system calls of this disk, for `bench fsync` and as the yardstick of `bench append`. Uses
-// the operating system directly, not Env: it measures what Env has to beat nothing but.
+// The raw system calls of this disk, for `bench fsync` and as the yardstick of `bench append`. A
+// write is one File::WriteAt and a sync one File::SyncData, the same calls that the log makes:
+// fdatasync on Linux, F_FULLFSYNC on macOS, FlushFileBuffers on Windows.
 #pragma once
 
 #include <cstdint>

@@ -2,20 +2,12 @@
 // fifth of a sync.
 #pragma once
 
-#include <sched.h>
-#include <time.h>
-
 #include <algorithm>
 #include <cstdint>
 
-namespace clustor {
+#include "os/thread.h"
 
-// CLOCK_MONOTONIC, nanoseconds.
-inline uint64_t MonotonicNowNs() {
-  timespec now;
-  clock_gettime(CLOCK_MONOTONIC, &now);
-  return static_cast<uint64_t>(now.tv_sec) * 1'000'000'000ull + static_cast<uint64_t>(now.tv_nsec);
-}
+namespace clustor {
 
 inline void RelaxProcessor() {
 #if defined(__x86_64__)
@@ -41,7 +33,7 @@ bool SpinUntil(Condition found, uint64_t spin_ns_max) {
   const uint64_t until = MonotonicNowNs() + spin_ns_max;
   do {
     if (LookBriefly(found)) return true;
-    sched_yield();
+    YieldThread();
   } while (MonotonicNowNs() < until);
   return found();
 }

@@ -1,10 +1,16 @@
-// Thread: a joinable pthread.
+// Threads, and the clock that they wait by.
 #pragma once
 
+#if !defined(_WIN32)
 #include <pthread.h>
+#endif
+
+#include <cstddef>
+#include <cstdint>
 
 namespace clustor {
 
+// A joinable thread.
 class Thread {
  public:
   Thread() = default;
@@ -19,8 +25,23 @@ class Thread {
   void Join();
 
  private:
+#if defined(_WIN32)
+  void* (*body_)(void*) = nullptr;
+  void* argument_ = nullptr;
+  void* thread_ = nullptr;
+#else
   pthread_t thread_{};
+#endif
   bool started_ = false;
 };
+
+// Address space for the stack of a thread: the default of glibc. musl would give 128 KiB.
+inline constexpr size_t kThreadStackBytes = 8 << 20;
+
+// Lets another thread run on this processor, if one is ready.
+void YieldThread();
+void SleepMs(uint32_t milliseconds);
+// The monotonic clock of the system, nanoseconds.
+uint64_t MonotonicNowNs();
 
 }  // namespace clustor

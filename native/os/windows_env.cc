@@ -1,15 +1,14 @@
-// Windows. Compiled with MinGW-w64, never run (docs/explanation/native.md).
-#define WIN32_LEAN_AND_MEAN
-#define NOMINMAX
-#include <windows.h>
-
+// The Env of Windows.
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
+#include <cstring>
 #include <utility>
 
 #include "os/env.h"
+#include "os/thread.h"
+#include "os/windows_api.h"
 #include "os/windows_error.h"
 #include "os/windows_path.h"
 
@@ -89,7 +88,11 @@ class WindowsFile final : public File {
     FILE_ALLOCATION_INFO space{};
     space.AllocationSize.QuadPart = static_cast<LONGLONG>(bytes);
     if (!SetFileInformationByHandle(handle_.get(), FileAllocationInfo, &space, sizeof(space))) {
-      return LastError("FileAllocationInfo", path_);
+      // A file system without reservation: the zeros that the caller writes take the space.
+      const DWORD error = GetLastError();
+      const bool is_unsupported = error == ERROR_CALL_NOT_IMPLEMENTED ||
+                                  error == ERROR_NOT_SUPPORTED || error == ERROR_INVALID_FUNCTION;
+      if (!is_unsupported) return LastError("FileAllocationInfo", path_);
     }
     FILE_END_OF_FILE_INFO end{};
     end.EndOfFile.QuadPart = static_cast<LONGLONG>(bytes);
@@ -173,6 +176,38 @@ int64_t ReadOwnerPid(HANDLE handle) {
   return pid > 0 ? pid : -1;
 }
 
+// Replaces a file that is open, which MoveFileExW refuses. NTFS can, since Windows 10 1607.
+bool RenameOverOpenFile(const std::string& from, const std::string& to) {
+  // FILE_RENAME_INFO as FileRenameInfoEx reads it; older headers declare neither.
+  struct RenameInfo {
+    DWORD flags;
+    HANDLE root_directory;
+    DWORD name_bytes;
+    wchar_t name[1];
+  };
+  constexpr auto kFileRenameInfoEx = static_cast<FILE_INFO_BY_HANDLE_CLASS>(22);
+  constexpr DWORD kReplaceIfExists = 1;
+  constexpr DWORD kPosixSemantics = 2;
+
+  const Handle handle = OpenHandle(from, DELETE, OPEN_EXISTING, FILE_ATTRIBUTE_NORMAL);
+  if (!handle.valid()) return false;
+  const std::wstring name = WidePath(to);
+  const RenameInfo info{kReplaceIfExists | kPosixSemantics,
+                        nullptr,
+                        static_cast<DWORD>(name.size() * sizeof(wchar_t)),
+                        {}};
+  std::vector<std::byte> buffer(sizeof(info) + info.name_bytes);
+  std::memcpy(buffer.data(), &info, sizeof(info));
+  std::memcpy(buffer.data() + offsetof(RenameInfo, name), name.data(), info.name_bytes);
+  return SetFileInformationByHandle(handle.get(), kFileRenameInfoEx, buffer.data(),
+                                    static_cast<DWORD>(buffer.size())) != 0;
+}
+
+bool IsDirectory(const std::string& path) {
+  const DWORD attributes = GetFileAttributesW(WidePath(path).c_str());
+  return attributes != INVALID_FILE_ATTRIBUTES && (attributes & FILE_ATTRIBUTE_DIRECTORY) != 0;
+}
+
 class WindowsEnv final : public Env {
  public:
   StatusOr<std::unique_ptr<File>> OpenFile(const std::string& path, OpenMode mode) override {
@@ -188,8 +223,13 @@ class WindowsEnv final : public Env {
 
   Status RenameFile(const std::string& from, const std::string& to) override {
     const DWORD flags = MOVEFILE_REPLACE_EXISTING | MOVEFILE_WRITE_THROUGH;
-    const bool moved = MoveFileExW(WidePath(from).c_str(), WidePath(to).c_str(), flags) != 0;
-    return moved ? Status::Ok() : LastError("MoveFileExW", from);
+    if (MoveFileExW(WidePath(from).c_str(), WidePath(to).c_str(), flags)) return Status::Ok();
+    Status refused = LastError("MoveFileExW", from);
+    if (refused.details().os_errno != EACCES) return refused;
+    if (RenameOverOpenFile(from, to)) return Status::Ok();
+    // Windows reports an open target and a missing permission by the same code.
+    refused.mutable_details().os_errno = EBUSY;
+    return refused;
   }
 
   StatusOr<bool> FileExists(const std::string& path) override {
@@ -201,29 +241,29 @@ class WindowsEnv final : public Env {
   }
 
   Status CreateDirectories(const std::string& path) override {
-    for (size_t slash = path.find_first_of("/\\", 1);;
-         slash = path.find_first_of("/\\", slash + 1)) {
-      const std::string prefix = path.substr(0, slash);
-      const bool is_drive = prefix.ends_with(':');
-      if (!is_drive && !CreateDirectoryW(WidePath(prefix).c_str(), nullptr) &&
-          GetLastError() != ERROR_ALREADY_EXISTS) {
-        return LastError("CreateDirectoryW", prefix);
-      }
-      if (slash == std::string::npos) return Status::Ok();
+    if (IsDirectory(path)) return Status::Ok();
+    const std::string parent = ParentPath(path);
+    if (!parent.empty()) RETURN_IF_ERROR(CreateDirectories(parent));
+    if (!CreateDirectoryW(WidePath(path).c_str(), nullptr)) {
+      return GetLastError() == ERROR_ALREADY_EXISTS ? Status::Ok()
+                                                    : LastError("CreateDirectoryW", path);
     }
+    // Users may create directories in the root of a drive, but may not open the root for writing.
+    const Status synced = SyncDirectory(parent);
+    return synced.details().os_errno == EACCES ? Status::Ok() : synced;
   }
 
   StatusOr<std::vector<std::string>> ListDirectory(const std::string& path) override {
     WIN32_FIND_DATAW found;
-    const HANDLE search = FindFirstFileW(WidePath(path + "\\*").c_str(), &found);
+    const HANDLE search = FindFirstFileW(WidePath(path + "/*").c_str(), &found);
     if (search == INVALID_HANDLE_VALUE) return LastError("FindFirstFileW", path);
     std::vector<std::string> names;
     do {
       const std::string name = NarrowPath(found.cFileName);
       if (name != "." && name != "..") names.push_back(name);
     } while (FindNextFileW(search, &found));
-    const Status ended = LastError("FindNextFileW", path);
     const bool complete = GetLastError() == ERROR_NO_MORE_FILES;
+    const Status ended = LastError("FindNextFileW", path);
     FindClose(search);
     if (!complete) return ended;
     std::sort(names.begin(), names.end());
@@ -305,15 +345,7 @@ class WindowsEnv final : public Env {
     return Status::Ok();
   }
 
-  uint64_t MonotonicNs() override {
-    LARGE_INTEGER now;
-    LARGE_INTEGER per_second;
-    QueryPerformanceCounter(&now);
-    QueryPerformanceFrequency(&per_second);
-    const auto ticks = static_cast<uint64_t>(now.QuadPart);
-    const auto rate = static_cast<uint64_t>(per_second.QuadPart);
-    return ticks / rate * 1'000'000'000 + ticks % rate * 1'000'000'000 / rate;
-  }
+  uint64_t MonotonicNs() override { return MonotonicNowNs(); }
 
   uint64_t WallClockMs() override {
     // 100-nanosecond steps since 1601.
@@ -331,6 +363,13 @@ class WindowsEnv final : public Env {
 Env* PosixEnv() {
   static WindowsEnv* const kEnv = new WindowsEnv();
   return kEnv;
+}
+
+StatusOr<std::unique_ptr<File>> OpenDirectFile(const std::string& path) {
+  Handle handle =
+      OpenHandle(path, GENERIC_READ | GENERIC_WRITE, OPEN_EXISTING, FILE_FLAG_NO_BUFFERING);
+  if (!handle.valid()) return LastError("CreateFileW", path);
+  return std::unique_ptr<File>(std::make_unique<WindowsFile>(std::move(handle), path));
 }
 
 }  // namespace clustor

@@ -1,15 +1,14 @@
 #include "os/windows_error.h"
 
-#define WIN32_LEAN_AND_MEAN
-#include <windows.h>
-
 #include <cerrno>
+
+#include "os/windows_api.h"
 
 namespace clustor {
 
 namespace {
 
-// ERROR_DISK_QUOTA_EXCEEDED, which older headers lack, and there is no errno for it.
+// ERROR_DISK_QUOTA_EXCEEDED, which older headers lack.
 constexpr DWORD kDiskQuotaExceeded = 1295;
 
 struct Mapping {
@@ -25,7 +24,8 @@ constexpr Mapping kMappings[] = {
     {ERROR_ALREADY_EXISTS, EEXIST},      {ERROR_DISK_FULL, ENOSPC},
     {ERROR_HANDLE_DISK_FULL, ENOSPC},    {ERROR_WRITE_PROTECT, EROFS},
     {ERROR_TOO_MANY_OPEN_FILES, EMFILE}, {ERROR_NO_SYSTEM_RESOURCES, ENOMEM},
-    {ERROR_NOT_ENOUGH_MEMORY, ENOMEM},
+    {ERROR_NOT_ENOUGH_MEMORY, ENOMEM},   {ERROR_INVALID_PARAMETER, EINVAL},
+    {kDiskQuotaExceeded, EDQUOT},
 };
 
 }  // namespace
@@ -37,7 +37,6 @@ Status LastError(const char* call, const std::string& path) {
     if (mapping.error == error) os_errno = mapping.os_errno;
   }
   Status status = Status::FromErrno(os_errno, call, path);
-  if (error == kDiskQuotaExceeded) status = Status(StatusCode::kQuotaExceeded, status.details());
   status.mutable_details().message += " (error " + std::to_string(error) + ")";
   SetLastError(error);
   return status;

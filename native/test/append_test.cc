@@ -50,6 +50,19 @@ TEST(Append, RotatesAndSwitchesTheLedgerWithoutLosingAnything) {
   }
 }
 
+TEST(Append, SwitchesTheLedgerWhereAnOpenFileCannotBeReplaced) {
+  LogFixture log;
+  log.env->RefuseToReplaceOpenFiles();
+  CHECK(log.Open());
+
+  for (int i = 1; i <= 400; ++i) CHECK_OK(log.Append("payload " + std::to_string(i)));
+
+  CHECK(log.log->Stats().ledger_switches > 1);
+  CHECK(log.Reopen());
+  CHECK_EQ(log.ReadAll().size(), 400u);
+  CHECK_EQ(log.log->recovery().proven_block, 400u);
+}
+
 TEST(Append, WritesOneBlockPerWriteInStrictAndOnePerGroupInGroup) {
   LogFixture strict;
   LogFixture group;

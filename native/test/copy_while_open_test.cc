@@ -1,17 +1,15 @@
 // Copies of a directory that is being written to, on the real file system.
-#include <unistd.h>
-
-#include <cstdlib>
 #include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "base/mutex.h"
 #include "check.h"
 #include "crash_images_history.h"
 #include "fault_env.h"
 #include "log_fixture.h"
+#include "os/mutex.h"
+#include "temporary_directory.h"
 
 namespace clustor::test {
 
@@ -94,8 +92,8 @@ void CheckCopy(LogOptions options, const std::map<std::string, PagedBytes>& file
 }
 
 void CheckSetting(LedgerSetting ledger) {
-  std::string directory = "/var/tmp/clustor-copy-" + std::string(6, 'X');
-  CHECK(mkdtemp(directory.data()) != nullptr);
+  const TemporaryDirectory temporary;
+  const std::string& directory = temporary.path();
   LogOptions options = SmallOptions();
   options.directory = directory;
   options.ledger = ledger;
@@ -116,14 +114,6 @@ void CheckSetting(LedgerSetting ledger) {
     const std::map<std::string, PagedBytes> files = CopyOf(directory);
     CheckCopy(options, files, durable_before, submitted);
     sink.WaitFor(submitted);
-  }
-
-  log->reset();
-  for (const std::string part : {"/wal", ""}) {
-    for (const std::string& name : NamesIn(directory + part)) {
-      unlink((directory + part + "/" + name).c_str());
-    }
-    rmdir((directory + part).c_str());
   }
 }
 

@@ -85,7 +85,12 @@ std::shared_ptr<Inode> CrashInode(const Inode& inode, std::mt19937_64* random, C
 class FaultFile final : public File {
  public:
   FaultFile(FaultEnv* env, std::shared_ptr<Inode> inode, std::string path)
-      : env_(env), inode_(std::move(inode)), path_(std::move(path)) {}
+      : env_(env), inode_(std::move(inode)), path_(std::move(path)) {
+    if (env_->replaces_open_files_) return;
+    // A pointer with a count of its own, which expires when this file is closed.
+    inode_ = std::shared_ptr<Inode>(inode_.get(), [kept = inode_](Inode*) {});
+    env_->open_files_.push_back(inode_);
+  }
 
   Status WriteAt(uint64_t offset, std::span<const std::byte> bytes) override {
     size_t partial_bytes = 0;
@@ -132,7 +137,7 @@ class FaultFile final : public File {
 
  private:
   FaultEnv* const env_;
-  const std::shared_ptr<Inode> inode_;
+  std::shared_ptr<Inode> inode_;
   const std::string path_;
 };
 
@@ -351,6 +356,9 @@ Status FaultEnv::RenameFile(const std::string& from, const std::string& to) {
   RETURN_IF_ERROR(Meet(Call::kRename, from, "rename"));
   const auto found = names_.find(from);
   if (found == names_.end()) return Status::FromErrno(ENOENT, "rename", from);
+  for (const std::weak_ptr<Inode>& open : open_files_) {
+    if (Has(to) && open.lock() == names_[to]) return Status::FromErrno(EBUSY, "rename", from);
+  }
   unsynced_names_.push_back({from, to, found->second});
   names_[to] = found->second;
   names_.erase(from);

@@ -13,8 +13,8 @@
 #include <string>
 #include <vector>
 
-#include "base/mutex.h"
 #include "os/env.h"
+#include "os/mutex.h"
 #include "paged_bytes.h"
 
 namespace clustor::test {
@@ -84,6 +84,8 @@ class FaultEnv final : public Env {
   void AdvanceClock(uint64_t nanoseconds) { clock_ns_ += nanoseconds; }
   // What FileSystemKind says; local by default.
   void SetFileSystem(FileSystem file_system) { file_system_ = std::move(file_system); }
+  // A rename over an open file fails with EBUSY, as on Windows outside of NTFS.
+  void RefuseToReplaceOpenFiles() { replaces_open_files_ = false; }
   // The machine goes off after so many more calls that change something; later calls fail.
   void PowerOffAfter(uint64_t changes) { changes_left_ = changes; }
   bool is_off() const { return changes_left_ && *changes_left_ == 0; }
@@ -175,6 +177,8 @@ class FaultEnv final : public Env {
   std::optional<uint64_t> changes_left_;
   std::vector<std::string> trace_;
   bool traces_ = true;
+  bool replaces_open_files_ = true;
+  std::vector<std::weak_ptr<Inode>> open_files_;  // Kept only if they cannot be replaced.
   uint64_t clock_ns_ = 0;
   uint64_t random_state_ = 1;
   mutable uint64_t copies_ = 0;  // That were made of this one.

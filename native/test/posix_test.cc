@@ -1,8 +1,8 @@
 // The log on the real file system, with threads.
-#include <fcntl.h>
-#include <sched.h>
+#if !defined(_WIN32)
 #include <signal.h>
 #include <sys/resource.h>
+#endif
 #include <unistd.h>
 
 #include <atomic>
@@ -10,9 +10,9 @@
 #include <cstdlib>
 #include <string>
 
-#include "base/mutex.h"
 #include "check.h"
 #include "log_fixture.h"
+#include "os/mutex.h"
 #include "os/prompt_wakeups.h"
 #include "os/raw_bench.h"
 #include "os/thread.h"
@@ -57,6 +57,8 @@ LogOptions OptionsIn(const TemporaryDirectory& directory) {
 
 }  // namespace
 
+// Windows has no limit on the size of files that would make a write short.
+#if !defined(_WIN32)
 // W12
 TEST(PosixEnv, ContinuesShortWritesAndReportsTheErrorBehindThem) {
   TemporaryDirectory directory;
@@ -77,6 +79,30 @@ TEST(PosixEnv, ContinuesShortWritesAndReportsTheErrorBehindThem) {
   CHECK_EQ(status.details().syscall, std::string("pwrite"));
   CHECK_EQ((*file)->Bytes().value(), 4'096u);
 }
+
+// W12
+TEST(PosixEnv, ContinuesPiecesBehindAShortWriteAndReportsTheErrorBehindThem) {
+  TemporaryDirectory directory;
+  auto file = PosixEnv()->OpenFile(directory.path() + "/f", OpenMode::kCreate);
+  CHECK_OK(file.status());
+  const std::vector<std::byte> first(3'000, std::byte{1});
+  const std::vector<std::byte> second(7'000, std::byte{2});
+  Pieces pieces(first);
+  pieces.Add(second);
+  signal(SIGXFSZ, SIG_IGN);
+  rlimit before;
+  getrlimit(RLIMIT_FSIZE, &before);
+  const rlimit small{4'096, before.rlim_max};
+  setrlimit(RLIMIT_FSIZE, &small);
+
+  const Status status = (*file)->WritePiecesAt(0, pieces);
+  setrlimit(RLIMIT_FSIZE, &before);
+
+  CHECK_EQ(status.code(), StatusCode::kIo);
+  CHECK_EQ(status.details().os_errno, EFBIG);
+  CHECK_EQ((*file)->Bytes().value(), 4'096u);
+}
+#endif
 
 TEST(PosixEnv, WritesPiecesOneBehindTheOther) {
   TemporaryDirectory directory;
@@ -103,29 +129,6 @@ TEST(PosixEnv, WritesPiecesOneBehindTheOther) {
   CHECK_EQ((*file)->Bytes().value(), 100 + expected.size());
 }
 
-// W12
-TEST(PosixEnv, ContinuesPiecesBehindAShortWriteAndReportsTheErrorBehindThem) {
-  TemporaryDirectory directory;
-  auto file = PosixEnv()->OpenFile(directory.path() + "/f", OpenMode::kCreate);
-  CHECK_OK(file.status());
-  const std::vector<std::byte> first(3'000, std::byte{1});
-  const std::vector<std::byte> second(7'000, std::byte{2});
-  Pieces pieces(first);
-  pieces.Add(second);
-  signal(SIGXFSZ, SIG_IGN);
-  rlimit before;
-  getrlimit(RLIMIT_FSIZE, &before);
-  const rlimit small{4'096, before.rlim_max};
-  setrlimit(RLIMIT_FSIZE, &small);
-
-  const Status status = (*file)->WritePiecesAt(0, pieces);
-  setrlimit(RLIMIT_FSIZE, &before);
-
-  CHECK_EQ(status.code(), StatusCode::kIo);
-  CHECK_EQ(status.details().os_errno, EFBIG);
-  CHECK_EQ((*file)->Bytes().value(), 4'096u);
-}
-
 // W19
 TEST(PosixEnv, LocksOncePerOpenAndNamesThePid) {
   TemporaryDirectory directory;
@@ -141,6 +144,22 @@ TEST(PosixEnv, LocksOncePerOpenAndNamesThePid) {
   lock->reset();
   CHECK(!PosixEnv()->IsLocked(path).value());
   CHECK_OK(PosixEnv()->LockFile(path).status());
+}
+
+TEST(PosixEnv, TakesLongPathsWithAnyCharacters) {
+  TemporaryDirectory directory;
+  const std::string name = "d\xc3\xa4ta \xe6\x97\xa5";
+  std::string path = directory.path();
+  while (path.size() < 400) path += "/" + name + std::string(60, 'x');
+
+  CHECK_OK(PosixEnv()->CreateDirectories(path));
+  CHECK_OK(PosixEnv()->OpenFile(path + "/f", OpenMode::kCreate).status());
+  CHECK_OK(PosixEnv()->RenameFile(path + "/f", path + "/" + name));
+  CHECK_OK(PosixEnv()->SyncDirectory(path));
+
+  CHECK(PosixEnv()->ListDirectory(path).value() == std::vector<std::string>{name});
+  CHECK_OK(PosixEnv()->FreeBytes(path).status());
+  CHECK_OK(PosixEnv()->FileSystemKind(path + "/not/yet").status());
 }
 
 // A thread that commits by itself and the threads of the pool take turns at the same log.
@@ -221,6 +240,28 @@ TEST(PosixLog, CommitsFromAPoolWhileOthersReadAndCut) {
   CHECK_EQ(verified->recovery.entries.last_index, 2'000u);
 }
 
+// The new ledger replaces a file that is open.
+TEST(PosixLog, SwitchesTheLedger) {
+  TemporaryDirectory directory;
+  CommitterPool pool({});
+  WaitingSink sink;
+  auto log = Log::Open(PosixEnv(), OptionsIn(directory), &pool, &sink);
+  CHECK_OK(log.status());
+
+  uint64_t index = 0;
+  while ((*log)->Stats().ledger_switches < 2 && ++index < 2'000) {
+    const uint64_t sequence = (*log)->Submit(Frames(index, {{1, 0, "entry"}}));
+    CHECK_EQ(sink.WaitFor(sequence), sequence);
+  }
+
+  CHECK_EQ((*log)->Stats().ledger_switches, 2u);
+  CHECK_OK((*log)->Close());
+  const auto verified = VerifyDirectory(PosixEnv(), directory.path() + "/p", "");
+  CHECK_OK(verified.status());
+  CHECK_OK(verified->verdict);
+  CHECK_EQ(verified->recovery.entries.last_index, index);
+}
+
 TEST(PosixLog, SharesAPoolWithOtherLogs) {
   TemporaryDirectory directories[6];
   WaitingSink sinks[6];
@@ -261,7 +302,7 @@ TEST(PosixLog, FastLedgerSettingsCompleteConfirmAndReopen) {
       CHECK_EQ(sink.WaitFor(sequence), sequence);
     }
     const uint64_t until = PosixEnv()->MonotonicNs() + 10'000'000'000;
-    while ((*log)->Stats().unconfirmed_ns > 0 && PosixEnv()->MonotonicNs() < until) sched_yield();
+    while ((*log)->Stats().unconfirmed_ns > 0 && PosixEnv()->MonotonicNs() < until) YieldThread();
 
     CHECK((*log)->Stats().confirms >= 1);
     CHECK_OK((*log)->Close());

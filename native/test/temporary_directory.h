@@ -1,11 +1,12 @@
 // TemporaryDirectory: for tests on the real file system.
 #pragma once
 
-#include <unistd.h>
-
 #include <cstdlib>
+#include <filesystem>
 #include <string>
+#include <system_error>
 
+#include "check.h"
 #include "os/env.h"
 
 namespace clustor::test {
@@ -14,23 +15,25 @@ namespace clustor::test {
 class TemporaryDirectory {
  public:
   TemporaryDirectory() {
-    std::string pattern = "/var/tmp/clustor-test-" + std::string(6, 'X');
-    const char* made = mkdtemp(pattern.data());
-    path_ = made == nullptr ? "" : made;
+    std::byte random[8];
+    if (!PosixEnv()->RandomBytes(random).ok()) std::abort();
+    path_ = Parent() + "/clustor-test-" + Hex(random);
+    if (!PosixEnv()->CreateDirectories(path_).ok()) std::abort();
   }
-  ~TemporaryDirectory() { Remove(path_); }
+  ~TemporaryDirectory() {
+    std::error_code ignored;
+    std::filesystem::remove_all(path_, ignored);
+  }
 
   const std::string& path() const { return path_; }
 
  private:
-  static void Remove(const std::string& directory) {
-    const StatusOr<std::vector<std::string>> names = PosixEnv()->ListDirectory(directory);
-    if (!names.ok()) return;
-    for (const std::string& name : *names) {
-      const std::string path = directory + "/" + name;
-      if (unlink(path.c_str()) != 0) Remove(path);
-    }
-    rmdir(directory.c_str());
+  static std::string Parent() {
+#if defined(_WIN32)
+    return std::filesystem::temp_directory_path().string();
+#else
+    return "/var/tmp";  // /tmp may be in memory, which the log refuses.
+#endif
   }
 
   std::string path_;

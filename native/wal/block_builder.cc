@@ -7,6 +7,7 @@
 
 #include "base/coding.h"
 #include "base/crc32c.h"
+#include "os/aligned_memory.h"
 
 namespace clustor {
 
@@ -61,7 +62,7 @@ BlockHeader HeaderOf(const GroupPlan& plan, const BlockPlace& place, uint64_t fr
 
 }  // namespace
 
-void BlockBuilder::Free::operator()(std::byte* pointer) const { std::free(pointer); }
+void BlockBuilder::Free::operator()(std::byte* pointer) const { FreeAligned(pointer); }
 
 uint64_t BlockBuilder::BytesMax(const GroupPlan& plan, uint32_t alignment, StoredForm form) {
   const uint64_t stored_bytes = form == plan.form
@@ -73,7 +74,7 @@ uint64_t BlockBuilder::BytesMax(const GroupPlan& plan, uint32_t alignment, Store
 std::byte* BlockBuilder::Reserve(uint64_t bytes) {
   if (bytes > buffer_bytes_ || buffer_bytes_ > kBufferKeptBytes) {
     buffer_bytes_ = AlignUp(std::max<uint64_t>(bytes, 64 << 10), kBufferAlignment);
-    buffer_.reset(static_cast<std::byte*>(std::aligned_alloc(kBufferAlignment, buffer_bytes_)));
+    buffer_.reset(AllocateAligned(kBufferAlignment, buffer_bytes_));
     if (buffer_ == nullptr) buffer_bytes_ = 0;
   }
   return buffer_.get();

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "base/mutex.h"
 #include "base/status.h"
+#include "os/mutex.h"
 #include "wal/format.h"
 
 namespace clustor {

@@ -10,9 +10,9 @@
 #include <optional>
 #include <vector>
 
-#include "base/mutex.h"
 #include "base/status.h"
 #include "os/env.h"
+#include "os/mutex.h"
 #include "wal/block_builder.h"
 #include "wal/block_sealer.h"
 #include "wal/catalog.h"

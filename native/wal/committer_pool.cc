@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/mutex.h"
+#include "os/mutex.h"
 #include "os/prompt_wakeups.h"
 #include "os/spin.h"
 #include "os/thread.h"

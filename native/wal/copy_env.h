@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "base/mutex.h"
 #include "os/env_wrapper.h"
+#include "os/mutex.h"
 #include "wal/paths.h"
 
 namespace clustor {

@@ -1,6 +1,7 @@
 #include "wal/ledger.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <span>
 #include <utility>
 #include <vector>
@@ -138,7 +139,9 @@ Status Ledger::SwitchTo(std::unique_ptr<File> file) {
   const std::span<const std::byte> opening = std::span(pending_).first(pending_bytes_);
   RETURN_IF_ERROR(file->WriteAt(0, opening));
   RETURN_IF_ERROR(file->SyncData());
-  RETURN_IF_ERROR(env_->RenameFile(paths_.LedgerNext(), paths_.Ledger()));
+  Status renamed = env_->RenameFile(paths_.LedgerNext(), paths_.Ledger());
+  if (renamed.details().os_errno == EBUSY) renamed = RenameOverClosedFile();
+  RETURN_IF_ERROR(renamed);
   const Status synced = env_->SyncDirectory(paths_.wal);
   // Whether the old or the new file is the ledger after a crash is not known: no proof could be
   // relied on.
@@ -150,6 +153,20 @@ Status Ledger::SwitchTo(std::unique_ptr<File> file) {
   if (newest_is_exact_) recorded_block_ = newest_.block;
   entry_is_recorded_ = true;
   return Status::Ok();
+}
+
+// For file systems that cannot replace an open file. Afterwards file_ is the file that has the
+// ledger's name, unless the log is poisoned.
+Status Ledger::RenameOverClosedFile() {
+  StatusOr<std::unique_ptr<File>> next = env_->OpenFile(paths_.LedgerNext(), OpenMode::kReadWrite);
+  if (!next.ok()) return next.status();
+  file_ = std::move(*next);
+  const Status renamed = env_->RenameFile(paths_.LedgerNext(), paths_.Ledger());
+  if (renamed.ok()) return renamed;
+  StatusOr<std::unique_ptr<File>> old = env_->OpenFile(paths_.Ledger(), OpenMode::kReadWrite);
+  if (!old.ok()) return Poisoned(old.status());
+  file_ = std::move(*old);
+  return renamed;
 }
 
 LedgerRecord Ledger::Record(const NonceRange& range) {

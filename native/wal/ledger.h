@@ -7,9 +7,9 @@
 #include <memory>
 #include <optional>
 
-#include "base/mutex.h"
 #include "base/status.h"
 #include "os/env.h"
+#include "os/mutex.h"
 #include "wal/format.h"
 #include "wal/ledger_codec.h"
 #include "wal/ledger_scan.h"
@@ -108,6 +108,7 @@ class Ledger {
   Status WriteAlone(const LedgerRecord& record);
   void AddOpening();
   Status SwitchTo(std::unique_ptr<File> file);
+  Status RenameOverClosedFile();
   StatusOr<std::unique_ptr<File>> TakeNext() EXCLUDES(next_mutex_);
 
   // Constant after construction.

@@ -3,7 +3,7 @@
 #include <atomic>
 #include <utility>
 
-#include "base/mutex.h"
+#include "os/mutex.h"
 #include "wal/anchor.h"
 #include "wal/boot_record.h"
 #include "wal/committer.h"

@@ -11,9 +11,9 @@
 #include <span>
 #include <vector>
 
-#include "base/mutex.h"
 #include "base/status.h"
 #include "os/env.h"
+#include "os/mutex.h"
 #include "wal/format.h"
 #include "wal/paths.h"
 

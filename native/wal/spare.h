@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "base/mutex.h"
 #include "base/status.h"
 #include "os/env.h"
+#include "os/mutex.h"
 #include "wal/paths.h"
 #include "wal/spare_marker.h"
 

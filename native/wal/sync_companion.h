@@ -5,9 +5,9 @@
 #include <atomic>
 #include <cstdint>
 
-#include "base/mutex.h"
 #include "base/status.h"
 #include "os/env.h"
+#include "os/mutex.h"
 #include "os/spin.h"
 #include "os/thread.h"
 

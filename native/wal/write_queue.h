@@ -5,7 +5,7 @@
 #include <deque>
 #include <vector>
 
-#include "base/mutex.h"
+#include "os/mutex.h"
 #include "wal/log.h"
 
 namespace clustor {

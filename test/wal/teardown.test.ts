@@ -1,5 +1,7 @@
+import { existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs'
 import test from 'ava'
 import { DurableLog } from '../../src/log.js'
+import { testNeeding } from '../support/needs.js'
 import { runFixture } from '../support/run-fixture.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
@@ -42,4 +44,28 @@ test('W30: no append is lost while the collector runs all the time', async (t) =
   })
 
   t.like(end, { code: 0, signal: null, stdout: 'missing 0\n' })
+})
+
+const descriptors = '/proc/self/fd'
+
+function openFilesBelow(directory: string): string[] {
+  const targets = readdirSync(descriptors).map((name) => {
+    try {
+      return readlinkSync(`${descriptors}/${name}`)
+    } catch {
+      return ''
+    }
+  })
+  return targets.filter((target) => target.startsWith(realpathSync(directory)))
+}
+
+testNeeding(descriptors, existsSync(descriptors), 'a closed log keeps no file open', async (t) => {
+  const directory = temporaryDirectory(t)
+  const { log } = await DurableLog.open({ directory, segmentBytes: 1 << 20 })
+  await log.append(Buffer.from('entry'))
+  t.notDeepEqual(openFilesBelow(directory), [])
+
+  await log.close()
+
+  t.deepEqual(openFilesBelow(directory), [])
 })

@@ -1,9 +1,12 @@
-// Mutex, CondVar and the annotations that clang's -Wthread-safety checks. Over pthreads directly:
-// std::mutex and std::condition_variable would raise the C++ library the binary needs.
+// Mutex, CondVar and the annotations that clang's -Wthread-safety checks. They call the system
+// directly: std::mutex and std::condition_variable would raise the C++ library the binary needs.
 #pragma once
 
-#include <pthread.h>
-#include <time.h>
+#if defined(_WIN32)
+#include "os/windows_mutex.h"
+#else
+#include "os/posix_mutex.h"
+#endif
 
 #include <cstdint>
 
@@ -24,17 +27,16 @@ namespace clustor {
 
 class CAPABILITY("mutex") Mutex {
  public:
-  Mutex() { pthread_mutex_init(&mutex_, nullptr); }
-  ~Mutex() { pthread_mutex_destroy(&mutex_); }
+  Mutex() = default;
   Mutex(const Mutex&) = delete;
   Mutex& operator=(const Mutex&) = delete;
 
-  void Lock() ACQUIRE() { pthread_mutex_lock(&mutex_); }
-  void Unlock() RELEASE() { pthread_mutex_unlock(&mutex_); }
+  void Lock() ACQUIRE() { mutex_.Lock(); }
+  void Unlock() RELEASE() { mutex_.Unlock(); }
 
  private:
   friend class CondVar;
-  pthread_mutex_t mutex_;
+  SystemMutex mutex_;
 };
 
 // Holds a mutex for a scope.
@@ -51,29 +53,21 @@ class SCOPED_CAPABILITY MutexLock {
 
 class CondVar {
  public:
-  CondVar() { pthread_cond_init(&condition_, nullptr); }
-  ~CondVar() { pthread_cond_destroy(&condition_); }
+  CondVar() = default;
   CondVar(const CondVar&) = delete;
   CondVar& operator=(const CondVar&) = delete;
 
   // May return without a signal: wait in a loop.
-  void Wait(Mutex* mutex) REQUIRES(mutex) { pthread_cond_wait(&condition_, &mutex->mutex_); }
-  // The same, for about so long at most. Measured by the wall clock, for pthread_condattr_setclock
-  // would raise the C library the binary needs: a clock that is put back meanwhile prolongs the
-  // wait by as much.
+  void Wait(Mutex* mutex) REQUIRES(mutex) { condition_.Wait(&mutex->mutex_); }
+  // The same, for about so long at most.
   void WaitFor(Mutex* mutex, uint64_t nanoseconds) REQUIRES(mutex) {
-    timespec until;
-    clock_gettime(CLOCK_REALTIME, &until);
-    const uint64_t fraction = static_cast<uint64_t>(until.tv_nsec) + nanoseconds;
-    until.tv_sec += static_cast<time_t>(fraction / 1'000'000'000);
-    until.tv_nsec = static_cast<long>(fraction % 1'000'000'000);
-    pthread_cond_timedwait(&condition_, &mutex->mutex_, &until);
+    condition_.WaitFor(&mutex->mutex_, nanoseconds);
   }
-  void Signal() { pthread_cond_signal(&condition_); }
-  void Broadcast() { pthread_cond_broadcast(&condition_); }
+  void Signal() { condition_.Signal(); }
+  void Broadcast() { condition_.Broadcast(); }
 
  private:
-  pthread_cond_t condition_;
+  SystemCondition condition_;
 };
 
 }  // namespace clustor
