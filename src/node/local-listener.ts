@@ -1,11 +1,10 @@
 import { chmod, rm } from 'node:fs/promises'
-import net from 'node:net'
 import path from 'node:path'
 
 import { ClustorError } from '../base/errors.js'
 import { ClientServer } from '../transport/client-server.js'
 import type { ClientServerOptions } from '../transport/client-server.js'
-import { formatSocketFile } from '../transport/sockets.js'
+import { dialSocket, formatSocketFile } from '../transport/sockets.js'
 
 /** Where a node listens for the people of its own machine. */
 export const localSocketOf = (dataDir: string): string => path.resolve(dataDir, 'admin.sock')
@@ -39,12 +38,11 @@ export async function listenLocally({
 /** A process that was killed leaves its file behind, and nobody behind it. */
 function isAnswered(file: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = net.connect({ path: file })
-    socket.once('error', () => resolve(false))
-    socket.once('connect', () => {
+    const socket = dialSocket({ path: file }, undefined, () => {
       socket.destroy()
       resolve(true)
     })
+    socket.once('error', () => resolve(false))
   })
 }
 

@@ -2,7 +2,7 @@
  *  write every later one anew; and who noted the last hash elsewhere sees even that. */
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
-import { open, readFile, stat } from 'node:fs/promises'
+import { open, readFile, stat, truncate } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
@@ -55,6 +55,7 @@ export interface OpenedAuditLog {
 
 /** The log of one node, open for more. */
 export class AuditLog {
+  readonly #path: string
   readonly #file: FileHandle
   readonly #node: string
   #previous: string
@@ -77,14 +78,20 @@ export class AuditLog {
         await replaceFile(file, kept.map((line) => `${line}\n`).join(''))
       const previous = found.whole.at(-1)
       const handle = await open(file, 'a', 0o600)
-      const log = new AuditLog(handle, node, previous === undefined ? noHash : hashOf(previous))
+      const log = new AuditLog(
+        file,
+        handle,
+        node,
+        previous === undefined ? noHash : hashOf(previous),
+      )
       return { log, records: kept.flatMap((line) => readRecord(line) ?? []) }
     } catch (cause) {
       throw cannotWrite(file, cause)
     }
   }
 
-  private constructor(file: FileHandle, node: string, previous: string) {
+  private constructor(name: string, file: FileHandle, node: string, previous: string) {
+    this.#path = name
     this.#file = file
     this.#node = node
     this.#previous = previous
@@ -111,7 +118,7 @@ export class AuditLog {
     }
     const line = JSON.stringify(record)
     try {
-      if (this.#tornAt !== null) await this.#file.truncate(this.#tornAt)
+      if (this.#tornAt !== null) await this.#truncate(this.#tornAt)
       this.#tornAt = (await this.#file.stat()).size
       await this.#file.appendFile(`${line}\n`)
       await this.#file.datasync()
@@ -120,6 +127,11 @@ export class AuditLog {
       throw cannotWrite('the audit log', cause)
     }
     this.#previous = hashOf(line)
+  }
+
+  /** On Windows a handle that appends may not truncate. */
+  #truncate(bytes: number): Promise<void> {
+    return process.platform === 'win32' ? truncate(this.#path, bytes) : this.#file.truncate(bytes)
   }
 }
 

@@ -1,9 +1,9 @@
 /** The one way of this room to the disk. Every call that changes something is durable when it resolves, so that a crash between
  *  two of them is the only kind there is. Tests put a disk that fails in its place. */
-import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
-import { replaceFile, syncDirectory } from '../wal/replace-file.js'
+import { renameWhenFree, replaceFile, syncDirectory } from '../wal/replace-file.js'
 
 export interface Files {
   /** Null when there is no such file. */
@@ -40,7 +40,7 @@ export const diskFiles: Files = {
     await syncDirectory(dirname(path))
   },
   async move(from, to) {
-    await rename(from, to)
+    await renameWhenFree(from, to)
     await syncDirectory(dirname(to))
     if (dirname(from) !== dirname(to)) await syncDirectory(dirname(from))
   },

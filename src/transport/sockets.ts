@@ -6,6 +6,7 @@ import { ClustorError } from '../base/errors.js'
 import type { Credentials } from '../security/credentials.js'
 import type { ConnectionLimit } from './connection-limit.js'
 import { divertPlain } from './plain-connections.js'
+import { connectPathOf, listenAtFile } from './socket-file.js'
 
 /** A host and a port. */
 export interface Address {
@@ -69,7 +70,7 @@ export function dialSocket(
   secure: tls.ConnectionOptions | undefined,
   onReady: () => void,
 ): net.Socket {
-  if ('path' in address) return net.connect(address, onReady)
+  if ('path' in address) return net.connect({ path: connectPathOf(address.path) }, onReady)
   const socket =
     secure === undefined
       ? net.connect({ ...address, noDelay: true }, onReady)
@@ -107,7 +108,8 @@ export async function startListening<Server extends net.Server>(
 ): Promise<Server> {
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => reject(cannotListen(address, cause)))
-    server.listen(address, resolve)
+    if ('path' in address) listenAtFile(server, address.path, resolve)
+    else server.listen(address, resolve)
   })
   return server
 }

@@ -13,6 +13,7 @@ import {
 import { dirname } from 'node:path'
 import { ClustorError } from '../base/errors.js'
 import { HeldKeys, keyBytes, type KeyKind, type KeyRingKeys } from './keys.js'
+import { syncOpenFlags } from './replace-file.js'
 
 const fileVersion = 1
 const fileBytesMax = 1024 * 1024
@@ -196,8 +197,7 @@ function writeBeside(path: string, held: HeldKeys, move: (written: string) => vo
 }
 
 function syncDirectory(path: string): void {
-  if (process.platform === 'win32') return
-  const directory = openSync(path, 'r')
+  const directory = openSync(path, syncOpenFlags)
   try {
     fsyncSync(directory)
   } finally {

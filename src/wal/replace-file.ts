@@ -1,5 +1,10 @@
 import { mkdir, open, rename, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+
+const isWindows = process.platform === 'win32'
+const renameAttemptsMax = 40
+const renameRetryMs = 50
 
 /** Puts a small file in the place of another, durably: after a crash there is the old one or the new one, whole. One call for a
  *  path at a time. @throws what the file system says. */
@@ -12,14 +17,31 @@ export async function replaceFile(path: string, text: string, mode = 0o600): Pro
   } finally {
     await file.close()
   }
-  await rename(beside, path)
+  await renameWhenFree(beside, path)
   await syncDirectory(dirname(path))
 }
 
+/** Renames. Windows refuses while a reader or a virus scanner has one of the files open, so there it is retried for two seconds. */
+export async function renameWhenFree(from: string, to: string): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await rename(from, to)
+    } catch (error) {
+      if (!isRefusedByWindows(error) || attempt === renameAttemptsMax) throw error
+    }
+    await delay(renameRetryMs)
+  }
+}
+
+const isRefusedByWindows = (error: unknown): boolean =>
+  isWindows && ['EPERM', 'EACCES', 'EBUSY'].includes((error as NodeJS.ErrnoException).code ?? '')
+
+/** How to open a directory or a file in order to sync it: Windows flushes only through a handle that may write. */
+export const syncOpenFlags = isWindows ? 'r+' : 'r'
+
 /** Makes names in a directory durable. */
 export async function syncDirectory(path: string): Promise<void> {
-  if (process.platform === 'win32') return
-  const directory = await open(path, 'r')
+  const directory = await open(path, syncOpenFlags)
   try {
     await directory.sync()
   } finally {
@@ -37,7 +59,10 @@ export async function makeDirectories(directory: string): Promise<void> {
     // Another process may have made it meanwhile.
     if (!(await isDirectory(directory))) throw error
   })
-  await syncDirectory(parent)
+  await syncDirectory(parent).catch((error: unknown) => {
+    // Users of Windows may create directories in the root of a drive, but may not open the root for writing.
+    if (!isRefusedByWindows(error)) throw error
+  })
 }
 
 const isDirectory = async (path: string): Promise<boolean> =>

@@ -123,11 +123,20 @@ export async function errorOf(work: Promise<unknown>): Promise<string | null> {
  *  tells the two apart; what did not survive is made again from the log, and so is what a version with another layout made. */
 function survived(directory: string): boolean {
   const file = path.join(directory, 'state')
-  const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
+  const bootId = readBootId()
   const before = existsSync(file) ? readFileSync(file, 'utf8') : 'none'
   mkdirSync(directory, { recursive: true })
   writeFileSync(file, `${setupHash} ${bootId}`, { flush: true })
   return before === `${setupHash} closed` || before === `${setupHash} ${bootId}`
+}
+
+/** Where the system has no boot id, each process counts as a boot: a database that was not closed is made again. */
+function readBootId(): string {
+  try {
+    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
+  } catch {
+    return randomBytes(16).toString('hex')
+  }
 }
 
 function openKey(file: string, tenantKey: Buffer): Buffer {

@@ -4,8 +4,8 @@ import type { RequestListener, Server } from 'node:http'
 import path from 'node:path'
 
 export const adminSocketName = 'admin.sock'
-/** Longer paths are refused by Linux. */
-const pathBytesMax = 107
+/** Longer paths are refused by the system. */
+const pathBytesMax = process.platform === 'darwin' ? 103 : 107
 
 /** Serves the API on a socket in the data directory: whoever may open it owns the node, and needs neither key nor certificate.
  *  @returns null when the path is too long for a socket. */

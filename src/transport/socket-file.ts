@@ -1,0 +1,46 @@
+/** Node.js has no Unix domain sockets on Windows. There a socket file is a plain file that holds the name of a named pipe, so
+ *  `unix:PATH` means the same on every system. Pipes share one namespace per machine; a random name cannot be taken in advance. */
+import { randomBytes } from 'node:crypto'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import type { Server } from 'node:net'
+
+const usesPipes = process.platform === 'win32'
+const pipePattern = /^\\\\\.\\pipe\\clustor-[0-9a-f]{32}$/
+
+/** The `path` to pass to `net.connect`. For a file that names no pipe it is the file itself, and the connection reports the error. */
+export function connectPathOf(file: string): string {
+  if (!usesPipes) return file
+  try {
+    const pipe = readFileSync(file, 'utf8')
+    return pipePattern.test(pipe) ? pipe : file
+  } catch {
+    return file
+  }
+}
+
+/** Starts listening at a socket file, which is removed when the server closes. Failures are `error` events of the server. */
+export function listenAtFile(server: Server, file: string, onListening: () => void): void {
+  if (!usesPipes) {
+    server.listen({ path: file }, onListening)
+    return
+  }
+  const pipe = `\\\\.\\pipe\\clustor-${randomBytes(16).toString('hex')}`
+  server.listen({ path: pipe }, () => {
+    try {
+      writeFileSync(file, pipe, { flag: 'wx' })
+    } catch (error) {
+      server.close().emit('error', error)
+      return
+    }
+    server.once('close', () => removeQuietly(file))
+    onListening()
+  })
+}
+
+function removeQuietly(file: string): void {
+  try {
+    rmSync(file)
+  } catch {
+    // The next start replaces a file that was left behind, as it does after a crash.
+  }
+}
