@@ -1,6 +1,7 @@
 // Builds the stripped release binaries into prebuilds/, where an installed package finds them.
-//   node scripts/build-prebuilds.mjs [--force] [--all | --arch arm64]
+//   node scripts/build-prebuilds.mjs [--force] [--all | --arch arm64 | --release | --target TRIPLE]
 // `--all` builds for every processor that this machine has a compiler for; without it and without `--arch`, for its own.
+// `--release` builds every entry of "napi.targets" on Linux x64, and `--target` one of them: glibc with gcc, the others with zig.
 // prebuildify removes build/ before it compiles, so it works on a copy of the sources in a temporary folder.
 
 import { spawnSync } from 'node:child_process'
@@ -11,6 +12,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   renameSync,
   rmSync,
   statSync,
@@ -18,7 +20,9 @@ import {
 import { createRequire } from 'node:module'
 import os from 'node:os'
 import path from 'node:path'
+import { prebuildOf } from './prebuilds.mjs'
 import { packageRoot } from './steps.mjs'
+import { stop } from './toolchain.mjs'
 
 const require = createRequire(import.meta.url)
 /** What compiles for a processor that is not that of this machine: the packages of Debian and Ubuntu. */
@@ -34,8 +38,40 @@ const crossTools = {
 const isCopied = (file) => !/[\\/]native[\\/]test([\\/]|$)/.test(file)
 const inputs = ['native', 'binding.gyp', 'package.json', 'scripts/build-native.cjs']
 
-for (const arch of wantedArches()) {
-  if (process.argv.includes('--force') || !isUpToDate(folderOf(arch))) build(arch)
+if (process.argv.includes('--release') || process.argv.includes('--target')) await buildTargets()
+else for (const arch of wantedArches()) buildIfStale(arch)
+
+/** @param {string} arch */
+function buildIfStale(arch) {
+  if (process.argv.includes('--force') || !isUpToDate(arch)) build(arch)
+}
+
+async function buildTargets() {
+  const { parseTriple } = await import('@napi-rs/cli')
+  const { buildAddon, requireZig, zigTargets } = await import('./zig.mjs')
+  const triples = wantedTriples()
+  const withGcc = triples.filter((triple) => !(triple in zigTargets))
+  const arches = withGcc.map((triple) => parseTriple(triple).arch)
+  if (arches.length > 0 && (process.platform !== 'linux' || process.arch !== 'x64')) {
+    stop('the glibc targets are built on Linux x64; without --release and --target, this machine gets its own binary')
+  }
+  if (arches.includes('arm64') && !canCross('arm64')) stop('install g++-aarch64-linux-gnu')
+  if (withGcc.length < triples.length) requireZig()
+
+  for (const arch of arches) buildIfStale(arch)
+  for (const triple of triples.filter((each) => each in zigTargets)) {
+    const binary = await buildAddon(zigTargets[triple])
+    install(binary, path.join(packageRoot, prebuildOf(parseTriple(triple))))
+  }
+}
+
+/** @returns {string[]} */
+function wantedTriples() {
+  const { targets } = JSON.parse(readFileSync(path.join(packageRoot, 'package.json'), 'utf8')).napi
+  if (process.argv.includes('--release')) return targets
+  const triple = process.argv[process.argv.indexOf('--target') + 1]
+  if (!targets.includes(triple)) stop(`--target takes one of ${targets.join(', ')}`)
+  return [triple]
 }
 
 function wantedArches() {
@@ -57,15 +93,15 @@ function toolsFor(arch) {
   return crossTools[`${process.platform}-${process.arch}>${arch}`]
 }
 
-function folderOf(arch) {
-  return path.join(packageRoot, 'prebuilds', `${process.platform}-${arch}`)
+/** What gcc or the compiler of this machine builds, relative to a package's folder. */
+function binaryOf(arch) {
+  const isMusl = existsSync('/etc/alpine-release')
+  return prebuildOf({ platform: process.platform, arch, abi: isMusl ? 'musl' : null })
 }
 
-function isUpToDate(outputFolder) {
-  if (!existsSync(outputFolder)) return false
-  const built = readdirSync(outputFolder).filter((name) => name.endsWith('.node'))
-  if (built.length === 0) return false
-  const builtAtMs = Math.min(...built.map((name) => statSync(path.join(outputFolder, name)).mtimeMs))
+function isUpToDate(arch) {
+  const built = statSync(path.join(packageRoot, binaryOf(arch)), { throwIfNoEntry: false })
+  const builtAtMs = built?.mtimeMs ?? 0
   return inputs
     .filter((input) => input !== 'package.json')
     .every((input) => newestMs(path.join(packageRoot, input)) < builtAtMs)
@@ -92,7 +128,9 @@ function build(arch) {
       recursive: true,
     })
     runPrebuildify(stage, arch)
-    install(path.join(stage, 'prebuilds', `${process.platform}-${arch}`), folderOf(arch))
+    const builtFolder = path.dirname(path.join(stage, binaryOf(arch)))
+    const [name] = readdirSync(builtFolder)
+    install(path.join(builtFolder, name), path.join(packageRoot, binaryOf(arch)))
   } finally {
     rmSync(stage, { recursive: true, force: true })
   }
@@ -133,12 +171,10 @@ function runPrebuildify(stage, arch) {
 }
 
 /** Puts the new binary in place in one step, so that a process that loads it meanwhile sees the old one or the new one. */
-function install(builtFolder, outputFolder) {
-  mkdirSync(outputFolder, { recursive: true })
-  for (const name of readdirSync(builtFolder)) {
-    const temporary = path.join(outputFolder, `.${name}.${String(process.pid)}`)
-    copyFileSync(path.join(builtFolder, name), temporary)
-    renameSync(temporary, path.join(outputFolder, name))
-    console.log(path.relative(packageRoot, path.join(outputFolder, name)))
-  }
+function install(built, file) {
+  const temporary = path.join(path.dirname(file), `.${path.basename(file)}.${String(process.pid)}`)
+  mkdirSync(path.dirname(file), { recursive: true })
+  copyFileSync(built, temporary)
+  renameSync(temporary, file)
+  console.log(path.relative(packageRoot, file))
 }

@@ -5,8 +5,11 @@ import { existsSync, readdirSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { packageRoot } from './steps.mjs'
 
-/** No binary may be larger: every installation carries those of all platforms that the package ships. */
-export const binaryBytesMax = 600 * 1024
+/**
+ * Every installation carries the glibc binaries. The others are installed only on their platform, and contain their C++ library.
+ * @param {string} file
+ */
+const bytesMaxOf = (file) => (/musl|darwin|win32/.test(file) ? 1024 : 600) * 1024
 
 /**
  * The binary of a platform, relative to a package's folder. On Linux its name says which C library it is made for.
@@ -39,9 +42,9 @@ export function prebuildsOf(root = packageRoot) {
  */
 export function tooLarge(binaries) {
   return binaries
-    .filter(({ bytes }) => bytes > binaryBytesMax)
+    .filter(({ file, bytes }) => bytes > bytesMaxOf(file))
     .map(
       ({ file, bytes }) =>
-        `${file} has ${String(bytes)} bytes, ${String(binaryBytesMax)} are allowed: docs/guide/packaging.md, "Size", says how to bring it down`,
+        `${file} has ${String(bytes)} bytes, ${String(bytesMaxOf(file))} are allowed: docs/guide/packaging.md, "Size", says how to bring it down`,
     )
 }

@@ -1,5 +1,5 @@
 // Stages a release: one npm package for each platform in "napi.targets" of package.json, made of the binaries in prebuilds/,
-// and a tarball of each product.
+// the tarball of clustor that names them as optional dependencies, and a tarball of each product.
 //   node scripts/release-stage.mjs [--partial] [--from DIR] [--out DIR]
 // `--partial` stages the targets whose binary is there; without it every target must be. `--from` names the folder that holds
 // prebuilds/. Nothing is published.
@@ -7,10 +7,12 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
   copyFileSync,
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs'
@@ -42,7 +44,7 @@ const complaints = [
 
 if (complaints.length === 0) {
   stageRelease()
-  packProducts()
+  pack(stageEngine())
 } else {
   for (const complaint of complaints) console.error(`clustor: ${complaint}`)
   console.error(
@@ -114,13 +116,54 @@ function productComplaints(folder) {
   return [`${name} asks for clustor ${peerDependencies.clustor}, not ${manifest.version}`]
 }
 
-function packProducts() {
+/**
+ * Copies the package, with a manifest that names the staged platform packages and has no scripts that build the checkout.
+ * @returns {string} its folder
+ */
+function stageEngine() {
+  const folder = path.join(stage, manifest.name)
+  const included = manifest.files.filter((entry) => !entry.startsWith('!'))
+  const excluded = manifest.files.filter((entry) => entry.startsWith('!'))
+  // npm applies the patterns of "files" again when it packs; this only has to copy enough.
+  for (const name of new Set([...included, 'README.md', 'LICENSE'].map(withoutPattern))) {
+    const root = name === 'prebuilds' ? from : packageRoot
+    const filter = (/** @type {string} */ file) =>
+      !excluded.includes(`!${path.relative(root, file)}`)
+    cpSync(path.join(root, name), path.join(folder, name), { recursive: true, filter })
+  }
+  const platformPackages = present.map(({ platformArchABI }) => [
+    `${manifest.napi.packageName}-${platformArchABI}`,
+    manifest.version,
+  ])
+  const published = {
+    ...manifest,
+    scripts: { 'build:native': manifest.scripts['build:native'] },
+    optionalDependencies: {
+      ...manifest.optionalDependencies,
+      ...Object.fromEntries(platformPackages),
+    },
+    workspaces: undefined,
+  }
+  writeFileSync(path.join(folder, 'package.json'), `${JSON.stringify(published, null, 2)}\n`)
+  return folder
+}
+
+/** The directory above the first wildcard of a path, or the whole path. @param {string} entry */
+function withoutPattern(entry) {
+  return entry.replace(/\/[^/]*\*.*/, '')
+}
+
+/** @param {string} engine the folder of clustor */
+function pack(engine) {
   const cwd = path.join(stage, 'products')
   mkdirSync(cwd)
-  execFileSync('npm', ['pack', '--ignore-scripts', '--silent', ...products], {
+  execFileSync('npm', ['pack', '--ignore-scripts', '--silent', engine, ...products], {
     cwd,
     stdio: 'inherit',
   })
+  const tarball = `${manifest.name}-${manifest.version}.tgz`
+  renameSync(path.join(cwd, tarball), path.join(stage, tarball))
+  rmSync(engine, { recursive: true })
 }
 
 function runNapi(...napiArguments) {

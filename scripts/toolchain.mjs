@@ -141,7 +141,8 @@ function runs(program) {
   return spawnSync(program, ['--version']).status === 0
 }
 
-function stop(message) {
+/** Ends this process with an error message. @param {string} message */
+export function stop(message) {
   console.error(`clustor: ${message}`)
   process.exit(1)
 }
