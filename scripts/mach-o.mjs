@@ -8,6 +8,8 @@ const commandTypes = { symbols: 0x2, library: 0xc, signature: 0x1d }
 const arm64 = 0x0100000c
 const systemLibrary = '/usr/lib/libSystem.B.dylib'
 const entryPoints = ['_napi_register_module_v1', '_node_api_module_get_api_version_v1']
+/** zig's linker exports its own two symbols, and the weak operators new and delete of libc++, which call malloc and free. */
+const linkerExports = /^(__mh_dylib_header|___dso_handle|__Zn[wa]m\w*|__Zd[la]Pv\w*)$/
 
 /**
  * What is wrong with the libraries, imports, exports and signature of an addon, one sentence each.
@@ -31,7 +33,9 @@ export function machOProblems(bytes) {
     ...without(libraries, [systemLibrary]).map((name) => `it needs the library ${name}`),
     ...without(fromHost, nodeApi).map((name) => `it imports ${name}, which is not in Node-API 8`),
     ...without(entryPoints, exported).map((name) => `it does not export ${name}`),
-    ...without(exported, entryPoints).map((name) => `it exports ${name}`),
+    ...without(exported, entryPoints)
+      .filter((name) => !linkerExports.test(name))
+      .map((name) => `it exports ${name}`),
     ...(lacksSignature ? ['it has no valid ad-hoc signature'] : []),
   ]
 }
