@@ -13,7 +13,7 @@ export function printReport<Report>(
     output.json(report)
     return
   }
-  const { notes, tables } = format(report)
+  const { notes, tables, conclusion = [] } = format(report)
   for (const note of notes) output.line(note)
   for (const { title, head, rows } of tables) {
     output.line()
@@ -21,9 +21,13 @@ export function printReport<Report>(
     const numeric = head.filter((_, column) => rows.every((row) => /^\d/.test(row[column] ?? '')))
     output.line(formatTable(head, rows, output, numeric))
   }
+  if (conclusion.length > 0) output.line()
+  for (const line of conclusion) output.line(line)
 }
 
 interface FormattedReport {
   readonly notes: readonly string[]
   readonly tables: readonly ReportTable[]
+  /** Lines that follow the tables. */
+  readonly conclusion?: readonly string[]
 }

@@ -132,7 +132,12 @@ export const publicEntries = [
  *  the core alone. */
 export const bench = {
   imports: ['base', 'config', 'native', 'public', 'cli', 'bench'],
-  importsFiles: ['src/key-value/codec.ts', 'src/raft/core.ts', 'src/raft/messages.ts'],
+  importsFiles: [
+    'src/key-value/codec.ts',
+    'src/node/observe/mounts.ts',
+    'src/raft/core.ts',
+    'src/raft/messages.ts',
+  ],
 }
 
 /** Rooms of native/ and the rooms whose headers they may include. @type {Record<string, string[]>} */

@@ -1,7 +1,5 @@
-import { statSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { dirname, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { InvalidArgumentError } from 'commander'
 import { formatAppendReport } from './format.js'
@@ -12,6 +10,7 @@ import { peerNames, type PeerName } from './settings.js'
 import { optionTable } from '../../src/config/options.js'
 import type { CommandContext } from '../../src/cli/context.js'
 import { readBytes, readChoices, readPositive, readPositives } from '../../src/cli/flags.js'
+import { readPagePath } from '../html/page.js'
 import { printReport } from '../report.js'
 
 const {
@@ -152,13 +151,3 @@ const readPeerNames = readChoices(peerNames)
 
 const readPeers = (text: string): readonly PeerName[] =>
   text === 'all' ? peerNames : readPeerNames(text)
-
-/** The page is written after minutes of measuring: its folder is looked for before. */
-function readPagePath(text: string): string {
-  const path = resolve(text)
-  if (isDirectory(dirname(path)) && !isDirectory(path)) return path
-  throw new InvalidArgumentError('It must be a file in a directory that exists.')
-}
-
-const isDirectory = (path: string): boolean =>
-  statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? false

@@ -1,5 +1,5 @@
 import { ClustorError } from '../../src/base/errors.js'
-import { perSecond, rawLatenciesUs } from '../fsync/run.js'
+import { rawLatenciesUs } from '../fsync/loops.js'
 import { sharesOf, type AppendFigures } from './closed-loop.js'
 import { oneFileLoops, rawLoops, type AppendSample, type RawName } from './rows.js'
 import type { AppendLoad } from './settings.js'
@@ -41,7 +41,8 @@ function loopFigures(
   { batch }: AppendLoad,
   latenciesUs: readonly number[],
 ): AppendFigures {
-  const operationsPerSecond = perSecond(latenciesUs)
+  const operationsPerSecond =
+    (latenciesUs.length / latenciesUs.reduce((sum, us) => sum + us, 0)) * 1e6
   return {
     appendsPerSecond: operationsPerSecond * batch,
     latenciesUs: sharesOf(latenciesUs.toSorted((left, right) => left - right)),
@@ -60,7 +61,7 @@ async function loopLatenciesUs(
 ): Promise<readonly number[]> {
   const operations = Math.max(10, Math.min(rawOperationsMax, Math.floor(rawBytesMax / bytes)))
   try {
-    return await rawLatenciesUs(directory, rawLoops[name], { payloadBytes: bytes, operations })
+    return await rawLatenciesUs(directory, rawLoops[name], bytes, operations)
   } catch (error) {
     if (name === 'raw-direct' && isRefusal(error)) return []
     throw error

@@ -42,7 +42,8 @@ interface Mount {
 function mountOf(directory: string): Mount {
   let best = { path: '', device: 'unknown', fileSystem: 'unknown' }
   for (const line of readMounts().split('\n')) {
-    const [device = '', path = '', fileSystem = ''] = line.split(' ')
+    const [device = '', escapedPath = '', fileSystem = ''] = line.split(' ')
+    const path = escapedPath.replaceAll('\\040', ' ')
     const inside = directory === path || directory.startsWith(path === '/' ? '/' : `${path}/`)
     if (path !== '' && inside && path.length >= best.path.length)
       best = { path, device, fileSystem }

@@ -14,17 +14,39 @@ export function residentBytesOf(pids: readonly number[]): number {
 }
 
 /** CPU seconds of this process and of its ended children. */
-export function ownCpuSeconds(): number {
+function ownCpuSeconds(): number {
   const [user = 0, system = 0, childUser = 0, childSystem = 0] = statTicks('self')
   return (user + system + childUser + childSystem) / ticksPerSecond()
 }
 
 /** CPU seconds that all processes of the machine have used together since it started. */
-export function machineCpuSeconds(): number {
+function machineCpuSeconds(): number {
   const [line = ''] = read('/proc/stat').split('\n')
   // user nice system idle iowait irq softirq steal; idle and iowait are no use of a CPU.
   const ticks = line.split(/\s+/).slice(1, 9).map(Number)
   return sum(ticks.filter((_, position) => position !== 3 && position !== 4)) / ticksPerSecond()
+}
+
+/** How busy the machine is with neither the servers nor the load: figures of a busy machine are worth little. */
+export class OthersMeter {
+  readonly #pids: readonly number[]
+  readonly #startedAt = performance.now()
+  readonly #before: number
+
+  /** @param pids the server processes. */
+  constructor(pids: readonly number[]) {
+    this.#pids = pids
+    this.#before = this.#seconds()
+  }
+
+  cores(): number {
+    const elapsed = (performance.now() - this.#startedAt) / 1000
+    return Math.max(0, (this.#seconds() - this.#before) / elapsed)
+  }
+
+  #seconds(): number {
+    return machineCpuSeconds() - ownCpuSeconds() - cpuSecondsOf(this.#pids)
+  }
 }
 
 /** Kills child processes and resolves when they have exited. */

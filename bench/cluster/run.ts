@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { RunContext } from '../flags.js'
 import type { ClusterFigures, ClusterRatio, LoadPoint, Sample } from './figures.js'
 import { summarize } from './figures.js'
-import { cpuSecondsOf, machineCpuSeconds, ownCpuSeconds } from './processes.js'
+import { OthersMeter } from './processes.js'
 import type { Machine } from './machine.js'
 import { describeMachine } from './machine.js'
 import type { NodeSettings, SystemName } from './start-system.js'
@@ -120,7 +120,7 @@ async function measure(
       }
       bench.onProgress(`${place}, ${load}, ${rate === null ? `${clients} clients` : `${rate}/s`}`)
       const shape = { load, clients: clients ?? defaultClients, rate, seconds, payloadBytes }
-      const others = new OthersMeter(system)
+      const others = new OthersMeter(system.pids)
       const sample = await system.load(shape, signal)
       const source = { system: system.name, loader: system.loaderOf(shape) }
       samples.push({ ...sample, ...source, point, round, otherCores: others.cores() })
@@ -129,25 +129,4 @@ async function measure(
     await system.stop()
   }
   return samples
-}
-
-/** How busy the machine is with neither the servers nor the load: figures of a busy machine are worth little. */
-class OthersMeter {
-  readonly #system: LoadedSystem
-  readonly #startedAt = performance.now()
-  readonly #before: number
-
-  constructor(system: LoadedSystem) {
-    this.#system = system
-    this.#before = this.#seconds()
-  }
-
-  cores(): number {
-    const elapsed = (performance.now() - this.#startedAt) / 1000
-    return Math.max(0, (this.#seconds() - this.#before) / elapsed)
-  }
-
-  #seconds(): number {
-    return machineCpuSeconds() - ownCpuSeconds() - cpuSecondsOf(this.#system.pids)
-  }
 }

@@ -1,141 +1,125 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises'
-import { join } from 'node:path'
-import { loadAddon, type RawBenchMethod } from '../../src/native/addon.js'
-import { toClustorError } from '../../src/native/native-error.js'
+import { join, resolve } from 'node:path'
+import { findUnsafeMounts } from '../../src/node/observe/mounts.js'
 import { describeMachine, type Machine } from '../cluster/machine.js'
-import { median, percentile, spread, type Spread } from '../cluster/statistics.js'
+import { OthersMeter } from '../cluster/processes.js'
+import type { RunContext } from '../flags.js'
+import type { FsyncMethod } from './loops.js'
+import { DiskLoops, fsyncMethods } from './loops.js'
+import type { FsyncFigures } from './recorder.js'
+import { LoopRecorder } from './recorder.js'
+import type { Verdict } from './verdict.js'
+import { evaluateDisk } from './verdict.js'
 
-/** What to measure. */
-export interface FsyncBench {
-  /** Its disk is measured; files are made in a temporary folder inside and removed. */
-  readonly directory: string
+/** The size of a run. Exactly one of `seconds` and `operations` is null. */
+export interface FsyncSettings {
   /** Bytes of each write. */
   readonly payloadBytes: number
   readonly rounds: number
-  /** Durable writes of each loop and round. */
-  readonly operations: number
-  readonly onProgress: (text: string) => void
-  readonly signal: AbortSignal
+  /** Measured time of the whole run. */
+  readonly seconds: number | null
+  /** Durable writes of each loop, thread and round. */
+  readonly operations: number | null
 }
 
-/** One loop over all rounds. */
-export interface FsyncFigures {
-  readonly method: FsyncMethod
-  readonly p50Us: Spread
-  readonly p99Us: Spread
-  readonly operationsPerSecond: Spread
-  /** Median over the rounds of p50 ÷ p50 of one preallocated file in the same round. */
-  readonly ratio: number
+/** What to measure. Files are made in a temporary folder inside `directory`, and removed. */
+export interface FsyncBench extends FsyncSettings, RunContext {
+  /** The `electionTimeoutMsMin` that the verdict evaluates. */
+  readonly electionTimeoutMs: number
 }
 
 /** The whole measurement, as `--json` prints it. */
 export interface FsyncReport {
   readonly benchmark: 'fsync'
   readonly machine: Machine
-  readonly settings: {
-    readonly payloadBytes: number
-    readonly rounds: number
-    readonly operations: number
+  readonly settings: FsyncSettings & {
+    readonly directory: string
+    /** The scheduler time slice that the syncing threads ask for; null where there is no such request. */
+    readonly schedulerSliceUs: number | null
   }
   readonly figures: readonly FsyncFigures[]
+  readonly verdict: Verdict
 }
 
-/** One loop of one round. */
-interface FsyncSample {
-  readonly method: FsyncMethod
-  readonly round: number
-  readonly p50Us: number
-  readonly p99Us: number
-  readonly operationsPerSecond: number
-}
+/** kShortSliceNs of native/os/prompt_wakeups.cc. */
+const schedulerSliceUs = process.platform === 'linux' ? 100 : null
+/** A native loop cannot be interrupted, so it runs in batches of about this length. */
+const batchMs = 500
+/** Bound the files of a batch, which are preallocated, and its samples. */
+const batchBytesMax = 16 * 1024 * 1024
+const batchOperationsMax = 50_000
 
-/** The loops, in the order in which figures are shown. */
-export const fsyncMethods = [
-  'single-preallocated',
-  'single-extending',
-  'two-ordered',
-  'two-parallel',
-] as const satisfies readonly RawBenchMethod[]
-
-export type FsyncMethod = (typeof fsyncMethods)[number]
-
-/** Measures the raw system calls of a disk with native loops, in interleaved rounds: the disk drifts, ratios hold. */
+/** Measures a disk with raw system calls and with the log, in interleaved rounds: the disk drifts, ratios hold. */
 export async function benchFsync(bench: FsyncBench): Promise<FsyncReport> {
   await mkdir(bench.directory, { recursive: true })
   const directory = await mkdtemp(join(bench.directory, 'clustor-bench-'))
   try {
-    const samples: FsyncSample[] = []
-    for (let round = 0; round < bench.rounds; round++) {
-      for (const method of round % 2 === 0 ? fsyncMethods : fsyncMethods.toReversed()) {
-        bench.signal.throwIfAborted()
-        bench.onProgress(`round ${round + 1} of ${bench.rounds}: ${method}`)
-        samples.push(await sampleFsync(directory, method, round, bench))
-      }
+    const { payloadBytes, rounds, seconds, operations, electionTimeoutMs } = bench
+    bench.onProgress('preparing a log')
+    await using loops = await DiskLoops.open(directory, payloadBytes, bench.signal)
+    const others = new OthersMeter([])
+    const figures = await measure(loops, bench)
+    const machine = describeMachine(directory)
+    const size = { payloadBytes, rounds, seconds, operations }
+    return {
+      benchmark: 'fsync',
+      machine,
+      settings: { ...size, directory: resolve(bench.directory), schedulerSliceUs },
+      figures,
+      verdict: evaluateDisk({
+        figures,
+        electionTimeoutMs,
+        freeCores: machine.cores - others.cores(),
+        fileSystem: machine.fileSystem,
+        isUnsafeFileSystem: loops.isUnsafeFileSystem,
+        unsafeMounts: findUnsafeMounts([directory]),
+      }),
     }
-    return report(samples, describeMachine(directory), bench)
   } finally {
     await rm(directory, { recursive: true, force: true })
   }
 }
 
-/** Runs one loop once. */
-async function sampleFsync(
-  directory: string,
-  method: FsyncMethod,
-  round: number,
-  settings: Pick<FsyncBench, 'payloadBytes' | 'operations'>,
-): Promise<FsyncSample> {
-  const microseconds = await rawLatenciesUs(directory, method, settings)
-  return {
-    method,
-    round,
-    p50Us: percentile(microseconds, 0.5),
-    p99Us: percentile(microseconds, 0.99),
-    operationsPerSecond: perSecond(microseconds),
+async function measure(loops: DiskLoops, bench: FsyncBench): Promise<FsyncFigures[]> {
+  const plannedMs = (bench.seconds ?? 0) * 1000
+  const recorders = fsyncMethods.map((method) => new LoopRecorder(method, plannedMs))
+  const startMs = performance.now()
+  const endMs = bench.seconds === null ? Infinity : startMs + plannedMs
+  let sharesLeft = bench.rounds * fsyncMethods.reduce((sum, method) => sum + sharesOf(method), 0)
+  for (let round = 0; round < bench.rounds; round++) {
+    bench.onProgress(`round ${round + 1} of ${bench.rounds}`)
+    for (const recorder of round % 2 === 0 ? recorders : recorders.toReversed()) {
+      // A turn gets its part of the remaining time, so the later turns make up for one that overran.
+      const [nowMs, shares] = [performance.now(), sharesOf(recorder.method)]
+      const turnEndMs = nowMs + ((endMs - nowMs) * shares) / sharesLeft
+      await runTurn(loops, recorder, { startMs, endMs: turnEndMs }, bench)
+      sharesLeft -= shares
+    }
   }
+  return recorders.map((recorder) => recorder.figures(recorders[0] ?? recorder))
 }
 
-/** The latencies of one run of a loop, in ascending order. */
-export async function rawLatenciesUs(
-  directory: string,
-  method: RawBenchMethod,
-  { payloadBytes, operations }: Pick<FsyncBench, 'payloadBytes' | 'operations'>,
-): Promise<number[]> {
-  const options = { directory, method, writeBytes: payloadBytes, operations }
-  try {
-    const nanoseconds = await loadAddon().runRawBench(options)
-    return Array.from(nanoseconds, (value) => value / 1e3).sort((left, right) => left - right)
-  } catch (error) {
-    throw toClustorError(error)
-  }
-}
+/** The verdict rests on the tail latency of the log, which therefore gets the most time. */
+const sharesOf = (method: FsyncMethod): number => (method === 'log-append' ? 3 : 1)
 
-/** Operations a second of a loop that does one after the other. */
-export const perSecond = (latenciesUs: readonly number[]): number =>
-  (latenciesUs.length / latenciesUs.reduce((sum, value) => sum + value, 0)) * 1e6
-
-function report(samples: readonly FsyncSample[], machine: Machine, bench: FsyncBench): FsyncReport {
-  const { payloadBytes, rounds, operations } = bench
-  return {
-    benchmark: 'fsync',
-    machine,
-    settings: { payloadBytes, rounds, operations },
-    figures: fsyncMethods.map((method) => figuresOf(method, samples)),
-  }
-}
-
-function figuresOf(method: FsyncMethod, samples: readonly FsyncSample[]): FsyncFigures {
-  const own = samples.filter((sample) => sample.method === method)
-  const base = new Map(
-    samples
-      .filter((sample) => sample.method === 'single-preallocated')
-      .map((sample) => [sample.round, sample.p50Us]),
-  )
-  return {
-    method,
-    p50Us: spread(own.map((sample) => sample.p50Us)),
-    p99Us: spread(own.map((sample) => sample.p99Us)),
-    operationsPerSecond: spread(own.map((sample) => sample.operationsPerSecond)),
-    ratio: median(own.map((sample) => sample.p50Us / (base.get(sample.round) ?? sample.p50Us))),
-  }
+/** Runs one loop until `endMs` or until it has done the operations of a round, and at least once. */
+async function runTurn(
+  loops: DiskLoops,
+  recorder: LoopRecorder,
+  { startMs, endMs }: { readonly startMs: number; readonly endMs: number },
+  { operations, payloadBytes, signal }: FsyncBench,
+): Promise<void> {
+  const countMax = Math.min(batchOperationsMax, batchBytesMax / payloadBytes)
+  let [remaining, countLimit] = [operations ?? Infinity, recorder.meanUs === null ? 4 : countMax]
+  do {
+    signal.throwIfAborted()
+    const nowMs = performance.now()
+    // Batches start small and grow, because the latency of the disk is not known at first.
+    const fitting = (Math.min(batchMs, endMs - nowMs) * 1e3) / (recorder.meanUs ?? 1)
+    const count = Math.max(1, Math.ceil(Math.min(fitting, remaining, countLimit, countMax)))
+    recorder.add(await loops.run(recorder.method, count), nowMs - startMs)
+    remaining -= count
+    countLimit *= 8
+  } while (remaining > 0 && performance.now() < endMs)
+  recorder.endRound()
 }

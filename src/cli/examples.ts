@@ -108,7 +108,10 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
     'clustor security rotate --ca ca',
     'clustor security rotate --ca ca --finish',
   ],
-  'bench fsync': ['clustor bench fsync --dir /var/tmp'],
+  'bench fsync': [
+    'clustor bench fsync --dir /var/tmp',
+    'clustor bench fsync --seconds 60 --html disk.html',
+  ],
   'bench append': [
     'clustor bench append',
     'clustor bench append --against better-sqlite3,lmdb --html report.html',

@@ -1,0 +1,142 @@
+import { mkdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import { optionTable } from '../../src/config/options.js'
+import { ClustorError, DurableLog } from '../../src/log.js'
+import { loadAddon, type RawBenchMethod } from '../../src/native/addon.js'
+import { toClustorError } from '../../src/native/native-error.js'
+import { PrefixTruncator, primeLog } from '../append/steady-logs.js'
+
+/** The loops, in the order in which figures are shown. */
+export const fsyncMethods = [
+  'single-preallocated',
+  'single-extending',
+  'two-ordered',
+  'two-parallel',
+  'concurrent',
+  'log-append',
+] as const
+
+/** One of `fsyncMethods`. */
+export type FsyncMethod = (typeof fsyncMethods)[number]
+
+const MiB = 1024 * 1024
+
+/** Each sync in flight takes a thread of libuv's pool, which has four unless the environment says otherwise. */
+const concurrentSyncs = Math.max(
+  1,
+  Math.min(4, parseInt(process.env['UV_THREADPOOL_SIZE'] ?? '4') || 1),
+)
+
+/** The number of operations that a loop keeps in flight. */
+export const inFlightOf = (method: FsyncMethod): number =>
+  method === 'concurrent' ? concurrentSyncs : 1
+
+/** The files and the log on which the loops run. */
+export class DiskLoops implements AsyncDisposable {
+  /** Whether a node would refuse this file system with ERR_UNSAFE_FILE_SYSTEM. */
+  readonly isUnsafeFileSystem: boolean
+  readonly #directory: string
+  readonly #payload: Uint8Array
+  readonly #log: DurableLog
+  readonly #truncator: PrefixTruncator
+
+  private constructor(directory: string, payloadBytes: number, { log, isUnsafe }: OpenedLog) {
+    this.isUnsafeFileSystem = isUnsafe
+    this.#directory = directory
+    this.#payload = new Uint8Array(payloadBytes).fill(0x5a)
+    this.#log = log
+    this.#truncator = new PrefixTruncator([log])
+  }
+
+  /** Opens a log and fills it until it reuses its segments, so that no zero-filling disturbs the loops. */
+  static async open(
+    directory: string,
+    payloadBytes: number,
+    signal: AbortSignal,
+  ): Promise<DiskLoops> {
+    const opened = await openLog(join(directory, 'log'), payloadBytes)
+    try {
+      await primeLog(opened.log, signal)
+    } catch (error) {
+      await opened.log.close()
+      throw error
+    }
+    return new DiskLoops(directory, payloadBytes, opened)
+  }
+
+  /** Runs a loop, `operations` times on each of its threads.
+   *  @returns the latencies in microseconds, in the order of the operations. */
+  run(method: FsyncMethod, operations: number): Promise<number[]> {
+    if (method === 'log-append') return this.#append(operations)
+    if (method === 'concurrent') return this.#syncConcurrently(operations)
+    return rawLatenciesUs(this.#directory, method, this.#payload.length, operations)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    try {
+      await this.#truncator.stop()
+    } finally {
+      await this.#log.close()
+    }
+  }
+
+  async #append(operations: number): Promise<number[]> {
+    const latenciesUs: number[] = []
+    while (latenciesUs.length < operations) {
+      const startMs = performance.now()
+      await this.#log.append(this.#payload)
+      latenciesUs.push((performance.now() - startMs) * 1e3)
+    }
+    return latenciesUs
+  }
+
+  async #syncConcurrently(operations: number): Promise<number[]> {
+    const directories = Array.from({ length: concurrentSyncs }, (_, thread) =>
+      join(this.#directory, `thread-${thread}`),
+    )
+    for (const directory of directories) await mkdir(directory, { recursive: true })
+    const runs = directories.map((directory) =>
+      rawLatenciesUs(directory, 'single-preallocated', this.#payload.length, operations),
+    )
+    // After a failure, the other threads must finish before their files are removed.
+    await Promise.allSettled(runs)
+    const threads = await Promise.all(runs)
+    return Array.from({ length: operations }, (_, at) =>
+      threads.map((thread) => thread[at] ?? 0),
+    ).flat()
+  }
+}
+
+/** Runs a native loop of raw system calls.
+ *  @returns the latencies in microseconds, in the order of the operations. */
+export async function rawLatenciesUs(
+  directory: string,
+  method: RawBenchMethod,
+  writeBytes: number,
+  operations: number,
+): Promise<number[]> {
+  try {
+    const nanoseconds = await loadAddon().runRawBench({ directory, method, writeBytes, operations })
+    return Array.from(nanoseconds, (value) => value / 1e3)
+  } catch (error) {
+    throw toClustorError(error)
+  }
+}
+
+interface OpenedLog {
+  readonly log: DurableLog
+  readonly isUnsafe: boolean
+}
+
+/** The options are the defaults, except that small segments keep the preparation short. */
+async function openLog(directory: string, payloadBytes: number): Promise<OpenedLog> {
+  const segmentBytes = payloadBytes <= MiB ? 8 * MiB : optionTable.segmentBytes.default
+  const options = { directory, segmentBytes, payloadBytesMax: Math.max(MiB, payloadBytes) }
+  try {
+    return { log: (await DurableLog.open(options)).log, isUnsafe: false }
+  } catch (error) {
+    if (!(error instanceof ClustorError) || error.code !== 'ERR_UNSAFE_FILE_SYSTEM') throw error
+    const { log } = await DurableLog.open({ ...options, unsafeFileSystem: true })
+    return { log, isUnsafe: true }
+  }
+}
