@@ -245,8 +245,9 @@ class WindowsEnv final : public Env {
     const std::string parent = ParentPath(path);
     if (!parent.empty()) RETURN_IF_ERROR(CreateDirectories(parent));
     if (!CreateDirectoryW(WidePath(path).c_str(), nullptr)) {
-      return GetLastError() == ERROR_ALREADY_EXISTS ? Status::Ok()
-                                                    : LastError("CreateDirectoryW", path);
+      if (GetLastError() != ERROR_ALREADY_EXISTS) return LastError("CreateDirectoryW", path);
+      // Another process made it meanwhile, or a file has the name.
+      return IsDirectory(path) ? Status::Ok() : Status::FromErrno(ENOTDIR, "mkdir", path);
     }
     // Users may create directories in the root of a drive, but may not open the root for writing.
     const Status synced = SyncDirectory(parent);

@@ -1,11 +1,14 @@
 file(GLOB CLUSTOR_TESTS CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_test.cc)
-# One counts memory, of which sanitizers take a lot; one needs a linker that can wrap malloc; one mounts
-# a tmpfs.
+# One counts memory, of which sanitizers take a lot; one mounts a tmpfs; one needs a linker
+# that can wrap malloc, which zig's cannot.
 if(CLUSTOR_SANITIZE OR NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
   list(FILTER CLUSTOR_TESTS EXCLUDE REGEX "/recovery_memory_test")
 endif()
 if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
-  list(FILTER CLUSTOR_TESTS EXCLUDE REGEX "/(memory_shortage|small_disk)_test")
+  list(FILTER CLUSTOR_TESTS EXCLUDE REGEX "/small_disk_test")
+endif()
+if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux" OR CMAKE_CXX_COMPILER MATCHES "zig$")
+  list(FILTER CLUSTOR_TESTS EXCLUDE REGEX "/memory_shortage_test")
 endif()
 add_library(clustor_test_support STATIC check.cc crash_model.cc fault_env.cc
   log_fixture.cc paged_bytes.cc)

@@ -11,6 +11,8 @@
 #include <malloc.h>
 #endif
 
+#include "shuffle.h"
+
 namespace clustor::test {
 
 namespace {
@@ -101,7 +103,7 @@ void Campaign::RunOne(uint64_t number, uint64_t budget) {
   std::vector<size_t> points(run.history().points.size());
   std::iota(points.begin(), points.end(), size_t{0});
   std::mt19937_64 random(Mix(options_.seed, number) + 2);
-  std::shuffle(points.begin(), points.end(), random);
+  Shuffle(&points, &random);
   const uint64_t per_point = std::max<uint64_t>(budget / kPointsPerRun, 1);
   for (const size_t point : points) {
     if (budget == 0 || IsDone()) return;

@@ -5,6 +5,8 @@
 #include <set>
 #include <utility>
 
+#include "shuffle.h"
+
 namespace clustor::test {
 
 namespace {
@@ -145,7 +147,7 @@ std::vector<CrashPlan> CrashDisk::Plans(size_t limit, std::mt19937_64* random) c
   const CrashPlan all_new(units_.size(), Fate::kNew);
   if (units_.size() <= kUnitsExhaustive) {
     plans = AllPlans();
-    std::shuffle(plans.begin(), plans.end(), *random);
+    Shuffle(&plans, random);
     const auto first = std::find(plans.begin(), plans.end(), all_new);
     if (first != plans.end()) std::iter_swap(plans.begin(), first);
     if (plans.size() > limit) plans.resize(limit);

@@ -285,7 +285,10 @@ StatusOr<std::optional<DumpItem>> DumpIterator::Impl::NextLedgerRecord() {
     const StatusOr<size_t> got = ledger_->ReadAt(ledger_offset_, slot);
     if (!got.ok()) return got.status();
     done_ = *got < slot_bytes;
-    if (done_) return Item();
+    if (done_) {
+      ledger_.reset();
+      return Item();
+    }
     const uint64_t offset = ledger_offset_;
     ledger_offset_ += slot_bytes;
     LedgerRecord record;

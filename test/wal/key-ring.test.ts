@@ -5,8 +5,10 @@ import type { NativeKeys } from '../../src/native/addon.js'
 import { createKeyFile, rotateKeyFile } from '../../src/wal/key-file.js'
 import { KeyRing, withKeys } from '../../src/wal/key-ring.js'
 import type { KeyRingKeys } from '../../src/wal/keys.js'
+import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
+const hasModes = process.platform !== 'win32'
 const key = (fill: number): Uint8Array => new Uint8Array(32).fill(fill)
 const keys = { dek: { 1: key(1), 3: key(3) }, mac: { 2: key(2) }, activeDek: 3, activeMac: 2 }
 
@@ -131,7 +133,7 @@ test("a made key file is its owner's alone, holds random keys and opens", async 
   createKeyFile(other)
 
   const [first, second] = [await taken(KeyRing.fromFile(one)), await taken(KeyRing.fromFile(other))]
-  t.is(statSync(one).mode & 0o777, 0o600)
+  if (hasModes) t.is(statSync(one).mode & 0o777, 0o600)
   t.notDeepEqual(first.bytes, second.bytes)
   t.notDeepEqual(first.bytes.subarray(0, 32), first.bytes.subarray(32))
   t.deepEqual(readdirSync(directory).sort(), ['one.json', 'other.json'])
@@ -158,7 +160,7 @@ test('W21: a rotation adds epochs, makes them active and keeps the old keys', as
   t.deepEqual([...after.dekEpochs], [1, 2])
   t.deepEqual(after.bytes.subarray(0, 32), before.bytes.subarray(0, 32))
   t.deepEqual(after.bytes.subarray(64, 96), before.bytes.subarray(32, 64))
-  t.is(statSync(path).mode & 0o777, 0o600)
+  if (hasModes) t.is(statSync(path).mode & 0o777, 0o600)
 })
 
 test('two rotations at a time do not lose keys: the second is refused', (t) => {
@@ -173,7 +175,8 @@ test('two rotations at a time do not lose keys: the second is refused', (t) => {
 })
 
 for (const mode of [0o640, 0o604, 0o620]) {
-  test(`a key file of mode ${mode.toString(8)} is refused with the chmod to run`, (t) => {
+  const title = `a key file of mode ${mode.toString(8)} is refused with the chmod to run`
+  testNeeding('file modes', hasModes, title, (t) => {
     const path = written(t, '{}', mode)
 
     const error = t.throws(() => KeyRing.fromFile(path), { code: 'ERR_KEY_FILE_EXPOSED' })

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs'
+import { readdirSync, readlinkSync, realpathSync } from 'node:fs'
 import test from 'ava'
 import { DurableLog } from '../../src/log.js'
 import { testNeeding } from '../support/needs.js'
@@ -59,7 +59,7 @@ function openFilesBelow(directory: string): string[] {
   return targets.filter((target) => target.startsWith(realpathSync(directory)))
 }
 
-testNeeding(descriptors, existsSync(descriptors), 'a closed log keeps no file open', async (t) => {
+testNeeding('Linux', process.platform === 'linux', 'a closed log keeps no file open', async (t) => {
   const directory = temporaryDirectory(t)
   const { log } = await DurableLog.open({ directory, segmentBytes: 1 << 20 })
   await log.append(Buffer.from('entry'))

@@ -1,0 +1,77 @@
+# Builds the binaries of all platforms on Linux x64, stages the packages, and tests those packages on a machine of each kind.
+# Started by hand; it publishes nothing. It has been linted but never run (docs/guide/packaging.md).
+name: release
+
+on:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  stage:
+    name: build and stage
+    runs-on: ubuntu-22.04
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with: { node-version: 20 }
+      - uses: mamba-org/setup-micromamba@v2
+        with: { environment-name: zig, create-args: -c conda-forge zig=0.15.2, init-shell: none }
+      - name: Put zig and gcc 12 on the PATH
+        run: |
+          sudo apt-get update
+          sudo apt-get install -y g++-12 g++-12-aarch64-linux-gnu qemu-user
+          for tool in gcc g++ aarch64-linux-gnu-gcc aarch64-linux-gnu-g++; do
+            sudo ln -sf "/usr/bin/$tool-12" "/usr/local/bin/$tool"
+          done
+          echo "$MAMBA_ROOT_PREFIX/envs/zig/bin" >> "$GITHUB_PATH"
+      - run: npm ci
+      - run: npm run build
+      - run: npm run build:release
+      - run: npm run test:runtimes
+      - run: npm run release:stage
+      - uses: actions/upload-artifact@v4
+        with: { name: packages, path: artifacts, if-no-files-found: error }
+
+  test:
+    name: ${{ matrix.package }}, Node.js ${{ matrix.node }}
+    needs: stage
+    runs-on: ${{ matrix.runner }}
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 24]
+        package:
+          - linux-x64-gnu
+          - linux-arm64-gnu
+          - linux-x64-musl
+          - linux-arm64-musl
+          - darwin-x64
+          - darwin-arm64
+          - win32-x64-msvc
+        include:
+          - { package: linux-x64-gnu, runner: ubuntu-22.04 }
+          - { package: linux-arm64-gnu, runner: ubuntu-22.04-arm }
+          - { package: linux-x64-musl, runner: ubuntu-22.04 }
+          - { package: linux-arm64-musl, runner: ubuntu-22.04-arm }
+          - { package: darwin-x64, runner: macos-15-intel }
+          - { package: darwin-arm64, runner: macos-15 }
+          - { package: win32-x64-msvc, runner: windows-2022 }
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: { name: packages, path: artifacts }
+      - uses: actions/setup-node@v4
+        with: { node-version: '${{ matrix.node }}' }
+      - if: ${{ !endsWith(matrix.package, 'musl') }}
+        run: sh scripts/platforms/test-staged.sh ${{ matrix.package }}
+      # The actions need glibc for their own Node.js, so Alpine runs in docker and not as the job's container.
+      - if: ${{ endsWith(matrix.package, 'musl') }}
+        run: >
+          docker run --rm -v "$PWD":/clustor -w /clustor node:${{ matrix.node }}-alpine
+          sh scripts/platforms/test-staged.sh ${{ matrix.package }}
