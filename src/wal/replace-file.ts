@@ -25,7 +25,8 @@ export async function replaceFile(path: string, text: string, mode = 0o600): Pro
 export async function renameWhenFree(from: string, to: string): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await rename(from, to)
+      await rename(from, to)
+      return
     } catch (error) {
       if (!isRefusedByWindows(error) || attempt === renameAttemptsMax) throw error
     }
