@@ -1,6 +1,6 @@
 import test from 'ava'
 
-import { chooseLine, planRestore } from '../../src/snapshot/backup/catalogue.js'
+import { chooseLine, planRestore, planRetainedLog } from '../../src/snapshot/backup/catalogue.js'
 import type { Catalogue, RestoreTarget } from '../../src/snapshot/backup/catalogue.js'
 
 const line = (firstIndex: number, lastIndex: number, wholeMs: number | null): Catalogue => ({
@@ -24,6 +24,27 @@ for (const [what, catalogues, target, expected] of rows) {
     t.is(chooseLine(catalogues, target), expected)
   })
 }
+
+test('the retained log reaches back from the snapshot to a gap, or to the start of the period', (t) => {
+  const bounds = [
+    [1, 9],
+    [20, 29],
+    [30, 39],
+    [35, 44],
+    [45, 59],
+    [60, 69],
+  ] as const
+  const pieces = bounds.map(([firstIndex, lastIndex]) => {
+    return { key: '', firstIndex, lastIndex, storedMs: lastIndex }
+  })
+  const plan = planRestore({ snapshots: [{ key: '', index: 50, term: 1 }], pieces }, {})
+  const starts = (retainMs: number): number[] =>
+    planRetainedLog(pieces, plan, retainMs).map(({ firstIndex }) => firstIndex)
+
+  t.deepEqual(starts(1_000), [20, 30, 35, 45])
+  t.deepEqual(starts(25), [35, 45])
+  t.deepEqual(starts(5), [])
+})
 
 test('a month of rounds can be restored', (t) => {
   const pieces = Array.from({ length: 260_000 }, (_, at) => {

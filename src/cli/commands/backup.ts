@@ -7,7 +7,7 @@ import type { CommandContext } from '../context.js'
 import { loadEngine } from '../engine.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
-import { addClientFlags, readPositive } from '../flags.js'
+import { addClientFlags, readDuration, readPositive } from '../flags.js'
 import type { LogFlags } from '../log-flags.js'
 import { withKeyFile } from '../log-flags.js'
 import { progressNotes } from '../progress-notes.js'
@@ -75,6 +75,11 @@ function addRestoreFlags(command: Command, context: CommandContext): void {
         .argParser(readTime)
         .conflicts('index'),
     )
+    .option(
+      '--retain-log <duration>',
+      'also restore the entries of this period that the snapshot covers, such as 24h',
+      readDuration,
+    )
     .option('--skip-missing', 'for a clone: leave out the partitions that cannot be restored')
     .option('--without-control', 'for a clone: ignore _control, and lose roles and revocations')
     .option('--yes', 'with --as replace: skip the confirmation')
@@ -94,6 +99,7 @@ interface RestoreFlags extends LogFlags {
   readonly cluster?: string
   readonly index?: number
   readonly at?: number
+  readonly retainLog?: number
 }
 
 const addPlace = (backup: Command, name: string, description: string): Command =>
@@ -141,13 +147,13 @@ function warn(warnings: readonly string[], { output }: CommandContext): void {
 async function clone(place: string, flags: RestoreFlags, context: CommandContext): Promise<void> {
   const [{ cluster, partition: first }] = await choose(place, flags, context)
   const newCluster = flags.cluster ?? `${cluster}-restored`
-  const { to, index, at: atMs, skipMissing, withoutControl } = flags
+  const { to, index, at: atMs, retainLog: retainLogMs, skipMissing, withoutControl } = flags
   const { output } = context
   const { restoreCluster } = await import('../../snapshot.js')
   const partition = index === undefined ? flags.partition : first
   const source = { from: place, cluster, partition, index, atMs, skipMissing, withoutControl }
   const { partitions, warnings } = await withKeyFile(flags, ({ keys }) =>
-    restoreCluster({ ...source, to, newCluster, keys, ...watched(flags, context) }),
+    restoreCluster({ ...source, to, newCluster, retainLogMs, keys, ...watched(flags, context) }),
   )
   for (const each of partitions) {
     if (flags.json) output.json({ ...each, cluster: newCluster })
@@ -170,10 +176,10 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
   const [{ cluster, partition }] = await choose(place, flags, context)
-  const { to, index, at: atMs } = flags
+  const { to, index, at: atMs, retainLog: retainLogMs } = flags
   const { inspectMember, replaceFromBackup } = await loadEngine()
   const replaced = await withKeyFile(flags, async ({ keys }) => {
-    const options = { from: place, cluster, partition, to, index, atMs, keys }
+    const options = { from: place, cluster, partition, to, index, atMs, retainLogMs, keys }
     const member = await inspectMember(options)
     for (const line of consequences(member, partition)) context.output.note(line)
     if (!flags.yes) await confirmReplacing(member, context)
@@ -196,8 +202,9 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
 /** A node that has lost its disk gets from the backup what the others need not send it. */
 async function rejoin(place: string, flags: RestoreFlags, context: CommandContext): Promise<void> {
   assertOldCluster(flags)
-  if (flags.index !== undefined || flags.at !== undefined) {
-    const message = 'a rejoining node gets the latest state: omit --index and --at'
+  if ((flags.index ?? flags.at ?? flags.retainLog) !== undefined) {
+    const message =
+      'a rejoining node gets the latest state: omit --index and --at, and --retain-log'
     throw new ClustorError('ERR_INVALID_ARGUMENT', message)
   }
   const [{ cluster, partition }] = await choose(place, flags, context)
@@ -205,13 +212,21 @@ async function rejoin(place: string, flags: RestoreFlags, context: CommandContex
   const { rejoinFromBackup } = await loadEngine()
   const restored = await withKeyFile(flags, ({ keys }) =>
     rejoinFromBackup({ from: place, cluster, partition, to, keys, ...watched(flags, context) }),
-  )
+  ).catch((error: unknown) => {
+    // Without a snapshot there is nothing to seed, and the node needs nothing: a script should go on.
+    if (error instanceof ClustorError && error.fields['snapshotCount'] === 0) return null
+    throw error
+  })
   if (flags.json) {
-    context.output.json({ ...restored, cluster })
+    context.output.json({ ...(restored ?? { snapshotIndex: 0, index: 0 }), cluster })
     return
   }
   const { output } = context
-  output.line(`the snapshot of entry ${restored.index} is in ${restored.directory}`)
+  output.line(
+    restored === null
+      ? `nothing to seed: the backup of ${partition} has no snapshot yet`
+      : `the snapshot of entry ${restored.index} is in ${restored.directory}`,
+  )
   output.line('start the node as before: it rejoins and fetches the rest from the other nodes')
 }
 

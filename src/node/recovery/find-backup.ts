@@ -1,8 +1,13 @@
 /** Chooses the history of a partition that a restore reads, and the objects in it. */
 import { ClustorError } from '../../base/errors.js'
 import { openArchive } from '../../snapshot/backup/archive.js'
-import { chooseLine, highestIndexOf, planRestore } from '../../snapshot/backup/catalogue.js'
-import type { RestorePlan, RestoreTarget } from '../../snapshot/backup/catalogue.js'
+import {
+  chooseLine,
+  highestIndexOf,
+  planRestore,
+  planRetainedLog,
+} from '../../snapshot/backup/catalogue.js'
+import type { LogPiece, RestorePlan, RestoreTarget } from '../../snapshot/backup/catalogue.js'
 import { describeGap, gapsOf } from '../../snapshot/backup/gaps.js'
 import { readHistories } from '../../snapshot/backup/histories.js'
 import type { History } from '../../snapshot/backup/histories.js'
@@ -16,6 +21,7 @@ interface BackupQuery extends RestoreTarget {
   readonly cluster: string
   readonly partition: string
   readonly created?: number | undefined
+  readonly retainLogMs?: number | undefined
   readonly keys?: KeyRing | undefined
   readonly signal?: AbortSignal | undefined
 }
@@ -23,6 +29,8 @@ interface BackupQuery extends RestoreTarget {
 /** What a restore reads. */
 export interface FoundBackup {
   readonly plan: RestorePlan
+  /** The log before the snapshot, as far as `retainLogMs` asks for it. */
+  readonly retained: readonly LogPiece[]
   readonly backup: PartitionBackup
   readonly lastIndexOfBackup: number
   readonly warnings: readonly string[]
@@ -30,7 +38,7 @@ export interface FoundBackup {
 
 /** @throws ERR_BACKUP_INCOMPLETE when the backup does not reach the target; what the archive says. */
 export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
-  const { from, cluster, partition, keys, signal } = query
+  const { from, cluster, partition, keys, signal, retainLogMs = 0 } = query
   const archive = await openArchive(from)
   const place = { archive, owner: { cluster, partition }, keys: () => keys, signal }
   const all = await readHistories(place)
@@ -42,6 +50,7 @@ export async function findBackup(query: BackupQuery): Promise<FoundBackup> {
   const siblings = ofCreation(all, backup.line.created)
   return {
     plan,
+    retained: retainLogMs > 0 ? planRetainedLog(history?.pieces ?? [], plan, retainLogMs) : [],
     backup,
     lastIndexOfBackup: Math.max(...siblings.map(highestIndexOf)),
     warnings: history === undefined ? [] : warningsOf(history, siblings, plan, query),

@@ -27,6 +27,7 @@ import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { prepareDataDirectory } from '../data-directory.js'
 import { withDirectoryOwner } from './directory-owner.js'
 import { findBackup } from './find-backup.js'
+import type { FoundBackup } from './find-backup.js'
 import { forceRecovery } from './force-recovery.js'
 
 /** What to restore. */
@@ -39,6 +40,9 @@ export interface RestoreSource extends RestoreTarget, LongWork {
   readonly keys?: KeyRing | undefined
   /** Which creation of the name, as `_control` numbers them. By default the one that existed at the time. */
   readonly created?: number | undefined
+  /** Also restores the entries of this period that the snapshot covers, for readers of the log, as far as the backup has them
+   *  without a gap. The period ends with the last restored entry. By default the log begins after the snapshot. */
+  readonly retainLogMs?: number | undefined
 }
 
 /** What to restore, and where. */
@@ -101,11 +105,11 @@ export async function restoreTo(
   directory: string,
   identity: LogIdentity,
 ): Promise<RestoredPartition> {
-  const { plan, backup, ...found } = await findBackup(source)
+  const { plan, retained, backup, ...found } = await findBackup(source)
   await prepareDataDirectory(directory)
   const place = { directory, identity, source }
   if (plan.snapshot !== null) await restoreSnapshot(plan.snapshot, backup, place)
-  await restoreLog(plan, backup, place)
+  await restoreLog({ ...plan, retained }, backup, place)
   return { directory, snapshotIndex: plan.snapshot?.index ?? 0, index: plan.index, ...found }
 }
 
@@ -119,10 +123,12 @@ export async function rejoinFromBackup(
   const { to, partition } = options
   const directory = path.join(to, partition)
   assertMissing(directory)
-  const { plan, backup, ...found } = await findBackup(options)
+  const { plan, backup, lastIndexOfBackup, warnings } = await findBackup(options)
   if (plan.snapshot === null) {
     const message = `the backup of ${partition} has no snapshot yet: start the node, it gets the log from the others`
-    throw new ClustorError('ERR_BACKUP_INCOMPLETE', message)
+    throw new ClustorError('ERR_BACKUP_INCOMPLETE', message, {
+      fields: { partition, snapshotCount: 0 },
+    })
   }
   const { snapshot } = plan
   await staging(options, async (staged) => {
@@ -130,7 +136,8 @@ export async function rejoinFromBackup(
     await fetchSnapshot(snapshot, backup, { directory: staged, source: options })
     await diskFiles.move(staged, directory)
   })
-  return { directory, snapshotIndex: snapshot.index, index: snapshot.index, ...found }
+  const { index } = snapshot
+  return { directory, snapshotIndex: index, index, lastIndexOfBackup, warnings }
 }
 
 /** @throws ERR_INVALID_ARGUMENT if the directory exists. */
@@ -192,21 +199,26 @@ async function fetchSnapshot(
 }
 
 async function restoreLog(
-  { snapshot, pieces, index }: RestorePlan,
+  { snapshot, pieces, index, retained }: RestorePlan & Pick<FoundBackup, 'retained'>,
   backup: PartitionBackup,
   { directory, identity, source: { keys, onProgress, index: wanted } }: Place,
 ): Promise<void> {
-  const startIndex = (snapshot?.index ?? 0) + 1
+  const startIndex = retained[0]?.firstIndex ?? (snapshot?.index ?? 0) + 1
   const log = await openReplicaLog({ directory, identity, keys, startIndex, durability: 'group' })
   try {
+    let next = asIndex(startIndex)
     if (snapshot !== null) {
+      for (const piece of retained) {
+        const count = Math.min(piece.lastIndex, snapshot.index) - next + 1
+        next = await append(log, sliceBatch(await backup.log(piece), next, count))
+        onProgress?.({ step: 'restoring the log', unit: 'entries', done: next - 1, total: index })
+      }
       // Without entries behind the snapshot nothing else tells its term, and terms must not go back.
       const commitIndex = asIndex(snapshot.index)
       await persist(log, {
         hardState: { term: asTerm(snapshot.term), vote: noReplica, commitIndex },
       })
     }
-    let next = asIndex(startIndex)
     for (const piece of pieces) {
       const frames = await backup.log(piece)
       const isLast = wanted === index && frames.range.lastIndex >= index

@@ -85,6 +85,26 @@ export function planRestore(
   return { snapshot, pieces: chosen, index: last }
 }
 
+/** The objects that hold the entries just before a plan's snapshot, in order and without a gap, up to the snapshot's index.
+ *  @param retainMs how long before the last restored entry they may have been stored. */
+export function planRetainedLog(
+  pieces: readonly LogPiece[],
+  { snapshot, pieces: after }: RestorePlan,
+  retainMs: number,
+): LogPiece[] {
+  const chosen: LogPiece[] = []
+  let wanted = snapshot?.index ?? 0
+  let newestMs = after.at(-1)?.storedMs
+  for (const piece of pieces.toReversed()) {
+    if (piece.firstIndex > wanted || piece.lastIndex < wanted) continue
+    newestMs ??= piece.storedMs
+    if (piece.storedMs < newestMs - retainMs) break
+    chosen.push(piece)
+    wanted = piece.firstIndex - 1
+  }
+  return chosen.reverse()
+}
+
 /** 0 without pieces. Weeks of backup have too many for the arguments of a call. */
 export const lastIndexOf = (pieces: readonly LogPiece[]): number =>
   pieces.reduce((last, { lastIndex }) => Math.max(last, lastIndex), 0)

@@ -73,14 +73,11 @@ test('a lost volume, then a damaged log: the node gets everything back', async (
   const [freeze = '', reseed = '', resume = ''] = blocksOf('PVC loss')
 
   for (const name of ['n1', 'n2'])
-    await cluster.must(
-      name,
-      `for p in p0 p1; do clustor snapshot create --partition $p ${ownNode}; done`,
-    )
+    await cluster.must(name, `clustor snapshot create --partition p0 ${ownNode}`)
   await cluster.kill('n3')
   await rm(`${cluster.folder}/n3`, { recursive: true })
   await cluster.must('n1', freeze)
-  await cluster.must('n3', reseed)
+  t.regex(await cluster.must('n3', reseed), /snapshot of entry[^]*nothing to seed: .* p1/)
   await cluster.startNodes(['n3'])
   t.regex(await cluster.must('n1', resume), /the plan is valid \(as is seen/)
   await eventually(async () =>
@@ -151,6 +148,11 @@ test('another region takes over from what was shipped, and a damaged shipment is
       .replaceAll('plan.json', `${berlin.folder}/plan.json`),
   )
 
+  const [early] = (await berlin.client().append(failures(10, ['early']))).derived
+  await berlin.must(
+    'n1',
+    `for p in p0 p1; do for what in snapshot backup; do clustor $what create --partition $p ${ownNode}; done; done`,
+  )
   await berlin.must('n1', fence)
   t.log(await madrid.must('n1', `clustor backup verify ${backup}`))
   await madrid.must('n1', restore)
@@ -167,7 +169,8 @@ test('another region takes over from what was shipped, and a damaged shipment is
     reconciled_epoch: 2,
   })
   t.like(await berlin.client().append(failures(1)), { fired: 4 }, 'the windows have come along')
-  t.deepEqual([await berlin.taken(), await madrid.taken()], [36, 40])
+  t.deepEqual([await berlin.taken(), await madrid.taken()], [46, 50])
+  t.like(await madrid.client().why(early?.id ?? ''), { confirmed: true, contributionCount: 10 })
   t.regex(
     (await berlin.run('n1', 'dr_cutover run plan.json --on-route "echo moved to"')).stderr,
     /moved to http:/,
