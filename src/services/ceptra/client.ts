@@ -2,8 +2,10 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
 import type { ConnectionOptions } from 'node:tls'
 import { isHttpUrl } from './address.js'
+import type { RemovalAnswer } from './cluster/removal.js'
 import type { AppendAnswer } from './cluster/routing.js'
 import type { DefinitionAnswer } from './cluster/versions.js'
+import type { Delivery } from './delivery/queries.js'
 import type { Derived } from './engine/outbox.js'
 import { CeptraError, messageOf } from './errors.js'
 import type { Explanation } from './explain/evidence.js'
@@ -11,6 +13,9 @@ import type { HttpAnswer, HttpRequest } from './http-request.js'
 import { resultOf, send } from './http-request.js'
 import type { NodeState } from './node/state.js'
 import type { DerivedExplanation } from './partition/explainer.js'
+
+/** The evidence of an alert, and what became of it at each sink. */
+export type AlertExplanation = DerivedExplanation & { readonly deliveries: readonly Delivery[] }
 
 /** For calls that do not read the log: a node that is silent for longer counts as gone. */
 const timeoutMs = 20_000
@@ -62,12 +67,18 @@ export class CeptraClient {
     return this.post(`/v1/activate?${query.join('&')}`, name)
   }
 
+  /** Removes a bundle and resolves its alerts. @param options.discard drop the events that its sinks have yet to get. */
+  async remove(name: string, { discard = false } = {}): Promise<RemovalAnswer> {
+    const path = `/v1/definitions/${encodeURIComponent(name)}?discard=${discard}`
+    return resultOf(await this.#send(path, { method: 'DELETE' })) as RemovalAnswer
+  }
+
   async events(limit: number): Promise<readonly Derived[]> {
     const { events } = await this.get<{ events: Derived[] }>(`/v1/events?limit=${limit}`)
     return events
   }
 
-  why(id: string): Promise<DerivedExplanation> {
+  why(id: string): Promise<AlertExplanation> {
     return this.get(`/v1/why/${encodeURIComponent(id)}`)
   }
 

@@ -6,6 +6,7 @@ const refusals = {
   ERR_BUSY: { status: 503, retryable: true },
   ERR_EVENT_UNKNOWN: { status: 404, retryable: false },
   ERR_EVENT_FORGOTTEN: { status: 410, retryable: false },
+  ERR_GATE_CLOSED: { status: 409, retryable: false },
   ERR_LIMIT: { status: 413, retryable: false },
   ERR_NO_LEADER: { status: 503, retryable: true },
   ERR_PARTITION_UNKNOWN: { status: 404, retryable: false },

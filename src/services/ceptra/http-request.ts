@@ -1,11 +1,11 @@
 import { request as requestPlain } from 'node:http'
+import type { IncomingMessage } from 'node:http'
 import { request as requestSecurely } from 'node:https'
-import { text } from 'node:stream/consumers'
 import type { ConnectionOptions } from 'node:tls'
 
 /** What to ask for. */
 export interface HttpRequest {
-  readonly method?: 'GET' | 'POST'
+  readonly method?: 'GET' | 'POST' | 'DELETE'
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
   /** Certificate, key and authorities; used for https alone. */
@@ -13,18 +13,23 @@ export interface HttpRequest {
   readonly signal?: AbortSignal
   /** How long the other side may be silent. */
   readonly timeoutMs?: number
+  /** How long the whole exchange may take. */
+  readonly deadlineMs?: number
+  /** The response is cut off once it has this many bytes. */
+  readonly responseBytesMax?: number
 }
 
 export interface HttpAnswer {
   readonly status: number
   /** Where else to ask; null when the answer does not say. */
   readonly location: string | null
+  readonly retryAfter: string | null
   readonly body: string
 }
 
 /** One request, which shows a certificate where the address wants one. (`fetch` cannot.) */
 export function send(url: string | URL, options: HttpRequest = {}): Promise<HttpAnswer> {
-  const { body = '', tls, timeoutMs: timeout = 0, ...given } = options
+  const { body = '', tls, timeoutMs: timeout = 0, deadlineMs, responseBytesMax, ...given } = options
   const rest = { ...given, timeout }
   const isSecure = new URL(url).protocol === 'https:'
   return new Promise((resolve, reject) => {
@@ -33,14 +38,32 @@ export function send(url: string | URL, options: HttpRequest = {}): Promise<Http
     outgoing.on('timeout', () => {
       if (timeout > 0) outgoing.destroy(new Error(`no answer for ${timeout} ms`))
     })
+    if (deadlineMs !== undefined) {
+      const expire = (): unknown =>
+        outgoing.destroy(new Error(`no complete response within ${deadlineMs} ms`))
+      const timer = setTimeout(expire, deadlineMs)
+      outgoing.on('close', () => clearTimeout(timer))
+    }
     outgoing.on('response', (response) => {
       const { statusCode: status = 0, headers } = response
-      text(response).then((answer) => {
-        resolve({ status, location: headers.location ?? null, body: answer })
+      const { location = null, 'retry-after': retryAfter = null } = headers
+      readBody(response, responseBytesMax).then((answer) => {
+        resolve({ status, location, retryAfter, body: answer })
       }, reject)
     })
     outgoing.end(body)
   })
+}
+
+async function readBody(response: IncomingMessage, bytesMax = Infinity): Promise<string> {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    chunks.push(chunk)
+    bytes += chunk.length
+    if (bytes >= bytesMax) break
+  }
+  return Buffer.concat(chunks).toString()
 }
 
 /** A refusal of the server, with its code. */

@@ -14,7 +14,7 @@ export async function optionsOf(
   const { cluster, nodeId } = await preflight(settings)
   await checkPorts(settings)
   const { adminBind, raftBind, advertiseHost, raftClient, feeds, partitionCount } = settings
-  const { dataDir, walDir, snapshotDir, tls, backupTo } = settings
+  const { dataDir, walDir, snapshotDir, tls, backupTo, secretsDir } = settings
   const addresses = { ...settings.peers, [nodeId]: `${advertiseHost}:${portOf(raftBind)}` }
   const members = Object.entries(addresses).map(
     ([name, listen]) => [name, { listen, clientListen: clientAddressOf(listen) }] as const,
@@ -31,5 +31,5 @@ export async function optionsOf(
     ...(backupTo === null ? {} : { backupTo }),
   }
   const systemLog = new SystemLog((line) => process.stderr.write(`${line}\n`))
-  return { node, partitionCount, adminBind, advertiseHost, feeds, systemLog }
+  return { node, partitionCount, adminBind, advertiseHost, secretsDir, feeds, systemLog }
 }

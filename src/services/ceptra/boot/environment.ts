@@ -33,6 +33,10 @@ export const variables = {
   CEPTRA_DATA_DIR: { default: 'target/ceptra-clustor', help: 'data directory' },
   CEPTRA_WAL_DIR: { default: '${CEPTRA_DATA_DIR}/wal', help: 'directory for logs' },
   CEPTRA_SNAPSHOT_DIR: { default: '${CEPTRA_DATA_DIR}/snapshots', help: 'directory for snapshots' },
+  CEPTRA_SECRETS_DIR: {
+    default: '${CEPTRA_DATA_DIR}/secrets',
+    help: 'directory with the files that sinks name',
+  },
   CEPTRA_BACKUP_TO: {
     default: 'none',
     help: 'where the log is shipped: a directory, or s3://bucket/prefix',
@@ -75,6 +79,7 @@ export interface Settings {
   readonly dataDir: string
   readonly walDir: string
   readonly snapshotDir: string
+  readonly secretsDir: string
   readonly backupTo: string | null
   readonly raftClient: {
     readonly timeoutMs: number
@@ -136,6 +141,7 @@ export function readSettings(
     snapshotDir: path.resolve(
       read.optional('CEPTRA_SNAPSHOT_DIR') ?? path.join(dataDir, 'snapshots'),
     ),
+    secretsDir: path.resolve(read.optional('CEPTRA_SECRETS_DIR') ?? path.join(dataDir, 'secrets')),
     backupTo: read.optional('CEPTRA_BACKUP_TO') ?? null,
     raftClient,
     nodeId,

@@ -6,7 +6,7 @@ import { readText } from './files.js'
 
 /** Commands for bundles. */
 export function definitionCommands(): Command[] {
-  return [checkCommand(), defineCommand(), activateCommand(), abortCommand()]
+  return [checkCommand(), defineCommand(), activateCommand(), abortCommand(), removeCommand()]
 }
 
 function checkCommand(): Command {
@@ -75,4 +75,19 @@ function abortCommand(): Command {
     await clientOf(options).post('/v1/abort', name)
     console.log(`no version of ${name} waits any more`)
   })
+}
+
+function removeCommand(): Command {
+  const command = new Command('remove')
+    .description('remove a bundle with its windows, and resolve its alerts')
+    .argument('<name>', 'the name of the bundle')
+    .option('--discard', 'drop the events that its sinks have yet to get')
+  return withServer(command).action(
+    async (name: string, options: ServerOptions & { discard?: true }) => {
+      const { resolved, waiting } = await clientOf(options).remove(name, options)
+      console.log(`${name} is removed; ${counted(resolved, 'alert')} resolved`)
+      if (waiting > 0)
+        console.log(`its sinks stay until they have ${counted(waiting, 'more event')}`)
+    },
+  )
 }

@@ -24,7 +24,10 @@ interface DevOptions {
 }
 
 /** What a node of `dev` is told, as JSON. */
-export type DevNodePlan = Pick<CeptraOptions, 'node' | 'adminBind' | 'partitionCount'>
+export type DevNodePlan = Pick<
+  CeptraOptions,
+  'node' | 'adminBind' | 'partitionCount' | 'secretsDir'
+>
 
 const main = fileURLToPath(new URL('main.js', import.meta.url))
 
@@ -92,6 +95,7 @@ async function plan(
     node: { cluster: 'ceptra-dev', nodeId, dataDir: path.join(folder, nodeId), members },
     adminBind,
     partitionCount: partitions,
+    secretsDir: process.env['CEPTRA_SECRETS_DIR']?.trim() || 'secrets',
   }))
 }
 

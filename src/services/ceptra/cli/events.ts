@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 import type { Queries } from '../partition/queries.js'
 import { countUpTo } from './arguments.js'
+import { undeliveredCommand } from './deliveries.js'
 import { counted, describeEvent, moment, note, shown } from './describe.js'
 import { linesOf } from './files.js'
 import type { ServerOptions } from './server.js'
@@ -9,7 +10,7 @@ import { whyCommand } from './why.js'
 
 /** Commands for events that come in, and for those that come out. */
 export function eventCommands(): Command[] {
-  return [loadCommand(), listCommand(), lateCommand(), whyCommand()]
+  return [loadCommand(), listCommand(), lateCommand(), undeliveredCommand(), whyCommand()]
 }
 
 /** With the other lines of its chunk, such a line still fits into a request. */

@@ -1,7 +1,8 @@
 import { Command } from 'commander'
 import { messageOf } from '../errors.js'
 import type { NodeState } from '../node/state.js'
-import { counted, moment } from './describe.js'
+import { describeSinks } from './deliveries.js'
+import { counted, moment, shown } from './describe.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 
@@ -27,6 +28,7 @@ function statusCommand(): Command {
     console.log(
       `  control plane: epoch ${control.epoch}, led by ${control.leader ?? 'nobody'}, voters ${control.voters.join(', ') || 'unknown'}`,
     )
+    for (const problem of state.secretProblems) console.log(`  ${shown(problem)}`)
     for (const partition of partitions) printPartition(partition)
   })
 }
@@ -49,6 +51,7 @@ function printPartition(partition: NodeState['partitions'][number]): void {
       `    ${bundle} version ${version} waits: ${live ? 'ready to activate' : 'reads the log'}`,
     )
   }
+  for (const line of describeSinks(partition)) console.log(`    ${line}`)
 }
 
 interface Digest {

@@ -1,6 +1,7 @@
 import { Command } from 'commander'
+import type { AlertExplanation } from '../client.js'
 import type { Contribution, Explanation } from '../explain/evidence.js'
-import type { DerivedExplanation } from '../partition/explainer.js'
+import { printDeliveries } from './deliveries.js'
 import { describeEvent, moment, shown } from './describe.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
@@ -29,7 +30,7 @@ export function whyCommand(): Command {
   })
 }
 
-function print(explanation: Explanation | DerivedExplanation, { json }: WhyOptions): void {
+function print(explanation: Explanation | AlertExplanation, { json }: WhyOptions): void {
   if (json) {
     console.log(JSON.stringify(explanation, null, 2))
     return
@@ -45,9 +46,10 @@ function print(explanation: Explanation | DerivedExplanation, { json }: WhyOptio
     console.log(`  ${name} = ${value ?? 'no value'}`)
   }
   printContributions(explanation)
+  if ('deliveries' in explanation) printDeliveries(explanation.deliveries)
 }
 
-function printAlert({ derived, confirmed }: DerivedExplanation): void {
+function printAlert({ derived, confirmed }: AlertExplanation): void {
   const { event, bundle } = derived
   console.log(describeEvent(event))
   console.log(`rule ${event.rule}, version ${event.defversion} of ${bundle}`)

@@ -72,6 +72,23 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: A sink does not accept alerts, and the oldest will be dropped.
+      - alert: CeptraSinkFailing
+        expr: ceptra_sink_failing > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The sink {{ $labels.sink }} does not accept alerts. `ceptra status` says why.
+      - alert: CeptraAlertsNotDelivered
+        expr: increase(ceptra_emission_drops_total[10m]) > 0 or increase(ceptra_emission_refusals_total[10m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: Alerts were refused by a sink, or dropped. `ceptra undelivered` lists them.
+      - alert: CeptraSinkSecretUnreadable
+        expr: ceptra_sink_secret_unreadable > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: This node cannot deliver to a sink when it leads. `ceptra status` names the file.
       - alert: CeptraBackupDamaged
         expr: ceptra_backup_damaged > 0
         labels: { severity: critical }

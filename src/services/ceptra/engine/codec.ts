@@ -22,9 +22,9 @@ export function encodeState(partition: Partition): Uint8Array[] {
 }
 
 /** The flag of a version proves that every node reads the format behind its gate. */
-function formatOf({ active, staged }: PartitionState): number {
+function formatOf({ active, staged, outbox }: PartitionState): number {
   const versions = [...active, ...staged.map(({ installed }) => installed)]
-  if (versions.some(({ ordered }) => ordered)) return 5
+  if (versions.some(({ ordered }) => ordered) || outbox.ledger !== undefined) return 5
   return versions.some(({ bounded }) => bounded) ? 4 : 3
 }
 

@@ -11,6 +11,7 @@ export const entryKinds = {
   thaw: 8,
   delivered: 9,
   digest: 10,
+  remove: 12,
 } as const
 export type EntryKind = keyof typeof entryKinds
 

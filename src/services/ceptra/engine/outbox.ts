@@ -1,4 +1,7 @@
-/** A derived event, as it leaves: a CloudEvent. */
+import { SinkLedger } from './sink-ledger.js'
+import type { LedgerState } from './sink-ledger.js'
+
+/** A derived event. `toCloudEvent` makes of it what a sink gets. */
 export interface DerivedEvent {
   readonly specversion: '1.0'
   readonly id: string
@@ -34,11 +37,20 @@ export interface Derived {
   readonly offset: number
 }
 
+/** An item of an entry `delivered`: the key of a sink, and the sequence number up to which it is served. A report needs the feature
+ *  gate. It says that the last of these events was refused, or why the sink takes none. */
+export type Receipt = readonly [
+  sink: string,
+  sequence: number,
+  report?: { readonly problem: string; readonly isRefusal?: true },
+]
+
 /** Derived events that a channel keeps; the oldest go first, delivered or not. */
 export const channelMax = 20_000
 
 /** What a partition has said, by channel, and how far each sink has taken it. */
 export class Outbox {
+  ledger = new SinkLedger()
   #channels = new Map<string, Derived[]>()
   #cursors = new Map<string, number>()
   #sequence = 0
@@ -65,7 +77,7 @@ export class Outbox {
       const found = channel.find(({ event }) => event.id === id)
       if (found !== undefined) return found
     }
-    return undefined
+    return this.ledger.list().find(({ derived }) => derived.event.id === id)?.derived
   }
 
   /** The event that told of the alert which another one ends. */
@@ -118,33 +130,100 @@ export class Outbox {
     this.#cursors.set(sink, Math.max(this.cursor(sink), sequence))
   }
 
-  /** Events of a channel that a sink does not have yet. */
+  /** Applies an entry `delivered`. A receipt that comes twice has no second effect. */
+  acknowledge(receipts: readonly Receipt[]): void {
+    for (const [sink, sequence, report] of receipts) {
+      const record = this.ledger.records.get(sink)
+      if (record !== undefined) {
+        record.problem = report?.problem ?? null
+        record.isBlocked = report !== undefined && report.isRefusal !== true
+      }
+      if (report?.isRefusal && sequence > this.cursor(sink)) {
+        const [derived] = this.after(sequence - 1, { limit: 1 })
+        if (derived?.sequence === sequence)
+          this.ledger.note({ sink, state: 'refused', reason: report.problem, derived })
+      }
+      this.deliveredUpTo(sink, sequence)
+      this.endIfDrained(sink)
+    }
+  }
+
+  /** The next events of a channel that a sink does not have yet. */
+  pending(sink: string, channel: string, limit: number): Derived[] {
+    return this.after(this.cursor(sink), {
+      channel,
+      limit: Math.min(limit, this.backlog(sink, channel)),
+    })
+  }
+
+  /** How many events of a channel a sink does not have yet. */
   backlog(sink: string, channel: string): number {
     const events = this.#channels.get(channel) ?? []
-    return events.length - firstAfter(events, this.cursor(sink))
+    const end = firstAfter(events, this.#lastSequenceOf(sink))
+    return Math.max(0, end - firstAfter(events, this.cursor(sink)))
+  }
+
+  /** Counts the backlog of a sink as dropped, and forgets the sink. */
+  abandon(sink: string, channel: string, reason: string): void {
+    for (const derived of this.pending(sink, channel, channelMax)) {
+      this.dropped++
+      this.ledger.note({ sink, state: 'dropped', reason, derived })
+    }
+    this.forget(sink)
+  }
+
+  /** Forgets the sink of a removed bundle once nothing waits for it. */
+  endIfDrained(sink: string): void {
+    const channel = this.ledger.draining.get(sink)?.sink.channel
+    if (channel !== undefined && this.backlog(sink, channel) === 0) this.forget(sink)
+  }
+
+  forget(sink: string): void {
+    this.#cursors.delete(sink)
+    this.ledger.records.delete(sink)
+    this.ledger.draining.delete(sink)
   }
 
   save(): OutboxState {
+    const ledger = this.ledger.save()
     return {
       sequence: this.#sequence,
       dropped: this.dropped,
       cursors: [...this.#cursors],
       channels: [...this.#channels],
+      ...(ledger !== null && { ledger }),
     }
   }
 
-  load({ sequence, dropped, cursors, channels }: OutboxState): void {
+  load({ sequence, dropped, cursors, channels, ledger }: OutboxState): void {
+    this.ledger = new SinkLedger()
+    if (ledger !== undefined) this.ledger.load(ledger)
     this.#sequence = sequence
     this.dropped = dropped
     this.#cursors = new Map(cursors)
     this.#channels = new Map(channels.map(([name, events]) => [name, [...events]]))
   }
 
+  #lastSequenceOf(sink: string): number {
+    return this.ledger.draining.get(sink)?.lastSequence ?? Infinity
+  }
+
   #dropOldest(channel: Derived[], sinks: readonly string[]): void {
-    const oldest = channel.shift()
-    if (sinks.some((sink) => this.cursor(sink) < (oldest?.sequence ?? 0))) this.dropped++
+    const derived = channel.shift()
+    if (derived === undefined) return
+    const { sequence } = derived
+    const waiting = sinks.filter(
+      (sink) => this.cursor(sink) < sequence && sequence <= this.#lastSequenceOf(sink),
+    )
+    if (waiting.length > 0) this.dropped++
+    for (const sink of waiting) {
+      this.ledger.note({ sink, state: 'dropped', reason: channelFull, derived })
+      this.endIfDrained(sink)
+    }
   }
 }
+
+const channelFull = `${channelMax} newer events of its channel were waiting`
 
 /** An outbox as plain data. */
 export interface OutboxState {
@@ -152,6 +231,7 @@ export interface OutboxState {
   readonly dropped: number
   readonly cursors: readonly (readonly [string, number])[]
   readonly channels: readonly (readonly [string, readonly Derived[]])[]
+  readonly ledger?: LedgerState
 }
 
 /** The position of the first event after a sequence number. */

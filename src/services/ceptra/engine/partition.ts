@@ -1,7 +1,6 @@
 import { CeptraError } from '../errors.js'
 import { bundleId } from '../language/bundle.js'
 import type { Bundle } from '../language/bundle.js'
-import type { Sink } from '../language/sink.js'
 import { Clock } from './clock.js'
 import type { ClockState } from './clock.js'
 import type { Entry } from './entries.js'
@@ -14,13 +13,16 @@ import { Intake } from './intake.js'
 import type { Duplicate, IntakeState, Refusal } from './intake.js'
 import type { Mark } from './marks.js'
 import { Marks } from './marks.js'
-import type { Derived, DerivedEvent, OutboxState } from './outbox.js'
+import type { Derived, DerivedEvent, OutboxState, Receipt } from './outbox.js'
 import { Outbox } from './outbox.js'
 import type { Firing, Pipeline } from './pipeline.js'
 import type { Omitted } from './rereading.js'
 import { Omissions, runsOf } from './rereading.js'
 import type { SettingsChange, SettingsVersion } from './settings.js'
 import { SettingsHistory } from './settings.js'
+import { allSinks, discardSinks, drainSinks, startSinks } from './sinks.js'
+import type { KeyedSink, Removal } from './sinks.js'
+import { Texts } from './texts.js'
 
 /** What became of a request with events. */
 export interface EventsAnswer {
@@ -43,8 +45,6 @@ export interface Definition extends Version {
 
 /** Answers name so many derived events; all of them are in the outbox. */
 const answeredMax = 100
-/** Texts of former versions that are kept, so that their alerts can be explained. */
-const textsMax = 200
 /** Sources may be so far apart before their bundles are compared at all. */
 const allowanceMsMin = 30_000
 
@@ -65,8 +65,7 @@ export class Partition {
   readonly digests = new Map<number, string>()
   /** How far the oldest event of the last entry with events was behind the watermark; not part of the state. */
   latenessMs = 0
-  /** The text of each version, by `name@version`. */
-  #texts = new Map<string, string>()
+  #texts = new Texts()
   #derived: DerivedEvent[] = []
   #fired = 0
 
@@ -79,11 +78,9 @@ export class Partition {
     return [...this.active.values()].some(({ pipeline }) => pipeline.waiting)
   }
 
-  /** The sinks of the bundles in force, each under the key `bundle/phase`. */
-  get sinks(): { readonly key: string; readonly sink: Sink }[] {
-    return [...this.active.values()].flatMap(({ bundle }) =>
-      bundle.sinks.map((sink) => ({ key: `${bundle.name}/${sink.name}`, sink })),
-    )
+  get sinks(): KeyedSink[] {
+    const bundles = [...this.active.values()].map(({ bundle }) => bundle)
+    return allSinks(bundles, this.outbox)
   }
 
   /** No event up to this time changes a window any more; Infinity while no bundle has taken an event. */
@@ -139,15 +136,15 @@ export class Partition {
     )
   }
 
-  /** The text of a version, in force or not. */
-  textOf(bundle: string, version: number): string | undefined {
-    return this.#texts.get(`${bundle}@${version}`)
+  /** The text of the version that made a derived event, in force or not. */
+  textOf(derived: Derived): string | undefined {
+    return this.#texts.of(derived)
   }
 
   save(): PartitionState {
     return {
       appliedIndex: this.appliedIndex,
-      texts: [...this.#texts],
+      texts: this.#texts.save(),
       clock: this.#clock.save(),
       marks: this.marks.save(),
       intake: this.intake.save(),
@@ -162,7 +159,7 @@ export class Partition {
   load(state: PartitionState): void {
     const { intake, outbox, active, staged } = state
     this.appliedIndex = state.appliedIndex
-    this.#texts = new Map(state.texts)
+    this.#texts = new Texts(state.texts)
     this.#clock.load(state.clock)
     this.marks.load(state.marks)
     this.intake.load(intake)
@@ -213,10 +210,10 @@ export class Partition {
         this.intake.follow(entry, index)
         return this.intake.frozen
       case 'delivered':
-        for (const [sink, sequence] of JSON.parse(body) as [string, number][]) {
-          this.outbox.deliveredUpTo(sink, sequence)
-        }
+        this.outbox.acknowledge(JSON.parse(body) as Receipt[])
         return null
+      case 'remove':
+        return this.#remove(JSON.parse(body) as Removal, index)
       case 'digest':
         return { index }
     }
@@ -250,7 +247,7 @@ export class Partition {
     const { name, version } = bundle
     const inForce = this.active.get(name)?.bundle.version ?? 0
     assertNewer(bundle, inForce)
-    this.#remember(`${name}@${version}`, text)
+    this.#texts.add(name, version, text)
     const staged = new Staged(
       this.name,
       { ...definition, from: Math.min(from, index + 1) },
@@ -259,13 +256,6 @@ export class Partition {
     staged.live = staged.from > index
     this.staged.set(name, staged)
     return null
-  }
-
-  #remember(key: string, text: string): void {
-    this.#texts.delete(key)
-    this.#texts.set(key, text)
-    const [oldest] = this.#texts.keys()
-    if (this.#texts.size > textsMax && oldest !== undefined) this.#texts.delete(oldest)
   }
 
   /** The staged version takes over with what it knows. Alerts that both have go on silently; the difference is told.
@@ -279,37 +269,44 @@ export class Partition {
     if (!staged.live) throw new Error(`${name} is activated before it has read the log`)
     this.#derived = []
     const before = this.active.get(name)?.pipeline
-    this.#startSinks(staged.installed.bundle, before?.bundle.sinks ?? [])
+    const isGated = !staged.installed.bundle.dialect.legacy
+    startSinks(this.outbox, staged.installed.bundle, { before: before?.bundle, isGated })
     const saved = staged.installed.save()
     const installed = this.#install(saved)
     installed.load(saved)
     this.staged.delete(name)
     const known = new Set(before?.ongoing().map(alertKey))
     const now = installed.pipeline.ongoing()
-    for (const firing of now) if (!known.has(alertKey(firing))) this.#emit(installed.bundle, firing)
+    for (const firing of now.filter((each) => !known.has(alertKey(each))))
+      this.#emit(installed.bundle, { ...firing, id: this.#texts.freshId(name, firing.id) })
     if (before !== undefined) this.#endAlerts(before, new Set(now.map(alertKey)), installed.bundle)
     return null
   }
 
-  /** A sink that is new, or renamed, begins where the former sinks of its channel are: old alerts must not page again. */
-  #startSinks({ name, sinks }: Bundle, former: readonly Sink[]): void {
-    const { outbox } = this
-    const starts = sinks.map((sink) => {
-      const alike = former.filter(({ channel }) => channel === sink.channel)
-      const same = alike.filter((each) => each.name === sink.name)
-      const cursors = (same.length > 0 ? same : alike).map((each) =>
-        outbox.cursor(`${name}/${each.name}`),
-      )
-      return [`${name}/${sink.name}`, Math.min(outbox.sequence, ...cursors)] as const
-    })
-    for (const [key, sequence] of starts) outbox.deliveredUpTo(key, sequence)
+  /** Resolves the alerts of a bundle and frees its state. Its sinks stay until they have everything. */
+  #remove({ name, discard }: Removal, index: number): null {
+    const installed = this.active.get(name)
+    this.staged.delete(name)
+    if (installed !== undefined) {
+      this.#endAlerts(installed.pipeline, new Set(), installed.bundle, `removed at ${index}`)
+      this.active.delete(name)
+      drainSinks(this.outbox, installed.bundle)
+      this.#texts.retire(name, this.outbox.sequence)
+    }
+    if (discard) discardSinks(this.outbox, name)
+    return null
   }
 
   /** Ends the alerts of a version that its successor does not have, under the labels that they were told with. */
-  #endAlerts(before: Pipeline, kept: ReadonlySet<string>, { version }: Bundle): void {
+  #endAlerts(
+    before: Pipeline,
+    kept: ReadonlySet<string>,
+    { version }: Bundle,
+    cause = 'ended by',
+  ): void {
     for (const firing of before.ongoing().filter((each) => !kept.has(alertKey(each)))) {
       // An alert is told once and ended once, so its end needs an id of its own.
-      const id = derivedId([firing.id, 'ended by', version])
+      const id = this.#texts.freshId(before.bundle.name, derivedId([firing.id, cause, version]))
       const time = Math.max(firing.time, before.clock.watermark)
       this.#emit({ ...before.bundle, version }, { ...firing, id, time, status: 'resolved' })
     }

@@ -2,14 +2,13 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import type { Share, ShareAnswer } from '../cluster/routing.js'
 import { joinAnswers, shareOut } from '../cluster/routing.js'
 import type { EventsAnswer } from '../engine/partition.js'
-import { CeptraError, messageOf } from '../errors.js'
+import { CeptraError } from '../errors.js'
 import type { Services } from '../node/services.js'
-import { bodyOf, invalid, wholeNumber } from './request.js'
+import { readEventLines } from './event-lines.js'
+import { wholeNumber } from './request.js'
 
 /** Most bytes of events in one request: it becomes one entry of each partition's log. */
 const bodyLimit = 1024 * 1024
-/** More than fit into a request if they are events. Each other line would cost every replica a refusal. */
-const linesMax = 100_000
 
 /** POST /append: events as CloudEvents (one, a batch, or in the headers), or as lines of JSON. */
 export function appendRoutes(app: FastifyInstance, services: () => Services): void {
@@ -24,7 +23,8 @@ async function append(
   reply: FastifyReply,
 ): Promise<object> {
   const { partitions, peers } = services
-  const shares = shareOut(readLines(request), partitions.names.length)
+  const { lines, problems } = readEventLines(request)
+  const shares = shareOut(lines, partitions.names.length)
   const targets = shares.map(({ partition }) => partitions.get(partition))
   // A follower may not have heard yet that a freeze has ended.
   await partitions.forReading(targets.filter(({ view }) => view.frozen !== null))
@@ -41,7 +41,11 @@ async function append(
   if (answer.accepted + answer.duplicates.length === 0) {
     reply.status(answer.refused.some(({ reason }) => reason === 'PERMANENT_EPOCH') ? 409 : 400)
   }
-  return answer
+  const refused = answer.refused.map((refusal) => ({
+    ...refusal,
+    message: problems.get(refusal.offset) ?? refusal.message,
+  }))
+  return { ...answer, refused }
 }
 
 async function write(
@@ -89,38 +93,4 @@ function assertEpoch({ node }: Services, { headers }: FastifyRequest): void {
     'ERR_ROUTING_EPOCH',
     `the routing epoch is ${expected}, not ${observed}: read /routing again`,
   )
-}
-
-/** The events of a request, one on each line. */
-function readLines(request: FastifyRequest): string[] {
-  let lines: string[]
-  try {
-    lines = linesOf(request, bodyOf(request).trim())
-  } catch (error) {
-    throw invalid(
-      `the request cannot be read (${messageOf(error)}); lines of JSON need the content type application/x-ndjson`,
-    )
-  }
-  if (lines.length === 0) throw invalid('the request has no events')
-  if (lines.length > linesMax)
-    throw invalid(`the request has ${lines.length} items, too many to be JSON objects with an id`)
-  return lines
-}
-
-function linesOf(request: FastifyRequest, body: string): string[] {
-  const type = request.headers['content-type'] ?? ''
-  if (request.headers['ce-id'] !== undefined)
-    return [JSON.stringify(fromHeaders(request, type, body))]
-  if (body === '' || /ndjson|jsonl/.test(type))
-    return body.split('\n').filter((line) => line.trim() !== '')
-  return [JSON.parse(body) as unknown].flat().map((event) => JSON.stringify(event))
-}
-
-/** A CloudEvent in binary mode: attributes in headers, data in the body. */
-function fromHeaders({ headers }: FastifyRequest, type: string, body: string): object {
-  const attributes = Object.entries(headers)
-    .filter(([name]) => name.startsWith('ce-'))
-    .map(([name, value]) => [name.slice(3), decodeURIComponent(String(value))] as const)
-  const data = type.includes('json') && body !== '' ? (JSON.parse(body) as unknown) : body
-  return { specversion: '1.0', ...Object.fromEntries(attributes), datacontenttype: type, data }
 }

@@ -1,13 +1,15 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { removeBundle } from '../cluster/removal.js'
 import { budgetsOf, warningsOf } from '../engine/budget.js'
 import { CeptraError, messageOf } from '../errors.js'
 import type { Bundle } from '../language/bundle.js'
 import { compileBundle } from '../language/bundle.js'
+import { inlineSecretWarnings, redact, unredact } from '../language/redaction.js'
 import type { Services } from '../node/services.js'
 import { compareVersions } from '../partition/explainer.js'
 import { totalsOf } from '../partition/totals.js'
 import type { WithQuery } from './request.js'
-import { bodyOf, observer, operator } from './request.js'
+import { bodyOf, invalid, observer, operator } from './request.js'
 
 /** Bundles: define, look at, try, activate, give up. */
 export function definitionRoutes(app: FastifyInstance, services: () => Services): void {
@@ -25,11 +27,20 @@ export function definitionRoutes(app: FastifyInstance, services: () => Services)
     async ({ params }, reply) => {
       const [first] = await services().partitions.forReading()
       const text = await first?.ask('definition', params.name)
-      if (typeof text === 'string') return reply.type('application/yaml').send(text)
+      if (typeof text === 'string') return reply.type('application/yaml').send(redact(text))
       throw new CeptraError(
         'ERR_BUNDLE_UNKNOWN',
         `there is no bundle ${params.name}; \`ceptra status\` lists them`,
       )
+    },
+  )
+
+  app.delete<WithQuery & { Params: { name: string } }>(
+    '/v1/definitions/:name',
+    operator('remove'),
+    ({ params: { name }, query: { discard = 'false' } }) => {
+      if (discard !== 'true' && discard !== 'false') throw invalid('discard must be true or false')
+      return removeBundle(services(), { name, ...(discard === 'true' && { discard: true }) })
     },
   )
 
@@ -41,7 +52,7 @@ export function definitionRoutes(app: FastifyInstance, services: () => Services)
       version,
       rules: rules.length,
       queries: queries.length,
-      warnings: warningsOf(bundle),
+      warnings: [...warningsOf(bundle), ...inlineSecretWarnings(bundle.text)],
       memory: budgetsOf(bundle),
     }
   })
@@ -52,9 +63,7 @@ export function definitionRoutes(app: FastifyInstance, services: () => Services)
     return compareVersions(await services().partitions.forReading(), bundle)
   })
 
-  app.post('/v1/definitions', operator('define'), (request) =>
-    services().versions.define(bundleOf(request)),
-  )
+  app.post('/v1/definitions', operator('define'), (request) => define(services(), request))
   app.post<WithQuery>('/v1/activate', operator('activate'), (request) => {
     const { versions, partitions } = services()
     const overrides = [request.query['override'] ?? []]
@@ -67,9 +76,24 @@ export function definitionRoutes(app: FastifyInstance, services: () => Services)
   )
 }
 
-function bundleOf(request: FastifyRequest): Bundle {
+async function define(services: Services, request: FastifyRequest): Promise<object> {
+  const given = bundleOf(request)
+  const [first] = await services.partitions.caughtUp()
+  const stored = (await first?.ask('definition', given.name)) ?? null
+  const bundle = compiled(() => unredact(given.text, stored))
+  const answer = await services.versions.define(bundle)
+  const problems = await services.secrets.problemsOf(bundle.sinks)
+  return {
+    ...answer,
+    warnings: [...answer.warnings, ...inlineSecretWarnings(bundle.text), ...problems],
+  }
+}
+
+const bundleOf = (request: FastifyRequest): Bundle => compiled(() => bodyOf(request))
+
+function compiled(textOf: () => string): Bundle {
   try {
-    return compileBundle(bodyOf(request))
+    return compileBundle(textOf())
   } catch (error) {
     throw new CeptraError('ERR_BUNDLE_INVALID', messageOf(error), { cause: error })
   }

@@ -21,6 +21,8 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
       if (['events', 'activate', 'abort', 'thaw', 'digest'].includes(kind))
         return partition.propose(kind, bodyOf(request))
       const fields = new Fields(request, [
+        'name',
+        'discard',
         'text',
         'from',
         'bounded',
@@ -53,6 +55,11 @@ function checked(kind: EntryKind, fields: Fields): object {
     return fields.any('patch') === undefined
       ? { rollback: fields.number('rollback') }
       : { patch: fields.any('patch') }
+  if (kind === 'remove')
+    return {
+      name: fields.text('name') ?? '',
+      ...(fields.any('discard') === true && { discard: true }),
+    }
   if (kind === 'freeze') return { epoch: fields.number('epoch'), routes: fields.urls('routes') }
   throw new CeptraError('ERR_PAYLOAD_INVALID', `nodes pass on no entries of the kind ${kind}`)
 }

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer'
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteShorthandOptions } from 'fastify'
 import { ClustorError } from 'clustor'
 import { isHttpUrl } from '../address.js'
@@ -118,15 +119,25 @@ export const invalid = (message: string): CeptraError =>
   new CeptraError('ERR_PAYLOAD_INVALID', message)
 
 /** The body of a request; empty when it has none. */
-export const bodyOf = ({ body }: FastifyRequest): string => (typeof body === 'string' ? body : '')
+export const bodyOf = ({ body }: FastifyRequest): string =>
+  typeof body === 'string' || Buffer.isBuffer(body) ? body.toString() : ''
 
-/** Hands over every body as text, whatever its type says. Below `/admin` it is JSON, whose fields the audit log records. */
+/** Hands over every body as text, whatever its type says. Below `/admin` it is JSON, whose fields the audit log records, and the
+ *  data of a CloudEvent in binary mode may be any bytes. */
 export function takeText(app: FastifyInstance): void {
   app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', { parseAs: 'string' }, ({ url }, body, done) => {
-    done(null, url.startsWith('/admin/') ? objectOrText(String(body)) : body)
+  app.addContentTypeParser('*', { parseAs: 'buffer' }, ({ url, headers }, bytes: Buffer, done) => {
+    const isBinary = url.startsWith('/append') && isBinaryMode(headers)
+    if (isBinary) done(null, bytes)
+    else if (!isUtf8(bytes)) done(invalid('the body is not valid UTF-8'))
+    else done(null, url.startsWith('/admin/') ? objectOrText(bytes.toString()) : bytes.toString())
   })
 }
+
+/** CloudEvents HTTP binding §3: the content type chooses the mode, and a structured event may repeat its attributes in headers. */
+export const isBinaryMode = (headers: FastifyRequest['headers']): boolean =>
+  headers['ce-id'] !== undefined &&
+  !/^application\/cloudevents/i.test(headers['content-type'] ?? '')
 
 function objectOrText(text: string): unknown {
   const value = parseLine(text)

@@ -63,7 +63,7 @@ export function compileBundle(text: string, dialect: Dialect = { legacy: false }
   const rules = ofType(/^classify\.cel$/).flatMap((phase) =>
     readRules(phase, { queries, labels: declared.labels, warnings }),
   )
-  const sinks = ofType(/^sink\.http$/).map(readSink)
+  const sinks = ofType(/^sink\.http$/).map((phase) => readSink(phase, dialect))
   // Names are part of the ids of alerts and of the cursors of sinks: with two alike, one would swallow the other's alerts.
   assertUnique(
     'rule',

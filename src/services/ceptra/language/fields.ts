@@ -41,6 +41,15 @@ export class Field {
     return this.#node !== null && !(isScalar(this.#node) && this.#node.value === null)
   }
 
+  get isMap(): boolean {
+    return isMap(this.#node)
+  }
+
+  /** Where the value stands in the document: its first offset, and the one after it. */
+  get range(): readonly [number, number] {
+    return [this.#offset, this.#node?.range?.[1] ?? this.#offset]
+  }
+
   /** A field of a map; absent ones are fields that are not `present`. */
   get(key: string): Field {
     const node = isMap(this.#node) ? this.#node.get(key, true) : undefined

@@ -1,3 +1,4 @@
+import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { NodeOptions } from 'clustor'
 import { Node } from 'clustor'
@@ -8,6 +9,8 @@ import { Feed } from '../cluster/feeds.js'
 import { Identity, NodeNames, nodeOf } from '../cluster/identity.js'
 import { Peers } from '../cluster/peers.js'
 import { Versions } from '../cluster/versions.js'
+import { startDeliveries } from '../delivery/deliveries.js'
+import { SecretFiles } from '../delivery/secret-files.js'
 import { CeptraError } from '../errors.js'
 import { boundedGate, lifecycleGate } from '../engine/installed.js'
 import { routes } from '../http/routes.js'
@@ -30,6 +33,8 @@ export interface CeptraOptions {
   readonly adminBind: string
   /** The host that others reach this node at; by default the one it binds. */
   readonly advertiseHost?: string
+  /** The only directory from which sinks read files; by default `secrets` in the data directory. */
+  readonly secretsDir?: string
   /** Null for a node that is its own control plane. */
   readonly feeds: FeedSource | null
   readonly systemLog: SystemLog
@@ -101,6 +106,7 @@ export class Ceptra {
       dataDir: options.node.dataDir,
       peers,
       versions: new Versions({ node, partitions, peers }),
+      secrets: new SecretFiles(options.secretsDir ?? path.join(options.node.dataDir, 'secrets')),
       maintenance: new Maintenance({ node, partitions, backupTo: options.node.backupTo ?? null }),
       feeds: feeds === null ? [] : Feed.allOf(feeds, { systemLog, identity, onWrongSource }),
       systemLog,
@@ -161,6 +167,7 @@ export class Ceptra {
     maintenance.start(background)
     background.repeat('settings', 200, () => bootSettings.follow(partitions))
     for (const name of partitions.names) startDuties(name, this.services, background)
+    startDeliveries(this.services, background)
     for (const feed of feeds) background.repeat('feed', 500, () => feed.poll(background.signal))
   }
 

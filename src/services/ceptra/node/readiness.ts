@@ -34,7 +34,18 @@ export const reasonTable = {
     help: 'a staged version still reads the log; the one in force goes on',
   },
   certificate_expiring: { blocks: false, help: 'the certificate ends within three days; renew it' },
-  delivery_backlog: { blocks: false, help: 'a sink does not take alerts; standard error says why' },
+  delivery_backlog: {
+    blocks: false,
+    help: 'more than 1,000 alerts wait for sinks; `ceptra status` shows for which',
+  },
+  delivery_failing: {
+    blocks: false,
+    help: 'the last request to a sink failed or was refused; `ceptra status` says why',
+  },
+  sink_secret_unreadable: {
+    blocks: false,
+    help: 'this node cannot use a file that a sink names; `ceptra status` says which',
+  },
   watermark_stall: {
     blocks: false,
     help: 'the events of one bundle lag behind the others; compare their watermarks in `ceptra status`',
@@ -105,11 +116,18 @@ export function readyRatio(partitions: Readiness['partitions']): number {
 const holding = (found: Partial<Record<ReadinessReason, boolean>>): ReadinessReason[] =>
   (Object.keys(found) as ReadinessReason[]).filter((reason) => found[reason])
 
-const ownReasons = ({ feeds, identity, maintenance, bootSettings }: Services): ReadinessReason[] =>
+const ownReasons = ({
+  feeds,
+  identity,
+  maintenance,
+  bootSettings,
+  secrets,
+}: Services): ReadinessReason[] =>
   holding({
     placement_feed_stale: feeds.some(({ name, isStale }) => name === 'placement' && isStale),
     certificate_expiring: (identity?.expiresAtMs ?? Infinity) - Date.now() < certificateMsMin,
     backup_damaged: maintenance.backupProblem !== null,
+    sink_secret_unreadable: secrets.problems.length > 0,
     restart_pending: bootSettings.pending.length > 0,
   })
 
@@ -126,6 +144,7 @@ function judge({ status, view, lagMs, leads }: PartitionService, peers: Peers): 
     replication_lag_exceeded: lagMs.replication > replicationLagMsMax,
     warmup_pending: view.staged.some(({ live }) => !live),
     delivery_backlog: view.backlog > backlogMax,
+    delivery_failing: view.sinks.some(({ problem }) => problem !== null),
     watermark_stall: view.stall !== null,
   })
   return {

@@ -3,6 +3,7 @@ import type { Feed } from '../cluster/feeds.js'
 import type { Identity } from '../cluster/identity.js'
 import type { Peers } from '../cluster/peers.js'
 import type { Versions } from '../cluster/versions.js'
+import type { SecretFiles } from '../delivery/secret-files.js'
 import type { Partitions } from '../partition/partitions.js'
 import type { SystemLog } from '../telemetry/system-log.js'
 import type { BootSettings } from './boot-settings.js'
@@ -17,6 +18,7 @@ export interface Services {
   readonly partitions: Partitions
   readonly peers: Peers
   readonly versions: Versions
+  readonly secrets: SecretFiles
   readonly bootSettings: BootSettings
   readonly maintenance: Maintenance
   /** None on a node that is its own control plane. */

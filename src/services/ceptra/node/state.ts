@@ -12,6 +12,8 @@ export interface NodeState {
   readonly url: string
   readonly ready: boolean
   readonly reasons: readonly string[]
+  /** Why this node could not deliver to a sink: files that are missing or invalid. */
+  readonly secretProblems: readonly string[]
   /** Where the nodes of the cluster answer HTTP. */
   readonly nodes: Readonly<Record<string, string>>
   readonly control: ControlState
@@ -77,6 +79,7 @@ export async function stateOf(services: Services): Promise<NodeState> {
     ...names,
     ready,
     reasons,
+    secretProblems: services.secrets.problems,
     nodes: node.control.urls(),
     control,
     maintenance: services.maintenance.plan,

@@ -3,18 +3,16 @@ import { differences } from '../engine/settings.js'
 import { hasCode } from '../errors.js'
 import type { SystemLog } from '../telemetry/system-log.js'
 import type { Background } from '../waiting.js'
-import { Deliveries } from './deliveries.js'
 import type { PartitionService } from './partition-service.js'
 import type { Partitions } from './partitions.js'
 
 interface DutyPorts {
   readonly node: Node
-  readonly url: string
   readonly partitions: Partitions
   readonly systemLog: SystemLog
 }
 
-/** What a node does for a partition by itself: staged versions read the log, and where it leads time goes on and alerts go out. */
+/** What a node does for a partition by itself: staged versions read the log, and where it leads time goes on. */
 export function startDuties(name: string, ports: DutyPorts, background: Background): void {
   const repeat = (
     kind: string,
@@ -26,7 +24,6 @@ export function startDuties(name: string, ports: DutyPorts, background: Backgrou
       if (partition !== undefined) await task(partition)
     })
   }
-  const deliveries = new Deliveries({ ...ports, signal: background.signal })
   repeat('warmup', 100, (partition) => warmUp(partition, ports))
   repeat('settings', 1_000, (partition) => copySettings(partition, ports.partitions))
   repeat('duties', 1_000, async (partition) => {
@@ -34,7 +31,6 @@ export function startDuties(name: string, ports: DutyPorts, background: Backgrou
     partition.rate.note(partition.view.taken, performance.now())
     if (!partition.leads) return
     if (partition.view.waiting) await partition.propose('tick', '')
-    await deliveries.start(partition)
   })
 }
 

@@ -1,3 +1,4 @@
+import { deliveryQueries, deliveryStatus } from '../delivery/queries.js'
 import type { Mark } from '../engine/marks.js'
 import type { Partition } from '../engine/partition.js'
 import type { Pipeline } from '../engine/pipeline.js'
@@ -32,12 +33,10 @@ export const queries = {
     horizon: Number.isFinite(partition.horizon) ? partition.horizon : null,
     stall: partition.stall,
     latenessMs: partition.latenessMs,
-    backlogLongest: Math.max(0, ...sinksOf(partition).map(({ backlog }) => backlog)),
     dedupSize: partition.intake.dedup.size,
     dedupWindowMs: partition.intake.dedup.windowMs(partition.intake.leaderMs),
     derived: partition.outbox.sequence,
-    dropped: partition.outbox.dropped,
-    backlog: sinksOf(partition).reduce((total, { backlog }) => total + backlog, 0),
+    ...deliveryStatus(partition),
     bundles: [...partition.active.values()].map(({ pipeline }) => ({
       ...statusOf(pipeline),
       lateByReason: pipeline.late.counts,
@@ -63,17 +62,7 @@ export const queries = {
   events: (partition: Partition, { after, limit }: { after: number | null; limit: number }) =>
     after === null ? partition.outbox.latest(limit) : partition.outbox.after(after, { limit }),
 
-  /** The alerts of a channel that go on, for sinks that forget what they do not hear again. */
-  ongoing: (partition: Partition, channel: string) =>
-    partition.ongoing().filter((alert) => alert.channel === channel),
-
-  sinks: (partition: Partition, _: null) => sinksOf(partition),
-
-  /** The next events that a sink does not have yet. */
-  undelivered: (
-    { outbox }: Partition,
-    { key, ...wanted }: { key: string; channel: string; limit: number },
-  ) => outbox.after(outbox.cursor(key), wanted),
+  ...deliveryQueries,
 
   /** A derived event with the text of the version that said it, and where to begin to read for an explanation. */
   derived: (partition: Partition, id: string) => {
@@ -81,8 +70,8 @@ export const queries = {
     if (found === undefined) return null
     const isEnd = found.event.status === 'resolved'
     const derived = (isEnd ? partition.outbox.beginningOf(found) : undefined) ?? found
-    const { bundle, event, at, index } = derived
-    const text = partition.textOf(bundle, event.defversion) ?? null
+    const { bundle, at, index } = derived
+    const text = partition.textOf(derived) ?? null
     return { derived, text, start: startOf(partition, { bundle, at, index }, text) }
   },
 
@@ -162,6 +151,3 @@ function startOf(
   const first = Math.min(index, marks.before(fromMs, at)?.index ?? index)
   return { index: first, clock: { lead: null, newest: null, watermark: null } }
 }
-
-const sinksOf = ({ sinks, outbox }: Partition) =>
-  sinks.map(({ key, sink }) => ({ key, sink, backlog: outbox.backlog(key, sink.channel) }))

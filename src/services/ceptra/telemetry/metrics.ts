@@ -59,6 +59,16 @@ export const metricTable = {
     'Derived events dropped before every sink had them.',
     'partition_id',
   ),
+  ceptra_emission_refusals_total: counter(
+    'Derived events that a sink refused, and that were set aside.',
+    'partition_id',
+  ),
+  ceptra_sink_failing: gauge(
+    '1 while requests to a sink fail and are retried.',
+    'partition_id',
+    'sink',
+  ),
+  ceptra_sink_secret_unreadable: gauge('Sinks whose files this node cannot use.'),
   ceptra_ap_watermark_ts_ms: gauge('Up to when windows are complete.', 'partition_id', 'bundle'),
   ceptra_ap_late_events_total: counter(
     "Samples dropped as late, and events far from the leader's clock.",

@@ -39,6 +39,7 @@ export function takeSamples(services: Services): Samples {
     {},
   )
   add('ceptra_backup_damaged', Number(services.maintenance.backupProblem !== null), {})
+  add('ceptra_sink_secret_unreadable', services.secrets.problems.length, {})
   add('config_version_current', partitions.find('p0')?.view.settings.version ?? 0, {})
   add('ceptra_partitions_total', partitions.names.length, {})
   add('ceptra_ready_partitions_ratio', readyRatio(reports), {})
@@ -105,6 +106,9 @@ function addEngine({ name: partition, view, rate, applyMs }: PartitionService, a
   add('ceptra_dedup_window_ms', view.dedupWindowMs, labels)
   add('ceptra_derived_emissions_total', view.derived, labels)
   add('ceptra_emission_drops_total', view.dropped, labels)
+  add('ceptra_emission_refusals_total', view.setAside, labels)
+  for (const { key, isBlocked } of view.sinks)
+    add('ceptra_sink_failing', Number(isBlocked), { ...labels, sink: key })
   for (const bundle of view.bundles) addBundle(bundle, { ...labels, bundle: bundle.name }, add)
   for (const { name, live } of view.staged) {
     add('ceptra_definition_warmup_pending', live ? 0 : 1, { ...labels, bundle: name })

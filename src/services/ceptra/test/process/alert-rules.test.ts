@@ -24,6 +24,10 @@ const cases = [
   ['LeaderUnknown', 'critical', 60, 'ceptra_partition_leader_known', '1', '0'],
   ['CommitStuck', 'critical', 60, 'ceptra_partition_committed_index', '0+100', '0'],
   ['SinkBacklog', 'critical', 60, 'ap_emit_queue_utilization', '0.5', '0.6'],
+  ['SinkFailing', 'critical', 120, 'ceptra_sink_failing', '0', '1'],
+  ['AlertsNotDelivered', 'critical', 15, 'ceptra_emission_drops_total', '7', '7+1'],
+  ['AlertsNotDelivered', 'critical', 15, 'ceptra_emission_refusals_total', '7', '7+1'],
+  ['SinkSecretUnreadable', 'warning', 300, 'ceptra_sink_secret_unreadable', '0', '1'],
   ['BackupDamaged', 'critical', 0, 'ceptra_backup_damaged', '0', '1'],
 ] as const
 
@@ -64,6 +68,9 @@ ifInstalled(
     })
 
     t.is(code, 0, stdout + stderr)
-    t.is(readPage('deploy/alerts.yml').match(/- alert:/g)?.length, cases.length)
+    t.is(
+      readPage('deploy/alerts.yml').match(/- alert:/g)?.length,
+      new Set(cases.map(([name]) => name)).size,
+    )
   },
 )

@@ -1,17 +1,8 @@
-import { existsSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
 import test from 'ava'
-import { TestProcess } from 'clustor/testing'
+import { hasAlertmanager, startAlertmanager } from '../support/alertmanager.js'
 import { LocalNode } from '../support/local-node.js'
-import { eventually, freePort } from '../support/run.js'
-
-interface Alert {
-  readonly labels: Readonly<Record<string, string>>
-  readonly annotations: Readonly<Record<string, string>>
-  readonly generatorURL: string
-}
+import { eventually } from '../support/run.js'
+import { noteBundle, notes } from '../support/sinks.js'
 
 const bundle = (url: string): string => `
 bundle: {name: orders, def_version: 1}
@@ -33,37 +24,18 @@ workflow:
     - {name: out, type: sink.http, options: {channel: orders, format: alertmanager, url: "${url}"}}
 `
 
-const ifInstalled = existsSync('/usr/bin/prometheus-alertmanager') ? test : test.skip
+const ifInstalled = hasAlertmanager ? test : test.skip
 
 ifInstalled(
   'a real Alertmanager shows the alert with a link to its evidence, until it ends (needs prometheus-alertmanager)',
   async (t) => {
-    const folder = await mkdtemp(path.join(tmpdir(), 'ceptra-alertmanager-'))
-    const url = `http://127.0.0.1:${await freePort()}`
-    await writeFile(
-      `${folder}/config.yml`,
-      'route: {receiver: nobody}\nreceivers: [{name: nobody}]\n',
-    )
-    const alertmanager = TestProcess.start([
-      'prometheus-alertmanager',
-      `--config.file=${folder}/config.yml`,
-      `--storage.path=${folder}/data`,
-      `--web.listen-address=${url.slice(7)}`,
-      '--cluster.listen-address=',
-    ])
-    t.teardown(async () => {
-      await alertmanager.kill()
-      await rm(folder, { recursive: true, force: true, maxRetries: 5 })
-    })
-
+    const { url, alerts: shown } = await startAlertmanager(t)
     const event = JSON.stringify({ id: 'o1', time: Date.now(), shop: 'berlin', amount: 5_000 })
     const { client } = await LocalNode.start(t)
     await client.define(bundle(url))
     await client.append([event])
 
-    const shown = async (): Promise<Alert[]> =>
-      (await (await fetch(`${url}/api/v2/alerts`)).json()) as Alert[]
-    await eventually(async () => (await shown().catch(() => [])).length > 0)
+    await eventually(async () => (await shown()).length > 0)
     const [alert] = await shown()
     t.deepEqual(alert?.labels, { alertname: 'large_order', bundle: 'orders', shop: 'berlin' })
     t.deepEqual(alert?.annotations, { amount: '5000', orders_so_far: '1' })
@@ -75,5 +47,29 @@ ifInstalled(
     )
     await client.activate('orders')
     await eventually(async () => (await shown()).length === 0)
+  },
+)
+
+ifInstalled(
+  'alerts of two partitions, and of a label named bundle, stay apart (needs prometheus-alertmanager)',
+  async (t) => {
+    const { url, alerts } = await startAlertmanager(t)
+    const { client } = await LocalNode.start(t, {}, 2)
+    const options = { label: 'bundle', rule: { hold: '1h' } }
+    await client.define(noteBundle([{ url, format: 'alertmanager' }], options))
+
+    await client.append([
+      ...notes(['a'], { partitionkey: 'u0', user: 'starter' }),
+      ...notes(['b'], { partitionkey: 'u0', user: 'pro' }),
+      ...notes(['c'], { partitionkey: 'u1', user: 'pro' }),
+    ])
+
+    await eventually(async () => (await alerts()).length === 3)
+    const labels = (await alerts()).map((alert) => alert.labels)
+    t.true(labels.every(({ bundle }) => bundle === 'notes'))
+    t.deepEqual(labels.map((each) => each['exported_bundle']).sort(), ['pro', 'pro', 'starter'])
+    t.deepEqual(new Set(labels.map((each) => each['ceptra_partition'])), new Set(['p0', 'p1']))
+    await client.remove('notes')
+    await eventually(async () => (await alerts()).length === 0)
   },
 )

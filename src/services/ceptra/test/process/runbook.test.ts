@@ -7,13 +7,14 @@ import { Cluster } from '../support/cluster.js'
 import { failures, watchBundle } from '../support/logins.js'
 import { blocksIn, readPage, untyped } from '../support/pages.js'
 import { freePort, packageFolder, run, startDev } from '../support/run.js'
+import { Webhook } from '../support/sinks.js'
 
 const page = await readFile(`${packageFolder}docs/operational_runbook.md`, 'utf8')
 
 test('every line of the runbook is shown by its command, and every metric has a value', async (t) => {
   const cluster = await Cluster.start(t, { count: 1 })
   const client = cluster.client()
-  await client.define(watchBundle())
+  await client.define(watchBundle({ url: (await Webhook.start(t)).url }))
   await client.append(failures(1))
   await client.define(watchBundle({ version: 2 }))
 

@@ -12,15 +12,20 @@ import { SystemLog } from '../../telemetry/system-log.js'
 export class LocalNode {
   readonly said: string[] = []
   readonly #options: CeptraOptions['node']
+  readonly #partitionCount: number
   #ceptra: Ceptra | null = null
 
   static async start(
     t: ExecutionContext,
     options: Partial<CeptraOptions['node']> = {},
+    partitionCount = 1,
   ): Promise<LocalNode> {
     const dataDir = await mkdtemp(path.join(tmpdir(), 'ceptra-local-'))
     const members = { n1: { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' } }
-    const node = new LocalNode({ cluster: 'test', nodeId: 'n1', dataDir, members, ...options })
+    const node = new LocalNode(
+      { cluster: 'test', nodeId: 'n1', dataDir, members, ...options },
+      partitionCount,
+    )
     t.teardown(async () => {
       if (!t.passed) t.log(node.said.join('\n'))
       await node.close()
@@ -30,7 +35,8 @@ export class LocalNode {
     return node
   }
 
-  private constructor(options: CeptraOptions['node']) {
+  private constructor(options: CeptraOptions['node'], partitionCount: number) {
+    this.#partitionCount = partitionCount
     this.#options = options
   }
 
@@ -47,7 +53,7 @@ export class LocalNode {
     const systemLog = new SystemLog((line) => this.said.push(line))
     this.#ceptra = await Ceptra.open({
       node: this.#options,
-      partitionCount: 1,
+      partitionCount: this.#partitionCount,
       adminBind: '127.0.0.1:0',
       feeds: null,
       systemLog,
