@@ -53,6 +53,7 @@ export const rooms = {
   telemetry: {
     pure: false,
     imports: ['base', 'config', 'flow'],
+    importsFiles: ['src/native/package-files.ts'],
     packages: ['prom-client', 'pino'],
   },
   // It sees the node through ports of its own (subject.ts): so the node can open it.
@@ -63,6 +64,7 @@ export const rooms = {
     imports: ['base', 'config', 'security', 'transport', 'control-plane', 'telemetry'],
     // Products describe their pages in the words of the console.
     importsTypes: ['console'],
+    importsFiles: ['src/native/package-files.ts'],
     packages: ['fastify'],
   },
   replica: {

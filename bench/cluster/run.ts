@@ -8,7 +8,7 @@ import type { Machine } from './machine.js'
 import { describeMachine } from './machine.js'
 import type { NodeSettings, SystemName } from './start-system.js'
 import { flagsOf, startSystem } from './start-system.js'
-import type { LoadedSystem, LoadName } from './systems.js'
+import type { LoadName } from './systems.js'
 
 /** What to measure. */
 export interface ClusterBench extends RunContext {

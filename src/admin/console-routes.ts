@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { ClustorError } from '../base/errors.js'
+import { packageFile } from '../native/package-files.js'
 import { streamEvents } from './event-stream.js'
 import type { AdminReply, AdminRequest } from './http.js'
 import type { PageQuestion } from './pages.js'
@@ -8,7 +9,8 @@ import type { Route } from './route.js'
 import type { AdminSubject } from './subject.js'
 
 /** Everything that the console loads; nothing of it comes from another host. */
-const folder = new URL('../../console/', import.meta.url)
+const consoleFolder = (): URL =>
+  packageFile('dist/console/', () => new URL('../../console/', import.meta.url))
 /** The page carries the rest of its policy; browsers take this part from a header only. */
 const policy = "frame-ancestors 'none'"
 
@@ -63,6 +65,7 @@ function questionOf({ query, raw }: AdminRequest): PageQuestion {
 }
 
 function sendFile(name: string, { raw }: AdminRequest, reply: AdminReply): AdminReply {
+  const folder = consoleFolder()
   const isPage = name === 'index.html'
   const isScript = name.endsWith('.js') && readdirSync(folder).includes(name)
   if (!isPage && !isScript)

@@ -220,6 +220,10 @@ export function withoutTrace(make: () => ClustorError): ClustorError {
   }
 }
 
+/** Also true for an error of another realm: under Jest, those of Node.js and of the addon are not instances of the global `Error`. */
+export const isError = (value: unknown): value is Error =>
+  value instanceof Error || Object.prototype.toString.call(value) === '[object Error]'
+
 /** The message of whatever was thrown. */
 export const messageOf = (error: unknown): string =>
-  error instanceof Error ? error.message : String(error)
+  isError(error) ? error.message : String(error)

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
 import { ClustorError, messageOf } from '../base/errors.js'
+import { missingPackageAdvice, packageFile, packageRoot } from './package-files.js'
 
 /** Keys on their way to the addon, which copies them at once. */
 export interface NativeKeys {
@@ -334,23 +334,47 @@ export function loadAddon(): NativeAddon {
 function checkedAddon(): NativeAddon {
   const addon = findAddon()
   if (addon.interfaceVersion === interfaceVersion) return addon
-  throw unavailable(`its interface is ${addon.interfaceVersion}, ${interfaceVersion} is needed`)
+  throw unavailable(
+    `its interface is ${addon.interfaceVersion}, ${interfaceVersion} is needed; compile it again with \`npm run build:native\`, or for a bundle install the version of clustor that was bundled`,
+  )
 }
 
 function findAddon(): NativeAddon {
-  const require = createRequire(import.meta.url)
+  if (packageRoot === null) throw unavailable(missingPackageAdvice)
+  const require = createRequire(join(packageRoot, 'package.json'))
+  // The names are written out, so that file-tracing tools copy the package that is installed.
+  const platformPackages: Readonly<Record<string, () => unknown>> = {
+    'clustor-linux-x64-gnu': (): unknown => require('clustor-linux-x64-gnu'),
+    'clustor-linux-arm64-gnu': (): unknown => require('clustor-linux-arm64-gnu'),
+    'clustor-linux-x64-musl': (): unknown => require('clustor-linux-x64-musl'),
+    'clustor-linux-arm64-musl': (): unknown => require('clustor-linux-arm64-musl'),
+    'clustor-darwin-x64': (): unknown => require('clustor-darwin-x64'),
+    'clustor-darwin-arm64': (): unknown => require('clustor-darwin-arm64'),
+    'clustor-win32-x64-msvc': (): unknown => require('clustor-win32-x64-msvc'),
+  }
   try {
     const find = require('node-gyp-build') as (root: string) => NativeAddon
-    return find(packageRoot(dirname(fileURLToPath(import.meta.url))))
+    return find(packageRoot)
   } catch (cause) {
     try {
-      return require(platformPackage()) as NativeAddon
+      const name = platformPackage()
+      return (platformPackages[name]?.() ?? require(name)) as NativeAddon
     } catch (error) {
       const isAbsent = (error as NodeJS.ErrnoException).code === 'MODULE_NOT_FOUND'
       const reason = isAbsent ? cause : error
-      throw unavailable(messageOf(reason), reason)
+      throw unavailable(`${messageOf(reason).trim()}; ${binaryAdvice()}`, reason)
     }
   }
+}
+
+function binaryAdvice(): string {
+  const prebuilds = packageFile('prebuilds', () => new URL('../../../prebuilds', import.meta.url))
+  const incomplete =
+    'node_modules/clustor/prebuilds is missing: if a tool selected the files to deploy, make it include that directory; otherwise '
+  return (
+    `${existsSync(prebuilds) ? '' : incomplete}install ${platformPackage()} (npm skips it with --omit=optional, and on other platforms), ` +
+    'or compile the addon: `npm explore clustor -- npm run build:native`, in a checkout `npm run build:native`'
+  )
 }
 
 /** The package that brings the addon for this platform, where a release has one (scripts/release-stage.mjs). */
@@ -366,21 +390,11 @@ function hasGlibc(): boolean {
   return header.glibcVersionRuntime !== undefined
 }
 
-/** The folder of our package.json, from whichever output folder this file was compiled into. */
-function packageRoot(folder: string): string {
-  if (existsSync(join(folder, 'package.json'))) return folder
-  const parent = dirname(folder)
-  if (parent === folder) throw new Error('package.json was not found')
-  return packageRoot(parent)
-}
-
 function unavailable(reason: string, cause?: unknown): ClustorError {
   const platform = `${process.platform}-${process.arch}`
   return new ClustorError(
     'ERR_NATIVE_UNAVAILABLE',
-    `the native addon of clustor cannot be used on ${platform} with Node ${process.versions.node}: ${reason}; ` +
-      'compile it with `npm run build:native` in a checkout, or `npm explore clustor -- npm run build:native` where it is installed, ' +
-      `or install ${platformPackage()}, if the release has it`,
+    `the native addon of clustor cannot be used on ${platform} with Node ${process.versions.node}: ${reason}`,
     { cause, fields: { platform } },
   )
 }

@@ -1,4 +1,11 @@
-import { ClustorError, effects, errorCodes, type ErrorCode, type Outcome } from '../base/errors.js'
+import {
+  ClustorError,
+  effects,
+  errorCodes,
+  type ErrorCode,
+  type Outcome,
+  isError,
+} from '../base/errors.js'
 
 /** The properties that native/binding/js_error.cc puts on an error besides its code and message. */
 const fieldNames = [
@@ -18,7 +25,7 @@ export const outcomeOf = (code: ErrorCode): Outcome => effects[errorCodes[code].
 /** Makes the package's error of one that the addon threw. */
 export function toClustorError(thrown: unknown): ClustorError {
   if (thrown instanceof ClustorError) return thrown
-  const properties = thrown instanceof Error ? (thrown as Error & Record<string, unknown>) : null
+  const properties = isError(thrown) ? (thrown as Error & Record<string, unknown>) : null
   const code = properties?.['code']
   if (properties === null || !isErrorCode(code)) {
     return new ClustorError('ERR_INTERNAL', `the addon failed: ${String(thrown)}`, {

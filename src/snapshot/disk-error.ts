@@ -1,9 +1,9 @@
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, isError } from '../base/errors.js'
 import type { Files } from './files.js'
 
 /** Gives the failure of a system call its code, ERR_DISK_FULL or ERR_IO; anything else stays as it is. */
 export function withDiskCode(error: unknown): unknown {
-  if (!(error instanceof Error) || !('syscall' in error)) return error
+  if (!isError(error) || !('syscall' in error)) return error
   const { code: errno, syscall, path, message } = error as NodeJS.ErrnoException
   const code = isFull(error) ? 'ERR_DISK_FULL' : 'ERR_IO'
   return new ClustorError(code, message, { cause: error, fields: { errno, syscall, path } })

@@ -1,12 +1,11 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { packageRoot } from '../native/package-files.js'
 
-/** The version of clustor that runs. */
-export const packageVersion = readVersion(path.dirname(fileURLToPath(import.meta.url)))
+/** The version of clustor that runs; `unknown` in a bundle without the package beside it. */
+export const packageVersion = packageRoot === null ? 'unknown' : readVersion(packageRoot)
 
 function readVersion(folder: string): string {
-  const file = path.join(folder, 'package.json')
-  if (!existsSync(file)) return readVersion(path.dirname(folder))
-  return (JSON.parse(readFileSync(file, 'utf8')) as { readonly version: string }).version
+  const text = readFileSync(path.join(folder, 'package.json'), 'utf8')
+  return (JSON.parse(text) as { readonly version: string }).version
 }

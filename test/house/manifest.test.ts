@@ -39,7 +39,9 @@ test('every export and the command have a source file', (t) => {
 
 test('installing the package runs no script and compiles nothing', (t) => {
   t.deepEqual(
-    ['preinstall', 'install', 'postinstall', 'prebuild'].filter((name) => name in manifest.scripts),
+    ['preinstall', 'install', 'postinstall', 'prepare', 'prebuild'].filter(
+      (name) => name in manifest.scripts,
+    ),
     [],
   )
   t.false(manifest.gypfile)

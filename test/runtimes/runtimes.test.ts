@@ -120,8 +120,10 @@ for (const line of ['11', '12']) {
       rmSync(modules, { recursive: true, force: true })
       const run = consumer.run('node', npm, ...command, '--prefer-offline')
       t.is(run.exitCode, 0, run.output)
-      // For a tarball that is a file npm lists "prepare", too; it does not run it.
-      t.notRegex(run.output, /node-gyp rebuild|gyp info|clustor@\S+ \((pre|post)?install:/)
+      t.notRegex(
+        run.output,
+        /node-gyp rebuild|gyp info|clustor@\S+ \(((pre|post)?install|prepare):/,
+      )
       t.false(existsSync(path.join(modules, 'clustor/build')))
 
       writeFileSync(path.join(consumer.directory, 'program.mjs'), program)
