@@ -1,11 +1,13 @@
 import type { ChildProcess } from 'node:child_process'
-import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 
+/** USER_HZ, the unit of CPU times in /proc. It is 100 on every processor that Node.js runs on. */
+const ticksPerSecond = 100
+
 /** CPU seconds that processes have used so far, all their threads together, from /proc. Ended processes count as 0. */
 export function cpuSecondsOf(pids: readonly number[]): number {
-  return sum(pids.map(cpuTicks)) / ticksPerSecond()
+  return sum(pids.map(cpuTicks)) / ticksPerSecond
 }
 
 /** Resident memory of processes in bytes, from /proc. */
@@ -16,7 +18,7 @@ export function residentBytesOf(pids: readonly number[]): number {
 /** CPU seconds of this process and of its ended children. */
 function ownCpuSeconds(): number {
   const [user = 0, system = 0, childUser = 0, childSystem = 0] = statTicks('self')
-  return (user + system + childUser + childSystem) / ticksPerSecond()
+  return (user + system + childUser + childSystem) / ticksPerSecond
 }
 
 /** CPU seconds that all processes of the machine have used together since it started. */
@@ -24,7 +26,7 @@ function machineCpuSeconds(): number {
   const [line = ''] = read('/proc/stat').split('\n')
   // user nice system idle iowait irq softirq steal; idle and iowait are no use of a CPU.
   const ticks = line.split(/\s+/).slice(1, 9).map(Number)
-  return sum(ticks.filter((_, position) => position !== 3 && position !== 4)) / ticksPerSecond()
+  return sum(ticks.filter((_, position) => position !== 3 && position !== 4)) / ticksPerSecond
 }
 
 /** How busy the machine is with neither the servers nor the load: figures of a busy machine are worth little. */
@@ -83,17 +85,6 @@ function read(path: string): string {
   } catch {
     return ''
   }
-}
-
-let cachedTicksPerSecond = 0
-
-function ticksPerSecond(): number {
-  // Without /proc every count of ticks is 0.
-  if (process.platform !== 'linux') return 1
-  if (cachedTicksPerSecond === 0) {
-    cachedTicksPerSecond = Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }))
-  }
-  return cachedTicksPerSecond
 }
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { ClustorError } from '../base/errors.js'
-import { packageFile } from '../native/package-files.js'
+import { fileBesideBundle } from '../native/package-files.js'
 import { streamEvents } from './event-stream.js'
 import type { AdminReply, AdminRequest } from './http.js'
 import type { PageQuestion } from './pages.js'
@@ -10,7 +10,7 @@ import type { AdminSubject } from './subject.js'
 
 /** Everything that the console loads; nothing of it comes from another host. */
 const consoleFolder = (): URL =>
-  packageFile('dist/console/', () => new URL('../../console/', import.meta.url))
+  fileBesideBundle('dist/console/') ?? new URL('../../console/', import.meta.url)
 /** The page carries the rest of its policy; browsers take this part from a header only. */
 const policy = "frame-ancestors 'none'"
 

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { ClustorError, messageOf } from '../base/errors.js'
-import { missingPackageAdvice, packageFile, packageRoot } from './package-files.js'
+import { missingPackageAdvice, fileBesideBundle, packageRoot } from './package-files.js'
 
 /** Keys on their way to the addon, which copies them at once. */
 export interface NativeKeys {
@@ -368,7 +368,7 @@ function findAddon(): NativeAddon {
 }
 
 function binaryAdvice(): string {
-  const prebuilds = packageFile('prebuilds', () => new URL('../../../prebuilds', import.meta.url))
+  const prebuilds = fileBesideBundle('prebuilds') ?? new URL('../../../prebuilds', import.meta.url)
   const incomplete =
     'node_modules/clustor/prebuilds is missing: if a tool selected the files to deploy, make it include that directory; otherwise '
   return (

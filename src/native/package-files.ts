@@ -21,12 +21,12 @@ export const missingPackageAdvice =
   `run \`npm install clustor\` in ${dirname(modulePath)}, or deploy node_modules with the bundle ` +
   '(and keep clustor out of the bundle: esbuild --external:clustor)'
 
-/** Locates a file or directory of the package.
+/** For a bundle, locates a file of the installed package; otherwise null. Callers fall back to `new URL('…', import.meta.url)`,
+ *  which file-tracing tools recognize and follow.
  *  @param path relative to the package root.
- *  @param own the same as `() => new URL('…', import.meta.url)`, which file-tracing tools recognize and follow.
  *  @throws ERR_PACKAGE_MISSING in a bundle without the package beside it. */
-export function packageFile(path: string, own: () => URL): URL {
-  if (!isBundled) return own()
+export function fileBesideBundle(path: string): URL | null {
+  if (!isBundled) return null
   if (packageRoot !== null) return pathToFileURL(join(packageRoot, path))
   throw new ClustorError('ERR_PACKAGE_MISSING', `${path} is needed, but ${missingPackageAdvice}`, {
     fields: { package: 'clustor' },
