@@ -69,7 +69,11 @@ async function measure(append: Append): Promise<string> {
 function engineAlone(): Append {
   const partition = new Partition('p0')
   partition.apply(
-    { kind: 'define', leaderMs: 1, body: JSON.stringify({ text: bundle, from: 2, bounded: true }) },
+    {
+      kind: 'define',
+      leaderMs: 1,
+      body: JSON.stringify({ text: bundle, from: 2, bounded: true, ordered: true }),
+    },
     1,
   )
   partition.apply({ kind: 'activate', leaderMs: 1, body: 'bench' }, 2)

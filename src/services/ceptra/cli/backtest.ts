@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { Command } from 'commander'
+import type { DerivedEvent } from '../engine/outbox.js'
 import type { ComparisonResult } from '../explain/comparison.js'
 import { counted, describeEvent, note } from './describe.js'
 import { linesOf, readText } from './files.js'
@@ -57,22 +58,20 @@ async function runFile(text: string, file: string, { json }: BacktestOptions): P
   // As in the engine's thread: an expression without a value may throw, and needs no stack.
   Error.stackTraceLimit = 0
   let alerts = 0
-  for await (const lines of linesOf(file)) {
-    const derived = lines.flatMap((line) => backtest.take(line))
+  const print = async (derived: readonly DerivedEvent[]): Promise<void> => {
     alerts += derived.filter(({ status }) => status === 'firing').length
     const shown = derived.map((event) => `${json ? JSON.stringify(event) : describeEvent(event)}\n`)
     if (!process.stdout.write(shown.join(''))) await once(process.stdout, 'drain')
   }
+  for await (const lines of linesOf(file)) await print(lines.flatMap((line) => backtest.take(line)))
+  await print(backtest.finish())
   const { events, refused, duplicates, firstRefusal, uncounted } = backtest
   if (firstRefusal !== null) note(firstRefusal)
-  if (uncounted.late > 0)
+  for (const { reason, count, first } of uncounted) {
     note(
-      `${counted(uncounted.late, 'sample')} came when their window was over: is the file in the order of time?`,
+      `${counted(count, 'event')} not counted (${reason.replaceAll('_', ' ')}); the first: ${first}`,
     )
-  if (uncounted.overflows > 0)
-    note(
-      `${counted(uncounted.overflows, 'sample')} found no free lane: raise lane_domains of the bundle`,
-    )
+  }
   const summary = `${events} events, ${duplicates} repeated, ${refused} unreadable; ${counted(alerts, 'alert')}`
   if (json) note(summary)
   else console.log(summary)

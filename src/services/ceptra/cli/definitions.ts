@@ -21,9 +21,9 @@ function checkCommand(): Command {
       console.log(
         `${bundle.name} version ${bundle.version} is valid: ${counted(bundle.rules.length, 'rule')}`,
       )
-      for (const { queries, panes, slots, bytes } of budgetsOf(bundle)) {
+      for (const { queries, panes, slots, seriesMax } of budgetsOf(bundle)) {
         console.log(
-          `  ${queries.join(', ')}: up to ${slots / panes} series of ${panes} panes, about ${Math.ceil(bytes / 1024 ** 2)} MiB per partition when all are full`,
+          `  ${queries.join(', ')}: up to ${slots / panes} series with a sample in each of ${panes} panes, or ${seriesMax} with one sample, per partition with the default state_bytes_max`,
         )
       }
     })

@@ -49,10 +49,11 @@ function print(explanation: Explanation | AlertExplanation, { json }: WhyOptions
   if ('deliveries' in explanation) printDeliveries(explanation.deliveries)
 }
 
-function printAlert({ derived, confirmed }: AlertExplanation): void {
+function printAlert({ derived, confirmed, cause }: AlertExplanation): void {
   const { event, bundle } = derived
   console.log(describeEvent(event))
   console.log(`rule ${event.rule}, version ${event.defversion} of ${bundle}`)
+  if (cause !== undefined) console.log(cause)
   console.log(
     confirmed
       ? 'computed again from the log, its values are the same'
@@ -60,22 +61,25 @@ function printAlert({ derived, confirmed }: AlertExplanation): void {
   )
 }
 
-function printEvent({ event, taken, late, matched, provisos }: Explanation): void {
+function printEvent({ event, taken, uncounted, matched, provisos }: Explanation): void {
   console.log(`${event.id} of ${event.time}`)
   if (!taken) console.log('no source of the bundle takes this event')
   else console.log(matched ? 'the rule matched' : 'the rule did not match')
   if (matched) for (const proviso of provisos) console.log(proviso)
-  if (late) console.log('it came when its window was over, so that some query does not count it')
+  for (const { reason, message } of uncounted) {
+    console.log(`not counted (${reason.replaceAll('_', ' ')}): ${message}`)
+  }
 }
 
-function printContributions({ contributions, contributionCount }: Explanation): void {
-  console.log(`${contributionCount} ${contributionCount === 1 ? 'event' : 'events'} in the window:`)
+function printContributions({ contributions, contributionCount, cause }: Explanation): void {
+  const where = cause === undefined ? 'in the window' : 'behind it'
+  console.log(`${contributionCount} ${contributionCount === 1 ? 'event' : 'events'} ${where}:`)
   for (const contribution of contributions.slice(-20)) console.log(`  ${line(contribution)}`)
   if (contributionCount > 20)
     console.log(`  and ${contributionCount - 20} before; --json has up to 1,000`)
 }
 
-function line({ time, id, payload }: Contribution): string {
+function line({ time, id, payload, role }: Contribution): string {
   const text = JSON.stringify(payload)
-  return `${moment(time)}  ${shown(id)}  ${text.length > 140 ? `${text.slice(0, 139)}…` : text}`
+  return `${moment(time)}  ${shown(id)}  ${role === undefined ? '' : `(${role})  `}${text.length > 140 ? `${text.slice(0, 139)}…` : text}`
 }

@@ -141,7 +141,10 @@ export class Versions {
       const message = `${firsts.length} of the ${status.voters.length} voters of ${name} answer HTTP: nodes must reach each other's CEPTRA_ADMIN_BIND`
       throw new CeptraError('ERR_UNREACHABLE', message)
     }
-    const wanted = await partition.ask('startOfLast', reachMs(bundle))
+    const wanted = await partition.ask('startOfLast', {
+      bundle: bundle.name,
+      durationMs: reachMs(bundle),
+    })
     const definition: Definition = {
       text: bundle.text,
       from: Math.max(wanted, ...firsts),
@@ -255,7 +258,10 @@ function stagedVersion(
 
 /** How far back the windows, alerts and deadlines of a bundle reach. */
 function reachMs({ queries, rules, time }: Bundle): number {
-  const windows = queries.map(({ query }) => 2 * query.range.windowMs)
-  const memories = rules.map(({ holdMs, unless }) => (holdMs ?? 0) + 2 * (unless?.withinMs ?? 0))
+  const windows = queries.map(({ query }) => 2 * query.range.windowMs + query.range.offsetMs)
+  const memories = rules.map(
+    ({ holdMs, forMs, absentMs, unless, sequence }) =>
+      (holdMs ?? 0) + (forMs ?? absentMs ?? 0) + 2 * ((unless ?? sequence)?.withinMs ?? 0),
+  )
   return time.latenessMs + Math.max(0, ...windows) + Math.max(0, ...memories)
 }

@@ -1,6 +1,8 @@
 import type { Bundle } from '../language/bundle.js'
+import { Account, admissionShare, ownBudget } from './memory.js'
 import { paneWindow } from './panes.js'
-import { shareLanes } from './query-values.js'
+import { readersOf } from './query-reader.js'
+import { paneBytes, seriesBytes } from './series.js'
 
 /** What windows take when every series that may exist has a sample in every pane. */
 export interface Budget {
@@ -23,9 +25,14 @@ export function ringBudget({ retentionMs, paneMs, series }: Ring): Budget {
   return { panes, slots: panes * series, bytes: panes * series * slotBytes }
 }
 
-/** The budget of a bundle in one partition. Queries over the same samples share theirs. */
-export function budgetsOf(bundle: Bundle): (Budget & { readonly queries: readonly string[] })[] {
-  const all = shareLanes(bundle).map(({ lanes }) => lanes)
+/** What the windows of a bundle may take in one partition, with the default `state_bytes_max`. Queries over the same samples share theirs. */
+export function budgetsOf(
+  bundle: Bundle,
+): (Budget & { readonly queries: readonly string[]; readonly seriesMax: number })[] {
+  const budget = ownBudget()
+  const all = readersOf(bundle, new Account(budget), { oldest: 0 }).map(({ lanes }) => lanes)
+  const fitting = (panes: number): number =>
+    Math.floor((admissionShare * budget.limitBytes) / (seriesBytes + panes * paneBytes))
   return [...new Set(all)].map((lanes) => ({
     queries: bundle.queries
       .filter((_, position) => all[position] === lanes)
@@ -34,8 +41,9 @@ export function budgetsOf(bundle: Bundle): (Budget & { readonly queries: readonl
     ...ringBudget({
       retentionMs: 2 * lanes.windowMs + bundle.time.latenessMs,
       paneMs: lanes.window.paneMs,
-      series: lanes.bound,
+      series: Math.min(lanes.bound, fitting(2 * lanes.window.count)),
     }),
+    seriesMax: Math.min(lanes.bound, fitting(1)),
   }))
 }
 

@@ -1,3 +1,4 @@
+import type { Dialect } from '../language/dialect.js'
 import type { PaneWindow, Series } from './panes.js'
 import { paneEnd, paneOf } from './panes.js'
 import { firstAbove } from './search.js'
@@ -7,12 +8,14 @@ import { firstAbove } from './search.js'
 export class CounterSeries implements Series {
   readonly #window: PaneWindow
   readonly #perSecond: boolean
+  readonly #isLegacy: boolean
   #times: number[] = []
   #values: number[] = []
   /** The times of the samples that are lower than the one before them, rising: a read looks at these alone. */
   #resets: number[] = []
 
-  constructor(window: PaneWindow, fn: 'rate' | 'increase') {
+  constructor(window: PaneWindow, fn: 'rate' | 'increase', { legacy }: Dialect) {
+    this.#isLegacy = legacy
     this.#window = window
     this.#perSecond = fn === 'rate'
   }
@@ -20,6 +23,16 @@ export class CounterSeries implements Series {
   get newestPane(): number {
     const newest = this.#times.at(-1)
     return newest === undefined ? -Infinity : paneOf(newest, this.#window.paneMs)
+  }
+
+  get sampleCount(): number {
+    return this.#times.length
+  }
+
+  /** The first pane after this one that has a sample; Infinity for none. */
+  paneAfter(pane: number): number {
+    const { paneMs } = this.#window
+    return paneOf(this.#times[this.#after(paneEnd(pane, paneMs))] ?? Infinity, paneMs)
   }
 
   add(_pane: number, timeMs: number, value: number): void {
@@ -31,11 +44,16 @@ export class CounterSeries implements Series {
   }
 
   value(endPane: number): number {
+    return this.valueUntil(endPane, Infinity)
+  }
+
+  /** The value of a window without the samples after a time. */
+  valueUntil(endPane: number, untilMs: number): number {
     const { paneMs, count } = this.#window
     const endMs = paneEnd(endPane, paneMs)
     const windowMs = count * paneMs
     const first = this.#after(endMs - windowMs)
-    const afterLast = this.#after(endMs)
+    const afterLast = this.#after(Math.min(endMs, untilMs))
     if (afterLast - first < 2) return Number.NaN
     const growth = this.#growth(first, afterLast)
     const factor = this.#extrapolation(first, afterLast, { endMs, windowMs, growth })
@@ -100,12 +118,15 @@ export class CounterSeries implements Series {
   ): number {
     const sampled = (this.#time(afterLast - 1) - this.#time(first)) / 1000
     const distance = sampled / (afterLast - first - 1)
-    let toStart = (this.#time(first) - (endMs - windowMs)) / 1000
+    const toStart = (this.#time(first) - (endMs - windowMs)) / 1000
     const toEnd = (endMs - this.#time(afterLast - 1)) / 1000
-    if (growth > 0 && this.#value(first) >= 0) {
-      toStart = Math.min(toStart, sampled * (this.#value(first) / growth))
-    }
+    const isCounting = growth > 0 && this.#value(first) >= 0
+    const toZero = isCounting ? sampled * (this.#value(first) / growth) : Infinity
     const stretch = (gap: number): number => (gap < distance * 1.1 ? gap : distance / 2)
-    return (sampled + stretch(toStart) + stretch(toEnd)) / sampled
+    // Prometheus 2.42, which legacy versions follow, applied the cut at zero first.
+    const before = this.#isLegacy
+      ? stretch(Math.min(toStart, toZero))
+      : Math.min(stretch(toStart), toZero)
+    return (sampled + before + stretch(toEnd)) / sampled
   }
 }

@@ -11,6 +11,7 @@ export const entryKinds = {
   thaw: 8,
   delivered: 9,
   digest: 10,
+  reset: 11,
   remove: 12,
 } as const
 export type EntryKind = keyof typeof entryKinds
@@ -51,6 +52,13 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   const leaderMs = Number(buffer.readBigUInt64BE(1))
   return { kind, leaderMs, body: buffer.toString('utf8', headBytes) }
 }
+
+/** The time that a `tick` reports, which the leader measured with a monotonic clock. Earlier releases wrote an empty tick each second. */
+export const elapsedOf = ({ body }: Entry): number => (body === '' ? 1_000 : Number(body))
+
+/** Whether an entry resets the clock of a bundle. Its body is the name of one bundle, or empty for all. */
+export const resetsClock = ({ kind, body }: Entry, bundle: string): boolean =>
+  kind === 'reset' && (body === '' || body === bundle)
 
 /** The body of an entry `events`: a line with the key of the request, empty for none, then an event on each line. */
 export function splitEvents(body: string): { key: string; lines: string[] } {

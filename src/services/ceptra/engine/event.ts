@@ -10,6 +10,8 @@ export interface Event {
   /** Where it stands: the entry of the log, and its position therein. */
   readonly index: number
   readonly offset: number
+  /** Its JSON. */
+  readonly line: string
 }
 
 /** Where an event stands in the log, and when the leader took it. */
@@ -55,6 +57,7 @@ export function readEvent(line: string, place: EventPlace): Event | string {
     payload: isUsual ? payload : withMaps(payload),
     index: place.index,
     offset: place.offset,
+    line,
   }
 }
 

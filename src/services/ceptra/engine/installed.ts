@@ -1,14 +1,18 @@
 import { compileBundle } from '../language/bundle.js'
 import type { Bundle } from '../language/bundle.js'
 import type { Entry } from './entries.js'
+import { elapsedOf, resetsClock } from './entries.js'
 import type { Event } from './event.js'
-
+import { LegacyPipeline } from './legacy/pipeline.js'
 import type { Mark } from './marks.js'
 import { Marks } from './marks.js'
-import type { Firing } from './pipeline.js'
-import { Pipeline } from './pipeline.js'
+import type { Budget } from './memory.js'
+import { ownBudget } from './memory.js'
+import { OrderedPipeline } from './ordered-pipeline.js'
+import type { Firing, Pipeline } from './pipeline.js'
 import type { Omitted } from './rereading.js'
 import { Rereader } from './rereading.js'
+import type { UncountedEvent } from './uncounted.js'
 
 /** Behind this gate new versions are `bounded`, and a partition that has one writes format 4. */
 export const boundedGate = 'ceptra-bounded-rules'
@@ -28,38 +32,53 @@ export interface Version {
 export const compileVersion = ({ text, ordered }: Version): Bundle =>
   compileBundle(text, { legacy: ordered !== true })
 
+interface InstalledPorts {
+  readonly budget: Budget
+  readonly emit: (firing: Firing) => void
+}
+
+/** Makes the pipeline that a version's flags ask for. */
+export function pipelineOf(partition: string, version: Version, ports: InstalledPorts): Pipeline {
+  const bundle = compileVersion(version)
+  if (version.ordered === true) return new OrderedPipeline(bundle, { partition, ...ports })
+  return new LegacyPipeline(partition, bundle, ports.emit, version.bounded === true)
+}
+
+/** Lets a pipeline follow an entry that is not of the kind `events`. */
+export function followClock(pipeline: Pipeline, entry: Entry, leaderMs: number): void {
+  if (entry.kind === 'tick') pipeline.tick({ leaderMs, stampMs: entry.leaderMs }, elapsedOf(entry))
+  if (resetsClock(entry, pipeline.bundle.name)) pipeline.resetClock()
+}
+
 /** A bundle at work in a partition, with what is needed to explain it later. */
 export class Installed {
+  readonly version: Version
   readonly pipeline: Pipeline
   readonly marks = new Marks()
 
-  constructor(partition: string, version: Version, emit: (firing: Firing) => void) {
-    this.pipeline = new Pipeline(partition, compileVersion(version), emit, version.bounded === true)
+  constructor(partition: string, { text, bounded, ordered }: Version, ports: InstalledPorts) {
+    this.version = { text, ...(bounded && { bounded }), ...(ordered && { ordered }) }
+    this.pipeline = pipelineOf(partition, this.version, ports)
   }
 
   get bundle(): Bundle {
     return this.pipeline.bundle
   }
 
-  /** @param late gets the offsets of the events that came too late for some query. */
-  apply(events: readonly Event[], leaderMs: number, late?: Set<number>): void {
-    for (const event of events) {
-      this.marks.note(event.time, event.index, this.pipeline.clock)
-      const lateBefore = this.pipeline.late.total
-      this.pipeline.apply(event, leaderMs)
-      if (this.pipeline.late.total > lateBefore) late?.add(event.offset)
+  /** Applies an entry of any kind, with the events that it lets in. @returns those that did not count. */
+  apply(entry: Entry, events: readonly Event[], leaderMs: number): UncountedEvent[] {
+    const { pipeline, marks } = this
+    followClock(pipeline, entry, leaderMs)
+    if (events.length > 0) {
+      pipeline.applyAll(events, { leaderMs, stampMs: entry.leaderMs }, ({ time, index }) => {
+        marks.note(time, index, pipeline.clock)
+      })
     }
+    return pipeline.uncounted.take(events[0]?.index ?? -1)
   }
 
   save(): InstalledState {
-    const { bounded } = this.pipeline
-    return {
-      text: this.bundle.text,
-      ...(bounded && { bounded }),
-      ...(!this.bundle.dialect.legacy && { ordered: true }),
-      marks: this.marks.save(),
-      pipeline: this.pipeline.save(),
-    }
+    return { ...this.version, marks: this.marks.save(), pipeline: this.pipeline.save() }
   }
 
   load({ marks, pipeline }: InstalledState): void {
@@ -79,6 +98,8 @@ export interface InstalledState extends Version {
 export class Staged {
   readonly installed: Installed
   readonly from: number
+  /** Its budget, fixed when it was defined: replicas let it read the log at different moments. */
+  readonly limitBytes: number
   /** The next entry that it needs. */
   next: number
   /** Whether it has read everything that was applied, and gets each entry as it is applied. */
@@ -87,11 +108,15 @@ export class Staged {
 
   constructor(
     partition: string,
-    { from, ...version }: Version & { from: number },
+    { from, limitBytes, ...version }: Version & { from: number; limitBytes: number },
     omitted: Omitted,
   ) {
     this.reader = new Rereader(omitted)
-    this.installed = new Installed(partition, version, () => undefined)
+    this.installed = new Installed(partition, version, {
+      budget: ownBudget(limitBytes),
+      emit: () => undefined,
+    })
+    this.limitBytes = limitBytes
     this.from = from
     this.next = from
   }
@@ -100,15 +125,14 @@ export class Staged {
     if (index < this.next) return
     this.next = index + 1
     const events = this.reader.follow(entry, index)
-    const { leaderMs } = this.reader
-    this.installed.apply(events, leaderMs)
-    if (entry.kind === 'tick') this.installed.pipeline.advance(leaderMs)
+    this.installed.apply(entry, events, this.reader.leaderMs)
   }
 
   /** Of a version that is live. */
   save(): StagedState {
-    const { from, next } = this
-    return { from, next, leaderMs: this.reader.leaderMs, installed: this.installed.save() }
+    const { from, next, limitBytes, installed } = this
+    const saved = { from, next, leaderMs: this.reader.leaderMs, installed: installed.save() }
+    return installed.version.ordered === true ? { ...saved, limitBytes } : saved
   }
 
   load({ next, leaderMs, installed }: StagedState): void {
@@ -125,4 +149,5 @@ export interface StagedState {
   readonly next: number
   readonly leaderMs: number
   readonly installed: InstalledState
+  readonly limitBytes?: number
 }

@@ -1,4 +1,4 @@
-import { historyMs } from './clock.js'
+import { historyMs } from './legacy/clock.js'
 import { Dedup } from './dedup.js'
 import type { SavedGeneration } from './dedup.js'
 import type { Entry } from './entries.js'
@@ -58,12 +58,18 @@ export class Intake {
     return this.#leaderMs
   }
 
+  /** Lets the leader's time fall to that of a `reset` entry. */
+  resetClock(leaderMs: number): void {
+    this.#leaderMs = leaderMs
+  }
+
   get leaderMs(): number {
     return this.#leaderMs
   }
 
   /** Follows an entry of any kind, for whoever reads the log again. @returns the events that it lets in. */
   follow(entry: Entry, index: number): readonly Event[] {
+    if (entry.kind === 'reset') this.resetClock(entry.leaderMs)
     this.clock(entry.leaderMs)
     if (entry.kind === 'freeze') this.frozen = JSON.parse(entry.body) as Freeze
     if (entry.kind === 'thaw') this.frozen = null

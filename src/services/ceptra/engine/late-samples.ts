@@ -24,9 +24,22 @@ export class LateSamples {
     return this.counts.FINALIZED + this.counts.NON_RETRACTABLE_FINALIZED
   }
 
-  note({ name, query }: NamedQuery, { id, index, time }: Event, watermark: number): void {
+  note({ name, query }: NamedQuery, event: Event, watermark: number): void {
     const isSummary = query.aggregation === 'topk' || /^(quantile|distinct)/.test(query.range.fn)
-    const reason = isSummary ? 'NON_RETRACTABLE_FINALIZED' : 'FINALIZED'
+    this.#add(name, event, watermark, isSummary ? 'NON_RETRACTABLE_FINALIZED' : 'FINALIZED')
+  }
+
+  /** Notes an event that came too late for a rule. The rule's name stands in for the query. */
+  noteRule(name: string, event: Event, watermark: number): void {
+    this.#add(name, event, watermark, 'FINALIZED')
+  }
+
+  #add(
+    name: string,
+    { id, index, time }: Event,
+    watermark: number,
+    reason: LateSample['reason'],
+  ): void {
     this.counts[reason]++
     this.latest.push({
       query: name,

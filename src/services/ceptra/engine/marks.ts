@@ -1,4 +1,4 @@
-import type { Clock, ClockState } from './clock.js'
+import type { BundleClock, ClockState } from './clock.js'
 
 /** Where the log has the first event of a minute, and a bundle's clock before it. */
 export interface Mark {
@@ -16,7 +16,7 @@ export class Marks {
   #marks = new Map<number, Mark>()
 
   /** Notes an event, before the clock has seen it. */
-  note(eventMs: number, index: number, clock: Clock): void {
+  note(eventMs: number, index: number, clock: BundleClock): void {
     const minute = Math.floor(eventMs / minuteMs)
     if (this.#marks.has(minute)) return
     this.#marks.set(minute, { index, clock: clock.save() })

@@ -1,3 +1,4 @@
+import type { Basis } from './pipeline.js'
 import { SinkLedger } from './sink-ledger.js'
 import type { LedgerState } from './sink-ledger.js'
 
@@ -26,6 +27,9 @@ export interface Derived {
   readonly channel: string
   readonly event: DerivedEvent
   readonly labels: Readonly<Record<string, string>>
+  /** Present when the rule has `labels` or `annotations`. Both then stand in the event's `data` too. */
+  readonly annotations?: Readonly<Record<string, string>>
+  readonly basis?: Basis
   /** The moment whose windows were judged. */
   readonly at: number
   /** When its alert began. */

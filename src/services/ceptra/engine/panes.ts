@@ -40,6 +40,7 @@ export interface Series {
 /** A row begins with its pane; these are the places of the other numbers. */
 const column = { count: 1, sum: 2, min: 3, max: 4, lastTime: 5, last: 6 } as const
 const width = 7
+const emptyRow = [Number.NaN, 0, 0, Infinity, -Infinity, 0, 0]
 
 /** Samples of a function that needs no more than a row of numbers for a pane. Panes stand in rising order without the empty ones.
  *  Rows are always folded from the oldest to the newest, so that sums of doubles are the same bits on every replica. */
@@ -64,6 +65,18 @@ export class NumberSeries implements Series {
   get newestPane(): number {
     const rows = this.#rows
     return rows.length > this.#first ? read(rows, rows.length - width) : -Infinity
+  }
+
+  get rowCount(): number {
+    return (this.#rows.length - this.#first) / width
+  }
+
+  /** The first pane after this one that has a sample; Infinity for none. */
+  paneAfter(pane: number): number {
+    const rows = this.#rows
+    let row = this.#first
+    while (row < rows.length && read(rows, row) <= pane) row += width
+    return rows[row] ?? Infinity
   }
 
   add(pane: number, timeMs: number, value: number): void {
@@ -92,6 +105,30 @@ export class NumberSeries implements Series {
         return Math.max(this.#max, this.#ofEnd(column.max, -Infinity))
       default:
         return read(this.#rows, this.#rowFrom(endPane + 1) - width + column.last)
+    }
+  }
+
+  /** As `value`, with another row in place of the window's last pane. A row of another pane counts as empty. */
+  protected valueWith(endPane: number, fn: RangeFunction, row: readonly number[]): number {
+    if (this.#foldedEnd !== endPane) this.#fold(endPane)
+    const end = row[0] === endPane ? row : emptyRow
+    const count = this.#count + read(end, column.count)
+    if (count === 0) return Number.NaN
+    switch (fn) {
+      case 'count_over_time':
+        return count
+      case 'sum_over_time':
+        return this.#sum + read(end, column.sum)
+      case 'avg_over_time':
+        return (this.#sum + read(end, column.sum)) / count
+      case 'min_over_time':
+        return Math.min(this.#min, read(end, column.min))
+      case 'max_over_time':
+        return Math.max(this.#max, read(end, column.max))
+      default:
+        return end === row
+          ? read(row, column.last)
+          : read(this.#rows, this.#endRow - width + column.last)
     }
   }
 
@@ -157,7 +194,7 @@ export class NumberSeries implements Series {
   }
 }
 
-function addToRow(rows: number[], row: number, timeMs: number, value: number): void {
+export function addToRow(rows: number[], row: number, timeMs: number, value: number): void {
   rows[row + column.count] = read(rows, row + column.count) + 1
   rows[row + column.sum] = read(rows, row + column.sum) + value
   if (value < read(rows, row + column.min)) rows[row + column.min] = value

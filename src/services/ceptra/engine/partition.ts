@@ -1,8 +1,8 @@
 import { CeptraError } from '../errors.js'
 import { bundleId } from '../language/bundle.js'
 import type { Bundle } from '../language/bundle.js'
-import { Clock } from './clock.js'
 import type { ClockState } from './clock.js'
+import { unsetClock } from './clock.js'
 import type { Entry } from './entries.js'
 import { derivedId } from './hash.js'
 import type { Stall } from './horizon.js'
@@ -11,8 +11,11 @@ import { compileVersion, Installed, Staged } from './installed.js'
 import type { InstalledState, StagedState, Version } from './installed.js'
 import { Intake } from './intake.js'
 import type { Duplicate, IntakeState, Refusal } from './intake.js'
+import { Clock } from './legacy/clock.js'
 import type { Mark } from './marks.js'
 import { Marks } from './marks.js'
+import type { Budget } from './memory.js'
+import { OrderedPipeline } from './ordered-pipeline.js'
 import type { Derived, DerivedEvent, OutboxState, Receipt } from './outbox.js'
 import { Outbox } from './outbox.js'
 import type { Firing, Pipeline } from './pipeline.js'
@@ -23,6 +26,7 @@ import { SettingsHistory } from './settings.js'
 import { allSinks, discardSinks, drainSinks, startSinks } from './sinks.js'
 import type { KeyedSink, Removal } from './sinks.js'
 import { Texts } from './texts.js'
+import type { UncountedEvent } from './uncounted.js'
 
 /** What became of a request with events. */
 export interface EventsAnswer {
@@ -31,6 +35,8 @@ export interface EventsAnswer {
   readonly refused: readonly Refusal[]
   /** The offsets of accepted events that some query does not count, because their window was over. */
   readonly late: readonly number[]
+  /** Accepted events that a query or a rule does not count, once for each bundle and reason. */
+  readonly uncounted: readonly UncountedEvent[]
   /** The first hundred derived events. */
   readonly derived: readonly DerivedEvent[]
   /** How many derived events are `firing`, those beyond the hundred included. */
@@ -73,6 +79,21 @@ export class Partition {
     this.name = name
   }
 
+  /** The budget that the bundles in force share. */
+  get budget(): Budget {
+    const { settings, active } = this
+    return {
+      get limitBytes() {
+        return settings.current.values.state_bytes_max
+      },
+      accounts: () => [...active.values()].map(({ pipeline }) => pipeline.memory),
+    }
+  }
+
+  get usedBytes(): number {
+    return this.budget.accounts().reduce((total, { bytes }) => total + bytes, 0)
+  }
+
   /** Whether time alone may make it say something, so that ticks are needed. */
   get waiting(): boolean {
     return [...this.active.values()].some(({ pipeline }) => pipeline.waiting)
@@ -85,11 +106,9 @@ export class Partition {
 
   /** No event up to this time changes a window any more; Infinity while no bundle has taken an event. */
   get horizon(): number {
-    const frontiers = [...this.active.values()].map(({ pipeline: { clock, correctionMs } }) => ({
-      watermark: clock.watermarkAt(this.intake.leaderMs),
-      correctionMs,
-    }))
-    return horizonOf(frontiers.filter(({ watermark }) => watermark > -Infinity))
+    return this.#horizonBy(({ clock, bundle }) =>
+      bundle.dialect.legacy ? clock.watermarkAt(this.intake.leaderMs) : clock.watermark,
+    )
   }
 
   get stall(): Stall | null {
@@ -100,16 +119,19 @@ export class Partition {
     const reached = [...this.active.values()].map(({ pipeline }) =>
       pipeline.clock.watermarkAt(this.intake.leaderMs),
     )
-    return stallOf(this.horizon, Math.max(...reached), Math.max(allowanceMsMin, ...allowances))
+    const horizon = this.#horizonBy(({ clock }) => clock.watermarkAt(this.intake.leaderMs))
+    return stallOf(horizon, Math.max(...reached), Math.max(allowanceMsMin, ...allowances))
   }
 
   /** Applies an entry and answers whoever proposed it.
    *  @throws CeptraError for what is refused; the state is then as before. */
   apply(entry: Entry, index: number): unknown {
+    if (entry.kind === 'reset') this.#resetLeaderTime(entry)
     const leaderMs = this.intake.clock(entry.leaderMs)
     this.appliedIndex = index
     if (entry.kind === 'events') return this.#events(entry, index)
     this.#shadow(entry, index)
+    for (const installed of this.active.values()) installed.apply(entry, [], leaderMs)
     return this.#dispatch({ ...entry, kind: entry.kind, leaderMs }, index)
   }
 
@@ -124,9 +146,14 @@ export class Partition {
   }
 
   /** The first entry with events of the newest stretch of time. */
-  startOfLast(durationMs: number): number {
+  startOfLast(durationMs: number, bundle = ''): number {
     const { newest } = this.#clock
-    return this.marks.before(newest - durationMs, newest)?.index ?? this.appliedIndex + 1
+    // A stray event, or another bundle's feed, may be far ahead of this bundle.
+    const watermark = this.active.get(bundle)?.pipeline.clock.save().watermark ?? newest
+    return (
+      this.marks.before(Math.min(newest, watermark) - durationMs, newest)?.index ??
+      this.appliedIndex + 1
+    )
   }
 
   /** The alerts that go on, each as the event that told of it. */
@@ -150,7 +177,7 @@ export class Partition {
       intake: this.intake.save(),
       outbox: this.outbox.save(),
       omitted: this.omissions.since(0),
-      settings: this.settings.versions,
+      settings: this.settings.save(),
       active: [...this.active.values()].map((installed) => installed.save()),
       staged: [...this.staged.values()].map((staged) => staged.save()),
     }
@@ -165,7 +192,7 @@ export class Partition {
     this.intake.load(intake)
     this.outbox.load(outbox)
     Object.assign(this.omissions, state.omitted)
-    this.settings.versions = state.settings
+    this.settings.load(state.settings)
     this.intake.dedup.limits = this.settings.current.values
     this.active.clear()
     for (const saved of active) this.#install(saved).load(saved)
@@ -173,13 +200,26 @@ export class Partition {
     for (const saved of staged) {
       const version = new Staged(
         this.name,
-        { ...saved.installed, from: saved.from },
+        { ...saved.installed, from: saved.from, limitBytes: saved.limitBytes ?? 0 },
         this.omissions.since(saved.next),
       )
       version.load(saved)
 
       this.staged.set(version.installed.bundle.name, version)
     }
+  }
+
+  #horizonBy(watermarkOf: (pipeline: Pipeline) => number): number {
+    const frontiers = [...this.active.values()].map(({ pipeline }) => ({
+      watermark: watermarkOf(pipeline),
+      correctionMs: pipeline.correctionMs,
+    }))
+    return horizonOf(frontiers.filter(({ watermark }) => watermark > -Infinity))
+  }
+
+  #resetLeaderTime({ leaderMs }: Entry): void {
+    this.intake.resetClock(leaderMs)
+    this.#clock.load(unsetClock)
   }
 
   /** Hands an entry to the staged versions that have read all before it. */
@@ -191,9 +231,15 @@ export class Partition {
     const { kind, body, leaderMs } = entry
     switch (kind) {
       case 'tick':
-        for (const { pipeline } of this.active.values()) pipeline.advance(leaderMs)
         this.#derived = []
         return null
+      case 'reset':
+        if (body === '') return { bundles: [...this.active.keys()] }
+        if (this.active.has(body)) return { bundles: [body] }
+        throw new CeptraError(
+          'ERR_BUNDLE_UNKNOWN',
+          `there is no bundle ${body}; \`ceptra status\` lists them`,
+        )
       case 'define':
         return this.#define(JSON.parse(body) as Definition, index)
       case 'activate':
@@ -228,17 +274,20 @@ export class Partition {
     this.latenessMs = 0
     this.#derived = []
     this.#fired = 0
-    const late = new Set<number>()
     for (const { time } of events) {
       this.marks.note(time, index, this.#clock)
       this.#clock.observe(time, this.intake.leaderMs)
       this.latenessMs = Math.max(this.latenessMs, this.#clock.watermark - time)
     }
-    for (const installed of this.active.values())
-      installed.apply(events, this.intake.leaderMs, late)
+    const uncounted = [...this.active.values()].flatMap((installed) =>
+      installed.apply(entry, events, this.intake.leaderMs),
+    )
+    const late = new Set(
+      uncounted.flatMap(({ reason, offset }) => (reason === 'late' ? offset : [])),
+    )
     this.intake.dedup.expire(this.intake.leaderMs, this.horizon)
     const said = { derived: this.#derived, fired: this.#fired }
-    return { accepted: events.length, duplicates, refused, late: [...late], ...said }
+    return { accepted: events.length, duplicates, refused, late: [...late], uncounted, ...said }
   }
 
   #define(definition: Definition, index: number): unknown {
@@ -248,9 +297,11 @@ export class Partition {
     const inForce = this.active.get(name)?.bundle.version ?? 0
     assertNewer(bundle, inForce)
     this.#texts.add(name, version, text)
+    const othersBytes = this.usedBytes - (this.active.get(name)?.pipeline.memory.bytes ?? 0)
+    const limitBytes = this.budget.limitBytes - othersBytes
     const staged = new Staged(
       this.name,
-      { ...definition, from: Math.min(from, index + 1) },
+      { ...definition, from: Math.min(from, index + 1), limitBytes },
       this.omissions.since(from),
     )
     staged.live = staged.from > index
@@ -271,6 +322,9 @@ export class Partition {
     const before = this.active.get(name)?.pipeline
     const isGated = !staged.installed.bundle.dialect.legacy
     startSinks(this.outbox, staged.installed.bundle, { before: before?.bundle, isGated })
+    const { pipeline } = staged.installed
+    if (before !== undefined && pipeline instanceof OrderedPipeline)
+      pipeline.succeed(before, staged.from)
     const saved = staged.installed.save()
     const installed = this.#install(saved)
     installed.load(saved)
@@ -313,8 +367,11 @@ export class Partition {
   }
 
   #install(version: Version): Installed {
-    const installed: Installed = new Installed(this.name, version, (firing) => {
-      this.#emit(installed.bundle, firing)
+    const installed: Installed = new Installed(this.name, version, {
+      budget: this.budget,
+      emit: (firing) => {
+        this.#emit(installed.bundle, firing)
+      },
     })
     this.active.set(installed.bundle.name, installed)
     return installed
@@ -350,14 +407,21 @@ export function assertNewer({ name, version }: Bundle, inForce: number): void {
   throw new CeptraError('ERR_BUNDLE_VERSION', message)
 }
 
-const alertKey = ({ rule, lane }: Firing): string => `${rule.name}\0${lane}`
+/** An alert whose `labels` change is another alert to its receivers. */
+const alertKey = ({ rule, lane, labels }: Firing): string =>
+  `${rule.name}\0${lane}\0${JSON.stringify(labels ?? {})}`
 
 /** The CloudEvent of a firing, with what explains it. */
 export function describe(
   partition: string,
-  { name, version, labels }: Bundle,
-  { rule, status, id, time, windowEnd, data, values, at, since, readings, index, offset }: Firing,
+  { name, version, labels: names }: Bundle,
+  firing: Firing,
 ): Omit<Derived, 'sequence'> {
+  const { rule, status, id, time, windowEnd, values, at, since, readings, index, offset } = firing
+  const { annotations, basis } = firing
+  const lane = rule.by.map((label) => [label, values[names.indexOf(label)] ?? ''] as const)
+  const labels = { ...Object.fromEntries(lane), ...firing.labels }
+  const data = annotations === undefined ? firing.data : { ...firing.data, labels, annotations }
   return {
     bundle: name,
     channel: rule.channel,
@@ -375,9 +439,9 @@ export function describe(
       windowend: windowEnd,
       data,
     },
-    labels: Object.fromEntries(
-      rule.by.map((label) => [label, values[labels.indexOf(label)] ?? '']),
-    ),
+    labels,
+    ...(annotations && { annotations }),
+    ...(basis && { basis }),
     at,
     since,
     readings,

@@ -68,6 +68,7 @@ export class Rereader {
 
   /** Reads the next entry, of any kind. */
   follow(entry: Entry, index: number): readonly Event[] {
+    if (entry.kind === 'reset') this.leaderMs = entry.leaderMs
     const leaderMs = (this.leaderMs = Math.max(this.leaderMs, entry.leaderMs))
     if (index <= this.#after) return this.#intake.follow(entry, index)
     if (entry.kind !== 'events') return []

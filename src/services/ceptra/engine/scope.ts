@@ -2,18 +2,23 @@ import { Metric } from '../language/metric.js'
 import type { Rule } from '../language/rules.js'
 import type { Event } from './event.js'
 import { partitionKeyOf } from './event.js'
-import type { LabelValues } from './lanes.js'
+import type { LabelValues, LaneLayout } from './lanes.js'
 import { paneEnd, paneOf } from './panes.js'
-import type { QueryValues } from './query-values.js'
 
 /** The event under judgement, and in which window. */
 export interface Moment {
-  readonly event: Event
+  readonly event: Pick<Event, 'time' | 'index' | 'offset' | 'payload' | 'headers'>
   readonly values: LabelValues
   /** The windows are those that hold this moment in their last pane. */
   readonly at: number
   readonly watermark: number
   readonly leaderMs: number
+  /** Which samples queries see. With `empty` they have no value, and with `zero` those that count or add up are 0. */
+  readonly view: 'all' | 'settled' | 'empty' | 'zero'
+}
+
+interface QueryValues {
+  read(values: LabelValues, at: number, watermark: number, view: Moment['view']): number | undefined
 }
 
 /** The finest pane and the longest window among the queries of a rule; 0 when it reads none. */
@@ -24,9 +29,26 @@ export interface RuleWindow {
 
 const noWindow: RuleWindow = { paneMs: 0, windowMs: 0 }
 
+export function ruleWindowOf(layouts: readonly LaneLayout[]): RuleWindow {
+  if (layouts.length === 0) return noWindow
+  return {
+    paneMs: Math.min(...layouts.map(({ window }) => window.paneMs)),
+    windowMs: Math.max(...layouts.map(({ windowMs }) => windowMs)),
+  }
+}
+
 /** The last millisecond of the window that holds a moment in its last pane. */
 export const windowEndOf = ({ paneMs }: RuleWindow, at: number): number =>
   paneMs === 0 ? at : paneEnd(paneOf(at, paneMs), paneMs)
+
+const noMoment: Moment = {
+  event: { time: 0, index: 0, offset: 0, payload: null, headers: {} },
+  values: [],
+  at: 0,
+  watermark: -Infinity,
+  leaderMs: 0,
+  view: 'empty',
+}
 
 const nanoseconds = (ms: number): bigint => BigInt(Number.isFinite(ms) ? ms : 0) * 1_000_000n
 
@@ -35,7 +57,7 @@ export class Judgement {
   readonly #labelNames: readonly string[]
   readonly #queries: readonly QueryValues[]
   readonly version: number
-  #moment: Moment | null = null
+  #moment = noMoment
   #labels: Readonly<Record<string, string>> | null = null
   /** That of the rule which is asked. */
   window = noWindow
@@ -53,7 +75,6 @@ export class Judgement {
   }
 
   get moment(): Moment {
-    if (this.#moment === null) throw new Error('no event is being judged')
     return this.#moment
   }
 
@@ -70,8 +91,8 @@ export class Judgement {
 
   /** The value of a query for this event and window: none when the event came after that window was over. */
   read(position: number): number | undefined {
-    const { values, at, watermark } = this.moment
-    return this.#queries[position]?.read(values, at, watermark)
+    const { values, at, watermark, view } = this.moment
+    return this.#queries[position]?.read(values, at, watermark, view)
   }
 }
 

@@ -55,6 +55,7 @@ export const settingTable = {
   backup_check_interval_ms: whole('Hot', dayMs, 1_000, yearMs),
   dedup_window_ms: whole('Reconfigure', 30 * 60_000, 1_000, yearMs),
   dedup_bytes_max: whole('Reconfigure', 256 * mebibyte, 1024, 2 * gibibyte),
+  state_bytes_max: whole('Reconfigure', 256 * mebibyte, 64 * 1024, 64 * gibibyte),
   log_retention_ms: whole('Restart', dayMs, 60_000, yearMs),
   log_retention_bytes: whole('Restart', 8 * gibibyte, mebibyte, 1024 * gibibyte),
 }
@@ -122,11 +123,31 @@ export class SettingsHistory {
     return next
   }
 
+  save(): readonly SettingsVersion[] {
+    return this.versions.map((each) => ({
+      ...each,
+      values: portable(each.values) as SettingValues,
+    }))
+  }
+
+  load(versions: readonly SettingsVersion[]): void {
+    this.versions = versions.map((each) => ({
+      ...each,
+      values: { ...defaultSettings, ...each.values },
+    }))
+  }
+
   #valuesOf(version: number): SettingValues {
     const found = this.versions.find((each) => each.version === version)
     if (found !== undefined) return found.values
     throw refusal(`the settings have no version ${version}; \`ceptra settings history\` lists them`)
   }
+}
+
+/** Leaves out `state_bytes_max` while it has its default, because nodes from before its gate refuse the name. */
+export function portable(values: SettingValues): Partial<SettingValues> {
+  const { state_bytes_max: bytes, ...others } = values
+  return bytes === defaultSettings.state_bytes_max ? others : values
 }
 
 /** The settings that differ, sorted. @param impact only those of this one. */

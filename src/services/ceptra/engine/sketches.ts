@@ -14,6 +14,8 @@ class Bag {
   /** The numbers of `counts` up to `#cutoff`, rising. */
   #sorted: number[] = []
   #cutoff = -Infinity
+  /** The sum of the sizes of the panes. */
+  #keyCount = 0
 
   constructor(window: PaneWindow) {
     this.#window = window
@@ -21,6 +23,16 @@ class Bag {
 
   get newestPane(): number {
     return this.#panes.at(-1)?.pane ?? -Infinity
+  }
+
+  /** Its charge to the budget: a map for each pane, and each key in it and in the window. */
+  get bytes(): number {
+    return 384 * this.#panes.length + 128 * this.#keyCount
+  }
+
+  /** The first pane after this one that has a sample; Infinity for none. */
+  paneAfter(pane: number): number {
+    return this.#panes.find((entry) => entry.pane > pane)?.pane ?? Infinity
   }
 
   add(pane: number, key: number): Map<number, number> {
@@ -31,7 +43,9 @@ class Bag {
       entry = { pane, counts: new Map() }
       this.#panes.splice(position, 0, entry)
     }
-    entry.counts.set(key, (entry.counts.get(key) ?? 0) + 1)
+    const before = entry.counts.get(key) ?? 0
+    entry.counts.set(key, before + 1)
+    if (before === 0) this.#keyCount++
     if (this.#covers(pane, this.#end)) this.#count(key, 1)
     return entry.counts
   }
@@ -68,6 +82,7 @@ class Bag {
     for (const key of sorted.subarray(most)) {
       if (this.#covers(pane, this.#end)) this.#count(key, -(counts?.get(key) ?? 0))
       counts?.delete(key)
+      this.#keyCount--
     }
   }
 
@@ -75,6 +90,7 @@ class Bag {
     if ((this.#panes[0]?.pane ?? Infinity) > upTo) return
     for (const { pane, counts } of this.#panes) {
       if (pane > upTo) break
+      this.#keyCount -= counts.size
       if (this.#covers(pane, this.#end)) for (const [key, count] of counts) this.#count(key, -count)
     }
     this.#panes = this.#panes.filter(({ pane }) => pane > upTo)
@@ -88,6 +104,7 @@ class Bag {
     this.#panes = state.map(([pane, flat]) => {
       const counts = new Map<number, number>()
       for (let at = 0; at < flat.length; at += 2) counts.set(flat[at] ?? 0, flat[at + 1] ?? 0)
+      this.#keyCount += counts.size
       return { pane, counts }
     })
   }
@@ -122,25 +139,25 @@ function rounded(value: number): number {
 
 /** `quantile_over_time` over values that are rounded to 0.4 %. */
 export class QuantileSeries implements Series {
-  readonly #bag: Bag
+  readonly bag: Bag
   readonly #quantile: number
 
   constructor(window: PaneWindow, quantile: number) {
-    this.#bag = new Bag(window)
+    this.bag = new Bag(window)
     this.#quantile = quantile
   }
 
   get newestPane(): number {
-    return this.#bag.newestPane
+    return this.bag.newestPane
   }
 
   add(pane: number, _timeMs: number, value: number): void {
-    this.#bag.add(pane, rounded(value))
+    this.bag.add(pane, rounded(value))
   }
 
   value(endPane: number): number {
-    this.#bag.moveTo(endPane)
-    const { total } = this.#bag
+    this.bag.moveTo(endPane)
+    const { total } = this.bag
     if (total === 0) return Number.NaN
     const rank = this.#quantile * (total - 1)
     const below = this.#atRank(Math.floor(rank))
@@ -150,21 +167,21 @@ export class QuantileSeries implements Series {
   }
 
   expire(pane: number): void {
-    this.#bag.expire(pane)
+    this.bag.expire(pane)
   }
 
   save(): unknown {
-    return this.#bag.save()
+    return this.bag.save()
   }
 
   load(state: never): void {
-    this.#bag.load(state)
+    this.bag.load(state)
   }
 
   #atRank(rank: number): number {
     let seen = 0
-    for (const value of this.#bag.smallest(Infinity)) {
-      seen += this.#bag.counts.get(value) ?? 0
+    for (const value of this.bag.smallest(Infinity)) {
+      seen += this.bag.counts.get(value) ?? 0
       if (seen > rank) return value
     }
     return Number.NaN
@@ -178,39 +195,39 @@ const hashSpace = 2 ** 53
 /** `distinct_over_time`: exact up to 4,096 different values, then estimated by where the 4,096th smallest hash lies (error
  *  1.6 %). */
 export class DistinctSeries implements Series {
-  readonly #bag: Bag
+  readonly bag: Bag
 
   constructor(window: PaneWindow) {
-    this.#bag = new Bag(window)
+    this.bag = new Bag(window)
   }
 
   get newestPane(): number {
-    return this.#bag.newestPane
+    return this.bag.newestPane
   }
 
   /** @param value the hash of the item. */
   add(pane: number, _timeMs: number, value: number): void {
-    const counts = this.#bag.add(pane, value)
-    if (counts.size > 4 * hashesMax) this.#bag.keepSmallest(pane, hashesMax)
+    const counts = this.bag.add(pane, value)
+    if (counts.size > 4 * hashesMax) this.bag.keepSmallest(pane, hashesMax)
   }
 
   value(endPane: number): number {
-    this.#bag.moveTo(endPane)
-    const { counts } = this.#bag
+    this.bag.moveTo(endPane)
+    const { counts } = this.bag
     if (counts.size < hashesMax) return counts.size === 0 ? Number.NaN : counts.size
-    const last = this.#bag.smallest(hashesMax)[hashesMax - 1] ?? hashSpace
+    const last = this.bag.smallest(hashesMax)[hashesMax - 1] ?? hashSpace
     return Math.round(((hashesMax - 1) * hashSpace) / last)
   }
 
   expire(pane: number): void {
-    this.#bag.expire(pane)
+    this.bag.expire(pane)
   }
 
   save(): unknown {
-    return this.#bag.save()
+    return this.bag.save()
   }
 
   load(state: never): void {
-    this.#bag.load(state)
+    this.bag.load(state)
   }
 }

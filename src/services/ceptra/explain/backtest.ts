@@ -2,9 +2,13 @@ import { Dedup } from '../engine/dedup.js'
 import type { Event } from '../engine/event.js'
 import { readEvent } from '../engine/event.js'
 import { IdKey } from '../engine/id-table.js'
+import { ownBudget } from '../engine/memory.js'
+import { OrderedPipeline } from '../engine/ordered-pipeline.js'
 import type { DerivedEvent } from '../engine/outbox.js'
 import { describe } from '../engine/partition.js'
-import { Pipeline } from '../engine/pipeline.js'
+import type { Firing } from '../engine/pipeline.js'
+import type { UncountedReason } from '../engine/uncounted.js'
+import { uncountedReasons } from '../engine/uncounted.js'
 import type { Bundle } from '../language/bundle.js'
 
 const nothing: readonly DerivedEvent[] = []
@@ -13,7 +17,8 @@ const timeless = { index: 0, fingerprint: 0, eventMs: 0, leaderMs: 0 }
 
 /** What a bundle would have said to a file of events. */
 export class Backtest {
-  readonly #pipeline: Pipeline
+  readonly #pipeline: OrderedPipeline
+  readonly #firstUncounted = new Map<UncountedReason, string>()
   readonly #seen = new Dedup()
   readonly #key = new IdKey()
   readonly #derived: DerivedEvent[] = []
@@ -26,15 +31,37 @@ export class Backtest {
   /** What is wrong with the first line that is no event. */
   firstRefusal: string | null = null
 
-  constructor(bundle: Bundle) {
-    this.#pipeline = new Pipeline('backtest', bundle, (firing) => {
+  constructor(bundle: Bundle, limitBytes?: number) {
+    const emit = (firing: Firing): void => {
       this.#derived.push(describe('backtest', bundle, firing).event)
+    }
+    this.#pipeline = new OrderedPipeline(bundle, {
+      partition: 'backtest',
+      budget: ownBudget(limitBytes),
+      emit,
     })
   }
 
-  /** Samples that no query counted: too late for their window, or without a free lane. */
-  get uncounted(): { readonly late: number; readonly overflows: number } {
-    return { late: this.#pipeline.late.total, overflows: this.#pipeline.overflows }
+  /** The events that did not count, by reason, with the message of the first. */
+  get uncounted(): {
+    readonly reason: UncountedReason
+    readonly count: number
+    readonly first: string
+  }[] {
+    const { counts } = this.#pipeline.uncounted
+    return uncountedReasons
+      .filter((reason) => counts[reason] > 0)
+      .map((reason) => ({
+        reason,
+        count: counts[reason],
+        first: this.#firstUncounted.get(reason) ?? '',
+      }))
+  }
+
+  /** Ends the file. @returns what the bundle says to the events that still waited for the watermark. */
+  finish(): readonly DerivedEvent[] {
+    this.#pipeline.finish()
+    return this.#derived.splice(0)
   }
 
   /** Judges a line of the file. @returns what the bundle says to it. */
@@ -47,7 +74,11 @@ export class Backtest {
       this.firstRefusal ??= `line ${this.#line} ${event}`
     } else if (this.#isNew(event)) {
       this.#newest = Math.max(this.#newest, event.time)
-      this.#pipeline.apply(event, this.#newest)
+      this.#pipeline.applyAll([event], { leaderMs: this.#newest, stampMs: this.#newest })
+      for (const { reason, message } of this.#pipeline.uncounted.take(event.index)) {
+        if (!this.#firstUncounted.has(reason))
+          this.#firstUncounted.set(reason, `line ${this.#line}, ${message}`)
+      }
     } else this.duplicates++
     return this.#derived.length === 0 ? nothing : this.#derived.splice(0)
   }

@@ -1,13 +1,14 @@
 import type { WireEntry } from '../engine/entries.js'
 import { decodeEntry } from '../engine/entries.js'
-
+import type { Version as Definition } from '../engine/installed.js'
+import { followClock, pipelineOf } from '../engine/installed.js'
+import { ownBudget } from '../engine/memory.js'
+import { OrderedPipeline } from '../engine/ordered-pipeline.js'
 import type { DerivedEvent } from '../engine/outbox.js'
 import { describe } from '../engine/partition.js'
-import { Pipeline } from '../engine/pipeline.js'
+import type { Firing, Pipeline } from '../engine/pipeline.js'
 import type { Omitted } from '../engine/rereading.js'
 import { Rereader } from '../engine/rereading.js'
-import type { Bundle } from '../language/bundle.js'
-import { compileBundle } from '../language/bundle.js'
 
 /** Alerts of two versions over the same log. */
 export interface ComparisonResult {
@@ -35,16 +36,17 @@ class Version {
   readonly spans: Span[] = []
   readonly #lanes = new Map<string, Span[]>()
 
-  constructor(partition: string, bundle: Bundle) {
-    this.#pipeline = new Pipeline(partition, bundle, (firing) => {
-      const { event } = describe(partition, bundle, firing)
+  constructor(partition: string, definition: Definition, limitBytes: number) {
+    const emit = (firing: Firing): void => {
+      const { event } = describe(partition, this.#pipeline.bundle, firing)
       const lane = `${firing.rule.name}\0${firing.lane}`
       if (firing.status === 'resolved') this.#close(lane, firing.windowEnd)
       else {
-        const end = firing.rule.holdMs === null ? firing.windowEnd : Infinity
+        const end = firing.rule.resolves ? Infinity : firing.windowEnd
         this.#open({ event, lane, end })
       }
-    })
+    }
+    this.#pipeline = pipelineOf(partition, definition, { budget: ownBudget(limitBytes), emit })
   }
 
   get pipeline(): Pipeline {
@@ -81,11 +83,20 @@ export class Comparison {
 
   constructor(
     partition: string,
-    { before, after, omitted }: { before: string | null; after: string; omitted: Omitted },
+    {
+      before,
+      after,
+      omitted,
+      limitBytes,
+    }: { before: Definition | null; after: string; omitted: Omitted; limitBytes: number },
   ) {
     this.#reader = new Rereader(omitted)
-    this.#old = before === null ? null : new Version(partition, compileBundle(before))
-    this.#new = new Version(partition, compileBundle(after))
+    this.#old = before === null ? null : new Version(partition, before, limitBytes)
+    this.#new = new Version(partition, { text: after, bounded: true, ordered: true }, limitBytes)
+  }
+
+  get #pipelines(): Pipeline[] {
+    return [this.#old, this.#new].flatMap((version) => version?.pipeline ?? [])
   }
 
   take(entries: readonly WireEntry[]): void {
@@ -96,14 +107,17 @@ export class Comparison {
       const events = this.#reader.follow(entry, index)
       const { leaderMs } = this.#reader
       this.#events += events.length
-      for (const version of [this.#old, this.#new]) {
-        if (entry.kind === 'tick') version?.pipeline.advance(leaderMs)
-        for (const event of events) version?.pipeline.apply(event, leaderMs)
+      for (const pipeline of this.#pipelines) {
+        followClock(pipeline, entry, leaderMs)
+        if (events.length > 0) pipeline.applyAll(events, { leaderMs, stampMs: entry.leaderMs })
+        pipeline.uncounted.take(index)
       }
     }
   }
 
   result(): ComparisonResult {
+    for (const pipeline of this.#pipelines)
+      if (pipeline instanceof OrderedPipeline) pipeline.finish()
     const before = this.#old?.spans ?? []
     const after = this.#new.spans
     const events = (spans: readonly Span[]): DerivedEvent[] => spans.map(({ event }) => event)

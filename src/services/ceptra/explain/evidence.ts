@@ -1,26 +1,32 @@
 import type { ClockState } from '../engine/clock.js'
 import type { WireEntry } from '../engine/entries.js'
-import { decodeEntry } from '../engine/entries.js'
+import { decodeEntry, resetsClock } from '../engine/entries.js'
 import type { Event } from '../engine/event.js'
-
-import { Lanes } from '../engine/lanes.js'
+import type { Version } from '../engine/installed.js'
+import { compileVersion } from '../engine/installed.js'
+import { Lanes } from '../engine/legacy/lanes.js'
+import { LegacyPipeline } from '../engine/legacy/pipeline.js'
 import type { LabelValues } from '../engine/lanes.js'
 import { paneOf } from '../engine/panes.js'
-import { Pipeline } from '../engine/pipeline.js'
+import type { Basis } from '../engine/pipeline.js'
 import type { Omitted } from '../engine/rereading.js'
 import { Rereader } from '../engine/rereading.js'
-import { compileBundle } from '../language/bundle.js'
+import type { RefusedRun, UncountedEvent } from '../engine/uncounted.js'
 import { toPlain } from '../language/cel.js'
+import type { Readings } from '../language/metric.js'
 import type { Rule } from '../language/rules.js'
 import { standingsOf } from './limits.js'
 import type { Part } from './parts.js'
 import { partsOf } from './parts.js'
 
 /** What is to be explained: what a rule made of one event. */
-export interface Question {
+export interface Question extends Version {
   readonly partition: string
-  /** The text of the version that judged. */
-  readonly text: string
+  /** Of an alert of an ordered version. */
+  readonly basis?: Basis
+  /** The last entry that will be read. */
+  readonly last: number
+  readonly refused: readonly RefusedRun[]
   readonly rule: string
   /** The clock of the bundle where the reading begins. */
   readonly clock: ClockState
@@ -39,6 +45,8 @@ export interface Contribution {
   readonly time: string
   readonly index: number
   readonly queries: readonly string[]
+  /** What else it did, such as `step 2`. */
+  readonly role?: string
   readonly payload: unknown
 }
 
@@ -49,9 +57,13 @@ export interface Explanation {
   readonly taken: boolean
   /** Whether it came when its window was over, so that some query does not count it. */
   readonly late: boolean
+  /** Why a query or the rule did not count it. */
+  readonly uncounted: readonly Pick<UncountedEvent, 'reason' | 'message'>[]
   readonly matched: boolean
   /** What else decides whether a match makes an alert, as sentences. */
   readonly provisos: readonly string[]
+  /** For an alert that no single event caused, how it came about. */
+  readonly cause?: string
   readonly labels: Readonly<Record<string, string>>
   /** The conditions of the rule, each with what it came to. */
   readonly parts: readonly Part[]
@@ -75,14 +87,14 @@ interface Found {
   readonly queries: Set<number>
 }
 
-const contributionsMax = 1_000
+export const contributionsMax = 1_000
 const stepsMax = 60
 
-/** Reads a stretch of the log again, with the rules of then, and notes what each value is made of. */
+/** Reads a stretch of the log again, with the rules of a legacy version, and notes what each value is made of. */
 export class Evidence {
   readonly #question: Question
   readonly #reader: Rereader
-  readonly #pipeline: Pipeline
+  readonly #pipeline: LegacyPipeline
   readonly #rule: Rule
   /** For each query, the contributions alone. */
   readonly #lanes: readonly Lanes[]
@@ -93,13 +105,13 @@ export class Evidence {
   #explanation: Explanation | null = null
 
   constructor(question: Question) {
-    const bundle = compileBundle(question.text)
+    const bundle = compileVersion(question)
     const rule = bundle.rules.find(({ name }) => name === question.rule)
     if (rule === undefined) throw new Error(`${bundle.name} has no rule ${question.rule}`)
     this.#question = question
     this.#rule = rule
     this.#reader = new Rereader(question.omitted)
-    this.#pipeline = new Pipeline(question.partition, bundle, () => undefined)
+    this.#pipeline = new LegacyPipeline(question.partition, bundle, () => undefined)
     this.#pipeline.clock.load(question.clock)
     this.#lanes = bundle.queries.map(({ query }) => new Lanes(query, bundle))
     this.#aim()
@@ -112,8 +124,10 @@ export class Evidence {
       const entry = decodeEntry(payload)
       const events = this.#reader.follow(entry, index)
       const { leaderMs } = this.#reader
-      if (entry.kind === 'tick') this.#pipeline.advance(leaderMs)
+      if (entry.kind === 'tick') this.#pipeline.tick({ leaderMs })
+      if (resetsClock(entry, this.#pipeline.bundle.name)) this.#pipeline.resetClock()
       for (const event of events) this.#apply(event, leaderMs)
+      this.#pipeline.uncounted.take(index)
     }
     return this.#explanation
   }
@@ -172,13 +186,16 @@ export class Evidence {
     const { entry, offset } = this.#question
     if (event.index !== entry.index || event.offset !== offset) return
     const late = this.#pipeline.late.total > lateBefore
-    this.#explanation = { ...this.#explain(event, { taken, leaderMs }), late }
+    const uncounted = this.#pipeline.uncounted
+      .take(event.index)
+      .filter((each) => each.offset === offset)
+    this.#explanation = { ...this.#explain(event, { taken, leaderMs }), late, uncounted }
   }
 
   #explain(
     event: Event,
     { taken, leaderMs }: { taken: boolean; leaderMs: number },
-  ): Omit<Explanation, 'late'> {
+  ): Omit<Explanation, 'late' | 'uncounted'> {
     const judged = this.#pipeline.judgedAgain(this.#rule, event, { at: this.#at, leaderMs })
     return {
       event: told(event),
@@ -195,21 +212,12 @@ export class Evidence {
   }
 
   #courses(values: LabelValues, labels: Explanation['labels']): Course[] {
-    const standingsAt = (at: number): ReturnType<typeof standingsOf> => {
+    const times = this.#newestFound().map(({ event }) => event.time)
+    return coursesOf(this.#rule, [times, this.#at], (at) => {
       const read = this.#pipeline.bundle.queries.map(({ query }, position) =>
         this.#lanes[position]?.read(query, values, at),
       )
-      return standingsOf(this.#rule, { labels, read: (position) => read[position] })
-    }
-    const looks = this.#newestFound()
-      .filter((_, order, { length }) => (length - 1 - order) % Math.ceil(length / stepsMax) === 0)
-      .map(({ event }) => ({ at: event.time, standings: standingsAt(event.time) }))
-    return standingsAt(this.#at).flatMap((last, position) => {
-      const steps = looks.flatMap(({ at, standings }) => {
-        const value = standings[position]?.value
-        return value === undefined ? [] : [[at, value] as const]
-      })
-      return last === null ? [] : { query: last.query, limit: last.limit, steps }
+      return { labels, read: (position) => read[position] }
     })
   }
 
@@ -224,7 +232,16 @@ export class Evidence {
   }
 }
 
-const provisosOf = ({ holdMs, unless }: Rule): string[] => [
+export const provisosOf = ({ holdMs, unless, forMs, absentMs, sequence }: Rule): string[] => [
+  ...(forMs === null ? [] : [`it fires once the condition has held for ${forMs / 1_000} s`]),
+  ...(absentMs === null
+    ? []
+    : [`it fires only if its lane then has no match for ${absentMs / 1_000} s`]),
+  ...(sequence === null
+    ? []
+    : [
+        `it fires only when events of its lane match all steps in order within ${sequence.withinMs / 1_000} s`,
+      ]),
   ...(unless === null
     ? []
     : [
@@ -237,8 +254,26 @@ const provisosOf = ({ holdMs, unless }: Rule): string[] => [
       ]),
 ]
 
-const told = ({ id, source, time }: Event): Explanation['event'] => ({
+export const told = ({ id, source, time }: Event): Explanation['event'] => ({
   id,
   source,
   time: new Date(time).toISOString(),
 })
+
+/** The course of each value that a rule compares with a limit, at up to 60 of the given times. */
+export function coursesOf(
+  rule: Rule,
+  [times, end]: [readonly number[], number],
+  readingsAt: (at: number) => Readings,
+): Course[] {
+  const looks = times
+    .filter((_, order, { length }) => (length - 1 - order) % Math.ceil(length / stepsMax) === 0)
+    .map((at) => ({ at, standings: standingsOf(rule, readingsAt(at)) }))
+  return standingsOf(rule, readingsAt(end)).flatMap((last, position) => {
+    const steps = looks.flatMap(({ at, standings }) => {
+      const value = standings[position]?.value
+      return value === undefined ? [] : [[at, value] as const]
+    })
+    return last === null ? [] : { query: last.query, limit: last.limit, steps }
+  })
+}

@@ -1,6 +1,6 @@
 import type { Pipeline } from '../engine/pipeline.js'
-import { ExpressionError, Expressions } from '../language/cel.js'
-import type { Expression } from '../language/cel.js'
+import { ExpressionError } from '../language/cel.js'
+import type { Expression, Expressions } from '../language/cel.js'
 import { Metric } from '../language/metric.js'
 import type { Readings } from '../language/metric.js'
 import type { Rule } from '../language/rules.js'
@@ -81,7 +81,7 @@ const shareOf = (part: number, end: number): number =>
 function comparisonsOf(rule: Rule): readonly Comparison[] {
   const known = compiled.get(rule)
   if (known !== undefined) return known
-  const expressions = new Expressions([...rule.bindings.keys()])
+  const { expressions } = rule
   const found = conjuncts(rule.when.source).flatMap((source) => comparisonIn(source, expressions))
   compiled.set(rule, found)
   return found

@@ -1,4 +1,4 @@
-import { Expressions, toPlain } from '../language/cel.js'
+import { toPlain } from '../language/cel.js'
 import type { Rule } from '../language/rules.js'
 
 /** A condition of a rule, and what it came to. */
@@ -10,9 +10,8 @@ export interface Part {
 }
 
 /** The conditions that a rule joins with `&&`, each by itself: whoever asks why it did not fire sees which one was in the way. */
-export function partsOf(rule: Rule, variables: object): Part[] {
-  const expressions = new Expressions([...rule.bindings.keys()])
-  return conjuncts(rule.when.source).map((source) => {
+export function partsOf({ expressions, when, sequence }: Rule, variables: object): Part[] {
+  return (sequence?.steps.map(({ source }) => source) ?? conjuncts(when.source)).map((source) => {
     try {
       return { expression: source, value: toPlain(expressions.compile(source).evaluate(variables)) }
     } catch (error) {

@@ -73,7 +73,15 @@ async function write(
   return {
     share,
     index: null,
-    answer: { accepted: 0, duplicates: [], refused, late: [], derived: [], fired: 0 },
+    answer: {
+      accepted: 0,
+      duplicates: [],
+      refused,
+      late: [],
+      uncounted: [],
+      derived: [],
+      fired: 0,
+    },
   }
 }
 

@@ -1,7 +1,9 @@
 import type { FastifyInstance } from 'fastify'
 import { parseLine } from '../engine/event.js'
+import { lifecycleGate } from '../engine/installed.js'
 import type { SettingsChange } from '../engine/settings.js'
 import { defaultSettings, patched } from '../engine/settings.js'
+import { CeptraError } from '../errors.js'
 import type { Services } from '../node/services.js'
 import type { WithQuery } from './request.js'
 import { bodyOf, observer, operator, wholeNumber } from './request.js'
@@ -23,6 +25,10 @@ export function settingsRoutes(app: FastifyInstance, services: () => Services): 
     const patch = parseLine(bodyOf(request))
     // A wrong patch is refused before it is written.
     patched(defaultSettings, patch)
+    if ('state_bytes_max' in (patch as object) && !services().node.usesGate(lifecycleGate)) {
+      const message = `state_bytes_max needs the feature gate ${lifecycleGate}: upgrade every node, then run \`clustor upgrade finalize\``
+      throw new CeptraError('ERR_SETTING', message)
+    }
     return propose({ patch })
   })
 

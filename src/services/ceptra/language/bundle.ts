@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { compileAs, located } from './compile.js'
+import { compileAs, located, requireGate } from './compile.js'
 import type { Dialect, NamedExpression } from './compile.js'
 import { Field } from './fields.js'
 import type { Expression } from './cel.js'
@@ -52,16 +52,18 @@ export function compileBundle(text: string, dialect: Dialect = { legacy: false }
   const phases = root.get('workflow').allow(['name', 'phases']).get('phases').items()
   const warnings: string[] = []
   const ofType = (type: RegExp): Field[] => phases.filter((phase) => type.test(typeOf(phase)))
-  const sources = ofType(/^source\./).map(readSource)
+  const sources = ofType(/^source\./).map((phase) => readSource(phase, dialect))
   if (sources.length === 0) root.get('workflow').fail('a phase of type source.events is missing')
   const labels = [...new Set(sources.flatMap((source) => source.labels.map(({ name }) => name)))]
   const declared: Declared = {
     labels: labels.sort(),
     metrics: new Set(sources.flatMap((source) => source.samples.map(({ name }) => name))),
   }
-  const queries = ofType(/^aggregate\.promql$/).flatMap((phase) => readQueries(phase, declared))
+  const queries = ofType(/^aggregate\.promql$/).flatMap((phase) =>
+    readQueries(phase, declared, dialect),
+  )
   const rules = ofType(/^classify\.cel$/).flatMap((phase) =>
-    readRules(phase, { queries, labels: declared.labels, warnings }),
+    readRules(phase, { queries, labels: declared.labels, warnings, dialect }),
   )
   const sinks = ofType(/^sink\.http$/).map((phase) => readSink(phase, dialect))
   // Names are part of the ids of alerts and of the cursors of sinks: with two alike, one would swallow the other's alerts.
@@ -83,7 +85,7 @@ export function compileBundle(text: string, dialect: Dialect = { legacy: false }
     version: head.get('def_version').present ? head.get('def_version').count() : 1,
     text,
     dialect,
-    time: readTimePolicy(head.get('time')),
+    time: readTimePolicy(head.get('time'), dialect),
     laneDomains: readLaneDomains(head.get('lane_domains'), declared),
     labels: declared.labels,
     sources,
@@ -143,10 +145,10 @@ function readLaneDomains(field: Field, { labels }: Declared): Map<string, number
   return domains
 }
 
-function readSource(phase: Field): Source {
+function readSource(phase: Field, dialect: Dialect): Source {
   const options = phase.get('options')
   options.allow(['when', 'labels', 'samples'])
-  const expressions = new Expressions([])
+  const expressions = new Expressions([], dialect)
   const when = options.get('when')
   return {
     name: nameOf(phase),
@@ -164,7 +166,7 @@ function readNamed(expressions: Expressions, fields: Field): NamedExpression[] {
   })
 }
 
-function readQueries(phase: Field, declared: Declared): NamedQuery[] {
+function readQueries(phase: Field, declared: Declared, dialect: Dialect): NamedQuery[] {
   const options = phase.get('options').allow(['window', 'queries'])
   const window = options.get('window')
   const windowMs = window.present ? window.duration() : null
@@ -176,6 +178,7 @@ function readQueries(phase: Field, declared: Declared): NamedQuery[] {
       const text = field.text().trim()
       const query = located(field, () => parseQuery(text))
       checkQuery(field, query, declared)
+      if (query.range.offsetMs > 0) requireGate(field, dialect, 'offset')
       if (windowMs !== null && query.range.windowMs % windowMs !== 0) {
         window.fail(`the window of ${name} is no multiple of the phase's window ${window.text()}`)
       }

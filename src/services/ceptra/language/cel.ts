@@ -1,9 +1,12 @@
 import type { ASTNode, Environment, TypeCheckResult } from '@marcbachmann/cel-js'
 import { Duration, UnsignedInt } from '@marcbachmann/cel-js/evaluator'
+import { nodes } from './analysis.js'
 import { boundedDuration, boundedItems, library, linearMatches } from './cel-library.js'
+import type { Dialect } from './dialect.js'
 import { compilePattern } from './pattern.js'
 import type { Quick } from './quick.js'
 import { compileQuick, unsure } from './quick.js'
+import { offsetOf, withTimeZones, zonedAccessors, zonedName } from './time-zones.js'
 
 /** What expressions see: the variables of the library, and the aliases of the bundle. */
 export type Scope = object
@@ -18,6 +21,7 @@ export interface MetricReference {
 /** An expression that passed the type checker. */
 export interface Expression {
   readonly source: string
+  readonly ast: ASTNode
   /** Its type, such as `bool`; `dyn` when only an event can tell. */
   readonly type: string
   readonly references: readonly MetricReference[]
@@ -38,14 +42,18 @@ export class ExpressionError extends Error {
   }
 }
 
+const zonedLibrary = withTimeZones(library.clone())
+
 /** The language of one bundle: CEL with the event, its labels, and the aliases of its queries. */
 export class Expressions {
   readonly #environment: Environment
   readonly #aliases: ReadonlySet<string>
+  readonly #dialect: Dialect
 
-  constructor(aliases: readonly string[]) {
+  constructor(aliases: readonly string[], dialect: Dialect = { legacy: false }) {
+    this.#dialect = dialect
     this.#aliases = new Set(aliases)
-    this.#environment = library.clone()
+    this.#environment = (dialect.legacy ? library : zonedLibrary).clone()
     for (const alias of aliases) this.#environment.registerVariable(alias, 'map<string, Metric>')
   }
 
@@ -57,10 +65,11 @@ export class Expressions {
       assertNotNested(ast)
       const checked = written.check()
       if (!checked.valid) throw failure(checked)
-      const parsed = this.#environment.parse(withBounds(source, ast))
+      const parsed = this.#environment.parse(withBounds(source, ast, this.#dialect))
       const references = this.#references(ast)
       return {
         source,
+        ast,
         type: checked.type ?? 'dyn',
         references,
         evaluate: parsed,
@@ -112,22 +121,6 @@ function summary(error: unknown): string {
   return text.split('\n')[0] ?? text
 }
 
-/** All nodes of a parsed expression, those that macros were expanded to included. */
-function* nodes(value: unknown, seen = new Set<unknown>()): Generator<ASTNode> {
-  if (typeof value !== 'object' || value === null || seen.has(value)) return
-  seen.add(value)
-  if (Array.isArray(value)) {
-    for (const item of value as unknown[]) yield* nodes(item, seen)
-    return
-  }
-  if ('op' in value && 'args' in value) {
-    yield value as ASTNode
-    yield* nodes(value.args, seen)
-  } else {
-    for (const part of Object.values(value)) yield* nodes(part, seen)
-  }
-}
-
 const macros: ReadonlySet<unknown> = new Set(['all', 'exists', 'exists_one', 'filter', 'map'])
 
 /** What a macro computes for each item; nothing for any other node. */
@@ -150,9 +143,9 @@ interface Replacement {
 }
 
 /** Rewrites the calls whose time a sender could make grow faster than the event. The library lets nobody replace its functions. */
-function withBounds(source: string, ast: ASTNode): string {
+function withBounds(source: string, ast: ASTNode, { legacy }: Dialect): string {
   return [...nodes(ast)]
-    .flatMap((node) => replacementOf(node, source) ?? [])
+    .flatMap((node) => replacementOf(node, source) ?? (legacy ? [] : zonedCall(node, source)))
     .sort((a, b) => b.offset - a.offset)
     .reduce(
       (text, { offset, name, by }) => text.slice(0, offset) + by + text.slice(offset + name.length),
@@ -181,6 +174,16 @@ function replacementOf(node: ASTNode, source: string): Replacement | null {
   }
   const readsEvent = macroBody(node).some(({ op, args }) => op === 'id' && eventVariables.has(args))
   return readsEvent ? { offset, name, by: `${boundedItems}().${name}` } : null
+}
+
+/** The library's accessors of a timestamp take only named zones. */
+function zonedCall({ op, args }: ASTNode, source: string): Replacement[] {
+  if (op !== 'rcall' || !zonedAccessors.includes(args[0])) return []
+  const [name, receiver, [zone]] = args
+  if (zone === undefined) return []
+  // A malformed offset would make the rule never match.
+  if (zone.op === 'value' && typeof zone.args === 'string') offsetOf(zone.args)
+  return [{ offset: nameAfter(source, receiver.end), name, by: zonedName(name) }]
 }
 
 /** Where the next name begins, behind punctuation and comments. */

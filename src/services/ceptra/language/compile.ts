@@ -1,4 +1,5 @@
 import type { Expression, Expressions } from './cel.js'
+import type { Dialect } from './dialect.js'
 import type { Field } from './fields.js'
 import { BundleError } from './fields.js'
 
@@ -8,11 +9,7 @@ export interface NamedExpression {
   readonly expression: Expression
 }
 
-/** Which language a version is written in. */
-export interface Dialect {
-  /** Defined before the gate `ceptra-alert-lifecycle` opened: it has neither the options nor the corrections behind that gate. */
-  readonly legacy: boolean
-}
+export type { Dialect }
 
 /** Refuses an option that nodes of an earlier release do not know. */
 export function requireGate(field: Field, { legacy }: Dialect, option = field.name): void {

@@ -106,6 +106,10 @@ export class Field {
     return parseDuration(this.text()) ?? this.fail(`${this.name} must be a duration such as 5m`)
   }
 
+  durationOrZero(): number {
+    return /^0(ms|[smh])?$/.test(this.text()) ? 0 : this.duration()
+  }
+
   /** @param offset a place within the text of this field. */
   fail(message: string, offset = 0): never {
     throw new BundleError(message, this.#lineOf(offset))

@@ -38,6 +38,8 @@ export interface RangeQuery {
   readonly metric: string
   readonly matchers: readonly Matcher[]
   readonly windowMs: number
+  /** How long before the evaluation time the window ends; 0 without `offset`. */
+  readonly offsetMs: number
 }
 
 /** A query: a range, or an aggregation of one. */
@@ -121,8 +123,9 @@ function readRange(tokens: Tokens): RangeQuery {
   const metric = tokens.name('the name of a metric')
   const matchers = tokens.peek() === '{' ? readMatchers(tokens) : []
   const windowMs = readWindow(tokens)
+  const offsetMs = readOffset(tokens, windowMs)
   tokens.take(')')
-  return { fn, quantile, item, metric, matchers, windowMs }
+  return { fn, quantile, item, metric, matchers, windowMs, offsetMs }
 }
 
 function readQuantile(tokens: Tokens): number {
@@ -160,6 +163,19 @@ function readWindow(tokens: Tokens): number {
   tokens.next()
   tokens.take(']')
   return windowMs
+}
+
+function readOffset(tokens: Tokens, windowMs: number): number {
+  if (tokens.peek() !== 'offset') return 0
+  tokens.next()
+  const offsetMs = parseDuration(tokens.peek())
+  if (offsetMs === null) tokens.fail(`invalid offset ${shown(tokens.peek())}; write for example 5m`)
+  // The shifted window must end before the pane that is still being filled.
+  if (offsetMs < Math.max(1_000, windowMs / 100)) {
+    tokens.fail('an offset must be at least 1s, and at least a hundredth of the window')
+  }
+  tokens.next()
+  return offsetMs
 }
 
 const isOperator = (name: string): name is MatchOperator => ['=', '!=', '=~', '!~'].includes(name)

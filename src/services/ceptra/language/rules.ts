@@ -1,10 +1,14 @@
+import { isMonotonic, labelsRead, readsVariable } from './analysis.js'
 import type { NamedExpression } from './compile.js'
-import { compileAs } from './compile.js'
+import { compileAs, requireGate } from './compile.js'
 import type { Expression } from './cel.js'
 import { Expressions } from './cel.js'
 import { library } from './cel-library.js'
+import type { Dialect } from './dialect.js'
 import type { Field } from './fields.js'
 import type { Query } from './promql.js'
+import type { Template } from './template.js'
+import { readTemplates } from './template.js'
 
 /** A query with its place: a rule reads it as `alias["name"]`, where the alias is bound to the phase. */
 export interface NamedQuery {
@@ -18,10 +22,22 @@ export interface NamedQuery {
 export interface Rule {
   readonly name: string
   readonly when: Expression
+  readonly condition: Condition
   /** The labels of its lanes: there is one alert for each combination of their values. */
   readonly by: readonly string[]
   /** How long an alert goes on without a match; null emits every match by itself. */
   readonly holdMs: number | null
+  /** How long the condition must hold before the alert fires. The alert then lasts while the condition holds. */
+  readonly forMs: number | null
+  /** Fires when a lane has had no match for so long. */
+  readonly absentMs: number | null
+  /** A lane without events for so long is dropped, and its alert resolves. */
+  readonly forgetMs: number | null
+  readonly sequence: Sequence | null
+  /** Whether its alerts are followed by a `resolved` event. */
+  readonly resolves: boolean
+  readonly labels: readonly Template[]
+  readonly annotations: readonly Template[]
   /** Fires only when no such event follows in its lane. */
   readonly unless: Absence | null
   readonly channel: string
@@ -30,9 +46,32 @@ export interface Rule {
   readonly attributes: Readonly<Record<string, string>>
   /** What its expressions may read: the position of a query in the bundle for each alias and name. */
   readonly bindings: ReadonlyMap<string, ReadonlyMap<string, number>>
+  /** Compiles further expressions in its scope. */
+  readonly expressions: Expressions
   /** Positions of the queries that it does read, rising. */
   readonly queries: readonly number[]
 }
+
+/** What decides whether a rule matches. */
+export interface Condition {
+  /** The positions of the queries that it reads. */
+  readonly queries: readonly number[]
+  /** The labels that its value depends on, directly or through its queries. */
+  readonly labels: readonly string[]
+  readonly readsEvent: boolean
+  readonly readsTime: boolean
+  /** Whether it stays true when its windows gain samples. */
+  readonly isMonotonic: boolean
+}
+
+/** Conditions that events of one lane must match in this order. */
+export interface Sequence {
+  readonly withinMs: number
+  readonly steps: readonly Expression[]
+}
+
+export const eventVariables = ['payload', 'headers', 'partition_key']
+const timeVariables = ['window_start_ns', 'window_end_ns', 'watermark_ns', 'processing_time_ns']
 
 export interface Absence {
   readonly withinMs: number
@@ -43,13 +82,14 @@ interface RuleContext {
   readonly queries: readonly NamedQuery[]
   readonly labels: readonly string[]
   readonly warnings: string[]
+  readonly dialect: Dialect
 }
 
 /** Reads the rules of a phase `classify.cel`. */
 export function readRules(phase: Field, context: RuleContext): Rule[] {
   const options = phase.get('options').allow(['bindings', 'rules'])
   const bindings = readBindings(options.get('bindings'), context.queries)
-  const expressions = new Expressions([...bindings.keys()])
+  const expressions = new Expressions([...bindings.keys()], context.dialect)
   return options
     .get('rules')
     .items()
@@ -78,36 +118,156 @@ interface RuleTools extends RuleContext {
   readonly expressions: Expressions
 }
 
+const gatedOptions = ['for', 'absent', 'sequence', 'forget', 'labels', 'annotations']
+
+/** Options that exclude each other. */
+const conflicts = [
+  ['absent', ['for', 'hold', 'unless', 'sequence']],
+  ['sequence', ['when', 'for', 'unless']],
+  ['for', ['unless']],
+] as const
+
 function readRule(field: Field, tools: RuleTools): Rule {
-  field.allow(['name', 'when', 'by', 'hold', 'unless', 'emit'])
+  checkOptions(field, tools.dialect)
   const { expressions, bindings } = tools
-  const when = compileAs(expressions, field.get('when'), 'bool')
-  const emit = field.get('emit')
-  emit.allow(['channel', 'payload', 'schema_key', 'metadata'])
+  const read = new Set<number>()
+  const compile = (source: Field, type?: 'bool'): Expression => {
+    const expression = compileAs(expressions, source, type)
+    for (const position of resolve(source, expression, bindings)) read.add(position)
+    return expression
+  }
+  const optional = (name: string): number | null =>
+    field.get(name).present ? field.get(name).duration() : null
+  const sequence = readSequence(field.get('sequence'), compile)
+  const absentMs = optional('absent')
+  const isImplied = !field.get('when').present && (sequence !== null || absentMs !== null)
+  const when = isImplied ? expressions.compile('true') : compile(field.get('when'), 'bool')
+  const condition = analyze(when, [...read], tools)
+  const emit = field.get('emit').allow(['channel', 'payload', 'schema_key', 'metadata'])
   const payload = emit
     .get('payload')
     .entries()
-    .map(([name, value]) => ({ name, expression: compileAs(expressions, value) }))
-  const read = [
-    ...resolve(field.get('when'), when, bindings),
-    ...payload.flatMap(({ name, expression }) =>
-      resolve(emit.get('payload').get(name), expression, bindings),
-    ),
-  ]
-  const queries = [...new Set(read)]
-  const by = field.get('by').present ? readLabels(field.get('by'), tools.labels) : null
+    .map(([name, value]) => ({ name, expression: compile(value) }))
+  const forMs = field.get('for').present ? field.get('for').durationOrZero() : null
+  const holdMs = optional('hold')
+  const by = readBy(field, [...read], condition, tools)
+  const templates = readRuleTemplates(field, when, tools)
+  for (const position of templates.queries) read.add(position)
   return {
     name: field.get('name').text(),
     when,
-    by: by ?? lanesOf(queries, tools),
-    holdMs: field.get('hold').present ? field.get('hold').duration() : null,
+    condition,
+    by,
+    holdMs,
+    forMs,
+    absentMs,
+    forgetMs: optional('forget'),
+    sequence,
     unless: readAbsence(field.get('unless'), tools),
+    resolves: (holdMs ?? forMs ?? absentMs) !== null,
+    labels: templates.labels,
+    annotations: templates.annotations,
     channel: emit.get('channel').textOr('alerts'),
     payload,
     attributes: readAttributes(emit),
     bindings,
-    queries: queries.sort((a, b) => a - b),
+    expressions,
+    queries: [...read].sort((a, b) => a - b),
   }
+}
+
+function checkOptions(field: Field, dialect: Dialect): void {
+  field.allow(['name', 'when', 'by', 'hold', 'unless', 'emit', ...gatedOptions])
+  const has = (name: string): boolean => field.get(name).present
+  for (const name of gatedOptions) requireGate(field.get(name), dialect)
+  for (const [name, others] of conflicts) {
+    const other = has(name) ? others.find(has) : undefined
+    if (other !== undefined) field.get(other).fail(`${name} cannot be combined with ${other}`)
+  }
+  if (!has('forget')) return
+  const lasting = ['absent', 'for'].find(has)
+  if (lasting === undefined) return field.get('forget').fail('forget needs absent or for')
+  if (field.get('forget').duration() <= field.get(lasting).durationOrZero()) {
+    field.get('forget').fail(`forget must be longer than ${lasting}`)
+  }
+}
+
+const stepsMax = 16
+
+function readSequence(
+  field: Field,
+  compile: (source: Field, type: 'bool') => Expression,
+): Sequence | null {
+  if (!field.present) return null
+  const steps = field.allow(['within', 'steps']).get('steps').items()
+  if (steps.length < 2 || steps.length > stepsMax) {
+    field.get('steps').fail(`steps must be a list of 2 to ${stepsMax} conditions`)
+  }
+  return {
+    withinMs: field.get('within').duration(),
+    steps: steps.map((step) => compile(step, 'bool')),
+  }
+}
+
+function analyze({ ast }: Expression, queries: number[], tools: RuleTools): Condition {
+  const { bindings, labels } = tools
+  const lookup = (alias: string, name: string): Query | undefined =>
+    tools.queries[bindings.get(alias)?.get(name) ?? -1]?.query
+  const lanes = queries.flatMap((position) => {
+    const { aggregation, by, range } = (tools.queries[position] as NamedQuery).query
+    return aggregation === 'topk' || by === null ? labels.filter((each) => each !== range.item) : by
+  })
+  const named = labelsRead(ast, labels)
+  return {
+    queries,
+    labels: labels.filter((label) => lanes.includes(label) || named.includes(label)),
+    readsEvent: readsVariable(ast, eventVariables),
+    readsTime: readsVariable(ast, timeVariables),
+    isMonotonic: isMonotonic(ast, lookup),
+  }
+}
+
+/** With `for`, a lane has one state, so its condition must have one value in it. */
+function readBy(
+  rule: Field,
+  queries: readonly number[],
+  condition: Condition,
+  tools: RuleTools,
+): readonly string[] {
+  const field = rule.get('by')
+  const isLasting = rule.get('for').present && condition.queries.length > 0
+  if (!field.present) return isLasting ? condition.labels : lanesOf(queries, tools)
+  const by = readLabels(field, tools.labels)
+  const missing = condition.labels.filter((label) => isLasting && !by.includes(label))
+  if (missing.length === 0) return by
+  return field.fail(
+    `with for, by must include the labels that the condition depends on: add ${missing.join(', ')}, or aggregate the query`,
+  )
+}
+
+function readRuleTemplates(
+  rule: Field,
+  { references: [first] }: Expression,
+  { expressions, bindings }: RuleTools,
+): Pick<Rule, 'labels' | 'annotations' | 'queries'> {
+  const value = first === undefined ? null : `${first.alias}[${JSON.stringify(first.query)}].value`
+  const queries: number[] = []
+  const [labels = [], annotations = []] = ['labels', 'annotations'].map((option) => {
+    const templates = readTemplates(rule.get(option), expressions, value)
+    for (const part of templates.flatMap(({ parts }) => parts)) {
+      if (typeof part !== 'string') queries.push(...resolve(rule.get(option), part, bindings))
+    }
+    return templates
+  })
+  for (const [name, field] of rule.get('labels').entries()) {
+    if (name === 'alertname' || name === 'bundle') field.fail(`ceptra sets the label ${name}`)
+  }
+  const payload = labels.length + annotations.length > 0 ? rule.get('emit').get('payload') : null
+  for (const [name, field] of payload?.entries() ?? []) {
+    if (name !== 'labels' && name !== 'annotations') continue
+    field.fail(`the rule's ${name} are sent as data.${name}: rename this payload field`)
+  }
+  return { labels, annotations, queries }
 }
 
 /** The positions of the queries that an expression names. */

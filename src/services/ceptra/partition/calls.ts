@@ -1,4 +1,5 @@
 import type { WireEntry } from '../engine/entries.js'
+import type { Version } from '../engine/installed.js'
 import type { Omitted } from '../engine/rereading.js'
 import type { CeptraErrorCode } from '../errors.js'
 import type { ComparisonResult } from '../explain/comparison.js'
@@ -27,7 +28,8 @@ export interface Calls {
   /** Begins to compare two versions; `compareWith` reads on, `comparison` says what came out. */
   compare(versions: {
     readonly partition: string
-    readonly before: string | null
+    readonly before: Version | null
+    readonly limitBytes: number
     readonly after: string
     readonly omitted: Omitted
   }): null

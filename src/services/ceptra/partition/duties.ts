@@ -1,10 +1,11 @@
 import type { Node } from 'clustor'
-import { differences } from '../engine/settings.js'
+import { differences, portable } from '../engine/settings.js'
 import { hasCode } from '../errors.js'
 import type { SystemLog } from '../telemetry/system-log.js'
 import type { Background } from '../waiting.js'
 import type { PartitionService } from './partition-service.js'
 import type { Partitions } from './partitions.js'
+import { Stopwatch } from './stopwatch.js'
 
 interface DutyPorts {
   readonly node: Node
@@ -24,13 +25,15 @@ export function startDuties(name: string, ports: DutyPorts, background: Backgrou
       if (partition !== undefined) await task(partition)
     })
   }
+  const stopwatch = new Stopwatch()
   repeat('warmup', 100, (partition) => warmUp(partition, ports))
   repeat('settings', 1_000, (partition) => copySettings(partition, ports.partitions))
   repeat('duties', 1_000, async (partition) => {
     await partition.look()
     partition.rate.note(partition.view.taken, performance.now())
+    const elapsedMs = stopwatch.lap(partition, performance.now())
     if (!partition.leads) return
-    if (partition.view.waiting) await partition.propose('tick', '')
+    if (partition.view.waiting) await partition.propose('tick', String(elapsedMs))
   })
 }
 
@@ -41,7 +44,11 @@ async function copySettings(partition: PartitionService, partitions: Partitions)
   if (!partition.leads || !differs()) return
   // An old copy of `p0` would take a change back.
   await partitions.get('p0').catchUp()
-  if (differs()) await partition.propose('settings', JSON.stringify({ patch: partitions.settings }))
+  if (!differs()) return
+  const { settings } = partitions
+  const isResized = partition.view.settings.values.state_bytes_max !== settings.state_bytes_max
+  const patch = isResized ? settings : portable(settings)
+  await partition.propose('settings', JSON.stringify({ patch }))
 }
 
 /** A replica that was away when a version was defined may lack the entries that it begins with; the others have what it made of them. */

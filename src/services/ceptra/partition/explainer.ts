@@ -1,7 +1,6 @@
 import type { WireEntry } from '../engine/entries.js'
 import { decodeEntry, splitEvents } from '../engine/entries.js'
 import { readEvent } from '../engine/event.js'
-import type { Mark } from '../engine/marks.js'
 import type { Derived } from '../engine/outbox.js'
 import { CeptraError } from '../errors.js'
 import type { ComparisonResult } from '../explain/comparison.js'
@@ -9,6 +8,7 @@ import type { Explanation, Question } from '../explain/evidence.js'
 import type { Bundle } from '../language/bundle.js'
 import { EngineThread } from './engine-thread.js'
 import type { PartitionService } from './partition-service.js'
+import type { Start } from './queries.js'
 
 /** Why there is a derived event: what was judged, and of which events. */
 export interface DerivedExplanation extends Explanation {
@@ -30,14 +30,14 @@ export async function explainDerived(
   for (const partition of partitions) {
     const found = await partition.ask('derived', id)
     if (found === null) continue
-    const { derived, text, start } = found
-    const { index, offset, at, event } = derived
-    if (text === null || event.status !== 'firing')
+    const { derived, version, start } = found
+    const { index, offset, at, event, basis } = derived
+    if (version === null || event.status !== 'firing')
       throw forgotten(`what made ${id} is not kept any more`)
     const entry = await readEntry(partition, index)
     const explanation = await explain(
       partition,
-      { entry, offset, at, rule: event.rule, text },
+      { entry, offset, at, rule: event.rule, ...version, ...(basis && { basis }) },
       start,
     )
     return { ...explanation, derived, confirmed: agrees(derived.readings, explanation.readings) }
@@ -55,8 +55,8 @@ export async function explainEvent(
   eventId: string,
 ): Promise<Explanation> {
   for (const partition of partitions) {
-    const { name, text, rules } = await partition.ask('ruleText', rule)
-    if (name === null || text === null) {
+    const { name, version, rules } = await partition.ask('ruleText', rule)
+    if (name === null || version === null) {
       throw new CeptraError(
         'ERR_BUNDLE_UNKNOWN',
         `there is no rule ${rule}; there are ${rules.join(', ') || 'none'}`,
@@ -67,7 +67,7 @@ export async function explainEvent(
     const entry = await readEntry(partition, index)
     const { offset, time } = findEvent(entry, eventId)
     const start = await partition.ask('start', { bundle: name, at: time, index })
-    return explain(partition, { entry, offset, rule, text }, start)
+    return explain(partition, { entry, offset, rule, ...version }, start)
   }
   throw new CeptraError('ERR_EVENT_UNKNOWN', `no event ${eventId} came, or it is too long ago`)
 }
@@ -81,10 +81,16 @@ export function compareVersions(
     const results: ComparisonResult[] = []
     for (const partition of partitions) {
       const { view, status } = partition
-      const isInForce = view.bundles.some((bundle) => bundle.name === name)
-      const before = isInForce ? await partition.ask('definition', name) : null
+      const before = await partition.ask('versionInForce', name)
+      const limitBytes = view.settings.values.state_bytes_max
       const omitted = await partition.ask('omitted', status.firstIndex)
-      await thread.call('compare', { partition: partition.name, before, after, omitted })
+      await thread.call('compare', {
+        partition: partition.name,
+        before,
+        after,
+        omitted,
+        limitBytes,
+      })
       for await (const page of partition.pages(status.firstIndex, view.appliedIndex)) {
         await thread.call('compareWith', page)
       }
@@ -103,14 +109,21 @@ export function compareVersions(
 
 function explain(
   partition: PartitionService,
-  place: Omit<Question, 'partition' | 'clock' | 'omitted'>,
-  start: Mark,
+  place: Omit<Question, 'partition' | 'clock' | 'omitted' | 'refused' | 'last'>,
+  start: Start,
 ): Promise<Explanation> {
   assertKept(partition, start.index)
   return withReader(async (thread) => {
     const omitted = await partition.ask('omitted', start.index)
-    await thread.call('ask', { ...place, omitted, partition: partition.name, clock: start.clock })
-    for await (const page of partition.pages(start.index, place.entry.index)) {
+    const { clock, refused } = start
+    // Events that arrived after the one in question may still have come before it.
+    const isOpen = place.ordered === true && place.basis === undefined
+    if (isOpen) await partition.look()
+    const last = isOpen
+      ? Math.max(place.entry.index, partition.view.lastEventIndex)
+      : (place.basis?.until.index ?? place.entry.index)
+    await thread.call('ask', { ...place, omitted, partition: partition.name, clock, refused, last })
+    for await (const page of partition.pages(start.index, last)) {
       const explanation = await thread.call('explain', page)
       if (explanation !== null) return explanation
     }

@@ -1,9 +1,14 @@
 import { deliveryQueries, deliveryStatus } from '../delivery/queries.js'
+import { unsetClock } from '../engine/clock.js'
+import type { Version } from '../engine/installed.js'
+import { compileVersion } from '../engine/installed.js'
 import type { Mark } from '../engine/marks.js'
+import { isFull } from '../engine/memory.js'
 import type { Partition } from '../engine/partition.js'
 import type { Pipeline } from '../engine/pipeline.js'
+import type { RefusedRun } from '../engine/uncounted.js'
 import { nearestLane } from '../explain/limits.js'
-import { bundleId, compileBundle } from '../language/bundle.js'
+import { bundleId } from '../language/bundle.js'
 
 /** A bundle as its partition has it. */
 export interface BundleStatus {
@@ -32,6 +37,12 @@ export const queries = {
     settings: partition.settings.current,
     horizon: Number.isFinite(partition.horizon) ? partition.horizon : null,
     stall: partition.stall,
+    leaderMs: partition.intake.leaderMs,
+    memory: {
+      usedBytes: partition.usedBytes,
+      limitBytes: partition.budget.limitBytes,
+      isFull: isFull(partition.usedBytes, partition.budget.limitBytes),
+    },
     latenessMs: partition.latenessMs,
     dedupSize: partition.intake.dedup.size,
     dedupWindowMs: partition.intake.dedup.windowMs(partition.intake.leaderMs),
@@ -40,6 +51,11 @@ export const queries = {
     bundles: [...partition.active.values()].map(({ pipeline }) => ({
       ...statusOf(pipeline),
       lateByReason: pipeline.late.counts,
+      uncounted: pipeline.uncounted.counts,
+      recent: pipeline.uncounted.recent,
+      mostlyLate: pipeline.uncounted.isMostlyLate,
+      pending: pipeline.pendingCount,
+      bytes: pipeline.memory.bytes,
     })),
     staged: [...partition.staged.values()].map(({ installed, live, next, from }) => ({
       ...statusOf(installed.pipeline),
@@ -70,9 +86,13 @@ export const queries = {
     if (found === undefined) return null
     const isEnd = found.event.status === 'resolved'
     const derived = (isEnd ? partition.outbox.beginningOf(found) : undefined) ?? found
-    const { bundle, at, index } = derived
-    const text = partition.textOf(derived) ?? null
-    return { derived, text, start: startOf(partition, { bundle, at, index }, text) }
+    const { bundle, at, basis } = derived
+    const text = partition.textOf(derived)
+    const version: Version | null =
+      text === undefined ? null : { text, ...(basis && { ordered: true }) }
+    const index = Math.min(derived.index, ...(basis?.steps ?? []).map((step) => step.index))
+    const since = basis?.pendingSince ?? at
+    return { derived, version, start: startOf(partition, { bundle, at, index, since }, version) }
   },
 
   omitted: (partition: Partition, first: number) => partition.omissions.since(first),
@@ -95,15 +115,19 @@ export const queries = {
   start: (partition: Partition, of: { bundle: string; at: number; index: number }) =>
     startOf(partition, of),
 
-  startOfLast: (partition: Partition, durationMs: number) => partition.startOfLast(durationMs),
+  startOfLast: (partition: Partition, of: { bundle: string; durationMs: number }) =>
+    partition.startOfLast(of.durationMs, of.bundle),
 
   /** The bundle in force with that rule. */
   ruleText: (partition: Partition, rule: string) => {
     const bundles = [...partition.active.values()].map(({ bundle }) => bundle)
     const found = bundles.find(({ rules }) => rules.some(({ name }) => name === rule))
     const rules = bundles.flatMap((bundle) => bundle.rules.map(({ name }) => name))
-    return { name: found?.name ?? null, text: found?.text ?? null, rules }
+    const version = partition.active.get(found?.name ?? '')?.version ?? null
+    return { name: found?.name ?? null, version, rules }
   },
+
+  versionInForce: ({ active }: Partition, name: string) => active.get(name)?.version ?? null,
 
   definition: (partition: Partition, name: string) => {
     const text = partition.active.get(name)?.bundle.text
@@ -132,22 +156,28 @@ function statusOf(pipeline: Pipeline): BundleStatus {
   }
 }
 
-/** The first entry that may matter to the windows of a moment, and the bundle's clock there.
- *  @param text of the version that judged; null for the one in force. */
+/** The first entry that may matter to the windows of a moment, the bundle's clock there, and where it had no room.
+ *  @param version the one that evaluated; null for the one in force. */
 function startOf(
   { active, marks }: Partition,
-  { bundle, at, index }: { bundle: string; at: number; index: number },
-  text: string | null = null,
-): Mark {
+  { bundle, at, index, since = at }: { bundle: string; at: number; index: number; since?: number },
+  version: Version | null = null,
+): Start {
   const installed = active.get(bundle)
-  const judge =
-    text === null || text === installed?.bundle.text ? installed?.bundle : compileBundle(text)
-  const windows = judge?.queries.map(({ query }) => query.range.windowMs) ?? []
+  const isInForce = version === null || version.text === installed?.bundle.text
+  const { queries = [] } = (isInForce ? installed?.bundle : compileVersion(version)) ?? {}
+  const windows = queries.map(({ query: { range } }) => range.windowMs + range.offsetMs)
   // A pane more than the window, because windows are whole panes.
-  const fromMs = at - Math.max(0, ...windows) * 1.01 - 1_000
-  const own = judge === installed?.bundle ? installed?.marks.before(fromMs, at) : null
-  if (own && own.index <= index) return own
+  const fromMs = Math.min(since, at - Math.max(0, ...windows) * 1.01) - 1_000
+  const own = isInForce ? installed?.marks.before(fromMs, at) : null
+  const refused = isInForce ? (installed?.pipeline.uncounted.runs ?? []) : []
+  if (own && own.index <= index) return { ...own, refused }
   // The version in force has not read that far back; the partition knows where those events are.
   const first = Math.min(index, marks.before(fromMs, at)?.index ?? index)
-  return { index: first, clock: { lead: null, newest: null, watermark: null } }
+  return { index: first, clock: unsetClock, refused }
+}
+
+/** Where an explanation begins to read the log. */
+export interface Start extends Mark {
+  readonly refused: readonly RefusedRun[]
 }

@@ -6,6 +6,7 @@ import { Partition } from '../engine/partition.js'
 import { CeptraError, messageOf } from '../errors.js'
 import { Comparison } from '../explain/comparison.js'
 import { Evidence } from '../explain/evidence.js'
+import { OrderedEvidence } from '../explain/ordered-evidence.js'
 import { BundleError } from '../language/fields.js'
 import type { Calls, Refused, Request, Reply } from './calls.js'
 import { queries } from './queries.js'
@@ -16,7 +17,7 @@ Error.stackTraceLimit = 0
 const { name } = workerData as { name: string }
 let partition = new Partition(name)
 let restoring: Uint8Array[] = []
-let evidence: Evidence | null = null
+let evidence: Evidence | OrderedEvidence | null = null
 let comparison: Comparison | null = null
 
 const calls: Calls = {
@@ -58,7 +59,7 @@ const calls: Calls = {
   },
 
   ask: (question) => {
-    evidence = new Evidence(question)
+    evidence = question.ordered === true ? new OrderedEvidence(question) : new Evidence(question)
     return null
   },
 

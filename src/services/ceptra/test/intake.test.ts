@@ -181,7 +181,7 @@ test('with a long lateness, an event prevents a match that arrives long after it
     { id: 'paid', order: 1, time },
     { id: 'unpaid', order: 1, time: time + 5_000 },
   ])
-  engine.apply('tick', '', time + 5 * minuteMs)
+  for (const elapsedMs of [0, 10 * minuteMs]) engine.apply('tick', String(elapsedMs))
 
   t.deepEqual(
     engine.partition.outbox.latest(9).map(({ at }) => at),

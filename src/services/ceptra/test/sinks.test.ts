@@ -101,8 +101,8 @@ test('a bundle that is defined again after its removal has new ids, and old aler
   )
   t.is(new Set(events.map(({ id }) => id)).size, 3)
   t.like(engine.view.sinks, [{ backlog: 3, draining: false }])
-  t.is(queries.derived(engine.partition, first?.id ?? '')?.text, before)
-  t.is(queries.derived(engine.partition, events[2]?.id ?? '')?.text, after)
+  t.is(queries.derived(engine.partition, first?.id ?? '')?.version?.text, before)
+  t.is(queries.derived(engine.partition, events[2]?.id ?? '')?.version?.text, after)
 })
 
 test('a version from before the gate keeps its state and its messages', (t) => {

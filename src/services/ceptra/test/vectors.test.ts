@@ -14,6 +14,9 @@ import { queries } from '../partition/queries.js'
 import { Rate } from '../partition/rate.js'
 import { TestEngine } from './support/engine.js'
 
+/** The vectors of the watermark describe versions from before the gate `ceptra-alert-lifecycle`. */
+const legacy = { bounded: true }
+
 const change = (engine: TestEngine, body: SettingsChange): unknown =>
   engine.apply('settings', JSON.stringify(body), 0)
 
@@ -68,7 +71,7 @@ test('dedup: 512 ids stay at 5 events a second, and at most 50 when there is mem
 })
 
 test('watermark: 3.0 s at 300 ms gives 100 ms, 3.2 s at 500 ms gives 300 ms, and a replay asks no clock', (t) => {
-  const engine = new TestEngine()
+  const engine = new TestEngine(undefined, undefined, legacy)
   sendAt(engine, 300, { id: 'a', time: 3_000 })
   t.like(engine.view.bundles, [{ watermark: 100 }])
   sendAt(engine, 500, { id: 'b', time: 3_200 })
@@ -91,6 +94,7 @@ test('lateness: without any allowance a quantile drops 900 ms after 1000 ms, cou
   const engine = new TestEngine(
     'quantile_over_time(0, amount[1m])',
     '{lateness: 0, guard: 0, correction: 0}',
+    legacy,
   )
 
   const { late } = sendAt(
@@ -110,7 +114,7 @@ test('lateness: without any allowance a quantile drops 900 ms after 1000 ms, cou
 })
 
 test('skew: 10 s ahead of the clock is refused and leaves nothing; 2000 s behind it is taken and counted', (t) => {
-  const engine = new TestEngine()
+  const engine = new TestEngine(undefined, undefined, legacy)
 
   t.like(sendAt(engine, 0, { id: 'a', time: 10_000, amount: 1 }), {
     refused: [{ reason: 'FUTURE_SKEW' }],
@@ -163,7 +167,7 @@ test('horizon: it is the earliest of its bundles, and stalls at twice the allowa
 })
 
 test('horizon: a bundle whose events lag stalls it, and one whose events are rare does not', (t) => {
-  const engine = new TestEngine()
+  const engine = new TestEngine(undefined, undefined, legacy)
   engine.install(
     engine.text
       .replace('name: echo', 'name: rare')

@@ -14,7 +14,7 @@ const kinds: readonly (readonly [RangeFunction, number, () => Series])[] = [
   ...numberFunctions.map(
     (name) => [`${name}_over_time`, 200, () => new NumberSeries(window)] as const,
   ),
-  ['increase', 200, () => new CounterSeries(window, 'increase')],
+  ['increase', 200, () => new CounterSeries(window, 'increase', { legacy: false })],
   ['quantile_over_time', 200, () => new QuantileSeries(window, 0.9)],
   ['distinct_over_time', 2, () => new DistinctSeries(window)],
 ]

@@ -22,8 +22,11 @@ for (const [options, expected] of [
   ['hold: 24h', { alerts: 100_000, overflows: 7 }],
   ['unless: {within: 1h, when: "false"}', { overflows: 7 }],
 ] as const) {
-  test(`a rule with ${options} keeps a bounded number of lanes, also after a snapshot`, (t) => {
-    const [engine, copy] = [new TestEngine(), new TestEngine()]
+  test(`a legacy rule with ${options} keeps a bounded number of lanes, also after a snapshot`, (t) => {
+    const [engine, copy] = [
+      new TestEngine(undefined, undefined, { bounded: true }),
+      new TestEngine(),
+    ]
     engine.install(bundleWith(options))
     engine.send(Array.from({ length: 100_006 }, (_, user) => ({ id: `e${user}`, user })))
     decodeState(copy.partition, encodeState(engine.partition))

@@ -10,10 +10,16 @@ export class TestEngine {
   readonly partition = new Partition('p0')
   readonly text: string
   readonly log: Entry[] = []
+  readonly #flags: object
   leaderMs = Date.UTC(2024, 0, 1)
 
   /** Its rule fires for every event, with the value of the query as `value` and the event's `user`. */
-  constructor(query = 'sum(sum_over_time(amount[1m]))', time = '{}') {
+  constructor(
+    query = 'sum(sum_over_time(amount[1m]))',
+    time = '{}',
+    flags: object = { bounded: true, ordered: true },
+  ) {
+    this.#flags = flags
     this.text = `
 bundle: {name: echo, def_version: 1, time: ${time}}
 workflow:
@@ -27,7 +33,7 @@ workflow:
         bindings: {w: phase.w.metrics}
         rules: [{name: echo, when: "true", emit: {payload: {value: 'w["q"].value', user: payload.user}}}]
 `
-    this.apply('define', JSON.stringify({ text: this.text, from: 2, bounded: true }), 0)
+    this.apply('define', JSON.stringify({ text: this.text, from: 2, ...this.#flags }), 0)
     this.apply('activate', 'echo', 0)
   }
 
@@ -42,7 +48,7 @@ workflow:
 
   /** Stages a text that begins with the next entry, and activates it. */
   install(text: string): void {
-    this.apply('define', JSON.stringify({ text, from: this.log.length + 2, bounded: true }))
+    this.apply('define', JSON.stringify({ text, from: this.log.length + 2, ...this.#flags }))
     this.apply('activate', compileBundle(text).name)
   }
 

@@ -1,4 +1,4 @@
-import type { LabelValues } from './lanes.js'
+import type { LabelValues } from '../lanes.js'
 
 /** An alert that goes on. Plain data. */
 export interface Alert {

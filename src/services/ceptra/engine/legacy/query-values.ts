@@ -1,7 +1,8 @@
-import type { Bundle } from '../language/bundle.js'
-import type { Query } from '../language/promql.js'
-import type { LabelValues } from './lanes.js'
-import { Lanes, lanesSignature } from './lanes.js'
+import type { Bundle } from '../../language/bundle.js'
+import type { Query } from '../../language/promql.js'
+import type { LabelValues } from '../lanes.js'
+import { lanesSignature } from '../lanes.js'
+import { Lanes } from './lanes.js'
 
 /** A query with the samples that it looks at. Queries over the same samples share them. */
 export class QueryValues {

@@ -1,38 +1,17 @@
-import type { Bundle } from '../language/bundle.js'
-import type { Expression } from '../language/cel.js'
-import { toPlain } from '../language/cel.js'
-import type { Rule } from '../language/rules.js'
+import type { Bundle } from '../../language/bundle.js'
+import type { Expression } from '../../language/cel.js'
+import type { Rule } from '../../language/rules.js'
 import type { Alert } from './alerts.js'
 import { Alerts } from './alerts.js'
 import type { Deadline } from './deadlines.js'
 import { Deadlines } from './deadlines.js'
-import { derivedId } from './hash.js'
-import type { LabelValues } from './lanes.js'
-import { laneKey } from './lanes.js'
+import { derivedId } from '../hash.js'
+import { laneKey } from '../lanes.js'
+import { payloadCharactersMax, payloadOf, readingsOf } from '../payload.js'
+import type { Match } from '../pipeline.js'
 import type { QueryValues } from './query-values.js'
-import type { Judgement, RuleWindow } from './scope.js'
-import { variablesOf, windowEndOf } from './scope.js'
-
-/** What fired: plain data, so that it can wait in a snapshot. */
-export interface Match {
-  readonly id: string
-  readonly lane: string
-  readonly values: LabelValues
-  /** The last millisecond of the window that was judged. */
-  readonly windowEnd: number
-  /** When it happened: the time of the event, or when an absence was certain. */
-  readonly time: number
-  /** The moment that was judged: the event's own, or for a late one also that of the newest. */
-  readonly at: number
-  /** When the alert began: the window end of its first match. */
-  readonly since: number
-  readonly data: Readonly<Record<string, unknown>>
-  /** The values that the rule's queries had. */
-  readonly readings: Readonly<Record<string, number | null>>
-  /** The event that decided. */
-  readonly index: number
-  readonly offset: number
-}
+import type { Judgement, RuleWindow } from '../scope.js'
+import { ruleWindowOf, variablesOf, windowEndOf } from '../scope.js'
 
 /** What a rule works in. */
 export interface Surroundings {
@@ -45,8 +24,6 @@ export interface Surroundings {
 
 /** The alerts or deadlines that a rule may keep, unless `lane_domains` allows one of its labels more values. */
 const keptMaxDefault = 100_000
-/** A channel keeps thousands of payloads, and a sender decides how large they are. */
-const payloadCharactersMax = 8 * 1024
 
 /** A rule with what it remembers: alerts that go on, and absences that are not yet certain. */
 export class RuleState {
@@ -68,10 +45,7 @@ export class RuleState {
     this.variables = variablesOf(judgement, rule.bindings)
     this.#positions = rule.by.map((label) => bundle.labels.indexOf(label))
     const windows = rule.queries.flatMap((position) => queries[position]?.lanes ?? [])
-    this.#window = {
-      paneMs: windows.length === 0 ? 0 : Math.min(...windows.map(({ window }) => window.paneMs)),
-      windowMs: Math.max(0, ...windows.map(({ windowMs }) => windowMs)),
-    }
+    this.#window = ruleWindowOf(windows)
     this.#payloadRoom = bounded ? payloadCharactersMax : Infinity
     const keptMax = Math.max(
       bounded ? keptMaxDefault : Infinity,
@@ -87,6 +61,10 @@ export class RuleState {
 
   get alertCount(): number {
     return this.#alerts?.size ?? 0
+  }
+
+  get pendingCount(): number {
+    return this.#deadlines?.size ?? 0
   }
 
   /** Whether time alone may make it fire or end. */
@@ -144,14 +122,7 @@ export class RuleState {
 
   /** The values of the queries that the rule reads, for the event under judgement. */
   readings(): Record<string, number | null> {
-    const readings: Record<string, number | null> = {}
-    for (const [alias, queries] of this.rule.bindings) {
-      for (const [name, position] of queries) {
-        if (!this.rule.queries.includes(position)) continue
-        readings[`${alias}.${name}`] = this.#judgement.read(position) ?? null
-      }
-    }
-    return readings
+    return readingsOf(this.rule, this.#judgement)
   }
 
   save(): unknown {
@@ -195,29 +166,11 @@ export class RuleState {
       time: event.time,
       at,
       since: windowEnd,
-      data: this.#payload(counts),
+      data: payloadOf(this.rule, this.variables, { counts, charactersMax: this.#payloadRoom }),
       readings: this.readings(),
       index: event.index,
       offset: event.offset,
     }
-  }
-
-  /** A field whose expression has no value is left out, and one that does not fit says so. */
-  #payload(counts: { errors: number }): Record<string, unknown> {
-    const data: Record<string, unknown> = {}
-    let room = this.#payloadRoom
-    for (const { name, expression } of this.rule.payload) {
-      const value = expression.attempt(this.variables)
-      const plain = toPlain(value)
-      const length = lengthOf(plain)
-      if (value === undefined || length > room) counts.errors++
-      if (length > room) data[name] = `[omitted: ${length} characters]`
-      else if (value !== undefined) {
-        data[name] = plain
-        room -= length
-      }
-    }
-    return data
   }
 
   #begin(match: Match): Match {
@@ -263,9 +216,4 @@ export class RuleState {
   #id(parts: readonly (string | number)[]): string {
     return derivedId([...this.#identity, ...parts])
   }
-}
-
-function lengthOf(value: unknown): number {
-  if (typeof value === 'object') return JSON.stringify(value).length
-  return typeof value === 'string' ? value.length : 0
 }

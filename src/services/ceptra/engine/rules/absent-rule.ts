@@ -1,0 +1,122 @@
+import type { Arrival, KeptEvent } from '../arrivals.js'
+import type { LabelValues } from '../lanes.js'
+import type { Match } from '../pipeline.js'
+import type { Evaluator, Handover, RuleRunner } from './evaluator.js'
+import { matchBytes } from './evaluator.js'
+import type { Slot } from './lane-table.js'
+import { LaneTable } from './lane-table.js'
+import { laneBytes } from './watcher.js'
+
+interface Lane {
+  readonly values: LabelValues
+  /** Its last matching event. */
+  last: KeptEvent
+  alert: Match | null
+}
+
+/** A rule with `absent`: a lane fires when it has had no matching event for that long, and resolves at its next one. */
+export class AbsentRule implements RuleRunner {
+  readonly evaluator: Evaluator
+  readonly tables: RuleRunner['tables']
+  readonly pendingCount = 0
+  readonly #lanes: LaneTable<Lane>
+  readonly #absentMs: number
+
+  constructor(evaluator: Evaluator, absentMs: number) {
+    this.evaluator = evaluator
+    this.#absentMs = absentMs
+    this.#lanes = new LaneTable(evaluator.context, (slot, at) => {
+      this.#onTimer(slot, at)
+    })
+    this.tables = [this.#lanes]
+  }
+
+  get alertCount(): number {
+    return this.#lanes.count(({ alert }) => alert !== null)
+  }
+
+  needsRoom(arrival: Arrival): boolean {
+    return this.#slotOf(arrival) === undefined && this.evaluator.atEvent(arrival, 'all').holds()
+  }
+
+  settle(arrival: Arrival): void {
+    if (this.evaluator.atEvent(arrival, 'settled').test() === true) this.#see(arrival)
+  }
+
+  correct(arrival: Arrival): boolean {
+    const { evaluator } = this
+    if (evaluator.atEvent(arrival, 'all').test() !== true) return true
+    if (arrival.time + this.#absentMs < evaluator.context.clock.watermark) return false
+    if (arrival.time >= (this.#slotOf(arrival)?.state.last.time ?? -Infinity)) this.#see(arrival)
+    return true
+  }
+
+  rewind(nowMs: number): void {
+    for (const slot of this.#lanes.slots) {
+      slot.state.last = { ...slot.state.last, time: Math.min(slot.state.last.time, nowMs) }
+      this.#schedule(slot)
+    }
+  }
+
+  adopt(former: RuleRunner, { from, valuesOf }: Handover): void {
+    if (!(former instanceof AbsentRule)) return
+    for (const { key, state } of former.#lanes.slots) {
+      if (state.last.index >= from || this.#lanes.get(key) !== undefined) continue
+      this.#schedule(this.#add(key, valuesOf(state.values), state.last))
+    }
+  }
+
+  ongoing(): Match[] {
+    return [...this.#lanes.slots].flatMap(({ state }) => state.alert ?? [])
+  }
+
+  #slotOf({ values }: Arrival): Slot<Lane> | undefined {
+    return this.#lanes.get(this.evaluator.laneOf(values))
+  }
+
+  #see(arrival: Arrival): void {
+    const { evaluator } = this
+    const [slot, last] = [this.#slotOf(arrival), evaluator.keep(arrival)]
+    if (slot === undefined) {
+      const { values } = arrival
+      if (evaluator.admits(arrival))
+        this.#schedule(this.#add(evaluator.laneOf(values), values, last))
+      return
+    }
+    const { state } = slot
+    if (state.alert !== null) {
+      evaluator.resolve(state.alert, Math.max(arrival.time, state.alert.time))
+      this.#lanes.charge(slot, -matchBytes(state.alert))
+      state.alert = null
+    }
+    this.#lanes.charge(slot, 2 * (last.line.length - state.last.line.length))
+    state.last = last
+    this.#schedule(slot)
+  }
+
+  #add(key: string, values: LabelValues, last: KeptEvent): Slot<Lane> {
+    const slot = this.#lanes.add(key, { values, last, alert: null })
+    this.#lanes.charge(slot, laneBytes(slot.state))
+    return slot
+  }
+
+  #schedule(slot: Slot<Lane>): void {
+    const { last, alert } = slot.state
+    const afterMs = alert === null ? this.#absentMs : (this.evaluator.rule.forgetMs ?? Infinity)
+    this.#lanes.schedule(slot, last.time + afterMs)
+  }
+
+  #onTimer(slot: Slot<Lane>, at: number): void {
+    const { evaluator } = this
+    const { state } = slot
+    if (state.alert !== null) {
+      evaluator.resolve(state.alert, at)
+      this.#lanes.delete(slot)
+      return
+    }
+    const draft = evaluator.atTimer(state, at).draft({ cut: 'time' })
+    state.alert = evaluator.fire({ ...draft, since: at })
+    this.#lanes.charge(slot, matchBytes(draft))
+    this.#schedule(slot)
+  }
+}

@@ -1,0 +1,175 @@
+import type { Arrival } from '../arrivals.js'
+import { flag } from '../arrivals.js'
+import type { Match } from '../pipeline.js'
+import type { Evaluator, Handover, RuleRunner } from './evaluator.js'
+import { matchBytes } from './evaluator.js'
+import type { Slot } from './lane-table.js'
+import { LaneTable } from './lane-table.js'
+import type { Watch } from './watcher.js'
+import { laneBytes, Watcher } from './watcher.js'
+
+/** A lane is inactive, pending (`activeAt` is set) or firing (`alert` is set). */
+interface Lane extends Watch {
+  /** Since when the condition has been true. */
+  activeAt: number | null
+  /** Since when the condition of a firing lane has been false; `hold` runs from there. */
+  clearedAt: number | null
+  alert: Match | null
+}
+
+/** A rule with `for`: the life cycle of a Prometheus alert. A lane is evaluated at its events and whenever its windows change. */
+export class ForRule implements RuleRunner {
+  readonly evaluator: Evaluator
+  readonly tables: RuleRunner['tables']
+  readonly #lanes: LaneTable<Lane>
+  readonly #watcher: Watcher
+  readonly #forMs: number
+  readonly #readsQueries: boolean
+
+  constructor(evaluator: Evaluator, forMs: number) {
+    this.evaluator = evaluator
+    this.#forMs = forMs
+    this.#readsQueries = evaluator.windows.length > 0
+    this.#watcher = new Watcher(evaluator)
+    this.#lanes = new LaneTable(evaluator.context, (slot, at) => {
+      this.#onTimer(slot, at)
+    })
+    this.tables = [this.#lanes]
+  }
+
+  get pendingCount(): number {
+    return this.#lanes.count(({ activeAt, alert }) => activeAt !== null && alert === null)
+  }
+
+  get alertCount(): number {
+    return this.#lanes.count(({ alert }) => alert !== null)
+  }
+
+  needsRoom(arrival: Arrival): boolean {
+    const { evaluator } = this
+    if (this.#lanes.get(evaluator.laneOf(arrival.values)) !== undefined) return false
+    return !evaluator.isMonotonic || evaluator.atEvent(arrival, 'all').holds()
+  }
+
+  settle(arrival: Arrival): void {
+    const value = this.evaluator.atEvent(arrival, 'settled').test()
+    const slot = this.#follow(arrival, value, arrival.time)
+    if (slot !== undefined) this.#step(slot, { at: arrival.time, value, cut: 'event' })
+  }
+
+  /** The past of a lane is not rewritten: it is evaluated again at the watermark. */
+  correct(arrival: Arrival): boolean {
+    const { evaluator } = this
+    const { watermark } = evaluator.context.clock
+    const value = evaluator.atEvent(arrival, 'settled', watermark).test()
+    const slot = this.#follow(arrival, value, watermark)
+    if (slot !== undefined) this.#lanes.schedule(slot, Math.min(slot.due, watermark))
+    return true
+  }
+
+  rewind(nowMs: number): void {
+    for (const slot of this.#lanes.slots) {
+      this.#watcher.rewind(slot.state, nowMs)
+      this.#lanes.schedule(slot, Math.min(slot.due, nowMs))
+    }
+  }
+
+  adopt(former: RuleRunner, { from, valuesOf }: Handover): void {
+    if (!(former instanceof ForRule)) return
+    const { watermark } = this.evaluator.context.clock
+    const isSame = former.evaluator.rule.when.source === this.evaluator.rule.when.source
+    for (const { key, state } of former.#lanes.slots) {
+      let slot = this.#lanes.get(key)
+      if (slot === undefined && state.last.index >= from) continue
+      slot ??= this.#add(key, { ...state, values: valuesOf(state.values) })
+      slot.state.since = Math.min(slot.state.since, state.since)
+      if (state.activeAt !== null && (isSame || slot.state.last.index < from)) {
+        slot.state.activeAt = Math.min(slot.state.activeAt ?? Infinity, state.activeAt)
+      }
+      this.#watcher.plan(slot.state, watermark)
+      this.#onTimer(slot, watermark)
+    }
+  }
+
+  ongoing(): Match[] {
+    return [...this.#lanes.slots].flatMap(({ state }) => state.alert ?? [])
+  }
+
+  /** The lane of an event, unless the event says nothing about it or the lane need not be watched. */
+  #follow(arrival: Arrival, value: unknown, nowMs: number): Slot<Lane> | undefined {
+    const { evaluator } = this
+    if (value === undefined && !this.#readsQueries) return undefined
+    const key = evaluator.laneOf(arrival.values)
+    const slot = this.#lanes.get(key)
+    if (slot !== undefined) {
+      if (arrival.has(evaluator.position, flag.denied)) return undefined
+      this.#lanes.charge(slot, this.#watcher.follow(slot.state, arrival, nowMs))
+      return slot
+    }
+    if ((value !== true && evaluator.isMonotonic) || !evaluator.admits(arrival)) return undefined
+    return this.#add(key, this.#watcher.start(arrival, nowMs))
+  }
+
+  #add(key: string, watch: Watch): Slot<Lane> {
+    const slot = this.#lanes.add(key, { ...watch, activeAt: null, clearedAt: null, alert: null })
+    this.#lanes.charge(slot, laneBytes(watch))
+    return slot
+  }
+
+  #onTimer(slot: Slot<Lane>, at: number): void {
+    const { evaluator } = this
+    const { state } = slot
+    if (at >= state.last.time + (evaluator.rule.forgetMs ?? Infinity)) {
+      if (state.alert !== null) evaluator.resolve(state.alert, at)
+      this.#lanes.delete(slot)
+      return
+    }
+    if (at >= (state.change ?? Infinity)) this.#watcher.plan(state, at)
+    this.#step(slot, { at, value: evaluator.atTimer(state, at).holds(), cut: 'time' })
+  }
+
+  #step(
+    slot: Slot<Lane>,
+    { at, value, cut }: { at: number; value: unknown; cut: 'event' | 'time' },
+  ): void {
+    const { evaluator } = this
+    const { state } = slot
+    const holdMs = evaluator.rule.holdMs ?? 0
+    if (value === true && !this.#watcher.isPremature(state.since, at)) {
+      state.clearedAt = null
+      state.activeAt = Math.min(state.activeAt ?? at, at)
+      if (state.alert === null && at >= state.activeAt + this.#forMs) {
+        const draft = evaluator.draft({ cut, pendingSince: state.activeAt })
+        state.alert = evaluator.fire({ ...draft, time: at, since: at }, `firing at ${at}`)
+        this.#lanes.charge(slot, matchBytes(draft))
+      }
+    } else {
+      state.activeAt = null
+      state.clearedAt = state.alert === null ? null : Math.min(state.clearedAt ?? at, at)
+      if (state.alert !== null && at >= (state.clearedAt ?? at) + holdMs) {
+        evaluator.resolve(state.alert, at)
+        this.#lanes.charge(slot, -matchBytes(state.alert))
+        state.alert = null
+        state.clearedAt = null
+      }
+    }
+    this.#schedule(slot, at)
+  }
+
+  #schedule(slot: Slot<Lane>, at: number): void {
+    const { activeAt, clearedAt, alert, change, last } = slot.state
+    const { holdMs, forgetMs } = this.evaluator.rule
+    const isInactive = activeAt === null && alert === null
+    if (isInactive && (this.evaluator.isMonotonic || this.#watcher.isEmpty(slot.state, at))) {
+      this.#lanes.delete(slot)
+      return
+    }
+    const due = Math.min(
+      change ?? Infinity,
+      alert === null ? (activeAt ?? Infinity) + this.#forMs : Infinity,
+      (clearedAt ?? Infinity) + (holdMs ?? 0),
+      last.time + (forgetMs ?? Infinity),
+    )
+    this.#lanes.schedule(slot, due)
+  }
+}

@@ -1,0 +1,200 @@
+import type { Arrival } from '../arrivals.js'
+import { flag, isBefore } from '../arrivals.js'
+import { laneKey } from '../lanes.js'
+import type { Basis, Match } from '../pipeline.js'
+import { windowEndOf } from '../scope.js'
+import type { Evaluator, RuleRunner } from './evaluator.js'
+import { HeldAlerts } from './held-alerts.js'
+import type { Slot } from './lane-table.js'
+import { LaneTable } from './lane-table.js'
+import type { Watch } from './watcher.js'
+import { laneBytes, Watcher } from './watcher.js'
+
+interface WatchedLane extends Watch {
+  /** The value of the condition when it was last evaluated. */
+  holds: boolean
+}
+
+/** A rule with `when`, and perhaps `hold`. It matches at each event for which the condition holds. A condition that reads only
+ *  queries and labels also matches when it becomes true because samples leave its windows.
+ *
+ *  What counts is the evaluation in the order of time. A match is announced when its event arrives if no delayed event can undo it. */
+export class MatchRule implements RuleRunner {
+  readonly evaluator: Evaluator
+  readonly tables: RuleRunner['tables']
+  readonly pendingCount = 0
+  readonly #alerts: HeldAlerts
+  readonly #watcher: Watcher
+  readonly #watched: LaneTable<WatchedLane>
+  readonly #watchPositions: readonly number[]
+  readonly #readsQueries: boolean
+  readonly #readsOnlyQueries: boolean
+
+  constructor(evaluator: Evaluator) {
+    const { rule, context } = evaluator
+    const { queries, labels, readsEvent, readsTime } = rule.condition
+    this.evaluator = evaluator
+    this.#watcher = new Watcher(evaluator)
+    this.#watched = new LaneTable(context, (slot, at) => {
+      this.#onChange(slot, at)
+    })
+    this.#alerts = new HeldAlerts(evaluator)
+    this.tables = [this.#watched, this.#alerts.table]
+    this.#watchPositions = context.bundle.labels.flatMap((label, position) =>
+      labels.includes(label) || rule.by.includes(label) ? position : [],
+    )
+    this.#readsQueries = queries.length > 0
+    this.#readsOnlyQueries = this.#readsQueries && !readsEvent && !readsTime
+  }
+
+  get alertCount(): number {
+    return this.#alerts.table.size
+  }
+
+  needsRoom(arrival: Arrival): boolean {
+    return this.#isWatching && this.#watchOf(arrival) === undefined
+  }
+
+  arrive(arrival: Arrival): void {
+    const { evaluator } = this
+    if (arrival.has(evaluator.position, flag.denied)) return
+    if (!arrival.isInOrder && this.#readsQueries) this.#arriveOutOfOrder(arrival)
+    else if (evaluator.atEvent(arrival, 'all').test() === true) {
+      arrival.mark(evaluator.position, flag.matched)
+      if (this.#mayAnnounce && !this.#isPremature(arrival, arrival.time)) this.#announce(arrival)
+    }
+  }
+
+  settle(arrival: Arrival, isStale: boolean): void {
+    const { evaluator } = this
+    const { position } = evaluator
+    if (arrival.has(position, flag.denied)) return
+    const slot = this.#isWatching ? this.#follow(arrival, arrival.time) : undefined
+    const isAnnounced = arrival.has(position, flag.announced)
+    const holds = isAnnounced || this.#holdsInOrder(arrival, isStale)
+    if (slot !== undefined) slot.state.holds = holds
+    if (!holds || (isAnnounced && evaluator.rule.holdMs === null)) return
+    evaluator.atEvent(arrival, 'settled')
+    // An announced alert may have been taken for an earlier one, which has resolved by now.
+    this.#match('event', isAnnounced ? 'firing again' : 'firing')
+  }
+
+  /** A late event is evaluated in its own window, and in the newest, where it may tip the scales. */
+  correct(arrival: Arrival): boolean {
+    const { evaluator } = this
+    if (arrival.has(evaluator.position, flag.denied)) return true
+    const { newest, reached, watermark } = evaluator.context.clock
+    const slot = this.#isWatching ? this.#follow(arrival, watermark) : undefined
+    const latest = Math.max(arrival.time, Math.min(newest, reached))
+    const { window } = evaluator
+    const isOther =
+      this.#readsQueries && windowEndOf(window, latest) !== windowEndOf(window, arrival.time)
+    for (const at of isOther ? [arrival.time, latest] : [arrival.time]) {
+      const holds =
+        evaluator.atEvent(arrival, 'all', at).test() === true && !this.#isPremature(arrival, at)
+      if (slot !== undefined) slot.state.holds = holds
+      if (holds) this.#match('pane')
+    }
+    return true
+  }
+
+  rewind(nowMs: number): void {
+    this.#alerts.rewind(nowMs)
+    for (const slot of this.#watched.slots) {
+      this.#watcher.rewind(slot.state, nowMs)
+      this.#watched.schedule(slot, slot.state.change ?? nowMs)
+    }
+  }
+
+  ongoing(): Match[] {
+    return this.#alerts.ongoing()
+  }
+
+  /** A monotonic condition cannot become true when samples leave. */
+  get #isWatching(): boolean {
+    return this.#readsOnlyQueries && !this.evaluator.isMonotonic
+  }
+
+  /** A bundle that does not set `lateness` is taken to be in order until an event shows otherwise. */
+  get #mayAnnounce(): boolean {
+    const { bundle, progress } = this.evaluator.context
+    const { wait, expectsDisorder } = bundle.time
+    return !wait && (this.evaluator.isMonotonic || !(expectsDisorder || progress.sawDisorder))
+  }
+
+  /** The event may have completed a match of the latest event in its lanes. Only for that one are the windows as in a sorted stream. */
+  #arriveOutOfOrder(arrival: Arrival): void {
+    if (!this.#mayAnnounce) return
+    const { evaluator } = this
+    const { windows, position } = evaluator
+    for (const each of windows) {
+      const newest = each.newestOf(arrival.values)
+      const latest = newest === null || isBefore(newest, arrival) ? arrival : newest
+      if (latest.has(position, flag.announced | flag.denied)) continue
+      const isLatest = windows.every(
+        (other) => !isBefore(latest, other.newestOf(latest.values) ?? latest),
+      )
+      if (isLatest && evaluator.atEvent(latest, 'all').holds()) this.#announce(latest)
+    }
+  }
+
+  #announce(arrival: Arrival): void {
+    const { evaluator } = this
+    if (this.#alerts.has(evaluator.laneOf(arrival.values))) return
+    if (evaluator.rule.holdMs !== null && evaluator.context.memory.isExhausted) return
+    arrival.mark(evaluator.position, flag.announced)
+    this.#alerts.announce(evaluator.draft({ cut: 'pane' }))
+  }
+
+  /** The result at the event's arrival stands unless an earlier event came since. */
+  #holdsInOrder(arrival: Arrival, isStale: boolean): boolean {
+    const { evaluator } = this
+    const isRepeated = this.#readsQueries && (isStale || !arrival.isInOrder)
+    if (!isRepeated && !arrival.has(evaluator.position, flag.matched)) return false
+    evaluator.atEvent(arrival, 'settled')
+    if (isRepeated && !(arrival.isInOrder ? evaluator.holds() : evaluator.test() === true)) {
+      return false
+    }
+    return !this.#isPremature(arrival, arrival.time)
+  }
+
+  #isPremature(arrival: Arrival, at: number): boolean {
+    if (!this.#isWatching) return false
+    return this.#watcher.isPremature(this.#watchOf(arrival)?.state.since ?? at, at)
+  }
+
+  #match(cut: Basis['cut'], kind?: string): void {
+    const { evaluator } = this
+    const { moment, windowEnd } = evaluator.context.judgement
+    if (this.#alerts.extend(evaluator.laneOf(moment.values), windowEnd)) return
+    this.#alerts.begin(evaluator.draft({ cut }), kind)
+  }
+
+  #watchOf({ values }: Arrival): Slot<WatchedLane> | undefined {
+    return this.#watched.get(laneKey(values, this.#watchPositions))
+  }
+
+  #follow(arrival: Arrival, nowMs: number): Slot<WatchedLane> | undefined {
+    let slot = this.#watchOf(arrival)
+    if (slot !== undefined) {
+      this.#watched.charge(slot, this.#watcher.follow(slot.state, arrival, nowMs))
+    } else if (this.evaluator.admits(arrival)) {
+      const state = { ...this.#watcher.start(arrival, nowMs), holds: false }
+      slot = this.#watched.add(laneKey(arrival.values, this.#watchPositions), state)
+      this.#watched.charge(slot, laneBytes(state))
+    } else return undefined
+    this.#watched.schedule(slot, slot.state.change ?? nowMs)
+    return slot
+  }
+
+  #onChange(slot: Slot<WatchedLane>, at: number): void {
+    const { state } = slot
+    const held = state.holds
+    state.holds =
+      this.evaluator.atTimer(state, at).holds() && !this.#watcher.isPremature(state.since, at)
+    if (state.holds && !held) this.#match('time', 'firing by time')
+    this.#watcher.plan(state, at)
+    if (this.#watcher.isEmpty(state, at)) this.#watched.delete(slot)
+    else this.#watched.schedule(slot, state.change ?? Infinity)
+  }
+}

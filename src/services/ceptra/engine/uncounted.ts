@@ -1,0 +1,118 @@
+/** Why an accepted event did not count for a query or a rule. */
+export const uncountedReasons = ['late', 'no_room', 'not_a_number'] as const
+export type UncountedReason = (typeof uncountedReasons)[number]
+
+/** An event that was accepted and not counted, by its position in the request. */
+export interface UncountedEvent {
+  readonly offset: number
+  readonly reason: UncountedReason
+  readonly bundle: string
+  /** Names the query or rule, and the remedy. */
+  readonly message: string
+}
+
+/** Where an event stands in the log. */
+export interface Position {
+  readonly index: number
+  readonly offset: number
+}
+
+/** Consecutive events of one entry for which a query or a rule had no room. `to` is behind the last. */
+export interface RefusedRun {
+  readonly index: number
+  readonly from: number
+  to: number
+  /** Such as `query n` or `rule silent`. */
+  readonly subject: string
+  readonly cause: 'budget' | 'lane_domains'
+}
+
+/** The events that were dropped as late among the last ones of a bundle. */
+export interface RecentEvents {
+  readonly events: number
+  readonly late: number
+  /** The leader's time at the last event. */
+  readonly atMs: number
+}
+
+const runsMax = 10_000
+const recentMax = 32
+
+/** Counts the events that a bundle did not count, once for each reason. */
+export class Uncounted {
+  readonly #bundle: string
+  counts: Record<UncountedReason, number> = { late: 0, no_room: 0, not_a_number: 0 }
+  /** Reading the log again cannot tell where memory ran out, so `why` looks it up here. */
+  runs: RefusedRun[] = []
+  #notes: (UncountedEvent & Position)[] = []
+  /** A bit for each of the last events, set for a late one. It is only reported, and not replicated. */
+  #lateBits = 0
+  #recentCount = 0
+  #recentAtMs = 0
+
+  constructor(bundle: string) {
+    this.#bundle = bundle
+  }
+
+  get recent(): RecentEvents {
+    const late = (this.#lateBits >>> 0).toString(2).replaceAll('0', '').length
+    return { events: this.#recentCount, late, atMs: this.#recentAtMs }
+  }
+
+  get isMostlyLate(): boolean {
+    const { events, late } = this.recent
+    return late >= 3 && late > events / 2
+  }
+
+  /** Notes that the bundle took an event. */
+  taken(leaderMs: number): void {
+    this.#lateBits <<= 1
+    if (this.#recentCount < recentMax) this.#recentCount++
+    this.#recentAtMs = leaderMs
+  }
+
+  clearRecent(): void {
+    this.#lateBits = 0
+    this.#recentCount = 0
+  }
+
+  note({ index, offset }: Position, reason: UncountedReason, message: string): void {
+    const isNoted = this.#notes
+      .slice(-uncountedReasons.length)
+      .some((note) => note.index === index && note.offset === offset && note.reason === reason)
+    if (isNoted) return
+    if (reason === 'late') this.#lateBits |= 1
+    this.counts[reason]++
+    this.#notes.push({ index, offset, reason, bundle: this.#bundle, message })
+  }
+
+  /** Notes that a query or a rule had no room for an event. */
+  refuse(event: Position, what: Pick<RefusedRun, 'subject' | 'cause'>, detail: string): void {
+    const { index, offset } = event
+    this.note(event, 'no_room', `${what.subject}: ${detail}`)
+    const run = this.runs
+      .slice(-32)
+      .find((each) => each.index === index && each.to === offset && each.subject === what.subject)
+    if (run !== undefined) run.to++
+    else this.runs.push({ index, from: offset, to: offset + 1, ...what })
+    if (this.runs.length > runsMax) this.runs = this.runs.slice(runsMax / 4)
+  }
+
+  /** Ends an entry. @returns the uncounted events of that entry. */
+  take(entryIndex: number): UncountedEvent[] {
+    if (this.#notes.length === 0) return []
+    return this.#notes
+      .splice(0)
+      .filter(({ index }) => index === entryIndex)
+      .map(({ offset, reason, bundle, message }) => ({ offset, reason, bundle, message }))
+  }
+}
+
+export const lateMessage = (subject: string, timeMs: number, watermark: number): string =>
+  `${subject}: the event is ${(watermark - timeMs) / 1_000} s behind the watermark; raise time.lateness, or check the sender's clock`
+
+export const notNumberMessage = (metric: string): string =>
+  `sample ${metric}: the value is not a number within ±1e290; convert text with double()`
+
+export const domainMessage = (bound: number): string =>
+  `it has ${bound} series, the most that lane_domains allows; raise max_per_partition`

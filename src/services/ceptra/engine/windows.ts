@@ -1,0 +1,302 @@
+import type { Bundle } from '../language/bundle.js'
+import type { NamedQuery } from '../language/rules.js'
+import type { Query } from '../language/promql.js'
+import { AggregateTree } from './aggregate.js'
+import type { Arrival } from './arrivals.js'
+import { isBefore } from './arrivals.js'
+import { finite } from './clock.js'
+import { spread } from './hash.js'
+import type { LabelValues } from './lanes.js'
+import { laneKey, LaneLayout } from './lanes.js'
+import type { Account } from './memory.js'
+import { textBytes } from './memory.js'
+import { paneEnd, paneOf } from './panes.js'
+import type { OrderedSeries } from './series.js'
+import { makeSeries } from './series.js'
+
+/** `all` has every sample that arrived, and `settled` those up to the event or timer that is evaluated. */
+export type View = 'all' | 'settled'
+
+/** What became of a sample: the last two are the limits that can refuse it. */
+export type Outcome = 'counted' | 'ignored' | 'budget' | 'lane_domains'
+
+interface Lane {
+  readonly values: LabelValues
+  series: OrderedSeries[]
+  /** The names of its series, and their positions; null where a lane is a single series. */
+  group: Group | null
+  /** Its latest event that waits for the watermark. */
+  newest: Arrival | null
+}
+
+interface Group {
+  readonly names: string[]
+  readonly positions: Map<string, number>
+  readonly trees: { readonly query: Query; readonly view: View; readonly tree: AggregateTree }[]
+}
+
+const groupBytes = 1_024
+/** Expired samples are freed so many times in a window. */
+const sweepsPerWindow = 8
+
+/** The samples of the queries that share a signature, by lane and series. Maps keep the order of insertion, which the log decides,
+ *  so every replica folds in the same order. Samples of a query with `offset` are stored that much later. */
+export class Windows extends LaneLayout {
+  /** The first of its queries. */
+  readonly named: NamedQuery
+  /** Its position among the windows of the bundle. */
+  readonly position: number
+  /** The most series that `lane_domains` allows. */
+  readonly bound: number
+  /** Whether a sample was negative, so that a sum can fall when a sample arrives. */
+  hasNegative = false
+  readonly #offsetMs: number
+  readonly #memory: Account
+  #lanes = new Map<string, Lane>()
+  #seriesCount = 0
+  #foundFor: LabelValues | null = null
+  #found: Lane | undefined
+  #sweptAt = -Infinity
+
+  constructor(named: NamedQuery, bundle: Bundle, ports: { position: number; memory: Account }) {
+    super(named.query, bundle)
+    this.named = named
+    this.position = ports.position
+    this.#memory = ports.memory
+    this.#offsetMs = named.query.range.offsetMs
+    this.bound = this.seriesLabels.reduce(
+      (product, label) => product * (bundle.laneDomains.get(label) ?? Infinity),
+      1,
+    )
+  }
+
+  get size(): number {
+    return this.#lanes.size
+  }
+
+  /** The labels of the first lanes. */
+  labelValues(countMax: number): LabelValues[] {
+    const found: LabelValues[] = []
+    for (const { values } of this.#lanes.values()) if (found.push(values) === countMax) break
+    return found
+  }
+
+  /** Counts a sample in the view `all`. */
+  add(values: LabelValues, timeMs: number, value: number): Outcome {
+    if (!this.selects(values)) return 'ignored'
+    let lane = this.#find(values)
+    let position = lane === undefined ? -1 : this.#positionIn(lane, values)
+    if (lane === undefined || position < 0) {
+      if (this.#seriesCount >= this.bound) return 'lane_domains'
+      if (this.#memory.isFull) return 'budget'
+      lane ??= this.#addLane(values)
+      position = this.#addSeries(lane, laneKey(values, this.seriesPositions), this.#make())
+    } else if (this.#memory.isExhausted) return 'budget'
+    const series = lane.series[position] as OrderedSeries
+    const before = series.bytes
+    const atMs = timeMs + this.#offsetMs
+    series.add(paneOf(atMs, this.window.paneMs), atMs, this.#sample(values, value))
+    this.#memory.bytes += series.bytes - before
+    if (value < 0) this.hasNegative = true
+    if (lane.group !== null) for (const { tree } of lane.group.trees) tree.touch(position)
+    return 'counted'
+  }
+
+  /** Notes a counted event that waits for the watermark. */
+  noteWaiting(arrival: Arrival): void {
+    const lane = this.selects(arrival.values) ? this.#find(arrival.values) : undefined
+    if (lane !== undefined && (lane.newest === null || isBefore(lane.newest, arrival))) {
+      lane.newest = arrival
+    }
+  }
+
+  /** The latest event of a lane that waits for the watermark. */
+  newestOf(values: LabelValues): Arrival | null {
+    return this.#find(values)?.newest ?? null
+  }
+
+  /** Counts a sample, which `add` has counted, in the view `settled`. */
+  settle(arrival: Arrival, value: number, how: 'settle' | 'settleLate'): void {
+    const { values, time } = arrival
+    const lane = this.selects(values) ? this.#find(values) : undefined
+    if (lane === undefined) return
+    if (lane.newest === arrival) lane.newest = null
+    const position = this.#positionIn(lane, values)
+    const series = lane.series[position]
+    if (series === undefined || this.#offsetMs > 0) return
+    const before = series.bytes
+    const [pane, sample] = [paneOf(time, this.window.paneMs), this.#sample(values, value)]
+    if (how === 'settle') series.settle(pane, time, sample)
+    else series.settleLate(pane, time, sample)
+    this.#memory.bytes += series.bytes - before
+    if (lane.group !== null) for (const { tree } of lane.group.trees) tree.touch(position)
+  }
+
+  /** The value of a lane in the window that ends with a moment's pane; undefined when there is none. */
+  read(query: Query, values: LabelValues, timeMs: number, wanted: View): number | undefined {
+    const lane = this.#find(values)
+    if (lane === undefined) return undefined
+    const endPane = paneOf(timeMs, this.window.paneMs)
+    const view = this.#offsetMs > 0 ? 'all' : wanted
+    const value =
+      lane.group === null
+        ? valueIn(lane.series[0] as OrderedSeries, endPane, query, view)
+        : this.#aggregate(lane, lane.group, { query, view, endPane, values })
+    if (Number.isNaN(value)) return undefined
+    return query.aggregation === 'count' && lane.group === null ? 1 : value
+  }
+
+  /** The end of the first pane in which a sample of that time enters or leaves the window, other than by arriving. */
+  changeBy(timeMs: number): number {
+    const { paneMs, count } = this.window
+    const pane = paneOf(timeMs + this.#offsetMs, paneMs)
+    return paneEnd(this.#offsetMs > 0 ? pane : pane + count, paneMs)
+  }
+
+  /** The end of the next pane in which a sample of the lane leaves the window or, with `offset`, enters it. */
+  nextChange(values: LabelValues, timeMs: number): number {
+    const { paneMs, count } = this.window
+    const endPane = paneOf(timeMs, paneMs)
+    let next = Infinity
+    for (const series of this.#find(values)?.series ?? []) {
+      const oldest = series.paneAfter(endPane - count)
+      if (oldest <= endPane) next = Math.min(next, oldest + count)
+      if (this.#offsetMs > 0) next = Math.min(next, series.paneAfter(endPane))
+    }
+    return paneEnd(next, paneMs)
+  }
+
+  /** Frees the samples that no window can reach any more, a few times in each window. */
+  sweep(watermark: number): void {
+    const pauseMs = Math.max(this.window.paneMs, this.windowMs / sweepsPerWindow)
+    if (watermark === -Infinity || Math.abs(watermark - this.#sweptAt) < pauseMs) return
+    this.#sweptAt = watermark
+    this.#foundFor = null
+    const expired = paneOf(watermark - this.correctionMs - this.windowMs, this.window.paneMs) - 1
+    for (const [key, lane] of this.#lanes) {
+      let isThinned = false
+      for (const series of lane.series) {
+        const before = series.bytes
+        series.expire(expired)
+        this.#memory.bytes += series.bytes - before
+        isThinned ||= series.paneAfter(-Infinity) === Infinity
+      }
+      if (lane.group !== null) lane.group.trees.length = 0
+      if (isThinned) this.#dropEmpty(key, lane)
+    }
+  }
+
+  save(): unknown {
+    const lanes = [...this.#lanes.values()].map(({ values, series, group }) => [
+      values,
+      series.map((each, position) => [group?.names[position] ?? '', each.save()]),
+    ])
+    return { hasNegative: this.hasNegative, sweptAt: finite(this.#sweptAt), lanes }
+  }
+
+  /** Fills empty windows. */
+  load({ hasNegative, sweptAt, lanes }: WindowsState): void {
+    this.hasNegative = hasNegative
+    this.#sweptAt = sweptAt ?? -Infinity
+    for (const [values, members] of lanes) {
+      const lane = this.#addLane(values)
+      for (const [name, saved] of members) {
+        const series = this.#make()
+        series.load(saved)
+        this.#addSeries(lane, name, series)
+      }
+    }
+  }
+
+  #make(): OrderedSeries {
+    return makeSeries(this.named.query, this.window)
+  }
+
+  #sample(values: LabelValues, value: number): number {
+    return this.itemPosition < 0 ? value : spread(values[this.itemPosition] ?? '')
+  }
+
+  /** The lane of an event. It is asked for by every query and rule in turn, so the last answer is kept. */
+  #find(values: LabelValues): Lane | undefined {
+    if (values !== this.#foundFor) {
+      this.#found = this.#lanes.get(this.keyOf(values))
+      this.#foundFor = values
+    }
+    return this.#found
+  }
+
+  #positionIn({ group }: Lane, values: LabelValues): number {
+    return group === null ? 0 : (group.positions.get(laneKey(values, this.seriesPositions)) ?? -1)
+  }
+
+  #addLane(values: LabelValues): Lane {
+    const lane = { values, series: [], group: this.isSingle ? null : newGroup(), newest: null }
+    this.#lanes.set(this.keyOf(values), lane)
+    this.#foundFor = null
+    this.#memory.bytes += laneBytes(lane)
+    return lane
+  }
+
+  #addSeries(lane: Lane, name: string, series: OrderedSeries): number {
+    const position = lane.series.length
+    // A literal has no spare room, and most lanes never get a second series.
+    if (position === 0) lane.series = [series]
+    else lane.series.push(series)
+    lane.group?.names.push(name)
+    lane.group?.positions.set(name, position)
+    this.#seriesCount++
+    this.#memory.bytes += series.bytes + textBytes([name])
+    return position
+  }
+
+  #dropEmpty(key: string, lane: Lane): void {
+    const { series, group } = lane
+    lane.series = []
+    lane.group &&= newGroup()
+    for (const [position, each] of series.entries()) {
+      const name = group?.names[position] ?? ''
+      this.#seriesCount--
+      this.#memory.bytes -= each.bytes + textBytes([name])
+      if (each.paneAfter(-Infinity) < Infinity) this.#addSeries(lane, name, each)
+    }
+    if (lane.series.length > 0) return
+    this.#lanes.delete(key)
+    this.#memory.bytes -= laneBytes(lane)
+  }
+
+  #aggregate(lane: Lane, { trees, names }: Group, { query, view, endPane, values }: Read): number {
+    let tree = trees.find((each) => each.query === query && each.view === view)?.tree
+    if (tree === undefined) {
+      tree = new AggregateTree(query.aggregation ?? 'sum', {
+        count: () => lane.series.length,
+        valueOf: (at, pane) => valueIn(lane.series[at] as OrderedSeries, pane, query, view),
+      })
+      trees.push({ query, view, tree })
+    }
+    if (query.aggregation !== 'topk') return tree.value(endPane)
+    const own = this.#positionIn(lane, values)
+    const winsTie = (position: number): boolean => (names[position] ?? '') < (names[own] ?? '')
+    return own < 0 ? Number.NaN : tree.amongTop(endPane, { own, k: query.k, winsTie })
+  }
+}
+
+interface Read {
+  readonly query: Query
+  readonly view: View
+  readonly endPane: number
+  readonly values: LabelValues
+}
+
+interface WindowsState {
+  readonly hasNegative: boolean
+  readonly sweptAt: number | null
+  readonly lanes: readonly [LabelValues, readonly [string, never][]][]
+}
+
+const newGroup = (): Group => ({ names: [], positions: new Map(), trees: [] })
+
+const laneBytes = ({ values, group }: Lane): number =>
+  2 * textBytes(values) + (group === null ? 0 : groupBytes)
+
+const valueIn = (series: OrderedSeries, endPane: number, { range }: Query, view: View): number =>
+  view === 'all' ? series.value(endPane, range.fn) : series.settledValue(endPane, range.fn)

@@ -1,0 +1,152 @@
+import test from 'ava'
+import { decodeState, digestOf, encodeState } from '../engine/codec.js'
+import type { DerivedEvent } from '../engine/outbox.js'
+import { Partition } from '../engine/partition.js'
+import { Stopwatch } from '../partition/stopwatch.js'
+import { randomNumbers } from './support/random.js'
+import { at, backtest, bundleOf, LiveEngine, timeline } from './support/rules.js'
+
+Error.stackTraceLimit = 0
+
+const count = 'sum by (host) (count_over_time(one[1m]))'
+const burst = bundleOf(['name: burst, when: w.a.value >= 3, hold: 5m'], [count], '{lateness: 30s}')
+const burstAt = (second: number, host: string) =>
+  [0, 1, 2].map((step) => at(second + step, { host }))
+
+const queries = [
+  'sum by (host) (count_over_time(v[20s]))',
+  'avg by (host) (avg_over_time(v[20s]))',
+  'max by (host) (quantile_over_time(0.5, v[20s]))',
+  'sum by (host) (count_over_time(v[20s] offset 20s))',
+  'max by (host) (rate(v[20s]))',
+]
+const rules = [
+  'name: every, when: w.a.value >= 9, emit: {payload: {n: w.a.value}}',
+  'name: held, when: w.a.value >= 8, hold: 5s',
+  'name: few, when: "coalesce(w.a.value, 0) < 3", hold: 5s',
+  'name: mean, when: w.b.value > 6.01, hold: 3s',
+  'name: above, when: payload.v > w.c.value + 1',
+  'name: spike, when: w.a.value > 2 * w.d.value',
+  'name: fast, when: w.e.value > 0.7, for: 4s, hold: 2s',
+  'name: silent, absent: 8s, by: [host]',
+  'name: unpaid, when: payload.v == 1, by: [host], unless: {within: 9s, when: payload.v > 7}',
+  'name: steps, by: [host], sequence: {within: 20s, steps: [payload.v < 3, payload.v == 5, payload.v > 6]}',
+].map((rule) => `${rule}, labels: {of: "{{ labels.host }}"}`)
+
+/** Sends events with delays of up to 10 s, through outages, steps of the leader's clock and snapshots. */
+function runLive(text: string, sorted: readonly { time: number }[], random: () => number) {
+  const engine = new LiveEngine(text)
+  const arrivals = sorted
+    .map((event) => ({ event, atMs: event.time + random() * 9_900 }))
+    .sort((a, b) => a.atMs - b.atMs)
+  let [tickMs, downUntilMs] = [arrivals[0]?.atMs ?? 0, 0]
+  for (const { event, atMs } of arrivals) {
+    for (; tickMs < atMs; tickMs += 1_000) if (tickMs > downUntilMs) engine.apply('tick', '1000')
+    if (random() < 0.01) downUntilMs = atMs + 30_000
+    if (random() < 0.02) engine.leaderMs += (random() < 0.5 ? 1 : -1) * 3_600_000
+    if (random() < 0.01) decodeState(engine.partition, encodeState(engine.partition))
+    engine.send([event])
+  }
+  engine.idle(120)
+  return engine
+}
+
+for (const seed of [1, 2, 3]) {
+  for (const wait of [true, false]) {
+    test(`live alerts are those of the sorted events (seed ${seed}, wait: ${wait})`, (t) => {
+      const random = randomNumbers(seed)
+      const pick = (choices: number): number => Math.floor(random() * choices)
+      let second = 0
+      const sorted = Array.from({ length: 500 }, () =>
+        at((second += 0.001 + random() * 2), { host: `h${pick(3)}`, kind: pick(2), v: pick(10) }),
+      )
+      const text = bundleOf(rules, queries, `{lateness: 10s, wait: ${wait}}`)
+      // Without `wait`, an alert that was announced early may name a later event and a lower count.
+      const summary = (events: readonly DerivedEvent[]): string[] =>
+        events
+          .map(({ rule, status, time, data }) => {
+            const isExact = wait || !['every', 'held'].includes(rule)
+            const when = isExact || status === 'resolved' ? time : ''
+            return JSON.stringify([rule, status, when, isExact ? data : data['labels']])
+          })
+          .sort()
+
+      const engine = runLive(text, sorted, random)
+
+      // The backtest's last events take its clock past all timers of the others.
+      const expected = backtest(text, [...sorted, at(second + 100, { host: 'end' })])
+      const own = expected.filter(({ data }) => !JSON.stringify(data).includes('"end"'))
+      t.deepEqual(summary(engine.said), summary(own))
+      t.is(new Set(own.map(({ rule }) => rule)).size, rules.length)
+      t.is(new Set(engine.said.map(({ id }) => id)).size, own.length)
+      const replica = new Partition('p0')
+      for (const [position, entry] of engine.log.entries()) replica.apply(entry, position + 1)
+      t.is(digestOf(replica), digestOf(engine.partition))
+    })
+  }
+}
+
+for (const [name, before] of [
+  ['first', []],
+  ['later', burstAt(0, 'a')],
+] as const) {
+  for (const pause of [0, 90]) {
+    test(`a ${name} event without a time does not switch off a delayed feed (${pause} s pause)`, (t) => {
+      const engine = new LiveEngine(burst)
+      engine.send([...before, { id: 'probe', host: 'test' }])
+      engine.idle(pause)
+
+      t.like(engine.send(burstAt(100, 'b')), { fired: 1, late: [] })
+    })
+  }
+}
+
+test('a leader whose clock was an hour ahead neither resolves alerts nor makes events late', (t) => {
+  const engine = new LiveEngine(burst)
+  engine.send(burstAt(86_390, 'a'))
+  for (let second = 0; second < 3; second++)
+    engine.apply('tick', '1000', engine.leaderMs + 3_600_000)
+
+  engine.send(['1', '2', '3'].map((id) => ({ id, host: 'b' })))
+
+  t.deepEqual(timeline(engine.said), ['firing 86392', 'firing 86400'])
+})
+
+test('a reset brings back a clock that several events took ahead', (t) => {
+  const engine = new LiveEngine(burst)
+  engine.send(burstAt(3_600, 'a'))
+  t.like(engine.send([...burstAt(0, 'b'), at(3)]), { fired: 0, late: [0, 1, 2, 3] })
+  t.like(engine.view.bundles, [{ mostlyLate: true }])
+
+  t.deepEqual(engine.apply('reset', 'echo'), { bundles: ['echo'] })
+
+  t.like(engine.send(burstAt(10, 'b')), { fired: 1, late: [] })
+  engine.idle(340)
+  t.like(engine.view.bundles, [{ mostlyLate: false, alerts: 0 }])
+})
+
+test('a delayed event that completes a match fires at once, and one that is too late does not', (t) => {
+  const engine = new LiveEngine(burst)
+  engine.send([at(0, { host: 'a' }), at(59, { host: 'a' }), at(60.2, { host: 'b' })])
+
+  t.is(engine.send([at(58.5, { host: 'a' })]).fired, 1)
+  engine.send([at(1_000, { host: 'c' }), at(1_001, { host: 'c' })])
+  t.like(engine.send([at(1, { host: 'c' })]), { fired: 0, uncounted: [{ reason: 'late' }] })
+})
+
+test('ticks leave out time without office, a paused process and a frozen partition', (t) => {
+  const stopwatch = new Stopwatch()
+  const lap = (nowMs: number, leads = true, frozen: { epoch: 1; routes: [] } | null = null) =>
+    stopwatch.lap({ leads, view: { frozen, futureSkew: 0 } }, nowMs)
+
+  t.deepEqual(
+    [
+      lap(0, false),
+      lap(30_000),
+      lap(31_000),
+      lap(90_000),
+      lap(91_000, true, { epoch: 1, routes: [] }),
+    ],
+    [0, 0, 1_000, 2_000, 0],
+  )
+})
