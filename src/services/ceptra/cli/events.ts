@@ -6,6 +6,7 @@ import { counted, describeEvent, moment, note, shown } from './describe.js'
 import { linesOf } from './files.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
+import { UncountedTally } from './uncounted.js'
 import { whyCommand } from './why.js'
 
 /** Commands for events that come in, and for those that come out. */
@@ -30,6 +31,7 @@ function loadCommand(): Command {
 async function load(file: string, options: ServerOptions): Promise<void> {
   const client = clientOf(options)
   const totals = { lines: 0, accepted: 0, duplicates: 0, refused: 0, late: 0, alerts: 0, shown: 0 }
+  const uncounted = new UncountedTally()
   const refuse = (number: number, message: string): void => {
     if (++totals.refused <= refusalsShownMax) note(`line ${number} is refused: ${message}`)
   }
@@ -52,12 +54,15 @@ async function load(file: string, options: ServerOptions): Promise<void> {
       else totals.duplicates++
     }
     totals.late += answer.late.length
+    for (const item of (answer as Partial<typeof answer>).uncounted ?? [])
+      uncounted.add(item, sent[item.offset]?.number ?? 0)
     totals.alerts += answer.fired
     totals.shown += answer.derived.filter(({ status }) => status === 'firing').length
     for (const { offset, message } of answer.refused) refuse(sent[offset]?.number ?? 0, message)
     for (const event of answer.derived) console.log(describeEvent(event))
   }
   const { accepted, duplicates, refused, late, alerts } = totals
+  for (const sentence of uncounted.sentences) note(sentence)
   if (late > 0)
     note(
       `${counted(late, 'event')} came when their window was over: is the file in the order of time? \`ceptra late\` lists them`,

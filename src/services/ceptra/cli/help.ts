@@ -23,6 +23,7 @@ export const examples = [
   'ceptra define quakes-v2.yaml && ceptra activate quakes',
   'ceptra status',
   'ceptra digest',
+  'ceptra reset-clock quakes',
   'ceptra remove quakes',
   'ceptra settings show',
   'ceptra settings set dedup_window_ms=7200000',

@@ -5,10 +5,11 @@ import { describeSinks } from './deliveries.js'
 import { counted, moment, shown } from './describe.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
+import { describeMemory, describeUncounted } from './uncounted.js'
 
 /** Commands of whoever runs the cluster. */
 export function operatorCommands(): Command[] {
-  return [statusCommand(), digestCommand(), freezeCommand(), thawCommand()]
+  return [statusCommand(), digestCommand(), freezeCommand(), thawCommand(), resetClockCommand()]
 }
 
 function statusCommand(): Command {
@@ -41,10 +42,13 @@ function printPartition(partition: NodeState['partitions'][number]): void {
   const held =
     stall === null ? '' : `, stalled ${Math.round(stall.lagMs / 1_000)} s behind another bundle`
   if (horizon !== null) console.log(`    windows are final up to ${moment(horizon)}${held}`)
-  for (const { name: bundle, version, alerts, lanes, watermark } of partition.bundles) {
+  console.log(`    ${describeMemory(partition)}`)
+  for (const each of partition.bundles) {
+    const { name: bundle, version, alerts, lanes, watermark } = each
     console.log(
       `    ${bundle} version ${version}: ${counted(alerts, 'alert')} firing, ${counted(lanes, 'lane')}, ${watermark === null ? 'no event yet' : `watermark ${moment(watermark)}`}`,
     )
+    for (const line of describeUncounted(each)) console.log(`      ${line}`)
   }
   for (const { name: bundle, version, live } of partition.staged) {
     console.log(
@@ -131,4 +135,21 @@ function thawCommand(): Command {
       console.log(`${partition} takes events`)
     }
   })
+}
+
+function resetClockCommand(): Command {
+  const command = new Command('reset-clock')
+    .description('let the next events set the watermark; windows and firing alerts stay')
+    .argument('[bundle]', 'default: all bundles')
+    .option('--partition <name>', 'default: all partitions')
+  return withServer(command).action(
+    async (bundle: string | undefined, options: ServerOptions & { partition?: string }) => {
+      const { partitions } = await clientOf(options).post<{ partitions: Record<string, string[]> }>(
+        '/admin/reset-clock',
+        { bundle, partition: options.partition },
+      )
+      for (const [name, bundles] of Object.entries(partitions))
+        console.log(`${name}: reset the clock of ${bundles.join(', ') || 'the partition'}`)
+    },
+  )
 }

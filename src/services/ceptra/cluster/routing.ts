@@ -59,7 +59,7 @@ export function joinAnswers(parts: readonly ShareAnswer[]): AppendAnswer {
     duplicates: placed(({ duplicates }) => duplicates),
     refused: placed(({ refused }) => refused),
     late: placed(({ late }) => late.map((offset) => ({ offset }))).map(({ offset }) => offset),
-    uncounted: placed(({ uncounted }) => uncounted),
+    uncounted: placed(({ uncounted = [] }: Partial<EventsAnswer>) => uncounted),
     derived: parts.flatMap(({ answer }) => answer.derived),
     fired: parts.reduce((sum, { answer }) => sum + answer.fired, 0),
   }

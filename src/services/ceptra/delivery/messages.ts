@@ -75,8 +75,12 @@ function alertsUrl(base: string): string {
 /** The form that Alertmanager's second API takes. It answers 400 to an odd name and to an alert that ends before it starts;
  *  `since` is the end of a pane, and may lie in the future. */
 function toAlert(notice: Notice, context: MessageContext): object {
-  const { event, since } = notice
-  const annotations = Object.entries(event.data).map(
+  const { event, since, annotations: own } = notice
+  // A rule with labels or annotations repeats them in its data.
+  const payload = Object.entries(event.data).filter(
+    ([name]) => own === undefined || (name !== 'labels' && name !== 'annotations'),
+  )
+  const annotations = [...payload, ...Object.entries(own ?? {})].map(
     ([name, value]) =>
       [
         name.replaceAll(/^(?=\d|$)|\W/g, '_'),

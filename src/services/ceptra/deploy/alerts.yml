@@ -20,6 +20,22 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Events arrive more than 5 s behind the watermark. `ceptra late` lists those that were dropped.
+      - alert: CeptraEventsNotCounted
+        expr: increase(ceptra_uncounted_events_total[10m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.bundle }} did not count some events ({{ $labels.reason }}), so alerts may be missing. See `ceptra status`.'
+      - alert: CeptraStateFull
+        expr: ceptra_state_full > 0
+        labels: { severity: critical }
+        annotations:
+          summary: New series and lanes are refused. Raise the setting state_bytes_max.
+      - alert: CeptraClockSkew
+        expr: ceptra_clock_skew_ms > 5000 or increase(ceptra_ap_late_events_total{reason="FUTURE_SKEW"}[5m]) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The clock of a node or of a sender is wrong. Correct it, then run `ceptra reset-clock`.
       - alert: CeptraFsyncSlow
         expr: histogram_quantile(0.99, rate(clustor_wal_fsync_latency_ms_bucket[5m])) > 10
         for: 5m

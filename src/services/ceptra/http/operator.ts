@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import { assertGateOpen } from '../cluster/gate.js'
 import { controlPartition } from '../cluster/recovery.js'
 import type { Freeze } from '../engine/intake.js'
 import { CeptraError } from '../errors.js'
@@ -26,6 +27,10 @@ export function operatorRoutes(app: FastifyInstance, services: () => Services): 
     await Promise.all(some.map((partition) => services().peers.propose(partition, 'thaw', '')))
     return { partitions: some.map(({ name }) => name) }
   })
+
+  app.post('/admin/reset-clock', operator('resetClock'), (request) =>
+    resetClock(services(), new Fields(request, ['partition', 'bundle'])),
+  )
 
   app.post('/admin/transfer-leader', operator('transferLeadership'), async (request) => {
     const fields = new Fields(request, ['partition', 'target_replica_id'])
@@ -57,6 +62,21 @@ export function operatorRoutes(app: FastifyInstance, services: () => Services): 
       return { node: node.nodeId, index, sha256 }
     },
   )
+}
+
+/** Without a bundle, of all bundles. @returns their names by partition. */
+async function resetClock(services: Services, fields: Fields): Promise<object> {
+  assertGateOpen(services.node, 'resetting a clock')
+  const bundle = fields.text('bundle') ?? ''
+  const resets = named(services, fields).map(async (partition) => {
+    const { answer } = await services.peers.propose<{ bundles: string[] }>(
+      partition,
+      'reset',
+      bundle,
+    )
+    return [partition.name, answer.bundles] as const
+  })
+  return { partitions: Object.fromEntries(await Promise.all(resets)) }
 }
 
 function named({ partitions }: Services, fields: Fields): PartitionService[] {

@@ -18,7 +18,7 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
     (request) => {
       const { name, kind } = request.params
       const partition = services().partitions.get(name)
-      if (['events', 'activate', 'abort', 'thaw', 'digest'].includes(kind))
+      if (['events', 'activate', 'abort', 'thaw', 'digest', 'reset'].includes(kind))
         return partition.propose(kind, bodyOf(request))
       const fields = new Fields(request, [
         'name',

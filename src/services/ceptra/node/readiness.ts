@@ -8,6 +8,9 @@ const applyLagMsMax = 2_000
 const replicationLagMsMax = 10_000
 const certificateMsMin = 3 * 86_400_000
 const backlogMax = 1_000
+const clockSkewMsMax = 5_000
+/** Late events are reported for so long after the last event of their bundle. */
+const lateReportMs = 15 * 60_000
 
 /** Why a node is not as ready as it should be. What stands in the way of requests to this very node makes it unready; what only its
  *  operator can mend, or another node suffers from, is told and takes no traffic away. */
@@ -49,6 +52,22 @@ export const reasonTable = {
   watermark_stall: {
     blocks: false,
     help: 'the events of one bundle lag behind the others; compare their watermarks in `ceptra status`',
+  },
+  events_late: {
+    blocks: false,
+    help: 'most recent events of a bundle were too late to count; see `ceptra late`, and `ceptra reset-clock` if the watermark is ahead of the feed',
+  },
+  events_in_future: {
+    blocks: false,
+    help: 'most events of the last minute were refused as FUTURE_SKEW; check the clocks of the leader and the senders',
+  },
+  clock_skew: {
+    blocks: false,
+    help: "the log has a time that is ahead of this node's clock; correct the clocks, then run `ceptra reset-clock`",
+  },
+  state_full: {
+    blocks: false,
+    help: 'new series and lanes are refused; raise the setting state_bytes_max, or remove a bundle',
   },
   backup_damaged: {
     blocks: false,
@@ -137,7 +156,7 @@ const closed: Report = {
   metrics: { apply_lag_ms: 0, replication_lag_ms: 0 },
 }
 
-function judge({ status, view, lagMs, leads }: PartitionService, peers: Peers): Report {
+function judge({ status, view, lagMs, leads, refusals }: PartitionService, peers: Peers): Report {
   const reasons = holding({
     leader_unknown: !leads && peers.urlOf(status.leader) === null,
     apply_lag_exceeded: lagMs.apply > applyLagMsMax,
@@ -145,6 +164,12 @@ function judge({ status, view, lagMs, leads }: PartitionService, peers: Peers): 
     warmup_pending: view.staged.some(({ live }) => !live),
     delivery_backlog: view.backlog > backlogMax,
     delivery_failing: view.sinks.some(({ problem }) => problem !== null),
+    events_late: view.bundles.some(
+      ({ mostlyLate, recent }) => mostlyLate && Date.now() - recent.atMs < lateReportMs,
+    ),
+    events_in_future: refusals.isMostlyFuture,
+    clock_skew: view.leaderMs - Date.now() > clockSkewMsMax,
+    state_full: view.memory.isFull,
     watermark_stall: view.stall !== null,
   })
   return {

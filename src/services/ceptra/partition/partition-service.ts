@@ -7,6 +7,7 @@ import { Lag } from './lag.js'
 import type { EngineMachine } from './machine.js'
 import type { PartitionView } from './queries.js'
 import { Rate } from './rate.js'
+import { RecentRefusals } from './recent-refusals.js'
 
 /** What an entry was answered with, and where it stands. */
 export interface Answered<Answer> {
@@ -21,6 +22,7 @@ export class PartitionService {
   readonly ask: EngineMachine['ask']
   /** Of the events that this replica judges. */
   readonly rate = new Rate()
+  readonly refusals = new RecentRefusals()
   readonly #partition: Partition
   readonly #machine: EngineMachine
   readonly #apply = new Lag()
@@ -97,11 +99,12 @@ export class PartitionService {
 
   /** Renews the view and the lags. */
   async look(): Promise<void> {
-    const { commitIndex, appliedIndex, peers } = this.status
+    const { commitIndex, appliedIndex, peers, leader } = this.status
     this.#apply.note(commitIndex, appliedIndex)
     const slowest = Math.min(commitIndex, ...peers.map(({ matchIndex }) => matchIndex))
     this.#replication.note(commitIndex, slowest)
     await this.#machine.look()
+    this.refusals.note(this.view, performance.now(), leader !== null && appliedIndex >= commitIndex)
   }
 }
 

@@ -76,6 +76,18 @@ export const metricTable = {
     'bundle',
     'reason',
   ),
+  ceptra_uncounted_events_total: counter(
+    'Accepted events that a bundle did not count: late, no_room or not_a_number.',
+    'partition_id',
+    'bundle',
+    'reason',
+  ),
+  ceptra_state_bytes: gauge('Memory charged to state_bytes_max.', 'partition_id'),
+  ceptra_state_full: gauge('1 while new series and lanes are refused.', 'partition_id'),
+  ceptra_clock_skew_ms: gauge(
+    'How far the newest time in the log is ahead of the clock of this node.',
+    'partition_id',
+  ),
   ceptra_rule_errors_total: counter('Expressions without a value.', 'partition_id', 'bundle'),
   ceptra_definition_lane_overflow_total: counter(
     'Samples, alerts and deadlines beyond the limits of a query or rule.',

@@ -105,6 +105,9 @@ function addEngine({ name: partition, view, rate, applyMs }: PartitionService, a
   add('ceptra_apply_dedup_skipped_total', view.repeated, labels)
   add('ceptra_dedup_window_ms', view.dedupWindowMs, labels)
   add('ceptra_derived_emissions_total', view.derived, labels)
+  add('ceptra_state_bytes', view.memory.usedBytes, labels)
+  add('ceptra_state_full', Number(view.memory.isFull), labels)
+  add('ceptra_clock_skew_ms', Math.max(0, view.leaderMs - Date.now()), labels)
   add('ceptra_emission_drops_total', view.dropped, labels)
   add('ceptra_emission_refusals_total', view.setAside, labels)
   for (const { key, isBlocked } of view.sinks)
@@ -124,6 +127,8 @@ function addBundle(
   for (const [reason, count] of Object.entries(bundle.lateByReason)) {
     add('ceptra_ap_late_events_total', count, { ...labels, reason })
   }
+  for (const [reason, count] of Object.entries(bundle.uncounted))
+    add('ceptra_uncounted_events_total', count, { ...labels, reason })
   add('ceptra_rule_errors_total', bundle.errors, labels)
   add('ceptra_definition_lane_overflow_total', bundle.overflows, labels)
 }
