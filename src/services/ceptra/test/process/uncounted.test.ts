@@ -45,3 +45,16 @@ test('readiness says when most events are ahead of the clock of the leader', asy
 
   t.true((await client.state()).ready)
 })
+
+test.serial('a leader whose clock was ahead is reported until the clock is reset', async (t) => {
+  const { client } = await LocalNode.start(t)
+  await client.define(watchBundle())
+  const now = Date.now.bind(Date)
+  const events = failures(1)
+  Date.now = () => now() + 3_600_000
+  await client.append(events).finally(() => (Date.now = now))
+
+  t.true((await client.state()).reasons.includes('clock_skew'))
+  await client.post('/admin/reset-clock', {})
+  t.false((await client.state()).reasons.includes('clock_skew'))
+})
