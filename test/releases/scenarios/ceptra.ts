@@ -56,12 +56,20 @@ export const ceptraScenario: Scenario = {
     return {
       alerts: JSON.parse(await get(site, '/v1/events?limit=100')) as unknown,
       bundle: await get(site, '/v1/definitions/quakes'),
-      settings: source === 'data' ? (JSON.parse(await get(site, '/v1/settings')) as unknown) : null,
+      settings: source === 'data' ? await releasedSettings(site) : null,
     }
   },
 
   /** The third earthquake in Chile fires only if the windows have kept the two before it. */
   write: (site) => sendQuakes(site, 'Chile', [8]),
+}
+
+/** The settings without those that were added after the releases. */
+async function releasedSettings(site: Site): Promise<unknown> {
+  const text = await get(site, '/v1/settings')
+  return JSON.parse(text, (name, value: unknown) =>
+    name === 'state_bytes_max' ? undefined : value,
+  )
 }
 
 /** Certificates expire, so the fixture holds none. */

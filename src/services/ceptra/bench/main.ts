@@ -1,4 +1,4 @@
-// What an event costs, in processor time of all threads: `npm run bench:ceptra -- [engine] [log] [http] [backtest]`.
+// What an event costs, in processor time of all threads: `npm run bench:ceptra -- [engine] [log] [http] [backtest] [lanes] [series]`.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -10,6 +10,7 @@ import { Ceptra } from '../node/ceptra.js'
 import type { Services } from '../node/services.js'
 import { SystemLog } from '../telemetry/system-log.js'
 import { compareBacktest } from './backtest.js'
+import { compareSizes } from './scaling.js'
 import { bundle, makeLine } from './workload.js'
 
 /** Sends the lines of one request. */
@@ -34,6 +35,8 @@ const parts: Readonly<Record<string, () => Promise<string>>> = {
         await send(`${url}/append`, { method: 'POST', headers, body }),
       ) as EventsAnswer
     }),
+  lanes: () => Promise.resolve(compareSizes('lanes')),
+  series: () => Promise.resolve(compareSizes('series')),
   backtest: async () => {
     const { ceptra, prometheus } = await compareBacktest()
     return `${ceptra.toFixed(2)} s beside ${prometheus.toFixed(2)} s of Prometheus' query_range: ${(ceptra / prometheus).toFixed(2)} of it`

@@ -56,6 +56,8 @@ export class Arrival extends LazyEvent {
   /** By slot; NaN for none. */
   readonly samples: number[]
   readonly leaderMs: number
+  /** Its charge to the budget. */
+  readonly bytes: number
   /** Its number among the events of the bundle. */
   sequence = 0
   /** Whether no event with a later time had arrived before it. */
@@ -71,10 +73,7 @@ export class Arrival extends LazyEvent {
     this.values = values
     this.samples = samples
     this.leaderMs = leaderMs
-  }
-
-  get bytes(): number {
-    return 256 + this.line.length + textBytes(this.values) + 8 * this.samples.length
+    this.bytes = 256 + event.line.length + textBytes(values) + 8 * samples.length
   }
 
   has(rule: number, bit: number): boolean {

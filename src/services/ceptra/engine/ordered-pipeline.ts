@@ -222,7 +222,7 @@ export class OrderedPipeline implements Pipeline {
     arrival.isInOrder = isTimely && time >= clock.newest
     this.#progress.index = event.index
     this.#progress.offset = event.offset
-    if (!arrival.isInOrder) this.#progress.sawDisorder = true
+    if (!arrival.isInOrder && !this.#progress.sawDisorder) this.#noteDisorder()
     this.#count(arrival, event)
     if (this.memory.isFull) this.#refuseNewLanes(arrival)
     if (isTimely) this.#arrive(arrival)
@@ -304,7 +304,13 @@ export class OrderedPipeline implements Pipeline {
   #hold(arrival: Arrival): void {
     this.#buffer.add(arrival)
     this.memory.bytes += arrival.bytes
-    this.#toWindows(arrival, 'wait')
+    if (this.#progress.sawDisorder) this.#toWindows(arrival, 'wait')
+  }
+
+  /** Only an event that is out of order asks for the latest event of a lane, so lanes do not track it before the first. */
+  #noteDisorder(): void {
+    this.#progress.sawDisorder = true
+    for (const arrival of this.#buffer.all) this.#toWindows(arrival, 'wait')
   }
 
   #correct(arrival: Arrival, event: Event): void {

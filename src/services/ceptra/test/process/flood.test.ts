@@ -43,6 +43,7 @@ test('huge values stay out of the state, and in lanes of their own', (t) => {
   engine.install(bundleWith('hold: 24h'))
 
   const { derived } = engine.send(['a', 'b'].map((id) => ({ id, user: 'x'.repeat(500_000) + id })))
+  for (const elapsedMs of ['0', '3000']) engine.apply('tick', elapsedMs)
 
   t.true(Buffer.concat(encodeState(engine.partition)).length < 20_000)
   t.deepEqual(
