@@ -44,7 +44,7 @@ export class Uncounted {
   counts: Record<UncountedReason, number> = { late: 0, no_room: 0, not_a_number: 0 }
   /** Reading the log again cannot tell where memory ran out, so `why` looks it up here. */
   runs: RefusedRun[] = []
-  #notes: (UncountedEvent & Position)[] = []
+  readonly #notes: (UncountedEvent & Position)[] = []
   /** A bit for each of the last events, set for a late one. It is only reported, and not replicated. */
   #lateBits = 0
   #recentCount = 0

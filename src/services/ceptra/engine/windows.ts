@@ -52,7 +52,7 @@ export class Windows extends LaneLayout {
   hasNegative = false
   readonly #offsetMs: number
   readonly #memory: Account
-  #lanes = new Map<string, Lane>()
+  readonly #lanes = new Map<string, Lane>()
   #seriesCount = 0
   #foundFor: LabelValues | null = null
   #found: Lane | undefined

@@ -10,7 +10,7 @@ export const bundleOf = (
   rules: readonly string[],
   queries: readonly string[] = [],
   time = '{}',
-) => `
+): string => `
 bundle: {name: echo, def_version: 2, time: ${time}}
 workflow:
   name: echo
@@ -23,7 +23,7 @@ workflow:
 let eventCount = 0
 
 /** An event so many seconds after `startMs`. */
-export const at = (seconds: number, fields: object = {}) => ({
+export const at = (seconds: number, fields: object = {}): { id: string; time: number } => ({
   id: `e${eventCount++}`,
   time: startMs + Math.round(seconds * 1_000),
   ...fields,
