@@ -208,7 +208,11 @@ ifInstalled(
       const wanted = all.find(({ values }) =>
         positions.every((at) => values[at] === data.values?.[at]),
       )?.value
-      const isClose = Math.abs(Number(data.value) / Number(wanted) - 1) < 1e-12
+      // Before a counter's first sample, Prometheus 2.42 extrapolates by up to 1.1 intervals and Prometheus 3 by half of one. With
+      // two samples that is a ratio of 1.5 to 2.1.
+      const ratioMin = /rate|increase/.test(rule) ? 1.5 / 2.1 : 1
+      const ratio = Number(data.value) / Number(wanted)
+      const isClose = ratio > ratioMin - 1e-12 && ratio < 1 + 1e-12
       t.true(data.value === wanted || isClose, `${line}: Prometheus has ${String(wanted)}`)
     }
     t.log(
