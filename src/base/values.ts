@@ -1,4 +1,5 @@
 /** Checks of values that come from the user's code, which may be plain JavaScript. */
+import { allocateBytes, isBuffer, placeBytes } from './bytes.js'
 import { ClustorError } from './errors.js'
 import type { LogIndex } from './ids.js'
 
@@ -23,9 +24,9 @@ export function payloadBytes(payload: unknown, name: string): Uint8Array {
 
 /** A copy in a Buffer if the original is one, otherwise in a plain Uint8Array. */
 export function copyBytes(bytes: Uint8Array): Uint8Array {
-  if (!Buffer.isBuffer(bytes)) return new Uint8Array(bytes)
-  const copy = Buffer.allocUnsafe(bytes.length)
-  copy.set(bytes)
+  if (!isBuffer(bytes)) return new Uint8Array(bytes)
+  const copy = allocateBytes(bytes.length)
+  placeBytes(copy, 0, bytes)
   return copy
 }
 

@@ -63,10 +63,12 @@ export class KeyValueClient {
   }
 
   /** A key with its value and version, or null. */
-  async get(key: string, options: QueryOptions = {}): Promise<KeyValueRow | null> {
-    const answer = await this.#ask({ kind: 'get', key }, options)
-    if (answer.kind !== 'get') throw unexpected(answer)
-    return answer.row
+  get(key: string, options: QueryOptions = {}): Promise<KeyValueRow | null> {
+    try {
+      return this.#calls.query(encodeQuery({ kind: 'get', key }), options).then(rowOf)
+    } catch (error) {
+      return rejection(error)
+    }
   }
 
   /** The rows of a range in the order of their keys. Asks page by page: each page is as consistent as asked for, the
@@ -96,11 +98,9 @@ export class KeyValueClient {
   // Not an async function: a rejection would pass it as an exception, and under overload most writes are rejected.
   #change(command: () => KeyValueCommand, options: ProposalOptions): Promise<KeyValueResult> {
     try {
-      return this.#calls
-        .propose(encodeCommand(command()), options)
-        .then(({ result }) => decodeResult(result))
+      return this.#calls.propose(encodeCommand(command()), options).then(resultOf)
     } catch (error) {
-      return Promise.reject(error instanceof Error ? error : new Error(String(error)))
+      return rejection(error)
     }
   }
 
@@ -110,6 +110,18 @@ export class KeyValueClient {
 }
 
 const bytesOf = (value: Uint8Array | string): Uint8Array => payloadBytes(value, 'value')
+
+const rejection = (error: unknown): Promise<never> =>
+  Promise.reject(error instanceof Error ? error : new Error(String(error)))
+
+const resultOf = ({ result }: { readonly result: Uint8Array }): KeyValueResult =>
+  decodeResult(result)
+
+function rowOf(bytes: Uint8Array): KeyValueRow | null {
+  const answer = decodeAnswer(bytes)
+  if (answer.kind !== 'get') throw unexpected(answer)
+  return answer.row
+}
 
 function unexpected(answer: KeyValueAnswer): ClustorError {
   if (answer.kind === 'refused') {

@@ -2,9 +2,20 @@
  *  element says which. docs/reference/entry-format.md, "Key-value machine". Decoders check everything: these bytes come from clients. */
 import { Packr } from 'msgpackr'
 
+import { allocateBytes } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import { checkedPosition, invalidArgument, isBytes } from '../base/values.js'
 import { readPlain } from './plain-reader.js'
+import {
+  binaryBytes,
+  fixedArray,
+  positionBytes,
+  textBytes,
+  utf8Bytes,
+  writeBinary,
+  writePosition,
+  writeText,
+} from './plain-writer.js'
 
 /** Longest key, UTF-8 bytes. Part of the replicated rules: every replica must decide alike. */
 export const keyBytesMax = 1024
@@ -83,9 +94,9 @@ export function encodeCommand(command: KeyValueCommand): Uint8Array {
   switch (command.kind) {
     case 'put':
       assertValue(command.value)
-      return packr.pack([tags.put, command.key, command.value])
+      return encodeKeyed(tags.put, command.key, command.value)
     case 'delete':
-      return packr.pack([tags.delete, command.key])
+      return encodeKeyed(tags.delete, command.key, null)
     case 'compare-and-set':
       if (command.value !== null) assertValue(command.value)
       return packr.pack([
@@ -95,6 +106,23 @@ export function encodeCommand(command: KeyValueCommand): Uint8Array {
         command.value,
       ])
   }
+}
+
+/** Whether the bytes are a valid put in its usual form, with an ASCII key of at most 255 bytes. It allocates nothing. False says
+ *  nothing about their validity. */
+export function isPlainPut(bytes: Uint8Array): boolean {
+  const keyHead = bytes[2] ?? 0
+  const isShortKey = keyHead >= 0xa0 && keyHead <= 0xbf
+  if (bytes[0] !== fixedArray + 3 || bytes[1] !== tags.put) return false
+  if (!isShortKey && keyHead !== 0xd9) return false
+  let offset = isShortKey ? 3 : 4
+  const keyEnd = offset + (isShortKey ? keyHead - 0xa0 : (bytes[3] ?? 0))
+  for (; offset < keyEnd; offset++) if ((bytes[offset] ?? 0x80) >= 0x80) return false
+  const [valueHead, first] = [bytes[keyEnd], bytes[keyEnd + 1] ?? 0]
+  if (valueHead === 0xc4) return keyEnd + 2 + first === bytes.length
+  return (
+    valueHead === 0xc5 && keyEnd + 3 + first * 0x100 + (bytes[keyEnd + 2] ?? 0) === bytes.length
+  )
 }
 
 /** @returns null when the bytes are no valid command: a machine must answer that, not throw. */
@@ -114,8 +142,12 @@ export function decodeCommand(bytes: Uint8Array): KeyValueCommand | null {
   }
 }
 
-export function encodeResult(result: KeyValueResult): Uint8Array {
-  return packr.pack([outcomes.indexOf(result.outcome), result.previousVersion, result.version])
+export function encodeResult({ outcome, previousVersion, version }: KeyValueResult): Uint8Array {
+  const bytes = allocateBytes(2 + positionBytes(previousVersion) + positionBytes(version))
+  bytes[0] = fixedArray + 3
+  bytes[1] = outcomes.indexOf(outcome)
+  writePosition(bytes, writePosition(bytes, 2, previousVersion), version)
+  return bytes
 }
 
 /** @throws ERR_PROTOCOL when the bytes are no result. */
@@ -133,7 +165,7 @@ export function encodeQuery(query: KeyValueQuery): Uint8Array {
   switch (query.kind) {
     case 'get':
       assertKey(query.key)
-      return packr.pack([tags.get, query.key])
+      return encodeKeyed(tags.get, query.key, null)
     case 'scan':
       return packr.pack([tags.scan, ...rangeFields(query.range), query.limit])
     case 'count':
@@ -164,6 +196,18 @@ export function encodeAnswer(answer: KeyValueAnswer): Uint8Array {
   }
 }
 
+/** `encodeAnswer` for a get that found its key. @param value bytes, or a string with one character for each. */
+export function encodeFound(key: string, value: Uint8Array | string, version: number): Uint8Array {
+  const keyBytes = utf8Bytes(key)
+  const rowBytes = textBytes(keyBytes) + binaryBytes(value.length) + positionBytes(version)
+  const bytes = allocateBytes(3 + rowBytes)
+  bytes[0] = fixedArray + 2
+  bytes[1] = tags.get
+  bytes[2] = fixedArray + 3
+  writePosition(bytes, writeBinary(bytes, writeText(bytes, 3, key, keyBytes), value), version)
+  return bytes
+}
+
 /** @throws ERR_PROTOCOL when the bytes are no answer. */
 export function decodeAnswer(bytes: Uint8Array): KeyValueAnswer {
   const [tag, second, third] = unpackArray(bytes)
@@ -174,6 +218,18 @@ export function decodeAnswer(bytes: Uint8Array): KeyValueAnswer {
     return { kind: 'scan', rows: second.map(decodeRow), more: third === true }
   }
   throw notAnAnswer()
+}
+
+/** `[tag, key, value]`, or `[tag, key]` without a value. */
+function encodeKeyed(tag: number, key: string, value: Uint8Array | null): Uint8Array {
+  const keyBytes = utf8Bytes(key)
+  const valueBytes = value === null ? 0 : binaryBytes(value.length)
+  const bytes = allocateBytes(2 + textBytes(keyBytes) + valueBytes)
+  bytes[0] = fixedArray + (value === null ? 2 : 3)
+  bytes[1] = tag
+  const offset = writeText(bytes, 2, key, keyBytes)
+  if (value !== null) writeBinary(bytes, offset, value)
+  return bytes
 }
 
 function rowFields(row: KeyValueRow): readonly unknown[] {

@@ -12,7 +12,9 @@ import {
   decodeCommand,
   decodeQuery,
   encodeAnswer,
+  encodeFound,
   encodeResult,
+  isPlainPut,
   scanBytesMax,
   scanRowsMax,
 } from './codec.js'
@@ -48,6 +50,7 @@ export class KeyValueMachine implements StateMachine {
 
   /** @throws ERR_COMMAND_INVALID for what is no command; ERR_STATE_FULL for a write that needs more memory than is left. */
   admit(payload: Uint8Array, { bytesLeft }: StateRoom): void {
+    if (rowBytes('', payload) <= bytesLeft && isPlainPut(payload)) return
     const command = decodeCommand(payload)
     if (command === null) throw notACommand(payload)
     if (command.kind === 'delete' || command.value === null) return
@@ -71,6 +74,10 @@ export class KeyValueMachine implements StateMachine {
       return encodeAnswer({ kind: 'refused', reason: 'the bytes are no key-value query' })
     }
     if (query.kind === 'count') return countInPages(this.#rows, query.range)
+    if (query.kind === 'get') {
+      const cell = this.#rows.find(query.key)
+      if (cell !== undefined) return encodeFound(query.key, cell.value, cell.version)
+    }
     return encodeAnswer(this.answer(query))
   }
 

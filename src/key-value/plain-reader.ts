@@ -5,8 +5,13 @@
  *  So everything here is decided by the bytes alone. */
 import { isUtf8 } from 'node:buffer'
 
+import { isBuffer, viewOf } from '../base/bytes.js'
+
 /** An answer holds an array of rows, and each row is an array. */
 const depthMax = 3
+
+/** For each length, room for the characters of a short ASCII string: making one from these saves a call into the runtime. */
+const shortTexts = Array.from({ length: 25 }, (_, length) => Array.from({ length }, () => 0))
 
 /** The value that the bytes hold, no more and no less; undefined when they hold anything else. */
 export function readPlain(bytes: Uint8Array): unknown {
@@ -28,9 +33,7 @@ class PlainReader {
   #offset = 0
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = Buffer.isBuffer(bytes)
-      ? bytes
-      : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    this.#bytes = isBuffer(bytes) ? bytes : viewOf(bytes, 0, bytes.length)
   }
 
   get isAtEnd(): boolean {
@@ -38,7 +41,7 @@ class PlainReader {
   }
 
   value(depth: number): unknown {
-    const head = this.#uint(1)
+    const head = this.#bytes[this.#skip(1)] ?? 0
     if (head <= 0x7f) return head
     if (head >= 0x90 && head <= 0x9f) return this.#array(head & 0x0f, depth)
     if (head >= 0xa0 && head <= 0xbf) return this.#text(head & 0x1f)
@@ -56,22 +59,22 @@ class PlainReader {
       case 0xc4:
       case 0xc5:
       case 0xc6:
-        return this.#take(this.#uint(2 ** (head - 0xc4)))
+        return this.#take(this.#uint(1 << (head - 0xc4)))
       case 0xcb:
         return asPosition(this.#bytes.readDoubleBE(this.#skip(8)))
       case 0xcc:
       case 0xcd:
       case 0xce:
-        return this.#uint(2 ** (head - 0xcc))
+        return this.#uint(1 << (head - 0xcc))
       case 0xcf:
         return asPosition(Number(this.#bytes.readBigUInt64BE(this.#skip(8))))
       case 0xd9:
       case 0xda:
       case 0xdb:
-        return this.#text(this.#uint(2 ** (head - 0xd9)))
+        return this.#text(this.#uint(1 << (head - 0xd9)))
       case 0xdc:
       case 0xdd:
-        return this.#array(this.#uint(2 ** (head - 0xdb)), depth)
+        return this.#array(this.#uint(1 << (head - 0xdb)), depth)
       default:
         throw malformed
     }
@@ -80,13 +83,28 @@ class PlainReader {
   #array(count: number, depth: number): unknown[] {
     // Every element takes a byte at least, so a count above what is left is a lie.
     if (depth > depthMax || count > this.#bytes.length - this.#offset) throw malformed
-    const values: unknown[] = []
-    for (let at = 0; at < count; at++) values.push(this.value(depth + 1))
+    const values = new Array<unknown>(count)
+    for (let at = 0; at < count; at++) values[at] = this.value(depth + 1)
     return values
   }
 
   #text(byteCount: number): string {
     const start = this.#skip(byteCount)
+    return this.#shortAscii(start, byteCount) ?? this.#utf8(start)
+  }
+
+  #shortAscii(start: number, byteCount: number): string | null {
+    const codes = shortTexts[byteCount]
+    if (codes === undefined) return null
+    for (let at = 0; at < byteCount; at++) {
+      const code = this.#bytes[start + at] ?? 0
+      if (code >= 0x80) return null
+      codes[at] = code
+    }
+    return String.fromCharCode(...codes)
+  }
+
+  #utf8(start: number): string {
     const text = this.#bytes.toString('utf8', start, this.#offset)
     // Broken UTF-8 becomes U+FFFD, which a text may also hold rightly.
     if (text.includes('\uFFFD') && !isUtf8(this.#bytes.subarray(start, this.#offset))) {
@@ -97,11 +115,15 @@ class PlainReader {
 
   #take(byteCount: number): Buffer {
     const start = this.#skip(byteCount)
-    return this.#bytes.subarray(start, this.#offset)
+    return viewOf(this.#bytes, start, this.#offset)
   }
 
   #uint(width: number): number {
-    return this.#bytes.readUIntBE(this.#skip(width), width)
+    let value = 0
+    for (let at = this.#skip(width); at < this.#offset; at++) {
+      value = value * 0x100 + (this.#bytes[at] ?? 0)
+    }
+    return value
   }
 
   /** @returns the offset before it. */

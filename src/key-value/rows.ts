@@ -1,6 +1,10 @@
 import sortedBTree from 'sorted-btree'
 
+import { isBuffer } from '../base/bytes.js'
 import type { KeyRange, KeyValueRow } from './codec.js'
+
+/** Node.js imports the whole CommonJS module as the default; Bun imports its `default` export. */
+const BTree = 'default' in sortedBTree ? sortedBTree.default : sortedBTree
 
 /** Values up to this are kept as one-byte strings: they live on the JavaScript heap, where making one costs a seventh of
  *  making a Uint8Array, whose bytes are allocated and freed one by one. Larger ones are kept as they are. */
@@ -12,8 +16,8 @@ const rowOverheadBytes = 160
 /** What stands under a key. */
 export interface Cell {
   /** A copy: the payload is a view into a whole batch, which would live as long. */
-  readonly value: string | Uint8Array
-  readonly version: number
+  value: string | Uint8Array
+  version: number
 }
 
 /** A range of keys as the tree wants it; `end` is exclusive, null for none. */
@@ -25,8 +29,11 @@ interface Bounds {
 /** Rows in the order of their keys, as JavaScript compares strings. Reads, writes and the way to the first row of a range take
  *  logarithmic time. */
 export class Rows {
-  #tree = new sortedBTree.default<string, Cell>(undefined, ascending)
+  #tree = new BTree<string, Cell>(undefined, ascending)
   #bytes = 0
+  #highestVersion = 0
+  /** A cell with a higher version was made after the last `copy`, so no other tree holds it and it can be updated in place. */
+  #sharedVersion = 0
 
   get count(): number {
     return this.#tree.size
@@ -42,6 +49,7 @@ export class Rows {
     const copy = new Rows()
     copy.#tree = this.#tree.clone()
     copy.#bytes = this.#bytes
+    this.#sharedVersion = copy.#sharedVersion = copy.#highestVersion = this.#highestVersion
     return copy
   }
 
@@ -61,7 +69,13 @@ export class Rows {
     previous: Cell | undefined,
   ): void {
     this.#bytes += rowBytes(key, value) - rowBytes(key, previous?.value)
-    this.#tree.set(key, { value: copyOf(value), version })
+    if (version > this.#highestVersion) this.#highestVersion = version
+    if (previous === undefined || previous.version <= this.#sharedVersion) {
+      this.#tree.set(key, { value: copyOf(value), version })
+    } else {
+      previous.value = copyOf(value)
+      previous.version = version
+    }
   }
 
   /** @param previous what `find` says of the key. */
@@ -133,8 +147,6 @@ function prefixEnd(prefix: string): string | null {
 
 function copyOf(value: Uint8Array): string | Uint8Array {
   if (value.length > stringBytesMax) return new Uint8Array(value)
-  const bytes = Buffer.isBuffer(value)
-    ? value
-    : Buffer.from(value.buffer, value.byteOffset, value.length)
+  const bytes = isBuffer(value) ? value : Buffer.from(value.buffer, value.byteOffset, value.length)
   return bytes.toString('latin1')
 }
