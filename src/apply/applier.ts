@@ -11,6 +11,7 @@ import type { SessionStamp } from './command.js'
 import { changeFence, frozen, noFence } from './fence.js'
 import type { Fence } from './fence.js'
 import { firstResult, isObject, keepResult, repeatedResult } from './kept-result.js'
+import { isThenable } from './machine-output.js'
 import { Refused, refusedAt } from './refusal.js'
 import type { Refusal } from './refusal.js'
 import { resultGone, SessionTable } from './sessions.js'
@@ -125,7 +126,7 @@ export class Applier {
     this.#busy = true
     const plan = this.#plan(batch)
     const results = plan.entries.length === 0 ? [] : this.#runMachine(plan, batch.range)
-    if (results instanceof Promise) return this.#finishLater(results, plan, batch.range, settle)
+    if (isThenable(results)) return this.#finishLater(results, plan, batch.range, settle)
     this.#finish(results, plan, { lastIndex, settle })
     return undefined
   }
@@ -197,7 +198,7 @@ export class Applier {
       answer.result = resultGone
       return answer
     }
-    plan.entries.push({ index, term, payload })
+    plan.entries[plan.entries.length] = { index, term, payload }
     plan.machineAnswers.push(answer)
     plan.inSession.push(stamp !== null)
     return answer
@@ -234,7 +235,7 @@ export class Applier {
   }
 
   async #finishLater(
-    results: Promise<readonly unknown[]>,
+    results: PromiseLike<readonly unknown[]>,
     plan: Plan,
     range: EntryRange,
     settle: Settle | null,
@@ -265,10 +266,9 @@ export class Applier {
     end: { readonly lastIndex: LogIndex; readonly settle: Settle | null },
   ): void {
     assertResults(results, plan, end.lastIndex)
-    for (const [position, answer] of plan.machineAnswers.entries()) {
-      const result = results[position]
-      answer.result = plan.inSession[position] === true ? keepResult(result) : result
-    }
+    plan.machineAnswers.forEach((answer, at) => {
+      answer.result = plan.inSession[at] === true ? keepResult(results[at]) : results[at]
+    })
     if (end.settle !== null) detachAnswers(plan, results)
     // Only what has run decides who votes: a change of this batch counts from here on.
     for (const change of plan.membership) this.#changeMembership(plan, change)
@@ -303,7 +303,7 @@ interface Plan {
 
 /** Gives proposers answers of their own, so that they cannot change what the session table stores. */
 function detachAnswers(plan: Plan, results: readonly unknown[]): void {
-  for (const [at, { index }] of plan.machineAnswers.entries()) {
+  plan.machineAnswers.forEach(({ index }, at) => {
     const result = results[at]
     const position = index - plan.first
     if (plan.inSession[at] === true) {
@@ -311,7 +311,7 @@ function detachAnswers(plan: Plan, results: readonly unknown[]): void {
     } else if (isBytes(result)) {
       plan.answers[position] = { index, result: copyBytes(result) }
     }
-  }
+  })
   for (const position of plan.retries) {
     const { index, result } = plan.answers[position] as Answer
     if (result instanceof Refused) continue

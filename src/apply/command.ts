@@ -17,6 +17,7 @@
  *    close:  2 session u64
  *    freeze, thaw: 2 fence epoch u64, see fence.ts
  */
+import { allocateBytes, viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
@@ -97,7 +98,7 @@ function encodeEnvelope(
   flags: number,
 ): Uint8Array {
   const headerBytes = stamp === null ? plainHeaderBytes : sessionHeaderBytes
-  const bytes = Buffer.allocUnsafe(headerBytes + payload.length)
+  const bytes = allocateBytes(headerBytes + payload.length)
   bytes[0] = version
   bytes[1] = flags | (stamp === null ? 0 : sessionFlag)
   if (stamp !== null) {
@@ -113,7 +114,8 @@ function encodeEnvelope(
 export function decodeProposal(bytes: Uint8Array): Command {
   assertVersion(bytes)
   const flags = bytes[1] ?? 0
-  if (flags === 0) return { stamp: null, refusal: null, payload: bytes.subarray(plainHeaderBytes) }
+  if (flags === 0)
+    return { stamp: null, refusal: null, payload: viewOf(bytes, plainHeaderBytes, bytes.length) }
   if ((flags & ~refusedFlag) !== sessionFlag) throw newer('flags', flags)
   if (bytes.length < sessionHeaderBytes) throw tooShort(bytes.length)
   const stamp = {
@@ -121,7 +123,7 @@ export function decodeProposal(bytes: Uint8Array): Command {
     sequence: readUint64(bytes, 10),
     acknowledgedSequence: readUint64(bytes, 18),
   }
-  const payload = bytes.subarray(sessionHeaderBytes)
+  const payload = viewOf(bytes, sessionHeaderBytes, bytes.length)
   return { stamp, refusal: flags === sessionFlag ? null : decodeRefusal(payload), payload }
 }
 

@@ -46,7 +46,8 @@ function iteratorOf(stream: unknown): AsyncIterator<unknown, unknown> {
   throw invalid('snapshot', 'returned', stream, `declare it as async *snapshot() and ${yieldBytes}`)
 }
 
-const isThenable = (value: unknown): value is PromiseLike<unknown> =>
+/** Also true for a promise of another realm, such as that of `node:fs` inside a test runner's sandbox. */
+export const isThenable = (value: unknown): value is PromiseLike<unknown> =>
   typeof (value as Partial<PromiseLike<unknown>> | null)?.then === 'function'
 
 function invalid(method: string, verb: string, value: unknown, remedy: string): ClustorError {

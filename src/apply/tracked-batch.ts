@@ -25,7 +25,12 @@ export class TrackedBatch extends Array<CommittedEntry> {
     thisArgument?: unknown,
   ): Result[] {
     const results: Result[] = []
-    for (const entry of this) results.push(visit.call(thisArgument, entry, results.length, this))
+    for (let at = 0; at < this.length; at++) {
+      const entry = this[at] as CommittedEntry
+      this.#reached = entry.index
+      results.push(visit.call(thisArgument, entry, at, this))
+    }
+    this.#reached = null
     return results
   }
 

@@ -1,3 +1,4 @@
+import { viewOf } from '../base/bytes.js'
 import { invariant } from '../base/invariant.js'
 import type { LogIndex } from '../base/ids.js'
 import type { EntryRange, EntryRun } from '../raft/entry-range.js'
@@ -30,7 +31,7 @@ export class PayloadCursor {
     }
     while (this.#position < position) this.#offset += byteLengths[this.#position++] ?? 0
     const end = this.#offset + (byteLengths[position] ?? 0) - frameTrailerBytes
-    return batch.bytes.subarray(this.#offset + framePrefixBytes, end)
+    return viewOf(batch.bytes, this.#offset + framePrefixBytes, end)
   }
 }
 

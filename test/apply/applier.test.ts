@@ -1,3 +1,5 @@
+import { runInNewContext } from 'node:vm'
+
 import test from 'ava'
 
 import { Applier } from '../../src/apply/applier.js'
@@ -237,4 +239,15 @@ test('no batch comes while one is being applied (P5)', async (t) => {
 
   t.throws(() => applier.apply(batchOf(2, put('b')), null), { instanceOf: InvariantError })
   await first
+})
+
+test('a promise of another realm is awaited', async (t) => {
+  const applier = fresh({
+    apply: () => runInNewContext('Promise.resolve(["done"])') as Promise<string[]>,
+  })
+  const { settle, settled } = recorder()
+
+  await applier.apply(batchOf(1, put('a')), settle)
+
+  t.deepEqual(settled, [[1, 'done']])
 })
