@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import { ClustorError } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
+import type { Core } from '../raft/core.js'
 import type { FrameBatch, ReplicaLog } from '../wal/replica-log.js'
 import type { ReadyExecutor } from './ready-executor.js'
 
@@ -50,6 +51,15 @@ export class FrameSource {
   /** Resolves when an entry is on stable storage. @throws ERR_CLOSED when the replica stops first. */
   async whenDurable(index: LogIndex): Promise<void> {
     while (index > this.#executor.readableIndex) await this.#nextDurable()
+  }
+
+  /** Lets go of the frames in memory that are durable, applied, and on every follower. */
+  release(core: Pick<Core, 'status'>): void {
+    this.#log.releaseCached(() => {
+      const { appliedIndex, progress } = core.status()
+      const copied = progress.map(({ matchIndex }) => matchIndex)
+      return asIndex(Math.min(this.#executor.readableIndex, appliedIndex, ...copied) + 1)
+    })
   }
 
   /** The durable index has moved. */

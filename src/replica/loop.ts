@@ -310,6 +310,7 @@ export class ReplicaLoop {
     else if (stalledMs >= this.#parts.settings.loopStallMsMax) this.#core.surrenderLeadership()
     else this.#core.rearmElectionTimer()
     this.#sender.sendDeferred()
+    this.source.release(this.#core)
     if (this.#executor.isDiskFull) this.#retryDisk()
     if (!isForDeadlines) return
     this.proposals.expire(nowMs)

@@ -6,6 +6,10 @@ import type { FrameBatch } from './replica-log.js'
 /** What a cached batch costs beside its frames: its objects and the header of its buffer, about. */
 const batchOverheadBytes = 256
 
+/** What `release` leaves for subscribers that are slightly behind. Frames that stay much longer under load reach V8's old generation,
+ *  where they hold their memory until a full collection. */
+const keptBytes = 2 * 1024 * 1024
+
 /** The newest frames of a log, in one contiguous piece, bounded in bytes; the oldest go first. */
 export class FrameCache {
   readonly #bytesMax: number
@@ -29,6 +33,18 @@ export class FrameCache {
     this.#batches.push(owned(batch))
     this.#bytes += cost(batch)
     while (this.#bytes > this.#bytesMax && this.#head < this.#batches.length) this.#evict()
+    this.#compact()
+  }
+
+  /** Forgets the batches that end before an index, while more than `keptBytes` remain. */
+  release(firstNeeded: () => LogIndex): void {
+    if (this.#bytes <= keptBytes) return
+    const index = firstNeeded()
+    for (let oldest = this.#batches[this.#head]; oldest !== undefined;) {
+      if (oldest.range.lastIndex >= index || this.#bytes - cost(oldest) < keptBytes) break
+      this.#evict()
+      oldest = this.#batches[this.#head]
+    }
     this.#compact()
   }
 

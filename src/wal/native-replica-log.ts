@@ -124,6 +124,10 @@ class NativeReplicaLog implements ReplicaLog {
     return this.#cache.get(firstIndex, lastIndex, bytesMax)
   }
 
+  releaseCached(firstNeeded: () => LogIndex): void {
+    this.#cache.release(firstNeeded)
+  }
+
   async read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch> {
     return await readBatch(this.#driver, firstIndex, lastIndex, bytesMax)
   }

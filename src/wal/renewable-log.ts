@@ -63,6 +63,10 @@ export class RenewableLog implements ReplicaLog {
     return this.#renewing === null ? this.#log.cached(firstIndex, lastIndex, bytesMax) : null
   }
 
+  releaseCached(firstNeeded: () => LogIndex): void {
+    if (this.#renewing === null) this.#log.releaseCached(firstNeeded)
+  }
+
   async read(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): Promise<FrameBatch> {
     await this.#renewing
     return await this.#log.read(firstIndex, lastIndex, bytesMax)

@@ -71,6 +71,9 @@ export interface ReplicaLog {
    *  most bytesMax bytes but at least one entry; null when firstIndex is not in memory. */
   cached(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null
 
+  /** Lets go of cached frames before an index, apart from the newest 2 MiB. The index is asked for only when more is cached. */
+  releaseCached(firstNeeded: () => LogIndex): void
+
   /** Frames from disk, verified, as many of firstIndex..lastIndex as fit bytesMax, at least one entry.
    *  @throws ERR_INDEX_COMPACTED below the first index; ERR_INDEX_OUT_OF_RANGE above the durable index;
    *  ERR_LOG_CORRUPT when durable bytes do not verify. */

@@ -201,6 +201,10 @@ export class WatchedLog implements ReplicaLog {
     return this.#log.payload(batch, position)
   }
 
+  releaseCached(firstNeeded: () => LogIndex): void {
+    this.#log.releaseCached(firstNeeded)
+  }
+
   cached(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
     return this.#log.cached(firstIndex, lastIndex, bytesMax)
   }

@@ -125,6 +125,10 @@ export class MemoryLog implements ReplicaLog {
     })
   }
 
+  releaseCached(): void {
+    // This log has no disk to read from.
+  }
+
   cached(firstIndex: LogIndex, lastIndex: LogIndex, bytesMax: number): FrameBatch | null {
     return select(this.#submitted, firstIndex, lastIndex, bytesMax)
   }

@@ -103,7 +103,7 @@ export const logRows = {
     16 * MiB,
     0,
     4 * GiB,
-    'Recent entries kept in memory, so that followers and the state machine rarely read the disk.',
+    'Maximum recent entries kept in memory for a follower or state machine that is behind.',
   ),
   ledgerBytesMax: bytes(
     'log',
