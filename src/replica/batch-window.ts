@@ -16,6 +16,11 @@ const growth = 1 + 1 / 8
 /** Age at which the shortest delay is measured anew: the way may have become longer. */
 const shortestMsMax = 30_000
 
+/** A commit that takes at most this long is waited for, if that saves a batch. */
+const nearMsMax = 5
+/** With fewer uncommitted entries than this, no proposal waits for a larger batch. */
+const loadedEntriesMin = 8
+
 interface Flight {
   readonly startedMs: number
   readonly bytes: number
@@ -64,6 +69,15 @@ export class BatchWindow {
   get isFull(): boolean {
     const { length } = this.#flights
     return length >= this.size || (length >= batchesMin && this.#bytes >= this.#limits.bytesMax)
+  }
+
+  /** Whether the proposals that wait should wait for more, although the window has room.
+   *
+   *  A batch costs all replicas together as much processor time as a hundred entries. So between near replicas under load, a batch
+   *  starts only when it at least doubles the uncommitted entries, much as in Nagle's algorithm (RFC 896). A commit ends the wait. */
+  prefersLarger(waitingCount: number, uncommittedCount: number): boolean {
+    const isLoaded = uncommittedCount >= loadedEntriesMin && this.#shortestMs <= nearMsMax
+    return isLoaded && waitingCount < uncommittedCount
   }
 
   /** A batch is proposed.

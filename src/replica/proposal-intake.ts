@@ -33,9 +33,10 @@ type Drop = Extract<MembershipDecision, { kind: 'dropped' }>
 /** The way of a leader's proposals from the queue into the core and, framed, to the stage from which they are written. */
 export class ProposalIntake {
   readonly #parts: ProposalIntakeParts
-  /** Last index of each batch that is not committed. */
-  readonly #batchEnds = new Fifo<LogIndex>()
+  /** The batches that are not committed. */
+  readonly #batches = new Fifo<{ readonly lastIndex: LogIndex; readonly count: number }>()
   readonly #window: BatchWindow
+  #uncommittedCount = 0
 
   constructor(parts: ProposalIntakeParts) {
     this.#parts = parts
@@ -44,7 +45,9 @@ export class ProposalIntake {
 
   /** Whether something waits and may go on. */
   get mayPropose(): boolean {
-    return this.#parts.queue.waitingCount > 0 && !this.#window.isFull
+    const { waitingCount } = this.#parts.queue
+    if (waitingCount === 0 || this.#window.isFull) return false
+    return !this.#window.prefersLarger(waitingCount, this.#uncommittedCount)
   }
 
   /** Makes one batch of everything that waits. The stage must be empty: received frames and new ones may claim the same
@@ -66,24 +69,27 @@ export class ProposalIntake {
     stage.add(frames)
     queue.accepted(term, firstIndex, this.#lostUntilMs())
     this.#parts.times.taken(lastIndex, batch.payloads.length, batch.queuedMs)
-    this.#batchEnds.push(lastIndex)
+    this.#batches.push({ lastIndex, count: batch.payloads.length })
+    this.#uncommittedCount += batch.payloads.length
     this.#window.started(this.#parts.ticks.nowMs(), frames.bytes.byteLength)
   }
 
   /** Everything up to `index` is committed. */
   committed(index: LogIndex): void {
     this.#parts.times.committed(index)
-    for (let end = this.#batchEnds.peek(); end !== undefined && end <= index;) {
-      this.#batchEnds.shift()
+    for (let batch = this.#batches.peek(); batch !== undefined && batch.lastIndex <= index;) {
+      this.#batches.shift()
+      this.#uncommittedCount -= batch.count
       this.#window.committed(this.#parts.ticks.nowMs())
-      end = this.#batchEnds.peek()
+      batch = this.#batches.peek()
     }
   }
 
   leadershipLost(): void {
     this.#parts.queue.leadershipLost(this.#lostUntilMs())
     this.#parts.times.clear()
-    this.#batchEnds.clear()
+    this.#batches.clear()
+    this.#uncommittedCount = 0
     this.#window.reset()
   }
 

@@ -191,6 +191,17 @@ test('a way that has become longer is measured anew, by a batch that goes alone'
   t.true(window.size > 64)
 })
 
+test('under load, near replicas wait for a batch that doubles the uncommitted entries', (t) => {
+  const [nearWindow, farWindow] = [adaptive(), adaptive()]
+  roundTrip(nearWindow, 0, 1)
+  roundTrip(farWindow, 0, 30)
+
+  t.true(nearWindow.prefersLarger(99, 100))
+  t.false(nearWindow.prefersLarger(100, 100))
+  t.false(nearWindow.prefersLarger(1, 3))
+  t.false(farWindow.prefersLarger(1, 100))
+})
+
 test('the end of a leadership begins anew', (t) => {
   const window = adaptive()
   for (let round = 0; round < 60; round++) roundTrip(window, 30 * round, 30)
