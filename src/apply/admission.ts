@@ -1,13 +1,11 @@
 import { ClustorError, messageOf } from '../base/errors.js'
 import type { StateMachine, StateRoom } from './state-machine.js'
 
-const boundless: StateRoom = { bytesLeft: Infinity }
-
 /** What a machine has against a proposal, or null. An error of another class counts as a command that it cannot read. */
 export function admissionError(
   machine: StateMachine,
   payload: Uint8Array,
-  room: StateRoom = boundless,
+  room: StateRoom,
 ): ClustorError | null {
   if (machine.admit === undefined) return null
   try {

@@ -27,6 +27,7 @@ export class LearnerPromotion {
       this.#underWay = false
     }
     this.#proposals.add({
+      position: 0,
       kind: entryKinds.membership,
       bytes: membershipPayload({ transition: 'auto', changes: [{ kind: 'add-voter', id }] }),
       queuedMs: nowMs,

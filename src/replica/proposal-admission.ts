@@ -2,13 +2,14 @@ import type { SessionStamp } from '../apply/command.js'
 import type { ClustorError } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
 import { AdmissionControl } from '../flow/admission-control.js'
+import type { Backlog } from '../flow/admission-control.js'
 import { PidAdmission, pidGains } from '../flow/pid-admission.js'
 import { busy, creditsOf, SharedRefusal, slowestStage } from '../flow/throttle.js'
 import type { Credits, Throttle, ThrottleReason } from '../flow/throttle.js'
 import { Tenants } from '../flow/tenants.js'
 import type { TenantLimits } from '../flow/tenants.js'
 import type { ProposalTimes } from './proposal-times.js'
-import type { ProposalQueue } from './proposals.js'
+import type { ProposalQueue, ProposalWaiter } from './proposals.js'
 import type { ReplicaSettings } from './settings.js'
 import type { TickDriver } from './ticks.js'
 
@@ -49,12 +50,13 @@ export class ProposalAdmission {
 
   /** Why the leader does not take a proposal now; null when it does.
    *  @param tenant whose it is; null for nobody's. */
-  refusal(stamp: SessionStamp | null, tenant: string | null): ClustorError | null {
-    const refused = stamp === null ? undefined : this.#sessions.get(stamp.session)
+  refusal(stamp: SessionStamp | null, tenant: string | null, nowMs: number): ClustorError | null {
+    const refused =
+      stamp === null || this.#sessions.size === 0 ? undefined : this.#sessions.get(stamp.session)
     if (stamp !== null && refused !== undefined && stamp.sequence > refused.sequence) {
       return refused.error
     }
-    const error = this.#throttle(stamp, tenant)
+    const error = this.#throttle(stamp, tenant, nowMs)
     if (error === null) {
       if (stamp !== null && refused !== undefined) this.#sessions.delete(stamp.session)
       return null
@@ -63,13 +65,18 @@ export class ProposalAdmission {
     return error
   }
 
-  /** Counts a proposal of a tenant until it has its answer. */
-  async follow<Result>(tenant: string, bytes: number, result: Promise<Result>): Promise<Result> {
-    this.#tenants.enter(tenant, bytes, this.#parts.ticks.nowMs())
-    try {
-      return await result
-    } finally {
-      this.#tenants.leave(tenant, bytes)
+  /** Counts a proposal of a tenant until the returned waiter has passed its answer on. */
+  follow(tenant: string, bytes: number, waiter: ProposalWaiter, nowMs: number): ProposalWaiter {
+    this.#tenants.enter(tenant, bytes, nowMs)
+    return {
+      resolve: (result, position) => {
+        this.#tenants.leave(tenant, bytes)
+        waiter.resolve(result, position)
+      },
+      reject: (error, position) => {
+        this.#tenants.leave(tenant, bytes)
+        waiter.reject(error, position)
+      },
     }
   }
 
@@ -97,10 +104,9 @@ export class ProposalAdmission {
   }
 
   /** What holds a proposal back; null for nothing. */
-  #throttle(stamp: SessionStamp | null, tenant: string | null): ClustorError | null {
-    const { queue, times, ticks } = this.#parts
+  #throttle(stamp: SessionStamp | null, tenant: string | null, nowMs: number): ClustorError | null {
+    const { queue } = this.#parts
     const { backlog } = queue
-    const nowMs = ticks.nowMs()
     const quotaMs = tenant === null ? 0 : this.#tenants.waitMs(tenant, nowMs)
     if (quotaMs > 0) return busy(this.#describe('TenantQuota', quotaMs, tenant))
     if (!queue.isFull) {
@@ -109,6 +115,11 @@ export class ProposalAdmission {
       if (stamp !== null && stamp.sequence === stamp.acknowledgedSequence + 1) return null
       if (this.#tenants.hasShare(tenant, backlog, this.#control.room)) return null
     }
+    return this.#overload(backlog, tenant, nowMs)
+  }
+
+  #overload(backlog: Backlog, tenant: string | null, nowMs: number): ClustorError {
+    const { times } = this.#parts
     const describe = (): Throttle =>
       this.#describe(slowestStage(times.latest), this.#control.retryAfterMs(backlog, nowMs), tenant)
     return tenant === null ? this.#shared.at(nowMs, describe) : busy(describe())

@@ -21,10 +21,10 @@ export interface ProposeResult {
   readonly result: unknown
 }
 
-/** Told exactly once what became of a proposal. */
+/** Told exactly once what became of each of its proposals. The functions of a promise will do for one. */
 export interface ProposalWaiter {
-  resolve(result: ProposeResult): void
-  reject(error: ClustorError): void
+  resolve(result: ProposeResult, position: number): void
+  reject(error: ClustorError, position: number): void
 }
 
 /** A proposal on its way in. */
@@ -38,6 +38,8 @@ export interface ProposalRequest {
   readonly deadlineMs: number
   readonly signal: AbortSignal | undefined
   readonly waiter: ProposalWaiter
+  /** Among the proposals of that waiter. */
+  readonly position: number
 }
 
 /** How much may wait. */
@@ -70,16 +72,18 @@ class Proposal {
   index = asIndex(0)
   term = 0 as Term
   waiter: ProposalWaiter | null
+  readonly position: number
   signal: AbortSignal | undefined
   onAbort: (() => void) | undefined
 
-  constructor({ kind, bytes, queuedMs, deadlineMs, waiter, signal }: ProposalRequest) {
+  constructor({ kind, bytes, queuedMs, deadlineMs, waiter, position, signal }: ProposalRequest) {
     this.kind = kind
     this.bytes = bytes
     this.frameBytes = bytes.length + frameOverheadBytes
     this.queuedMs = queuedMs
     this.deadlineMs = deadlineMs
     this.waiter = waiter
+    this.position = position
     this.signal = signal
   }
 }
@@ -139,14 +143,14 @@ export class ProposalQueue {
 
   /** Queues a proposal, or rejects it with ERR_BUSY or ERR_ABORTED at once. */
   add(request: ProposalRequest): void {
-    const { signal, waiter } = request
+    const { signal, waiter, position } = request
     if (signal?.aborted === true) {
-      waiter.reject(this.refused(aborted('not-applied', signal)))
+      waiter.reject(this.refused(aborted('not-applied', signal)), position)
       return
     }
     const proposal = new Proposal(request)
     if (this.isFull || !this.#admits(proposal.frameBytes)) {
-      waiter.reject(this.refused(busy(this.backlog)))
+      waiter.reject(this.refused(busy(this.backlog)), position)
       return
     }
     this.#bytes += proposal.frameBytes
@@ -187,9 +191,10 @@ export class ProposalQueue {
   accepted(term: Term, firstIndex: LogIndex, lostUntilMs: number): void {
     const oldest = this.#inFlight.peek()
     if (oldest !== undefined && oldest.term !== term) this.leadershipLost(lostUntilMs)
-    for (const [position, proposal] of this.#taken.entries()) {
+    let index: number = firstIndex
+    for (const proposal of this.#taken) {
       proposal.term = term
-      proposal.index = asIndex(firstIndex + position)
+      proposal.index = asIndex(index++)
       proposal.bytes = null
       this.#inFlight.push(proposal)
     }
@@ -296,12 +301,12 @@ export class ProposalQueue {
     } else {
       const index = answer?.index ?? proposal.index
       this.#observer.answered()
-      this.#release(proposal)?.resolve({ index, term, result: answer?.result })
+      this.#release(proposal)?.resolve({ index, term, result: answer?.result }, proposal.position)
     }
   }
 
   #reject(proposal: Proposal, error: ClustorError): void {
-    this.#release(proposal)?.reject(this.refused(error))
+    this.#release(proposal)?.reject(this.refused(error), proposal.position)
   }
 
   /** The waiter, once: whoever comes later gets null. */
@@ -327,9 +332,9 @@ interface Applied {
 function asBatch(taken: readonly Proposal[], kind: EntryKind): ProposalBatch {
   const payloads: Uint8Array[] = []
   const byteLengths = new Uint32Array(taken.length)
-  for (const [position, { bytes, frameBytes }] of taken.entries()) {
+  for (const { bytes, frameBytes } of taken) {
+    byteLengths[payloads.length] = frameBytes
     if (bytes !== null) payloads.push(bytes)
-    byteLengths[position] = frameBytes
   }
   return { kind, payloads, byteLengths, queuedMs: taken[0]?.queuedMs ?? 0 }
 }

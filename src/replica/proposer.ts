@@ -3,7 +3,8 @@ import type { Applier } from '../apply/applier.js'
 import { encodeProposal, encodeRefused } from '../apply/command.js'
 import type { SessionStamp } from '../apply/command.js'
 import { frozen } from '../apply/fence.js'
-import type { StateMachine } from '../apply/state-machine.js'
+import type { StateMachine, StateRoom } from '../apply/state-machine.js'
+import { ClustorError } from '../base/errors.js'
 import { assertHistory } from '../base/history.js'
 import { payloadBytes } from '../base/values.js'
 import type { Payload } from '../base/values.js'
@@ -12,13 +13,13 @@ import type { EntryKind } from '../raft/entry-range.js'
 import type { CallOptions } from '../transport/call-options.js'
 import type { ReplicaLoop } from './loop.js'
 import { tooLarge } from './proposals.js'
-import type { ProposeResult } from './proposals.js'
+import type { ProposalRequest, ProposalWaiter, ProposeResult } from './proposals.js'
 import type { ProposeOptions } from './replica-api.js'
 import type { ReplicaOptions } from './replica-options.js'
 import { assertStamp } from './session.js'
 import { SessionIds } from './session-ids.js'
 import { proposalLimitBytes } from './settings.js'
-import { asError, copyWith } from './stop-errors.js'
+import { copyWith } from './stop-errors.js'
 
 type Options = Pick<
   ReplicaOptions<StateMachine>,
@@ -41,32 +42,46 @@ export class Proposer {
 
   /** See Replica.propose. */
   propose(payload: Payload, options: ProposeOptions): Promise<ProposeResult> {
-    try {
-      const { session = null, history } = options
-      assertHistory(this.#options, history)
-      const stamp = session === null ? null : this.#stampForLog(session)
-      return this.#admit(payloadBytes(payload, 'payload'), stamp, options)
-    } catch (error) {
-      return Promise.reject(asError(error))
+    return new Promise((resolve, reject) => {
+      this.proposeBatch([payloadBytes(payload, 'payload')], options, { resolve, reject })
+    })
+  }
+
+  /** See Replica.proposeBatch. */
+  proposeBatch(
+    payloads: readonly Uint8Array[],
+    options: ProposeOptions,
+    waiter: ProposalWaiter,
+  ): void {
+    const { session = null, history, tenant = null } = options
+    assertHistory(this.#options, history)
+    const first = session === null ? null : this.#stampForLog(session)
+    const call = this.#callOf(options)
+    // Only the leader asks its machine: a follower refuses every proposal.
+    const isLeader = this.#loop.role === 'leader'
+    const room = isLeader ? this.#room() : null
+    const isCounted = isLeader && tenant !== null
+    const { admission, proposals } = this.#loop
+    let position = 0
+    for (const payload of payloads) {
+      const stamp = first === null ? null : stampAt(first, position)
+      const bytes = this.#admit(payload, stamp, { tenant, room, nowMs: call.queuedMs })
+      if (bytes instanceof ClustorError) waiter.reject(proposals.refused(bytes), position)
+      else {
+        const counted = isCounted
+          ? admission.follow(tenant, payload.length, waiter, call.queuedMs)
+          : waiter
+        this.#queue(entryKinds.normal, bytes, call, counted, position)
+      }
+      position += 1
     }
+    this.#loop.wake()
   }
 
   /** Queues an encoded entry. */
-  add(
-    kind: EntryKind,
-    bytes: Uint8Array,
-    { timeoutMs, signal }: CallOptions,
-  ): Promise<ProposeResult> {
+  add(kind: EntryKind, bytes: Uint8Array, options: CallOptions): Promise<ProposeResult> {
     return new Promise((resolve, reject) => {
-      const { refusal } = this.#loop
-      if (refusal !== null) {
-        reject(this.#loop.proposals.refused(copyWith(refusal, 'not-applied')))
-        return
-      }
-      const queuedMs = this.#options.ticks.nowMs()
-      const deadlineMs = queuedMs + (timeoutMs ?? this.#options.settings.requestTimeoutMs)
-      const waiter = { resolve, reject }
-      this.#loop.proposals.add({ kind, bytes, queuedMs, deadlineMs, signal, waiter })
+      this.#queue(kind, bytes, this.#callOf(options), { resolve, reject }, 0)
       this.#loop.wake()
     })
   }
@@ -78,30 +93,63 @@ export class Proposer {
     return session === stamp.session ? stamp : { ...stamp, session }
   }
 
+  /** Read once for a batch, and only for a machine that looks at it. */
+  #room(): StateRoom {
+    const { machine, stateRoom } = this.#options
+    const isBounded = machine.admit !== undefined && stateRoom !== undefined
+    return { bytesLeft: isBounded ? stateRoom.bytesLeft : Infinity }
+  }
+
+  #callOf({ timeoutMs, signal }: CallOptions): Call {
+    const queuedMs = this.#options.ticks.nowMs()
+    const deadlineMs = queuedMs + (timeoutMs ?? this.#options.settings.requestTimeoutMs)
+    return { queuedMs, deadlineMs, signal }
+  }
+
+  /** @returns the payload of the log entry, or why there will be none. */
   #admit(
     payload: Uint8Array,
     stamp: SessionStamp | null,
-    options: ProposeOptions,
-  ): Promise<ProposeResult> {
+    { tenant, room, nowMs }: AdmissionContext,
+  ): Uint8Array | ClustorError {
     const limitBytes = proposalLimitBytes(this.#options.settings)
-    if (payload.length > limitBytes) {
-      return Promise.reject(this.#loop.proposals.refused(tooLarge(payload.length, limitBytes)))
-    }
-    const { tenant = null } = options
-    // Only the leader asks its machine: a follower refuses every proposal.
-    const { machine, stateRoom } = this.#options
-    const isLeader = this.#loop.role === 'leader'
+    if (payload.length > limitBytes) return tooLarge(payload.length, limitBytes)
+    if (room === null) return encodeProposal(payload, stamp)
     const busy =
-      isLeader && this.#loop.refusal === null ? this.#loop.admission.refusal(stamp, tenant) : null
-    if (busy !== null) return Promise.reject(this.#loop.proposals.refused(busy))
-    const closed = isLeader ? frozen(this.#applier.fence) : null
-    const refusal = closed ?? (isLeader ? admissionError(machine, payload, stateRoom) : null)
-    if (refusal === null) {
-      const result = this.add(entryKinds.normal, encodeProposal(payload, stamp), options)
-      if (tenant === null || !isLeader) return result
-      return this.#loop.admission.follow(tenant, payload.length, result)
-    }
-    if (stamp === null) return Promise.reject(this.#loop.proposals.refused(refusal))
-    return this.add(entryKinds.normal, encodeRefused(refusal, stamp), options)
+      this.#loop.refusal === null ? this.#loop.admission.refusal(stamp, tenant, nowMs) : null
+    if (busy !== null) return busy
+    const refusal =
+      frozen(this.#applier.fence) ?? admissionError(this.#options.machine, payload, room)
+    if (refusal === null) return encodeProposal(payload, stamp)
+    return stamp === null ? refusal : encodeRefused(refusal, stamp)
+  }
+
+  #queue(
+    kind: EntryKind,
+    bytes: Uint8Array,
+    { queuedMs, deadlineMs, signal }: Call,
+    waiter: ProposalWaiter,
+    position: number,
+  ): void {
+    const { refusal, proposals } = this.#loop
+    if (refusal !== null)
+      waiter.reject(proposals.refused(copyWith(refusal, 'not-applied')), position)
+    else proposals.add({ kind, bytes, queuedMs, deadlineMs, signal, waiter, position })
   }
 }
+
+/** What the proposals of one call share in the queue. */
+type Call = Pick<ProposalRequest, 'queuedMs' | 'deadlineMs' | 'signal'>
+
+interface AdmissionContext {
+  readonly tenant: string | null
+  /** Null on a follower. */
+  readonly room: StateRoom | null
+  readonly nowMs: number
+}
+
+const stampAt = (first: SessionStamp, position: number): SessionStamp => ({
+  session: first.session,
+  sequence: first.sequence + position,
+  acknowledgedSequence: first.acknowledgedSequence,
+})

@@ -5,7 +5,6 @@ import type { Fence, FenceChange } from '../apply/fence.js'
 import { durableIndexOf } from '../apply/machine-output.js'
 import type { StateMachine } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
-import { assertHistory } from '../base/history.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
@@ -21,11 +20,11 @@ import { ReplicaLoop } from './loop.js'
 import { assertMembers, membershipPayload } from './membership-entry.js'
 import { noObserver } from './proposal-times.js'
 import { tooLarge } from './proposals.js'
-import type { ProposeResult } from './proposals.js'
+import type { ProposalWaiter, ProposeResult } from './proposals.js'
 import { Proposer } from './proposer.js'
-import { withIndex } from './read-gate.js'
 import type { LocalRead, ReadOptions } from './read-gate.js'
-import type { ReadRequest } from './reads.js'
+import { Reader } from './reader.js'
+import type { ReadBatch } from './reader.js'
 import { buildStatus } from './partition-status.js'
 import type { PartitionStatus } from './partition-status.js'
 import { Session } from './session.js'
@@ -61,6 +60,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   readonly name: string
   readonly subscriptions: Subscriptions
   readonly #proposer: Proposer
+  readonly #reader: Reader<Machine>
   readonly #options: ReplicaOptions<Machine>
   readonly #applier: Applier
   readonly #loop: ReplicaLoop
@@ -99,6 +99,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
       notLeader: (leader, term) => notLeader(options.addressOf(leader), term),
     })
     this.#proposer = new Proposer(options, this.#loop, this.#applier)
+    this.#reader = new Reader(options, this.#loop)
     const waiting = { nextChange: () => this.nextChange(), wake: () => this.wake() }
     this.subscriptions = new Subscriptions({
       options,
@@ -133,6 +134,17 @@ export class Replica<Machine extends StateMachine = StateMachine> {
    *  ERR_APPLY_FAULT, ERR_LOG_POISONED. */
   propose(payload: Payload, options: ProposeOptions = {}): Promise<ProposeResult> {
     return this.#proposer.propose(payload, options)
+  }
+
+  /** `propose` for each payload, without promises. `options.session` stamps the first; each later one takes the next sequence number.
+   *  The waiter may be called before this returns, and from within the replica's loop.
+   *  @throws ERR_INVALID_ARGUMENT or ERR_HISTORY_CHANGED for the options; nothing is proposed then. */
+  proposeBatch(
+    payloads: readonly Uint8Array[],
+    options: ProposeOptions,
+    waiter: ProposalWaiter,
+  ): void {
+    this.#proposer.proposeBatch(payloads, options, waiter)
   }
 
   /** Opens an exactly-once session in the replicated state; it survives leader changes and restarts.
@@ -221,10 +233,12 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     query: (machine: Machine, appliedIndex: LogIndex) => Value,
     options: ReadOptions = {},
   ): Promise<Awaited<Value>> {
-    const add = (request: ReadRequest): void => this.#loop.reads.add(request)
-    const { readGate } = this.#options
-    if (!readGate || options.readGate === 'quorum') return this.#read(query, options, add)
-    return readGate(this.#read(withIndex(query), options, add), options)
+    return this.#reader.read(query, options)
+  }
+
+  /** `read` on the leader for each query of a batch, without promises. */
+  readBatch<Value>(batch: ReadBatch<Machine, Value>): void {
+    this.#reader.readBatch(batch)
   }
 
   /** Reads here, on a leader, follower or learner, as soon as the entry at `index` is applied. With the index that a proposal was
@@ -237,10 +251,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     query: (machine: Machine, appliedIndex: LogIndex) => Value,
     options: HistoryOptions = {},
   ): Promise<Awaited<Value>> {
-    return this.#read(query, options, (request) => {
-      assertHistory(this.#options, options.history)
-      this.#loop.reads.addAt(checkedPosition(index, 'index'), request)
-    })
+    return this.#reader.readAt(index, query, options)
   }
 
   /** Reads what is applied here, at once and possibly stale. During an asynchronous apply the machine may be between
@@ -394,34 +405,6 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     const { description, state } = await this.snapshots.install()
     this.#options.membershipRestored?.(description.configuration, description.index)
     return state.former
-  }
-
-  #read<Value>(
-    query: (machine: Machine, appliedIndex: LogIndex) => Value,
-    options: ReadOptions,
-    add: (request: ReadRequest) => void,
-  ): Promise<Awaited<Value>> {
-    return new Promise((resolve, reject) => {
-      const { stopError } = this.#loop
-      if (stopError !== null) {
-        reject(stopError)
-        return
-      }
-      add({
-        deadlineMs: this.#deadline(options),
-        signal: options.signal,
-        anywhere: options.anywhere ?? false,
-        serve: (appliedIndex) => {
-          try {
-            resolve(query(this.#options.machine, appliedIndex) as Awaited<Value>)
-          } catch (error) {
-            reject(asError(error))
-          }
-        },
-        reject,
-      })
-      this.#loop.wake()
-    })
   }
 
   #applyMembership(payload: Uint8Array, index: LogIndex): MembershipChangeResult {

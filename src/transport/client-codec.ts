@@ -1,9 +1,10 @@
 /** Requests of clients and their answers: docs/reference/client-protocol.md. */
+import { viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import { checkedHistory } from '../base/history.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, Term } from '../base/ids.js'
-import { writeUint64 } from '../base/integers.js'
+import { readUint64, writeUint32, writeUint64 } from '../base/integers.js'
 import type { Consistency, Operation, RequestStamp, SubscriptionEntry } from './client-service.js'
 import { decodeControl, decodePlain, encodeError, encodePlain, readText } from './control-codec.js'
 import type { FrameWriter } from './frame-writer.js'
@@ -41,7 +42,7 @@ function beginRequest(
   bytes[offset] = type
   bytes[offset + 1] = flags
   bytes.writeUInt16LE(tag.channel, offset + 2)
-  bytes.writeUInt32LE(tag.request, offset + 4)
+  writeUint32(bytes, offset + 4, tag.request)
   return offset + requestHeadBytes
 }
 
@@ -197,22 +198,26 @@ export function readTag(body: Buffer): RequestTag {
   return { channel: body.readUInt16LE(2), request: body.readUInt32LE(4) }
 }
 
-/** @throws ERR_PROTOCOL */
-export function readPropose(body: Buffer): { stamp: RequestStamp | null; payload: Buffer } {
-  if (body[1] !== sessionFlag) return { stamp: null, payload: body.subarray(requestHeadBytes) }
+/** The stamp of a proposal; null outside a session. @throws ERR_PROTOCOL */
+export function readStamp(body: Buffer): RequestStamp | null {
+  if (body[1] !== sessionFlag) return null
   assertBodyBytesMin(body, proposalHeadBytesMax)
-  const stamp = {
+  return {
     session: readPosition(body, 8) as LogIndex,
     sequence: readPosition(body, 16),
     acknowledgedSequence: readPosition(body, 24),
   }
-  return { stamp, payload: body.subarray(proposalHeadBytesMax) }
 }
 
-export function readQuery(body: Buffer): { consistency: Consistency; request: Buffer } {
-  const consistency = body[1] === localFlag ? 'local' : 'linearizable'
-  return { consistency, request: body.subarray(requestHeadBytes) }
-}
+/** Whether a proposal of a session has the stamp that comes `count` sequence numbers after `first`. */
+export const hasStamp = (body: Buffer, first: RequestStamp, count: number): boolean =>
+  readUint64(body, 8) === first.session &&
+  readUint64(body, 16) === first.sequence + count &&
+  readUint64(body, 24) === first.acknowledgedSequence &&
+  first.sequence + count <= Number.MAX_SAFE_INTEGER
+
+export const readConsistency = (body: Buffer): Consistency =>
+  body[1] === localFlag ? 'local' : 'linearizable'
 
 /** @throws ERR_PROTOCOL */
 export function readSubscribe(body: Buffer): { fromIndex: LogIndex; creditBytes: number } {
@@ -240,8 +245,8 @@ function beginAnswer(
 ): number {
   const offset = writer.begin(headBytes, headBytes + blockBytes)
   const bytes = writer.buffer
-  bytes.writeUInt32LE(type, offset)
-  bytes.writeUInt32LE(request, offset + 4)
+  writeUint32(bytes, offset, type)
+  writeUint32(bytes, offset + 4, request)
   return offset + requestHeadBytes
 }
 
@@ -301,7 +306,7 @@ export function readAnswer(body: Buffer): { index: LogIndex; payload: Buffer } {
   assertBodyBytesMin(body, answerHeadBytes)
   return {
     index: readPosition(body, requestHeadBytes) as LogIndex,
-    payload: body.subarray(answerHeadBytes),
+    payload: viewOf(body, answerHeadBytes, body.length),
   }
 }
 

@@ -17,13 +17,21 @@ export type Consistency = 'linearizable' | 'local'
 
 /** Takes the answer of one request. Exactly one of the two is called, once, at any time; what comes later is ignored. */
 export interface Reply {
-  /** Whether the client is gone or far behind with reading: a read is better refused than answered then. */
-  readonly isClogged?: boolean
-  /** @param index the entry's index for a proposal, the session id for open-session, the applied index for a query. */
+  /** @param index the session id for open-session. */
   answer(index: LogIndex, payload: Uint8Array): void
   /** The code, message, outcome and plain fields (leaderHint: the client address of the leader) of a ClustorError travel to the client;
    *  anything else becomes ERR_INTERNAL. */
   fail(error: unknown): void
+}
+
+/** Takes the answers of a batch of requests, by their position in it. For each position it is a `Reply`. */
+export interface Replies {
+  /** Whether the client is gone or far behind with reading: a read is better refused than answered then. */
+  readonly isClogged?: boolean
+  /** @param index the entry's index for a proposal, the applied index for a query. */
+  answer(position: number, index: LogIndex, payload: Uint8Array): void
+  fail(position: number, error: unknown): void
+  failAll(error: unknown): void
 }
 
 /** A proposal that was applied. */
@@ -66,8 +74,14 @@ export interface PartitionService {
   history?(): PartitionHistory | null
   /** Why a request that names a history is not served here; null if it is. */
   historyRefusal?(expected: PartitionHistory): ClustorError | null
-  propose(payload: Uint8Array, stamp: RequestStamp | null, reply: Reply, from: Proposer): void
-  query(request: Uint8Array, consistency: Consistency, reply: Reply): void
+  /** @param stamp of the first payload; each later one has the next sequence number. */
+  propose(
+    payloads: readonly Uint8Array[],
+    stamp: RequestStamp | null,
+    replies: Replies,
+    from: Proposer,
+  ): void
+  query(requests: readonly Uint8Array[], consistency: Consistency, replies: Replies): void
   /** @param owner who alone may use it. */
   openSession(reply: Reply, owner?: string | null): void
   /** Applied proposals from an index on, in order, page by page, without end; `signal` aborts when the client has gone.

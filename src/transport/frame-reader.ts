@@ -1,3 +1,4 @@
+import { viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import { lengthPrefixBytes } from './frame-types.js'
 
@@ -97,7 +98,7 @@ export class FrameReader {
     }
     this.#assertBodyBytes(bodyBytes)
     if (chunk.length - start >= bodyBytes) {
-      this.#onBody(chunk.subarray(start, start + bodyBytes))
+      this.#onBody(viewOf(chunk, start, start + bodyBytes))
       return start + bodyBytes
     }
     this.#partial = Buffer.allocUnsafeSlow(Math.min(bodyBytes, eagerBytesMax))

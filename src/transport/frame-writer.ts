@@ -1,3 +1,5 @@
+import { placeBytes, viewOf } from '../base/bytes.js'
+import { writeUint32 } from '../base/integers.js'
 import { lengthPrefixBytes } from './frame-types.js'
 
 /** Memory in which small frames are gathered. */
@@ -37,7 +39,7 @@ export class FrameWriter {
    *  rest, `bodyBytes - headBytes`, follows by `block`. */
   begin(headBytes: number, bodyBytes: number): number {
     this.#makeRoom(lengthPrefixBytes + headBytes)
-    this.#slab.writeUInt32LE(bodyBytes, this.#slabEnd)
+    writeUint32(this.#slab, this.#slabEnd, bodyBytes)
     const offset = this.#slabEnd + lengthPrefixBytes
     this.#slabEnd = offset + headBytes
     this.#schedule()
@@ -53,7 +55,7 @@ export class FrameWriter {
   block(bytes: Uint8Array): void {
     if (bytes.length <= copiedBlockBytesMax) {
       this.#makeRoom(bytes.length)
-      this.#slab.set(bytes, this.#slabEnd)
+      placeBytes(this.#slab, this.#slabEnd, bytes)
       this.#slabEnd += bytes.length
       return
     }
@@ -116,7 +118,7 @@ export class FrameWriter {
 
   #seal(): void {
     if (this.#slabEnd === this.#slabStart) return
-    this.#push(this.#slab.subarray(this.#slabStart, this.#slabEnd))
+    this.#push(viewOf(this.#slab, this.#slabStart, this.#slabEnd))
     this.#slabStart = this.#slabEnd
   }
 

@@ -19,7 +19,7 @@ export const silentChecksMax = 4
 export interface FramedSocketUser {
   /** Gets every body but pings, pongs and refusals. What it throws ends the connection with a refusal of that code. */
   onBody(body: Buffer): void
-  /** Bytes were read, whether or not they completed a body. */
+  /** Bytes were read, whether or not they completed a body, and no more bodies follow in this call. */
   onRead?(): void
   /** The connection is over; nothing follows. */
   onClose(error: ClustorError): void
@@ -81,7 +81,7 @@ export class FramedSocket {
 
   /** Hands bodies on as if they came at this moment. */
   take(bodies: readonly Buffer[]): void {
-    this.#guard(() => {
+    this.#read(() => {
       for (const body of bodies) if (!this.#closed) this.#dispatch(body)
     })
   }
@@ -94,7 +94,7 @@ export class FramedSocket {
   }
 
   resumeReading(): void {
-    this.#guard(() => this.#reader.resume())
+    this.#read(() => this.#reader.resume())
     // What was held may have been enough for another pause.
     if (!this.#reader.isPaused) this.#socket.resume()
   }
@@ -153,13 +153,13 @@ export class FramedSocket {
   #receive(chunk: Buffer): void {
     this.#heard = true
     this.#receivedBytes += chunk.length
-    this.#guard(() => this.#reader.push(chunk))
-    if (!this.#closed) this.#user.onRead?.()
+    this.#read(() => this.#reader.push(chunk))
   }
 
-  #guard(run: () => void): void {
+  #read(deliverBodies: () => void): void {
     try {
-      run()
+      deliverBodies()
+      if (!this.#closed) this.#user.onRead?.()
     } catch (error) {
       if (!(error instanceof ClustorError)) throw error
       this.refuse(error)

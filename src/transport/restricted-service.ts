@@ -51,17 +51,17 @@ function restrictPartition(
     machine: partition.machine,
     history: () => partition.history?.() ?? null,
     historyRefusal: (expected) => partition.historyRefusal?.(expected) ?? null,
-    propose: (payload, stamp, reply, from) => {
+    propose: (payloads, stamp, replies, from) => {
       // Who has a certificate for one tenant cannot call itself another.
       const proposer = { owner, tenant: tenant ?? from.tenant }
-      if (refusal === null) partition.propose(payload, stamp, reply, proposer)
-      else reply.fail(refusal)
+      if (refusal === null) partition.propose(payloads, stamp, replies, proposer)
+      else replies.failAll(refusal)
     },
     openSession: (reply) => {
       if (refusal === null) partition.openSession(reply, owner)
       else reply.fail(refusal)
     },
-    query: (request, consistency, reply) => partition.query(request, consistency, reply),
+    query: (requests, consistency, replies) => partition.query(requests, consistency, replies),
     subscribe: (...start) => partition.subscribe(...start),
     status: (replica) => partition.status(replica),
     operate,

@@ -4,25 +4,21 @@ import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
 import type { OptionsOf } from '../config/options.js'
 import {
-  answerHeadBytes,
   encodeHistory,
   isAboutNode,
   isForLeader,
   readCredit,
   readHistory,
   readOperate,
-  readPropose,
-  readQuery,
   readSubscribe,
   readTag,
-  writeAnswer,
-  writeError,
 } from './client-codec.js'
-import type { RequestTag } from './client-codec.js'
 import type { PartitionService, Proposer, Reply } from './client-service.js'
 import { decodeControl, encodePlain, readInteger, readText } from './control-codec.js'
 import type { FramedSocket } from './framed-socket.js'
-import { bodyBytesMax, describeType, frameHeadBytes, frameTypes } from './frame-types.js'
+import { describeType, frameHeadBytes, frameTypes } from './frame-types.js'
+import { onlyReply, PendingReplies } from './pending-replies.js'
+import { RequestBatch } from './request-batch.js'
 import type { RestrictedService } from './restricted-service.js'
 import { SubscriptionRedirects } from './server-redirects.js'
 import { ServerSubscription } from './server-subscription.js'
@@ -30,7 +26,6 @@ import type { TimeSlice, TurnQueue } from './time-slice.js'
 
 /** Subscriptions of one connection: each holds a page of entries in memory. */
 const subscriptionsMax = 256
-const answerBytesMax = bodyBytesMax - answerHeadBytes
 const noIndex = 0 as LogIndex
 const nobody: Proposer = { owner: null, tenant: null }
 
@@ -73,6 +68,8 @@ export class ServerConnection {
   readonly #allSubscriptions: ServerPorts['subscriptions']
   readonly #knowsHistories: boolean
   readonly #redirects = new SubscriptionRedirects()
+  /** Proposals or queries that were read and not yet handed to their partition. */
+  #batch: RequestBatch | null = null
   #requestCount = 0
   #idleSinceMs: number
   #requestBytes = 0
@@ -108,7 +105,7 @@ export class ServerConnection {
     socket.onDrain(() => connection.#onDrain())
     socket.open({
       onBody: (body) => connection.#onBody(body),
-      onRead: () => connection.#pauseIfDue(),
+      onRead: () => connection.#endBatch(),
       onClose: (error) => {
         for (const subscription of connection.#subscriptions.values()) subscription.cancel()
         ports.onClose(error)
@@ -128,6 +125,12 @@ export class ServerConnection {
     return this.#socket.closed || this.#socket.writer.queuedBytes >= bytesMax
   }
 
+  /** A request has arrived. */
+  acquire(requestBytes: number): void {
+    this.#requestCount += 1
+    this.#requestBytes += requestBytes
+  }
+
   /** A request is over. */
   release(requestBytes: number): void {
     this.#requestCount -= 1
@@ -137,12 +140,18 @@ export class ServerConnection {
   }
 
   #onBody(body: Buffer): void {
+    if (this.#batch?.extend(body) !== true) {
+      if (this.#batch !== null) this.#endBatch()
+      this.#onRequest(body)
+    }
+    if (this.#batch === null || this.#batch.isFull || this.#isOverLimit(1)) this.#endBatch()
+  }
+
+  #onRequest(body: Buffer): void {
     switch (body[0]) {
       case frameTypes.propose:
-        this.#onPropose(body)
-        break
       case frameTypes.query:
-        this.#onQuery(body)
+        this.#batch = new RequestBatch(body, new PendingReplies(this, this.#socket))
         break
       case frameTypes.openSession:
         this.#onOpenSession(body)
@@ -159,53 +168,50 @@ export class ServerConnection {
       default:
         this.#onSubscriptionRequest(body)
     }
+  }
+
+  #endBatch(): void {
+    const batch = this.#batch
+    this.#batch = null
+    if (batch !== null) this.#serveBatch(batch)
     this.#pauseIfDue()
   }
 
-  #onPropose(body: Buffer): void {
-    const tag = readTag(body)
-    const { stamp, payload } = readPropose(body)
-    const reply = this.#newReply(tag, body.length)
-    const from = this.#channels.get(tag.channel)?.from ?? nobody
-    this.#partition(tag, reply)?.propose(payload, stamp, reply, from)
-  }
-
-  #onQuery(body: Buffer): void {
-    const tag = readTag(body)
-    const { consistency, request } = readQuery(body)
-    const reply = this.#newReply(tag, body.length)
-    this.#partition(tag, reply)?.query(request, consistency, reply)
+  #serveBatch({ channel, consistency, stamp, payloads, replies }: RequestBatch): void {
+    const partition = this.#partition(channel, replies)
+    if (consistency !== null) partition?.query(payloads, consistency, replies)
+    else partition?.propose(payloads, stamp, replies, this.#channelOf(channel).from)
   }
 
   #onOpenSession(body: Buffer): void {
-    const tag = readTag(body)
-    const reply = this.#newReply(tag, body.length)
-    const partition = this.#partition(tag, reply)
+    const replies = this.#repliesTo(body)
+    const reply = onlyReply(replies)
+    const partition = this.#partition(readTag(body).channel, replies)
     partition?.openSession(this.#knowsHistories ? withHistory(reply, partition) : reply)
   }
 
   #onStatus(body: Buffer): void {
-    const tag = readTag(body)
-    const reply = this.#newReply(tag, body.length)
-    const source = isAboutNode(body) ? this.#service : this.#partition(tag, reply)
+    const { channel } = readTag(body)
+    const replies = this.#repliesTo(body)
+    const source = isAboutNode(body) ? this.#service : this.#partition(channel, replies)
     if (source === null) return
     try {
-      reply.answer(noIndex, encodePlain(source.status(isForLeader(body) ? 'leader' : 'any')))
+      replies.answer(0, noIndex, encodePlain(source.status(isForLeader(body) ? 'leader' : 'any')))
     } catch (error) {
-      reply.fail(error)
+      replies.failAll(error)
     }
   }
 
   #onOperate(body: Buffer): void {
-    const tag = readTag(body)
+    const { channel } = readTag(body)
     const operation = readOperate(body)
-    const reply = this.#newReply(tag, body.length)
+    const replies = this.#repliesTo(body)
     const answer = isAboutNode(body)
       ? this.#service.operate(operation)
-      : this.#partition(tag, reply)?.operate(operation)
+      : this.#partition(channel, replies)?.operate(operation)
     answer?.then(
-      (value) => reply.answer(noIndex, encodePlain(value)),
-      (error: unknown) => reply.fail(error),
+      (value) => replies.answer(0, noIndex, encodePlain(value)),
+      (error: unknown) => replies.failAll(error),
     )
   }
 
@@ -248,17 +254,19 @@ export class ServerConnection {
   #onSubscribe(body: Buffer): void {
     const tag = readTag(body)
     const { fromIndex, creditBytes } = readSubscribe(body)
-    const reply = this.#newReply(tag, body.length)
-    const partition = this.#partition(tag, reply)
+    const replies = this.#repliesTo(body)
+    const partition = this.#partition(tag.channel, replies)
     if (partition === null) return
     if (this.#subscriptions.has(tag.request) || this.#subscriptions.size >= subscriptionsMax) {
-      reply.fail(new ClustorError('ERR_BUSY', `a connection has ${subscriptionsMax} subscriptions`))
+      replies.failAll(
+        new ClustorError('ERR_BUSY', `a connection has ${subscriptionsMax} subscriptions`),
+      )
       return
     }
     const all = this.#allSubscriptions
     if (all.count >= this.#options.subscriptionsMax) {
       const message = `the node serves ${all.count} subscriptions: use another node, or raise subscriptionsMax`
-      reply.fail(new ClustorError('ERR_BUSY', message))
+      replies.failAll(new ClustorError('ERR_BUSY', message))
       return
     }
     all.count += 1
@@ -268,9 +276,9 @@ export class ServerConnection {
     const ended = (): void => {
       this.#subscriptions.delete(tag.request)
       all.count -= 1
-      reply.end()
+      replies.end(0)
     }
-    const { name, history } = this.#channelOf(tag)
+    const { name, history } = this.#channelOf(tag.channel)
     const request = {
       fromIndex,
       subscriber: { knowsHistories: this.#knowsHistories, history },
@@ -290,42 +298,43 @@ export class ServerConnection {
   }
 
   /** @throws ERR_PROTOCOL for a channel that was not opened. */
-  #channelOf({ channel }: RequestTag): Channel {
+  #channelOf(channel: number): Channel {
     const opened = this.#channels.get(channel)
     if (opened !== undefined) return opened
     throw new ClustorError('ERR_PROTOCOL', `channel ${channel} was not opened`)
   }
 
   /** Null when there is none; the client has been told then. @throws ERR_PROTOCOL for a channel that was not opened. */
-  #partition(tag: RequestTag, reply: PendingReply): PartitionService | null {
-    const { name, machine, routingEpoch, history } = this.#channelOf(tag)
+  #partition(channel: number, replies: PendingReplies): PartitionService | null {
+    const { name, machine, routingEpoch, history } = this.#channelOf(channel)
     const partition = this.#service.partition(name)
     const epochNow = this.#service.routingEpochOf?.(name) ?? 0
     if (routingEpoch !== null && routingEpoch < epochNow) {
-      reply.fail(hasMoved(name, routingEpoch, epochNow))
+      replies.failAll(hasMoved(name, routingEpoch, epochNow))
       return null
     }
     const refusal = history === null ? null : (partition?.historyRefusal?.(history) ?? null)
     if (refusal !== null) {
-      reply.fail(refusal)
+      replies.failAll(refusal)
       return null
     }
     if (partition === null) {
       const message = `node ${this.#service.node} holds no partition ${name}`
       const leaderHint = this.#service.holderOf?.(name) ?? null
       const fields = { name, leaderHint }
-      reply.fail(new ClustorError('ERR_PARTITION_UNKNOWN', message, { fields }))
+      replies.failAll(new ClustorError('ERR_PARTITION_UNKNOWN', message, { fields }))
     } else if (machine !== null && machine !== partition.machine) {
-      reply.fail(machineMismatch(name, partition.machine, machine))
+      replies.failAll(machineMismatch(name, partition.machine, machine))
       return null
     }
     return partition
   }
 
-  #newReply({ request }: RequestTag, requestBytes: number): PendingReply {
-    this.#requestCount += 1
-    this.#requestBytes += requestBytes
-    return new PendingReply(this, this.#socket, request, requestBytes)
+  /** For a request that is handled by itself. @throws ERR_PROTOCOL */
+  #repliesTo(body: Buffer): PendingReplies {
+    const replies = new PendingReplies(this, this.#socket)
+    replies.add(readTag(body).request, body.length)
+    return replies
   }
 
   #isOverLimit(share: number): boolean {
@@ -366,57 +375,6 @@ export class ServerConnection {
   }
 }
 
-/** Takes the answer of one request to the client, once. */
-class PendingReply implements Reply {
-  readonly #connection: ServerConnection
-  readonly #socket: FramedSocket
-  readonly #request: number
-  readonly #requestBytes: number
-  #open = true
-
-  constructor(
-    connection: ServerConnection,
-    socket: FramedSocket,
-    request: number,
-    requestBytes: number,
-  ) {
-    this.#connection = connection
-    this.#socket = socket
-    this.#request = request
-    this.#requestBytes = requestBytes
-  }
-
-  get isClogged(): boolean {
-    return this.#connection.isClogged
-  }
-
-  answer(index: LogIndex, payload: Uint8Array): void {
-    if (!this.#close()) return
-    if (payload.length > answerBytesMax) this.#writeError(answerTooLarge(index, payload.length))
-    else if (!this.#socket.closed) writeAnswer(this.#socket.writer, this.#request, index, payload)
-  }
-
-  fail(error: unknown): void {
-    if (this.#close()) this.#writeError(error)
-  }
-
-  /** Nothing is to be sent any more. */
-  end(): void {
-    this.#close()
-  }
-
-  #writeError(error: unknown): void {
-    if (!this.#socket.closed) writeError(this.#socket.writer, this.#request, error)
-  }
-
-  #close(): boolean {
-    const wasOpen = this.#open
-    this.#open = false
-    if (wasOpen) this.#connection.release(this.#requestBytes)
-    return wasOpen
-  }
-}
-
 /** The answer to open-session, with the history in which the session was opened as its payload. */
 const withHistory = (reply: Reply, partition: PartitionService): Reply => ({
   answer: (session, payload) => {
@@ -436,9 +394,3 @@ function hasMoved(name: string, observed: number, expected: number): ClustorErro
   const message = `partition ${name} is at routing epoch ${expected}, the request at ${observed}: refresh the routing table`
   return new ClustorError('ERR_ROUTING_EPOCH', message, { fields: { name, observed, expected } })
 }
-
-const answerTooLarge = (index: LogIndex, answerBytes: number): ClustorError =>
-  new ClustorError('ERR_TOO_LARGE', `the answer has ${answerBytes} bytes; ask for less`, {
-    outcome: 'unknown',
-    fields: { appliedIndex: index, answerBytes, limitBytes: answerBytesMax },
-  })

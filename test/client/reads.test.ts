@@ -32,7 +32,7 @@ test('queries survive the loss of a node', async (t) => {
   const cluster = await FakeCluster.start(2)
   const client = await Client.connect({ endpoints: cluster.endpoints })
   let held = 0
-  cluster.nodes[0]!.query = () => (held += 1)
+  cluster.nodes[0]!.query = (requests) => (held += requests.length)
 
   const answers = Array.from({ length: 10 }, () => client.query('orders', question))
   await eventually(() => held === 10)

@@ -63,10 +63,10 @@ test('whose proposals they are says the certificate, if it is for a tenant', (t)
   const service = { partition: () => partition } as unknown as ClientService
   const propose = (name: string): void => {
     const caller = { name, role: 'client', node: null, validUntilMs: Infinity } as const
-    const reply = { answer: () => undefined, fail: () => undefined }
+    const reply = { answer: () => undefined, fail: () => undefined, failAll: () => undefined }
     restrictTo(caller, service)
       .partition('default')
-      ?.propose(new Uint8Array(0), null, reply, { owner: null, tenant: 'said' })
+      ?.propose([new Uint8Array(0)], null, reply, { owner: null, tenant: 'said' })
   }
 
   propose('spiffe://shop/client/till/tenant/acme')

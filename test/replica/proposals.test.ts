@@ -26,6 +26,7 @@ class Bench {
       queuedMs: 0,
       deadlineMs,
       signal,
+      position: 0,
       waiter: {
         resolve: ({ index, term, result }) =>
           this.events.push(`${name} ${index}/${term} ${String(result)}`),

@@ -9,6 +9,7 @@ import type {
   Consistency,
   Operation,
   PartitionService,
+  Replies,
   Reply,
   RequestStamp,
   SubscriptionEntry,
@@ -199,7 +200,20 @@ export class FakeNode implements ClientService, PartitionService {
     reply.answer(this.#cluster.openSession(), new Uint8Array(0))
   }
 
-  propose(payload: Uint8Array, stamp: RequestStamp | null, reply: Reply): void {
+  propose(payloads: readonly Uint8Array[], first: RequestStamp | null, replies: Replies): void {
+    for (const [position, payload] of payloads.entries()) {
+      const stamp = first && { ...first, sequence: first.sequence + position }
+      this.#propose(payload, stamp, replyAt(replies, position))
+    }
+  }
+
+  query(requests: readonly Uint8Array[], consistency: Consistency, replies: Replies): void {
+    for (const [position, request] of requests.entries()) {
+      this.#query(request, consistency, replyAt(replies, position))
+    }
+  }
+
+  #propose(payload: Uint8Array, stamp: RequestStamp | null, reply: Reply): void {
     if (this.#refuse(reply)) return
     const seen = {
       node: this.id,
@@ -214,7 +228,7 @@ export class FakeNode implements ClientService, PartitionService {
     else if (fate !== 'lose') this.#apply(payload, stamp, fate === 'answer' ? reply : null)
   }
 
-  query(request: Uint8Array, consistency: Consistency, reply: Reply): void {
+  #query(request: Uint8Array, consistency: Consistency, reply: Reply): void {
     this.queries += 1
     if (consistency === 'linearizable' && this.#refuse(reply)) return
     const fail = (error: unknown): void => reply.fail(error)
@@ -257,3 +271,8 @@ export class FakeNode implements ClientService, PartitionService {
     return true
   }
 }
+
+const replyAt = (replies: Replies, position: number): Reply => ({
+  answer: (index, payload) => replies.answer(position, index, payload),
+  fail: (error) => replies.fail(position, error),
+})

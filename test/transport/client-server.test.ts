@@ -11,6 +11,7 @@ import {
   writeStatus,
   writeSubscribe,
 } from '../../src/transport/client-codec.js'
+import type { Replies } from '../../src/transport/client-service.js'
 import { decodeError, decodePlain } from '../../src/transport/control-codec.js'
 import { frameTypes } from '../../src/transport/frame-types.js'
 import { eventually } from '../support/eventually.js'
@@ -112,7 +113,7 @@ test('a connection with too many requests under way is not read until some are a
   const { cluster, node } = await serving({ connectionRequestsMax: 10 })
   const replies: (() => void)[] = []
   node.query = (_request, _consistency, reply) => {
-    replies.push(() => reply.answer(asIndex(1), new Uint8Array(0)))
+    replies.push(() => reply.answer(0, asIndex(1), new Uint8Array(0)))
   }
   const client = await RawClient.connect(node.address)
 
@@ -139,7 +140,7 @@ test('a client that does not read its answers is not read either, and memory sta
   let served = 0
   node.query = (_request, _consistency, reply) => {
     served += 1
-    reply.answer(asIndex(1), answer)
+    reply.answer(0, asIndex(1), answer)
   }
   const client = await RawClient.connect(node.address)
   await eventually(() => client.bodies.length === 1)
@@ -214,6 +215,56 @@ test('a subscription sends as much as its credit allows, and stops when it is ca
   await eventually(() => client.countOf(frameTypes.answer) === 1)
 
   t.is(entries(), 15)
+  client.socket.destroy()
+  await cluster.stop()
+})
+
+test('batched requests keep their order, their stamps and their own answers', async (t) => {
+  const { cluster, node } = await serving()
+  const seen: string[] = []
+  const answerAll = (payloads: readonly Uint8Array[], replies: Replies) => {
+    for (let at = payloads.length - 1; at >= 0; at--) replies.answer(at, asIndex(1), payloads[at]!)
+  }
+  node.propose = (payloads, first, replies) => {
+    for (const [at, payload] of payloads.entries()) {
+      const stamp = first && [first.session, first.sequence + at, first.acknowledgedSequence]
+      seen.push(`${String(payload)} ${stamp?.join('/') ?? 'alone'}`)
+    }
+    answerAll(payloads, replies)
+  }
+  node.query = (requests, consistency, replies) => {
+    seen.push(...requests.map((request) => `${String(request)} ${consistency}`))
+    answerAll(requests, replies)
+  }
+  const client = await RawClient.connect(node.address)
+  const tag = (text: string, channel = 0) => ({ channel, request: text.charCodeAt(0) })
+  const propose = (
+    text: string,
+    sequence: number,
+    { channel = 0, session = 9, acknowledged = 0 } = {},
+  ) => {
+    const stamp = { session: asIndex(session), sequence, acknowledgedSequence: acknowledged }
+    writePropose(client.writer, tag(text, channel), stamp, Buffer.from(text))
+  }
+
+  writeOpenChannel(client.writer, 0, 'orders')
+  writeOpenChannel(client.writer, 1, 'default')
+  propose('a', 1)
+  propose('b', 2)
+  propose('c', 4)
+  propose('d', 5, { session: 8 })
+  propose('e', 6, { session: 8, acknowledged: 1 })
+  propose('f', 7, { session: 8, acknowledged: 1, channel: 1 })
+  for (const text of 'gh') writeQuery(client.writer, tag(text), 'linearizable', Buffer.from(text))
+  for (const text of 'ij') writeQuery(client.writer, tag(text), 'local', Buffer.from(text))
+  for (const text of 'kl') writePropose(client.writer, tag(text), null, Buffer.from(text))
+  await eventually(() => client.countOf(frameTypes.answer) === 12)
+
+  t.deepEqual(seen, [
+    ...['a 9/1/0', 'b 9/2/0', 'c 9/4/0', 'd 8/5/0', 'e 8/6/1', 'f 8/7/1'],
+    ...['g linearizable', 'h linearizable', 'i local', 'j local', 'k alone', 'l alone'],
+  ])
+  for (const body of client.bodies.slice(1)) t.is(readAnswer(body).payload[0], body.readUInt32LE(4))
   client.socket.destroy()
   await cluster.stop()
 })

@@ -1,19 +1,15 @@
-import { queryAnswer } from '../../apply/machine-output.js'
-import { jsonOf } from '../../apply/result.js'
-import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { areDifferentHistories, historyMismatch } from '../../base/history.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex } from '../../base/ids.js'
-import { asIndex } from '../../base/ids.js'
 import { notLeader } from '../../replica/not-leader.js'
-import type { ProposeResult } from '../../replica/proposals.js'
-import type { ProposeOptions, Replica } from '../../replica/replica.js'
+import type { Replica } from '../../replica/replica.js'
 import type {
   Consistency,
   Operation,
   PartitionService,
   Proposer,
+  Replies,
   Reply,
   RequestStamp,
   Subscriber,
@@ -21,6 +17,7 @@ import type {
 } from '../../transport/client-service.js'
 import { plainStatus } from '../node-status.js'
 import { CursorCheck } from './cursor-check.js'
+import { answer, RemoteReads, RemoteWaiter } from './remote-calls.js'
 import { SessionGate } from './session-gate.js'
 
 const noBytes = new Uint8Array(0)
@@ -55,25 +52,21 @@ export class ReplicaService implements PartitionService {
   }
 
   propose(
-    payload: Uint8Array,
+    payloads: readonly Uint8Array[],
     stamp: RequestStamp | null,
-    reply: Reply,
+    replies: Replies,
     { owner, tenant }: Proposer,
   ): void {
-    const propose = (): void => this.#propose(payload, { session: stamp, tenant }, reply)
+    const refuse = (error: unknown): void => replies.failAll(error)
+    const propose = (): void => {
+      try {
+        this.#replica.proposeBatch(payloads, { session: stamp, tenant }, new RemoteWaiter(replies))
+      } catch (error) {
+        refuse(error)
+      }
+    }
     if (stamp === null || owner === null) propose()
-    else this.#sessions.enter({ stamp, owner, propose, refuse: (error) => reply.fail(error) })
-  }
-
-  #propose(payload: Uint8Array, options: ProposeOptions, reply: Reply): void {
-    this.#replica.propose(payload, options).then(
-      (result) => {
-        answerProposal(result, reply)
-      },
-      (error: unknown) => {
-        reply.fail(error)
-      },
-    )
+    else this.#sessions.enter({ stamp, owner, propose, refuse })
   }
 
   openSession(reply: Reply, owner: string | null = null): void {
@@ -87,11 +80,11 @@ export class ReplicaService implements PartitionService {
     )
   }
 
-  query(request: Uint8Array, consistency: Consistency, reply: Reply): void {
-    const ask = (machine: StateMachine): Uint8Array | Promise<Uint8Array> =>
-      answer(machine, request)
-    if (consistency === 'linearizable') this.#queryLinearizable(ask, reply)
-    else this.#queryLocal(ask, reply)
+  query(requests: readonly Uint8Array[], consistency: Consistency, replies: Replies): void {
+    if (consistency === 'linearizable') this.#replica.readBatch(new RemoteReads(requests, replies))
+    else
+      for (const [position, request] of requests.entries())
+        this.#queryLocal(request, position, replies)
   }
 
   async *subscribe(
@@ -121,40 +114,19 @@ export class ReplicaService implements PartitionService {
     return plainStatus(status)
   }
 
-  #queryLinearizable(ask: Ask, reply: Reply): void {
-    let appliedIndex = asIndex(0)
-    const read = this.#replica.read((machine, index) => {
-      if (reply.isClogged === true) throw clogged
-      appliedIndex = index
-      return ask(machine)
-    })
-    read.then(
-      (bytes) => {
-        reply.answer(appliedIndex, bytes)
-      },
-      (error: unknown) => {
-        reply.fail(error)
-      },
-    )
-  }
-
-  #queryLocal(ask: Ask, reply: Reply): void {
+  #queryLocal(request: Uint8Array, position: number, replies: Replies): void {
     try {
-      const { value, appliedIndex } = this.#replica.readLocal(ask)
+      const { value, appliedIndex } = this.#replica.readLocal((machine) => answer(machine, request))
       if (value instanceof Uint8Array) {
-        reply.answer(appliedIndex, value)
+        replies.answer(position, appliedIndex, value)
         return
       }
       value.then(
-        (bytes) => {
-          reply.answer(appliedIndex, bytes)
-        },
-        (error: unknown) => {
-          reply.fail(error)
-        },
+        (bytes) => replies.answer(position, appliedIndex, bytes),
+        (error: unknown) => replies.fail(position, error),
       )
     } catch (error) {
-      reply.fail(error)
+      replies.fail(position, error)
     }
   }
 }
@@ -169,39 +141,3 @@ export const replicaOperations: Readonly<
   backup: ({ snapshots }) => snapshots.backUp(),
   compact: ({ snapshots }) => snapshots.compact(),
 }
-
-type Ask = (machine: StateMachine) => Uint8Array | Promise<Uint8Array>
-
-function answer(machine: StateMachine, request: Uint8Array): Uint8Array | Promise<Uint8Array> {
-  if (machine.query !== undefined) return queryAnswer(machine.query(request))
-  throw new ClustorError(
-    'ERR_INVALID_ARGUMENT',
-    'the state machine of this partition takes no queries',
-  )
-}
-
-function answerProposal({ index, result }: ProposeResult, reply: Reply): void {
-  const bytes = bytesOfResult(result)
-  if (bytes === null) reply.fail(cannotTravel(index))
-  else reply.answer(index, bytes)
-}
-
-function bytesOfResult(result: unknown): Uint8Array | null {
-  if (result instanceof Uint8Array) return result
-  if (result === undefined || result === null) return noBytes
-  const text = jsonOf(result)
-  return text === null ? null : Buffer.from(text)
-}
-
-const cannotTravel = (index: LogIndex): ClustorError =>
-  new ClustorError(
-    'ERR_RESULT_GONE',
-    `the proposal was applied at index ${index}, but its result cannot be sent: it is neither bytes nor JSON-serializable`,
-    { outcome: 'unknown', fields: { appliedIndex: index } },
-  )
-
-/** One for all: such refusals come by the thousand. */
-const clogged = new ClustorError(
-  'ERR_BUSY',
-  'this client has too many unread responses; send fewer reads at a time',
-)

@@ -1,20 +1,20 @@
 import { ClustorError } from '../../base/errors.js'
-import type { PartitionService, Reply } from '../../transport/client-service.js'
+import type { PartitionService } from '../../transport/client-service.js'
 
 /** A partition of the nodes' own, such as `_control`, as clients get it: to be looked at and operated, not to be written. */
 export const internalService = (service: PartitionService): PartitionService => ({
   machine: service.machine,
   history: () => service.history?.() ?? null,
   historyRefusal: (expected) => service.historyRefusal?.(expected) ?? null,
-  propose: (_payload, _stamp, reply) => refuse(reply),
-  openSession: refuse,
-  query: (request, consistency, reply) => service.query(request, consistency, reply),
+  propose: (_payloads, _stamp, replies) => replies.failAll(notWritable()),
+  openSession: (reply) => reply.fail(notWritable()),
+  query: (requests, consistency, replies) => service.query(requests, consistency, replies),
   subscribe: (...start) => service.subscribe(...start),
   status: (replica) => service.status(replica),
   operate: (operation) => service.operate(operation),
 })
 
-function refuse(reply: Reply): void {
+function notWritable(): ClustorError {
   const message = 'this partition is internal: change it with clustor nodes and clustor partitions'
-  reply.fail(new ClustorError('ERR_INVALID_ARGUMENT', message))
+  return new ClustorError('ERR_INVALID_ARGUMENT', message)
 }
