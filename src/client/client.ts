@@ -43,6 +43,7 @@ import { NodePool } from './node-pool.js'
 import type { Proposed } from './proposal.js'
 import { ProposalSession } from './proposal-session.js'
 import { RequestQueue } from './request-queue.js'
+import type { Answered, RepeatableRequest } from './request-queue.js'
 import { Route } from './route.js'
 import { SingleProposals } from './single-proposals.js'
 import { Subscription } from './subscription.js'
@@ -151,16 +152,7 @@ export class Client {
    *  @throws (by rejection) ERR_TIMEOUT, ERR_ABORTED, ERR_BUSY, ERR_CLOSED, ERR_TOO_LARGE, ERR_INVALID_ARGUMENT,
    *  ERR_INVALID_RETURN_VALUE, and what the state machine throws. */
   async query(name: string, payload: Payload, options: QueryOptions = {}): Promise<Uint8Array> {
-    const request = copyBytes(payloadBytes(payload, 'request'))
-    const partition = targetOf(name, options)
-    const consistency = options.consistency ?? 'linearizable'
-    assertFits(request)
-    const queue = consistency === 'local' ? this.#anyQueue : this.#access(partition).requests
-    const answer = await queue.send(
-      { partition, write: (writer, tag) => writeQuery(writer, tag, consistency, request) },
-      options,
-    )
-    return answer.payload
+    return this.#query(name, copyBytes(payloadBytes(payload, 'request')), options)
   }
 
   /** The applied proposals of a partition from an index on, in order, without gap or repetition, also over lost
@@ -244,7 +236,7 @@ export class Client {
     const target = machineTarget(partition, 'key-value')
     return new KeyValueClient({
       propose: (payload, options) => this.#propose(target, payload, options),
-      query: (request, options) => this.query(target, request, options),
+      query: (request, options) => this.#query(target, request, options),
     })
   }
 
@@ -266,6 +258,17 @@ export class Client {
     if (tenant !== undefined && !this.#partitions.has(target)) readName('tenant', tenant, 'propose')
     const { session, singles } = this.#access(target)
     return ((options.exactlyOnce ?? true) ? session : singles).propose(payload, options)
+  }
+
+  /** @param request must not change until the promise is settled. @throws at once, as `#propose`. */
+  #query(name: string, request: Uint8Array, options: QueryOptions): Promise<Uint8Array> {
+    const partition = targetOf(name, options)
+    const consistency = options.consistency ?? 'linearizable'
+    assertFits(request)
+    const queue = consistency === 'local' ? this.#anyQueue : this.#access(partition).requests
+    const write: RepeatableRequest['write'] = (writer, tag) =>
+      writeQuery(writer, tag, consistency, request)
+    return queue.send({ partition, write }, options).then(payloadOf)
   }
 
   async #closeAll(): Promise<void> {
@@ -298,6 +301,8 @@ export class Client {
     return access
   }
 }
+
+const payloadOf = ({ payload }: Answered): Uint8Array => payload
 
 function readEndpoints({ endpoints }: ClientOptions): readonly string[] {
   for (const endpoint of endpoints) parsePlace(endpoint)

@@ -11,10 +11,10 @@ import { encodeGreeting, protocolVersions, readWelcome } from '../transport/hand
 import { dialSocket, parsePlace } from '../transport/sockets.js'
 import type { Timer } from '../base/timers.js'
 import type { ClientContext } from './context.js'
+import { PendingRequests } from './pending-requests.js'
 
 /** Bytes that may wait in a connection before its users hold back, so that what waits can still go elsewhere. */
 const backlogBytesMax = 1024 * 1024
-const requestIdsMax = 2 ** 32
 /** A node that owes an answer and does not even say that it lives counts as lost after this time and some round trips more: the
  *  others have elected a leader by then. */
 const silenceMsMin = 600
@@ -44,10 +44,9 @@ export class NodeConnection {
   readonly #socket: FramedSocket
   readonly #users = new Set<ConnectionUser>()
   readonly #channels = new Map<string, number>()
-  readonly #pending = new Map<number, PendingRequest>()
+  readonly #pending = new PendingRequests<PendingRequest>()
   readonly #startedMs: number
   #lastError: { readonly bytes: Buffer; readonly error: ClustorError } | null = null
-  #lastRequest = 0
   /** How long a node that owes an answer may be silent. */
   #silenceMsMax = 0
   #ready = false
@@ -107,17 +106,14 @@ export class NodeConnection {
 
   /** Gives a request its id, and the channel of its partition; '' for the node itself. The caller writes it at once. */
   begin(partition: string, request: PendingRequest): RequestTag {
-    if (this.#pending.size === 0) this.#watchSilence()
-    do this.#lastRequest = (this.#lastRequest + 1) % requestIdsMax
-    while (this.#pending.has(this.#lastRequest))
-    this.#pending.set(this.#lastRequest, request)
+    if (this.#pending.count === 0) this.#watchSilence()
     const channel = partition === '' ? 0 : this.#channel(partition)
-    return { channel, request: this.#lastRequest }
+    return { channel, request: this.#pending.add(request) }
   }
 
   /** The answer of a request does not matter any more. */
   forget(request: number): void {
-    this.#pending.delete(request)
+    this.#pending.take(request)
   }
 
   close(error: ClustorError): void {
@@ -160,20 +156,17 @@ export class NodeConnection {
 
   #onAnswer(body: Buffer): void {
     const { request } = readTag(body)
-    const pending = this.#pending.get(request)
     switch (body[0]) {
       case frameTypes.answer: {
         const { index, payload } = readAnswer(body)
-        this.#pending.delete(request)
-        pending?.answered(index, payload)
+        this.#pending.take(request)?.answered(index, payload)
         return
       }
       case frameTypes.error:
-        this.#pending.delete(request)
-        pending?.failed(this.#readError(body.subarray(8)))
+        this.#pending.take(request)?.failed(this.#readError(body.subarray(8)))
         return
       case frameTypes.entry:
-        pending?.entry?.(readEntry(body))
+        this.#pending.get(request)?.entry?.(readEntry(body))
         return
       default:
         throw new ClustorError('ERR_PROTOCOL', `type ${describeType(body[0] ?? 0)} is no answer`)
@@ -193,11 +186,8 @@ export class NodeConnection {
     this.#ended = error
     this.#deadline.cancel()
     this.#silenceCheck?.cancel()
-    // Live: the first one of a session to fail forgets the others.
-    for (const [id, request] of this.#pending) {
-      this.#pending.delete(id)
-      request.failed(error)
-    }
+    // The first request of a session to fail forgets the others.
+    for (const id of this.#pending.ids()) this.#pending.take(id)?.failed(error)
     for (const user of [...this.#users]) user.connectionEnded(this, error)
   }
 
@@ -211,7 +201,7 @@ export class NodeConnection {
     const pauseMs = this.#silenceMsMax / silentChecksMax
     this.#silenceCheck = this.#context.timers.after(pauseMs, () => {
       this.#silenceCheck = null
-      if (this.#pending.size === 0 || this.#ended !== null) return
+      if (this.#pending.count === 0 || this.#ended !== null) return
       this.#socket.checkSilence()
       this.#watchSilence()
     })

@@ -2,6 +2,7 @@ import { ClustorError, effects } from '../base/errors.js'
 import type { Outcome } from '../base/errors.js'
 import { Fifo } from '../base/fifo.js'
 import type { LogIndex } from '../base/ids.js'
+import { LinkedList } from '../base/linked-list.js'
 import { Backoff } from '../transport/backoff.js'
 import type { CallOptions } from '../transport/call-options.js'
 import type { RequestTag } from '../transport/client-codec.js'
@@ -39,10 +40,10 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
   readonly #context: ClientContext
   readonly #deadlines: Deadlines
   readonly #backoff: Backoff
-  readonly #requests = new Set<Request>()
+  readonly #requests = new LinkedList<Request>()
   readonly #unsent = new Fifo<Request>()
-  readonly #inFlight = new Set<Request>()
   readonly #window: SendWindow
+  #inFlightCount = 0
   #pause: Timer | null = null
   #earliestDeadlineMs = Infinity
   #closed = false
@@ -59,7 +60,7 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
   }
 
   get busy(): boolean {
-    return this.#requests.size > 0
+    return this.#requests.length > 0
   }
 
   /** @throws (by rejection) ERR_TIMEOUT, ERR_ABORTED, ERR_BUSY, ERR_CLOSED, and what the node refuses for good. */
@@ -71,7 +72,7 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
     return new Promise((resolve, reject) => {
       const request = new Request(repeatable, deadlineMs, this, resolve, reject)
       if (signal !== undefined) this.#watch(request, signal)
-      this.#requests.add(request)
+      this.#requests.push(request)
       this.#unsent.push(request)
       this.#pump()
     })
@@ -84,7 +85,7 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
   expire(now: number): void {
     if (now < this.#earliestDeadlineMs) return
     this.#earliestDeadlineMs = Infinity
-    for (const request of this.#requests) {
+    for (const request of this.#requests.toArray()) {
       if (request.deadlineMs <= now) {
         request.end(deadlinePassed(request.lastError ?? this.#route.lastError, request.outcome))
       } else {
@@ -95,8 +96,8 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
 
   /** A request is over. */
   finished(request: Request): void {
-    this.#requests.delete(request)
-    this.#inFlight.delete(request)
+    this.#requests.remove(request)
+    this.#land(request)
     // Later, since the requests behind it may be about to end for the same reason.
     if (this.#unsent.length > 0) queueMicrotask(() => this.#pump())
   }
@@ -125,8 +126,8 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
       request.end(error)
       return
     }
-    if (error.code === 'ERR_BUSY' && this.#pause === null) this.#window.refused(this.#inFlight.size)
-    this.#inFlight.delete(request)
+    if (error.code === 'ERR_BUSY' && this.#pause === null) this.#window.refused(this.#inFlightCount)
+    this.#land(request)
     this.#unsent.push(request)
     if (next === 'elsewhere') {
       this.#route.leave(connection, error)
@@ -142,16 +143,21 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
   close(): void {
     this.#closed = true
     this.#pause?.cancel()
-    for (const request of this.#requests) request.end(clientClosed())
+    for (const request of this.#requests.toArray()) request.end(clientClosed())
+  }
+
+  #land(request: Request): void {
+    if (request.isInFlight) this.#inFlightCount -= 1
+    request.isInFlight = false
   }
 
   #refusal(signal: AbortSignal | undefined): ClustorError | null {
     if (this.#closed) return clientClosed()
     if (signal?.aborted === true) return aborted(signal, 'not-applied')
-    if (this.#requests.size < this.#context.options.inflightRequestsMax) return null
+    if (this.#requests.length < this.#context.options.inflightRequestsMax) return null
     return new ClustorError(
       'ERR_BUSY',
-      `${this.#requests.size} requests are already in flight or queued`,
+      `${this.#requests.length} requests are already in flight or queued`,
     )
   }
 
@@ -166,11 +172,12 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
     if (this.#unsent.length === 0 || this.#pause !== null || this.#closed) return
     const connection = this.#route.connection
     if (connection === null) return
-    while (this.#inFlight.size < this.#window.size && !connection.clogged) {
+    while (this.#inFlightCount < this.#window.size && !connection.clogged) {
       const request = this.#unsent.shift()
       if (request === undefined) return
       if (request.isOver) continue
-      this.#inFlight.add(request)
+      request.isInFlight = true
+      this.#inFlightCount += 1
       request.sendOver(connection)
     }
   }
@@ -188,7 +195,10 @@ class Request implements PendingRequest {
   readonly #resolve: (answered: Answered) => void
   readonly #reject: (error: ClustorError) => void
   lastError: ClustorError | null = null
+  isInFlight = false
   isOver = false
+  previous: Request | null = null
+  next: Request | null = null
   onEnd: (() => void) | null = null
   #connection: NodeConnection | null = null
   #request = 0
@@ -264,6 +274,7 @@ class Request implements PendingRequest {
   }
 
   #finish(): void {
+    if (this.isOver) return
     this.isOver = true
     this.#queue.finished(this)
     this.onEnd?.()
