@@ -42,6 +42,7 @@ const fileSeconds = {
   'src/services/ceptra/test/process/failover.test.ts': 50,
   'src/services/ceptra/test/process/recovery.test.ts': 60,
   'src/services/ceptra/test/process/runbook.test.ts': 60,
+  'src/services/ceptra/test/process/sinks.test.ts': 40,
   'src/services/craton/test/process/backup.test.ts': 35,
   'src/services/craton/test/process/guide.test.ts': 120,
   'src/services/craton/test/process/quorum.test.ts': 45,
