@@ -11,7 +11,7 @@ import {
   writeSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, isError } from '../base/errors.js'
 import { HeldKeys, keyBytes, type KeyKind, type KeyRingKeys } from './keys.js'
 import { syncOpenFlags } from './replace-file.js'
 
@@ -213,10 +213,10 @@ const nextEpoch = (held: HeldKeys, kind: KeyKind): number =>
 const isTable = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : 'unknown')
+const messageOf = (error: unknown): string => (isError(error) ? error.message : 'unknown')
 
 const isExisting = (error: unknown): error is NodeJS.ErrnoException =>
-  error instanceof Error && 'code' in error && error.code === 'EEXIST'
+  isError(error) && 'code' in error && error.code === 'EEXIST'
 
 function invalid(path: string, what: string, cause?: unknown): ClustorError {
   return new ClustorError('ERR_KEY_FILE_INVALID', `key file ${path}: ${what}`, {

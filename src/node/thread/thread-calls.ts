@@ -1,6 +1,7 @@
 import { Worker } from 'node:worker_threads'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
+import { fileBesideBundle } from '../../native/package-files.js'
 import type { CallOptions } from '../../transport/call-options.js'
 import { clustorErrorOf, errorOf, Outbox, packed } from './thread-messages.js'
 import type { Callee, Reply, Request } from './thread-messages.js'
@@ -98,8 +99,11 @@ export class ThreadCalls {
 }
 
 function startWorker(data: object): Worker {
+  const script =
+    fileBesideBundle('dist/src/node/thread/thread-main.js') ??
+    new URL('thread-main.js', import.meta.url)
   try {
-    return new Worker(new URL('thread-main.js', import.meta.url), {
+    return new Worker(script, {
       workerData: data,
       name: 'clustor',
     })
