@@ -56,10 +56,10 @@ class Log::Impl {
   StatusOr<FrameRead> Read(uint64_t first_index, uint64_t last_index, uint64_t bytes_max) const;
   StatusOr<EntryProof> Prove(uint64_t index) const;
   StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq) const;
-  Status TruncatePrefix(uint64_t before);
+  Status TruncatePrefix(uint64_t before) EXCLUDES(close_mutex_);
   StatusOr<ScrubStep> Scrub(ScrubCursor* cursor, uint64_t bytes_max);
   void Quarantine(const Status& damage);
-  Status SetKeys(std::shared_ptr<const KeyRing> keys);
+  Status SetKeys(std::shared_ptr<const KeyRing> keys) EXCLUDES(close_mutex_);
   Status GiveUp(const std::vector<NonceRange>& ranges) { return committer_->GiveUp(ranges); }
   LogStats Stats() const { return committer_->Stats(); }
   Status Close() EXCLUDES(close_mutex_);
@@ -85,8 +85,10 @@ class Log::Impl {
   uint64_t opened_ms_ = 0;
 
   std::atomic<bool> open_{false};  // Release when opened or closed, acquire where it is checked.
-  Mutex close_mutex_;              // Held while closing; before every other lock.
-  Mutex submit_mutex_;             // After close_mutex_, before the locks of queue and pool.
+  // Held while closing, and by calls that rename or remove files: those must end before the
+  // directory is unlocked. Before every other lock.
+  Mutex close_mutex_;
+  Mutex submit_mutex_;  // After close_mutex_, before the locks of queue and pool.
   std::unique_ptr<FileLock> lock_ GUARDED_BY(close_mutex_);
 };
 
@@ -216,6 +218,7 @@ StatusOr<SegmentRoot> Log::Impl::MerkleRoot(uint64_t segment_seq) const {
 }
 
 Status Log::Impl::TruncatePrefix(uint64_t before) {
+  const MutexLock hold(&close_mutex_);
   if (!open_.load(std::memory_order_acquire)) {
     return Status(StatusCode::kClosed, "the log is closed");
   }
@@ -251,6 +254,7 @@ void Log::Impl::Quarantine(const Status& damage) {
 }
 
 Status Log::Impl::SetKeys(std::shared_ptr<const KeyRing> keys) {
+  const MutexLock hold(&close_mutex_);
   if (!open_.load(std::memory_order_acquire)) {
     return Status(StatusCode::kClosed, "the log is closed");
   }

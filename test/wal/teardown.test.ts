@@ -69,3 +69,19 @@ testNeeding('Linux', process.platform === 'linux', 'a closed log keeps no file o
 
   t.deepEqual(openFilesBelow(directory), [])
 })
+
+test('close waits for a truncation, which must not change a directory that is unlocked', async (t) => {
+  const directory = temporaryDirectory(t)
+  const files = (): string[] => readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()
+  const { log } = await DurableLog.open({ directory, segmentBytes: 1 << 20 })
+  for (let count = 0; count < 16; count++) await log.append(Buffer.alloc(600_000))
+
+  const truncation = log.truncatePrefix({ before: 16 }).catch((error: unknown) => {
+    t.like(error, { code: 'ERR_CLOSED' })
+  })
+  await log.close()
+  const whenClosed = files()
+  await truncation
+
+  t.deepEqual(files(), whenClosed)
+})
