@@ -1,5 +1,6 @@
 import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { ClustorError, messageOf } from '../../src/base/errors.js'
 import { findUnsafeMounts } from '../../src/node/observe/mounts.js'
 import { describeMachine, type Machine } from '../cluster/machine.js'
 import { OthersMeter } from '../cluster/processes.js'
@@ -51,8 +52,7 @@ const batchOperationsMax = 50_000
 
 /** Measures a disk with raw system calls and with the log, in interleaved rounds: the disk drifts, ratios hold. */
 export async function benchFsync(bench: FsyncBench): Promise<FsyncReport> {
-  await mkdir(bench.directory, { recursive: true })
-  const directory = await mkdtemp(join(bench.directory, 'clustor-bench-'))
+  const directory = await makeWorkDirectory(bench.directory)
   try {
     const { payloadBytes, rounds, seconds, operations, electionTimeoutMs } = bench
     bench.onProgress('preparing a log')
@@ -77,6 +77,16 @@ export async function benchFsync(bench: FsyncBench): Promise<FsyncReport> {
     }
   } finally {
     await rm(directory, { recursive: true, force: true })
+  }
+}
+
+async function makeWorkDirectory(parent: string): Promise<string> {
+  try {
+    await mkdir(parent, { recursive: true })
+    return await mkdtemp(join(parent, 'clustor-bench-'))
+  } catch (cause) {
+    const message = `cannot create files in ${JSON.stringify(parent)} (${messageOf(cause)}); set --dir to a writable directory`
+    throw new ClustorError('ERR_NOT_WRITABLE', message, { cause, fields: { path: parent } })
   }
 }
 

@@ -117,7 +117,7 @@ function otherWarnings(facts: DiskFacts): string[] {
   }
   if (facts.freeCores < freeCoresMin) {
     warnings.push(
-      'Other processes kept the CPUs busy, so the figures include scheduling delays, most of all those of the log append.',
+      'Other processes kept the CPUs busy, so the figures include scheduling delays, most of all those of the log append. Measure again on an idle machine.',
     )
   }
   const { samples } = loopOf(facts, 'log-append')
@@ -146,8 +146,8 @@ function electionSettings({ requiredMs, safe }: Verdict['electionTimeout']): Sug
 function latencySettings(facts: DiskFacts): SuggestedSetting[] {
   const settings: SuggestedSetting[] = []
   const append = loopOf(facts, 'log-append')
-  // Below a millisecond, the disk is the smaller part of a commit.
-  if (append.p50Us.median < 1_000) return settings
+  // Below a millisecond, the disk is the smaller part of a commit. With busy CPUs, the differences between loops are mostly noise.
+  if (append.p50Us.median < 1_000 || facts.freeCores < freeCoresMin) return settings
   const saved =
     1 - loopOf(facts, 'two-parallel').p50Us.median / loopOf(facts, 'two-ordered').p50Us.median
   if (saved >= 0.25) {

@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import test from 'ava'
 import { formatFsyncReport } from '../../bench/fsync/format.js'
 import { formatFsyncPage } from '../../bench/fsync/html.js'
@@ -148,6 +148,26 @@ for (const [name, syncsUs, rating] of slowDisks) {
 
 test('a longer election timeout makes a hard disk good', (t) => {
   t.is(evaluateDisk(disk(times(2_000, 12_000), { electionTimeoutMs: 1_000 })).rating, 'good')
+})
+
+test('a weaker ledger mode is not suggested when the CPUs were busy', (t) => {
+  const suggested = (freeCores: number): string[] =>
+    evaluateDisk(disk(times(2_000, 2_000), { freeCores })).settings.map(({ option }) => option)
+
+  t.true(suggested(2).includes('ledger'))
+  t.deepEqual(suggested(0.1), [])
+})
+
+test('a directory that cannot be used is refused with the flag to change', async (t) => {
+  const file = `${temporaryDirectory(t)}/file`
+  writeFileSync(file, '')
+
+  for (const directory of [file, `${file}/below`, '']) {
+    await t.throwsAsync(benchFsync({ ...brief, directory }), {
+      code: 'ERR_NOT_WRITABLE',
+      message: /--dir/,
+    })
+  }
 })
 
 const doubts = [
