@@ -31,6 +31,11 @@ const completions = [
   [/ DIR$/, ' "$SCRATCH"'],
   [/ -- …$/, ' -- craton ceptra caxton'],
   [/^npm install clustor$/, 'enter_app; npx clustor selftest'],
+  [/^npm install \.\/clustor-.*\.tgz$/, 'enter_app; npx clustor selftest'],
+  [
+    /^npm install git\+.*/,
+    'cd "$(mktemp -d -p "$SCRATCH")"; npm init --yes; npm install "git+file://$OLDPWD"; npx clustor selftest',
+  ],
   [/^npm (ci|explore .*|install [-@].*)$/, 'enter_app; $&; npx clustor selftest'],
   [/^npm start$/, '{ timeout --signal INT 60 $& || true; } | grep /console'],
   [/^apt-get .*/, '$& --simulate'],
