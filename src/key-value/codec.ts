@@ -186,7 +186,7 @@ export function decodeQuery(bytes: Uint8Array): KeyValueQuery | null {
 export function encodeAnswer(answer: KeyValueAnswer): Uint8Array {
   switch (answer.kind) {
     case 'get':
-      return packr.pack([tags.get, answer.row === null ? null : rowFields(answer.row)])
+      return answer.row === null ? packr.pack([tags.get, null]) : encodeFound(answer.row)
     case 'scan':
       return packr.pack([tags.scan, answer.rows.map(rowFields), answer.more])
     case 'count':
@@ -196,8 +196,7 @@ export function encodeAnswer(answer: KeyValueAnswer): Uint8Array {
   }
 }
 
-/** `encodeAnswer` for a get that found its key. @param value bytes, or a string with one character for each. */
-export function encodeFound(key: string, value: Uint8Array | string, version: number): Uint8Array {
+function encodeFound({ key, value, version }: KeyValueRow): Uint8Array {
   const keyBytes = utf8Bytes(key)
   const rowBytes = textBytes(keyBytes) + binaryBytes(value.length) + positionBytes(version)
   const bytes = allocateBytes(3 + rowBytes)

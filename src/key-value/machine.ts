@@ -12,7 +12,6 @@ import {
   decodeCommand,
   decodeQuery,
   encodeAnswer,
-  encodeFound,
   encodeResult,
   isPlainPut,
   scanBytesMax,
@@ -74,10 +73,6 @@ export class KeyValueMachine implements StateMachine {
       return encodeAnswer({ kind: 'refused', reason: 'the bytes are no key-value query' })
     }
     if (query.kind === 'count') return countInPages(this.#rows, query.range)
-    if (query.kind === 'get') {
-      const cell = this.#rows.find(query.key)
-      if (cell !== undefined) return encodeFound(query.key, cell.value, cell.version)
-    }
     return encodeAnswer(this.answer(query))
   }
 

@@ -50,11 +50,9 @@ export function writeText(bytes: Buffer, offset: number, text: string, byteCount
 export const binaryBytes = (byteCount: number): number =>
   byteCount + (byteCount < 0x100 ? 2 : byteCount < 0x1_0000 ? 3 : 5)
 
-/** @param value bytes, or a string with one character for each. */
-export function writeBinary(bytes: Buffer, offset: number, value: Uint8Array | string): number {
+export function writeBinary(bytes: Buffer, offset: number, value: Uint8Array): number {
   const start = writeLength(bytes, offset, 0xc4, value.length)
-  if (typeof value === 'string') bytes.write(value, start, 'latin1')
-  else bytes.set(value, start)
+  bytes.set(value, start)
   return start + value.length
 }
 

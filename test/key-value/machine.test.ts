@@ -259,3 +259,15 @@ test('a scan after a write takes time for its rows, not for all that there are',
   // With a structure that is put in order for each scan it is 100 times.
   t.true(many < 30 * few, `${many} ms with 100 times the keys, ${few} ms before`)
 })
+
+test('a subclass that overrides get decides what clients read', async (t) => {
+  const machine = new (class extends KeyValueMachine {
+    override get = () => null
+  })()
+  const payload = encodeCommand({ kind: 'put', key: 'a', value: Buffer.from('v') })
+  machine.apply([{ index: asIndex(1), term: asTerm(1), payload }])
+
+  const answer = await machine.query(encodeQuery({ kind: 'get', key: 'a' }))
+
+  t.deepEqual(decodeAnswer(answer), { kind: 'get', row: null })
+})

@@ -4,8 +4,8 @@ import { Packr } from 'msgpackr'
 import { SeededRandom, integerBetween } from '../../src/base/random.js'
 import {
   decodeCommand,
+  encodeAnswer,
   encodeCommand,
-  encodeFound,
   encodeQuery,
   encodeResult,
   isPlainPut,
@@ -50,8 +50,8 @@ test('commands, gets and their answers have the bytes that msgpackr writes', (t)
     t.is(hex(encodeQuery({ kind: 'get', key })), packed([1, key]))
     for (const value of values) {
       t.is(hex(encodeCommand({ kind: 'put', key, value })), packed([1, key, value]))
-      t.is(hex(encodeFound(key, value, 300)), packed([1, [key, value, 300]]))
-      t.is(hex(encodeFound(key, value.toString('latin1'), 7)), packed([1, [key, value, 7]]))
+      const row = { key, value, version: 300 }
+      t.is(hex(encodeAnswer({ kind: 'get', row })), packed([1, [key, value, 300]]))
     }
   }
 })
