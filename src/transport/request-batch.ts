@@ -15,6 +15,14 @@ import type { PendingReplies } from './pending-replies.js'
 /** A batch is handed over in one call, which the node's time slice cannot interrupt, so both limits are small. */
 const requestsMax = 64
 const bytesMax = 64 * 1024
+/** How long that call should take at most. It runs the state machine's `admit` for each proposal. */
+const batchMsMax = 2
+
+/** How many requests the next batch of a connection may have, after one of `count` took `tookMs`. */
+export const nextBatchLimit = (limit: number, count: number, tookMs: number): number =>
+  tookMs > batchMsMax
+    ? Math.ceil((count * batchMsMax) / tookMs)
+    : Math.min(requestsMax, Math.max(limit, 2 * count))
 
 /** Proposals or queries that a client sent in a row, with the same flags and on the same channel. Those of a session also have
  *  consecutive sequence numbers and the same acknowledged one. Everything they share is checked once. */
@@ -44,8 +52,8 @@ export class RequestBatch {
   }
 
   /** A local query runs at once and may take long, so it is a batch by itself. */
-  get isFull(): boolean {
-    const isLarge = this.payloads.length >= requestsMax || this.#bytes >= bytesMax
+  isFull(countMax: number): boolean {
+    const isLarge = this.payloads.length >= countMax || this.#bytes >= bytesMax
     return isLarge || this.consistency === 'local'
   }
 

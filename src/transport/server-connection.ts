@@ -18,7 +18,7 @@ import { decodeControl, encodePlain, readInteger, readText } from './control-cod
 import type { FramedSocket } from './framed-socket.js'
 import { describeType, frameHeadBytes, frameTypes } from './frame-types.js'
 import { onlyReply, PendingReplies } from './pending-replies.js'
-import { RequestBatch } from './request-batch.js'
+import { nextBatchLimit, RequestBatch } from './request-batch.js'
 import type { RestrictedService } from './restricted-service.js'
 import { SubscriptionRedirects } from './server-redirects.js'
 import { ServerSubscription } from './server-subscription.js'
@@ -70,6 +70,7 @@ export class ServerConnection {
   readonly #redirects = new SubscriptionRedirects()
   /** Proposals or queries that were read and not yet handed to their partition. */
   #batch: RequestBatch | null = null
+  #batchLimit = 1
   #requestCount = 0
   #idleSinceMs: number
   #requestBytes = 0
@@ -144,7 +145,7 @@ export class ServerConnection {
       if (this.#batch !== null) this.#endBatch()
       this.#onRequest(body)
     }
-    if (this.#batch === null || this.#batch.isFull || this.#isOverLimit(1)) this.#endBatch()
+    if ((this.#batch?.isFull(this.#batchLimit) ?? true) || this.#isOverLimit(1)) this.#endBatch()
   }
 
   #onRequest(body: Buffer): void {
@@ -173,7 +174,14 @@ export class ServerConnection {
   #endBatch(): void {
     const batch = this.#batch
     this.#batch = null
-    if (batch !== null) this.#serveBatch(batch)
+    if (batch !== null) {
+      // Begins the slice, so that the first batch of a turn counts against it.
+      this.#slice.isOver()
+      const startMs = this.#now()
+      this.#serveBatch(batch)
+      const tookMs = this.#now() - startMs
+      this.#batchLimit = nextBatchLimit(this.#batchLimit, batch.payloads.length, tookMs)
+    }
     this.#pauseIfDue()
   }
 

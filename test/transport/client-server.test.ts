@@ -14,6 +14,7 @@ import {
 import type { Replies } from '../../src/transport/client-service.js'
 import { decodeError, decodePlain } from '../../src/transport/control-codec.js'
 import { frameTypes } from '../../src/transport/frame-types.js'
+import { nextBatchLimit } from '../../src/transport/request-batch.js'
 import { eventually } from '../support/eventually.js'
 import { FakeCluster } from '../support/fake-cluster.js'
 import type { FakeNode } from '../support/fake-cluster.js'
@@ -267,4 +268,12 @@ test('batched requests keep their order, their stamps and their own answers', as
   for (const body of client.bodies.slice(1)) t.is(readAnswer(body).payload[0], body.readUInt32LE(4))
   client.socket.destroy()
   await cluster.stop()
+})
+
+test('batches grow while they are quick to take, and shrink to what fits into 2 ms', (t) => {
+  t.is(nextBatchLimit(1, 1, 0.1), 2)
+  t.is(nextBatchLimit(64, 3, 0.1), 64)
+  t.is(nextBatchLimit(64, 64, 0.1), 64)
+  t.is(nextBatchLimit(64, 64, 16), 8)
+  t.is(nextBatchLimit(8, 8, 500), 1)
 })
