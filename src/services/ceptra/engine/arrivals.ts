@@ -86,6 +86,10 @@ export class Arrival extends LazyEvent {
     flags[rule] = (flags[rule] ?? 0) | bit
   }
 
+  unmark(rule: number, bit: number): void {
+    if (this.flags?.[rule] !== undefined) this.flags[rule] &= ~bit
+  }
+
   save(): SavedArrival {
     const { time, index, offset, line, values, samples, leaderMs } = this
     const { sequence, isInOrder, flags, dropped } = this

@@ -152,6 +152,9 @@ export class OrderedPipeline implements Pipeline {
     this.clock.catchUp(former.clock.watermark)
     this.#settle(this.clock.watermark)
     if (!(former instanceof OrderedPipeline) || this.clock.watermark === -Infinity) return
+    // With another `lateness`, what lies between the two watermarks would be evaluated twice or not at all.
+    this.#advanceTo(former)
+    former.#advanceTo(this)
     const positions = this.bundle.labels.map((label) => former.bundle.labels.indexOf(label))
     const valuesOf = (values: readonly string[]): string[] =>
       positions.map((at) => values[at] ?? '')
@@ -159,7 +162,9 @@ export class OrderedPipeline implements Pipeline {
     if (this.#sequence === 0) Object.assign(this.#progress, former.#progress)
     for (const rule of this.#rules) {
       const same = former.#rules.find((each) => identityOf(each) === identityOf(rule))
-      if (same !== undefined) rule.adopt?.(same, { from, valuesOf })
+      if (same === undefined) continue
+      rule.adopt?.(same, { from, valuesOf })
+      if (!rule.evaluator.rule.resolves) this.#adoptAnnouncements(rule, same, former)
     }
     this.#settle(this.clock.watermark)
   }
@@ -201,6 +206,24 @@ export class OrderedPipeline implements Pipeline {
       for (const [at, table] of tables.entries()) table.load(state.rules[position]?.[at] as never)
     }
     for (const saved of state.waiting) this.#hold(Arrival.load(saved))
+  }
+
+  /** Moves the watermark to that of another version, as far as the difference in `lateness` explains it. */
+  #advanceTo({ clock, bundle }: OrderedPipeline): void {
+    this.memory.refresh()
+    this.clock.force(Math.min(clock.watermark, this.clock.reached - bundle.time.latenessMs))
+    this.#settle(this.clock.watermark)
+  }
+
+  /** A staged version emits nothing, so a waiting event has had its alert only if the former version announced it. */
+  #adoptAnnouncements(rule: RuleRunner, same: RuleRunner, former: OrderedPipeline): void {
+    const keyOf = ({ index, offset }: Arrival): string => `${index} ${offset}`
+    const known = new Map(former.#buffer.all.map((arrival) => [keyOf(arrival), arrival]))
+    for (const arrival of this.#buffer.all) {
+      const isAnnounced = known.get(keyOf(arrival))?.has(same.evaluator.position, flag.announced)
+      if (isAnnounced === true) arrival.mark(rule.evaluator.position, flag.announced)
+      else arrival.unmark(rule.evaluator.position, flag.announced)
+    }
   }
 
   /** @returns whether a source takes the event. */

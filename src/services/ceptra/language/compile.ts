@@ -19,6 +19,15 @@ export function requireGate(field: Field, { legacy }: Dialect, option = field.na
   )
 }
 
+/** Checks the gated options of a map. An empty one is refused too: nodes of an earlier release do not know its name. */
+export function checkGated(map: Field, names: readonly string[], dialect: Dialect): void {
+  for (const [name, field] of map.entries()) {
+    if (!names.includes(name)) continue
+    if (!field.present) field.fail(`${name} has no value`)
+    requireGate(field, dialect)
+  }
+}
+
 /** Compiles the expression in a field, so that an error names its line. */
 export function compileAs(expressions: Expressions, field: Field, type?: 'bool'): Expression {
   const expression = located(field, () => expressions.compile(field.text()))

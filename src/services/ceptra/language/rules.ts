@@ -1,6 +1,6 @@
 import { isMonotonic, labelsRead, readsVariable } from './analysis.js'
 import type { NamedExpression } from './compile.js'
-import { compileAs, requireGate } from './compile.js'
+import { checkGated, compileAs } from './compile.js'
 import type { Expression } from './cel.js'
 import { Expressions } from './cel.js'
 import { library } from './cel-library.js'
@@ -152,6 +152,7 @@ function readRule(field: Field, tools: RuleTools): Rule {
   const holdMs = optional('hold')
   const by = readBy(field, [...read], condition, tools)
   const templates = readRuleTemplates(field, when, tools)
+  assertLanesStayApart(field.get('labels'), templates.labels, by)
   for (const position of templates.queries) read.add(position)
   return {
     name: field.get('name').text(),
@@ -179,7 +180,7 @@ function readRule(field: Field, tools: RuleTools): Rule {
 function checkOptions(field: Field, dialect: Dialect): void {
   field.allow(['name', 'when', 'by', 'hold', 'unless', 'emit', ...gatedOptions])
   const has = (name: string): boolean => field.get(name).present
-  for (const name of gatedOptions) requireGate(field.get(name), dialect)
+  checkGated(field, gatedOptions, dialect)
   for (const [name, others] of conflicts) {
     const other = has(name) ? others.find(has) : undefined
     if (other !== undefined) field.get(other).fail(`${name} cannot be combined with ${other}`)
@@ -268,6 +269,21 @@ function readRuleTemplates(
     field.fail(`the rule's ${name} are sent as data.${name}: rename this payload field`)
   }
   return { labels, annotations, queries }
+}
+
+/** Alertmanager identifies an alert by its labels: if two lanes had the same, one would resolve the other's alert. */
+function assertLanesStayApart(
+  fields: Field,
+  templates: readonly Template[],
+  by: readonly string[],
+): void {
+  for (const { name, parts } of templates.filter((each) => by.includes(each.name))) {
+    const isKept = parts.some(
+      (part) => typeof part !== 'string' && labelsRead(part.ast, by).includes(name),
+    )
+    if (isKept) continue
+    fields.get(name).fail(`the label ${name} tells the rule's lanes apart: choose another name`)
+  }
 }
 
 /** The positions of the queries that an expression names. */

@@ -1,5 +1,5 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http'
-import { requireGate } from './compile.js'
+import { checkGated, requireGate } from './compile.js'
 import type { Dialect } from './compile.js'
 import type { Field } from './fields.js'
 
@@ -34,10 +34,8 @@ export function readSink(phase: Field, dialect: Dialect): Sink {
     return options.get('format').fail('format is cloudevents or alertmanager')
   }
   const [mode, headers, ca] = [options.get('mode'), options.get('headers'), options.get('ca')]
-  for (const [name, field] of options.entries()) {
-    if (!field.present && gatedOptions.includes(name)) field.fail(`${name} has no value`)
-    if (gatedOptions.includes(name) || field.isMap) requireGate(field, dialect)
-  }
+  checkGated(options, gatedOptions, dialect)
+  if (options.get('url').isMap) requireGate(options.get('url'), dialect)
   const url = readValue(options.get('url'), ['file'])
   if (typeof url === 'string' && !isSinkUrl(url)) {
     options.get('url').fail('url must begin with http:// or https://')

@@ -1,4 +1,4 @@
-import { requireGate } from './compile.js'
+import { checkGated } from './compile.js'
 import type { Dialect } from './dialect.js'
 import type { Field } from './fields.js'
 
@@ -27,7 +27,7 @@ export const defaultTimePolicy: TimePolicy = {
 /** Reads `bundle.time`. */
 export function readTimePolicy(field: Field, dialect: Dialect): TimePolicy {
   field.allow(['lateness', 'guard', 'correction', 'wait'])
-  requireGate(field.get('wait'), dialect)
+  checkGated(field, ['wait'], dialect)
   const wait = field.get('wait').textOr('false')
   if (wait !== 'true' && wait !== 'false') field.get('wait').fail('wait must be true or false')
   const read = (name: 'lateness' | 'guard' | 'correction'): number => {

@@ -125,6 +125,47 @@ test('a page for a silent host has its labels, and outlasts a new version', (t) 
   t.deepEqual(timeline(engine.said), ['firing 5', 'resolved 11'])
 })
 
+const steps = 'by: [host], sequence: {within: 1m, steps: [payload.v == 1, payload.v == 2]}'
+for (const [name, rule, before, after, expected] of [
+  ['without wait', 'when: payload.v == 3', '{wait: true}', '{}', 'firing 20'],
+  ['with wait', 'when: payload.v == 3', '{}', '{wait: true}', 'firing 20'],
+  ['with less lateness', steps, '{lateness: 30s}', '{}', 'firing 10'],
+  ['with more lateness', steps, '{}', '{lateness: 30s}', 'firing 10'],
+  [
+    'of absent with more lateness',
+    'absent: 5s, when: payload.v == 1',
+    '{}',
+    '{lateness: 30s}',
+    'firing 5',
+  ],
+] as const) {
+  test(`a new version ${name} neither loses nor repeats an alert`, (t) => {
+    const engine = new LiveEngine(bundleOf([`name: r, ${rule}`], [], before))
+    const text = bundleOf([`name: r, ${rule}`], [], after).replace('version: 2', 'version: 3')
+    const from = engine.log.length + 1
+    engine.apply('define', JSON.stringify({ text, from: from + 1, bounded: true, ordered: true }))
+    engine.send(values(1, 2, 3))
+    engine.send([at(20.5, { host: 'a', v: 0 })])
+
+    engine.apply('activate', 'echo')
+    engine.idle(40)
+
+    t.deepEqual(timeline(engine.said), [expected])
+  })
+}
+
+test('a new version takes over an alert that only hold keeps firing', (t) => {
+  const text = bundleOf(['name: r, by: [host], when: payload.v > 5, for: 15s, hold: 30s'])
+  const engine = new LiveEngine(text)
+  engine.send(values(9, 9, 9, 1, 9, 1))
+  engine.idle(5)
+
+  engine.install(text.replace('def_version: 2', 'def_version: 3'))
+  engine.idle(40)
+
+  t.deepEqual(timeline(engine.said), ['firing 15', 'resolved 80'])
+})
+
 test('the budget refuses new series with a reason, counts the known ones, and is freed again', (t) => {
   const engine = new LiveEngine(bundleOf(['name: r, when: w.a.value > 1'], [last]))
   engine.apply('settings', JSON.stringify({ patch: { state_bytes_max: 200_000 } }))
@@ -156,6 +197,15 @@ test('new options are refused before their gate, and in combinations without a m
   t.throws(() => compileBundle(bundleOf(['name: r, absent: 5m']), { legacy: true }), {
     message: /feature gate/,
   })
+  for (const text of [bundleOf(['name: r, when: "true", for: ']), bundleOf([], [], '{wait: }')]) {
+    t.throws(() => compileBundle(text, { legacy: true }), { message: /has no value/ })
+  }
+  t.throws(() => compileBundle(bundleOf(['name: r, absent: 5m, labels: {host: all}'])), {
+    message: /the label host tells the rule's lanes apart/,
+  })
+  t.notThrows(() =>
+    compileBundle(bundleOf(['name: r, absent: 5m, labels: {host: "{{ $labels.host }}:22"}'])),
+  )
   t.throws(() => compileBundle(bundleOf(['name: r, absent: 5m, hold: 1m'])), {
     message: /cannot be combined/,
   })

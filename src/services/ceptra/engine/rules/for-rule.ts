@@ -80,11 +80,18 @@ export class ForRule implements RuleRunner {
     const isSame = former.evaluator.rule.when.source === this.evaluator.rule.when.source
     for (const { key, state } of former.#lanes.slots) {
       let slot = this.#lanes.get(key)
-      if (slot === undefined && state.last.index >= from) continue
+      // `hold` can keep an alert whose pending phase lies before the log that this version has read.
+      const isFiring = isSame && state.alert !== null && this.#forMs <= former.#forMs
+      if (slot === undefined && state.last.index >= from && !isFiring) continue
       slot ??= this.#add(key, { ...state, values: valuesOf(state.values) })
       slot.state.since = Math.min(slot.state.since, state.since)
       if (state.activeAt !== null && (isSame || slot.state.last.index < from)) {
         slot.state.activeAt = Math.min(slot.state.activeAt ?? Infinity, state.activeAt)
+      }
+      if (isFiring && slot.state.alert === null) {
+        this.evaluator.atTimer(slot.state, watermark)
+        this.#fire(slot, { at: watermark, cut: 'time' })
+        slot.state.clearedAt = state.clearedAt
       }
       this.#watcher.plan(slot.state, watermark)
       this.#onTimer(slot, watermark)
@@ -138,11 +145,7 @@ export class ForRule implements RuleRunner {
     if (value === true && !this.#watcher.isPremature(state.since, at)) {
       state.clearedAt = null
       state.activeAt = Math.min(state.activeAt ?? at, at)
-      if (state.alert === null && at >= state.activeAt + this.#forMs) {
-        const draft = evaluator.draft({ cut, pendingSince: state.activeAt })
-        state.alert = evaluator.fire({ ...draft, time: at, since: at }, `firing at ${at}`)
-        this.#lanes.charge(slot, matchBytes(draft))
-      }
+      if (state.alert === null && at >= state.activeAt + this.#forMs) this.#fire(slot, { at, cut })
     } else {
       state.activeAt = null
       state.clearedAt = state.alert === null ? null : Math.min(state.clearedAt ?? at, at)
@@ -154,6 +157,13 @@ export class ForRule implements RuleRunner {
       }
     }
     this.#schedule(slot, at)
+  }
+
+  /** The lane must be the evaluator's subject. */
+  #fire(slot: Slot<Lane>, { at, cut }: { at: number; cut: 'event' | 'time' }): void {
+    const draft = this.evaluator.draft({ cut, pendingSince: slot.state.activeAt ?? at })
+    slot.state.alert = this.evaluator.fire({ ...draft, time: at, since: at }, `firing at ${at}`)
+    this.#lanes.charge(slot, matchBytes(draft))
   }
 
   #schedule(slot: Slot<Lane>, at: number): void {
