@@ -48,6 +48,8 @@ export const flag = {
   announced: 2,
   /** It does not count for the rule, and that was reported. */
   denied: 4,
+  /** The lane that it will add is charged already. */
+  reserved: 8,
 } as const
 
 /** An event that a bundle took, with what its sources made of it. */

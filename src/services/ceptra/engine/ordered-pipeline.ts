@@ -15,6 +15,7 @@ import type { EntryTime, Firing, Pipeline, PipelineCounts } from './pipeline.js'
 import type { QueryReader } from './query-reader.js'
 import { readersOf } from './query-reader.js'
 import { RecentPanes } from './recent-panes.js'
+import { Reservations } from './reservations.js'
 import type { Progress, RuleRunner } from './rules/evaluator.js'
 import { TimerQueue } from './rules/lane-table.js'
 import { runnersOf } from './rules/runners.js'
@@ -49,6 +50,7 @@ export class OrderedPipeline implements Pipeline {
   readonly #judgement: Judgement
   readonly #sources: Sources<Windows>
   readonly #rules: readonly RuleRunner[]
+  readonly #reservations: Reservations
   readonly #buffer = new ReorderBuffer()
   readonly #timers = new TimerQueue()
   readonly #progress: Progress = { index: 0, offset: 0, leaderMs: 0, sawDisorder: false }
@@ -81,6 +83,7 @@ export class OrderedPipeline implements Pipeline {
     const shared = { judgement, queries, clock, memory, counts, uncounted, emit }
     const [timers, progress] = [this.#timers, this.#progress]
     this.#rules = runnersOf({ partition, bundle, timers, progress, ...shared })
+    this.#reservations = new Reservations(this.#rules, memory)
     this.correctionMs = Math.max(
       0,
       ...windows.map(({ correctionMs, window }) => correctionMs + window.paneMs),
@@ -308,12 +311,14 @@ export class OrderedPipeline implements Pipeline {
     for (const rule of this.#rules) {
       const { evaluator } = rule
       if (arrival.has(evaluator.position, flag.denied) || !rule.needsRoom(arrival)) continue
+      if (this.#reservations.has(rule, arrival)) continue
       arrival.mark(evaluator.position, flag.denied)
       evaluator.refuse(arrival)
     }
   }
 
   #arrive(arrival: Arrival): void {
+    this.#reservations.claim(arrival)
     this.#hold(arrival)
     for (const rule of this.#rules) rule.arrive?.(arrival)
     arrival.parsed = null
@@ -327,6 +332,7 @@ export class OrderedPipeline implements Pipeline {
   #hold(arrival: Arrival): void {
     this.#buffer.add(arrival)
     this.memory.bytes += arrival.bytes
+    this.#reservations.charge(arrival)
     if (this.#progress.sawDisorder) this.#toWindows(arrival, 'wait')
   }
 
@@ -392,6 +398,7 @@ export class OrderedPipeline implements Pipeline {
   #settleEvent(arrival: Arrival): void {
     this.#buffer.shift(arrival)
     this.memory.bytes -= arrival.bytes
+    this.#reservations.release(arrival)
     this.#toWindows(arrival, 'settle')
     const isStale = arrival.sequence < this.#staleBelow
     if (!arrival.isInOrder) this.#staleBelow = Math.max(this.#staleBelow, arrival.sequence)

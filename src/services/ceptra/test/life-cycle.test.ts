@@ -180,6 +180,23 @@ test('the budget refuses new series with a reason, counts the known ones, and is
   t.true(engine.view.memory.usedBytes < 5_000)
 })
 
+test('the response names every event of a burst for whose lane there is no room', (t) => {
+  const rules = [
+    'name: silent, absent: 5s, by: [host]',
+    'name: hot, when: payload.v > 0, for: 1h, by: [host]',
+    `name: steps, ${steps}`,
+  ]
+  const engine = new LiveEngine(bundleOf(rules))
+  engine.apply('settings', JSON.stringify({ patch: { state_bytes_max: 200_000 } }))
+
+  const { uncounted } = engine.send(Array.from({ length: 200 }, (_, host) => at(0, { host, v: 1 })))
+  engine.idle(10)
+
+  t.true(uncounted.length > 0 && uncounted.length < 200)
+  t.is(engine.said.length, 200 - uncounted.length)
+  t.is(engine.partition.active.get('echo')?.pipeline.overflows, uncounted.length)
+})
+
 test('increase extrapolates as current Prometheus does, and a zone may be an offset', (t) => {
   const payload = `{n: w.a.value, hour: 'timestamp("2024-01-01T23:30:00Z").getHours("+02:00")'}`
   const text = bundleOf(

@@ -4,7 +4,7 @@ import type { Match } from '../pipeline.js'
 import type { Evaluator, Handover, RuleRunner } from './evaluator.js'
 import { matchBytes } from './evaluator.js'
 import type { Slot } from './lane-table.js'
-import { LaneTable } from './lane-table.js'
+import { LaneTable, slotBytes } from './lane-table.js'
 import { laneBytes } from './watcher.js'
 
 interface Lane {
@@ -37,6 +37,10 @@ export class AbsentRule implements RuleRunner {
 
   needsRoom(arrival: Arrival): boolean {
     return this.#slotOf(arrival) === undefined && this.evaluator.atEvent(arrival, 'all').holds()
+  }
+
+  newLaneBytes(arrival: Arrival): number {
+    return slotBytes + laneBytes({ values: arrival.values, last: this.evaluator.keep(arrival) })
   }
 
   settle(arrival: Arrival): void {

@@ -51,8 +51,10 @@ export interface RuleRunner {
   readonly tables: readonly Pick<LaneTable<never>, 'save' | 'load'>[]
   readonly pendingCount: number
   readonly alertCount: number
-  /** Whether the event would add a lane, or a pending match to one. It is asked only when memory is full. */
+  /** Whether the event would add a lane, or a pending match to one. */
   needsRoom(arrival: Arrival): boolean
+  /** The charge for the lane that the event would add. Without this method, `needsRoom` is asked only when memory is full. */
+  newLaneBytes?(arrival: Arrival): number
   /** The event has arrived; earlier ones may still come. */
   arrive?(arrival: Arrival): void
   /** The watermark has passed the event. @param isStale whether an earlier event arrived after it. */

@@ -4,7 +4,7 @@ import type { Match } from '../pipeline.js'
 import type { Evaluator, Handover, RuleRunner } from './evaluator.js'
 import { matchBytes } from './evaluator.js'
 import type { Slot } from './lane-table.js'
-import { LaneTable } from './lane-table.js'
+import { LaneTable, slotBytes } from './lane-table.js'
 import type { Watch } from './watcher.js'
 import { laneBytes, Watcher } from './watcher.js'
 
@@ -49,6 +49,10 @@ export class ForRule implements RuleRunner {
     const { evaluator } = this
     if (this.#lanes.get(evaluator.laneOf(arrival.values)) !== undefined) return false
     return !evaluator.isMonotonic || evaluator.atEvent(arrival, 'all').holds()
+  }
+
+  newLaneBytes(arrival: Arrival): number {
+    return slotBytes + laneBytes({ values: arrival.values, last: this.evaluator.keep(arrival) })
   }
 
   settle(arrival: Arrival): void {

@@ -36,7 +36,7 @@ export class TimerQueue extends Heap<Slot> {
 }
 
 /** The slot, its entries in the map and the queue, and their copy in a snapshot. */
-const slotBytes = 384
+export const slotBytes = 384
 
 /** The lanes of a rule. Their states are plain data. */
 export class LaneTable<State> implements TimerOwner {

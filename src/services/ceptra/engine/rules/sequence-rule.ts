@@ -5,7 +5,7 @@ import type { Position } from '../uncounted.js'
 import type { Evaluator, RuleRunner } from './evaluator.js'
 import { HeldAlerts } from './held-alerts.js'
 import type { Slot } from './lane-table.js'
-import { LaneTable } from './lane-table.js'
+import { LaneTable, slotBytes } from './lane-table.js'
 
 /** Events that match the first steps. */
 interface Run {
@@ -20,6 +20,8 @@ interface Lane {
   /** The time of the last event that matched a step. */
   lastAt: number
 }
+
+const stepBytes = 256
 
 /** A rule with `sequence`: it matches when events of a lane match its steps in order, within a time. Other events may come between
  *  them. An event is used for one step of a run, and for one match. */
@@ -51,6 +53,10 @@ export class SequenceRule implements RuleRunner {
   needsRoom(arrival: Arrival): boolean {
     if (this.#slotOf(arrival) !== undefined) return false
     return this.evaluator.atEvent(arrival, 'all').holds(this.#sequence.steps[0])
+  }
+
+  newLaneBytes(): number {
+    return slotBytes + stepBytes * this.#sequence.steps.length
   }
 
   settle(arrival: Arrival): void {
@@ -111,7 +117,7 @@ export class SequenceRule implements RuleRunner {
     if (!this.evaluator.admits(arrival)) return undefined
     const lane = { runs: [], lastAt: arrival.time }
     const slot = this.#lanes.add(this.evaluator.laneOf(arrival.values), lane)
-    this.#lanes.charge(slot, 256 * this.#sequence.steps.length)
+    this.#lanes.charge(slot, stepBytes * this.#sequence.steps.length)
     return slot
   }
 }
