@@ -18,7 +18,10 @@ if (isGitDependency) {
   // build/ is never packed. node-gyp-build finds the binary here, under a name that no release binary has.
   const folder = path.join(packageRoot, 'prebuilds', `${process.platform}-${process.arch}`)
   mkdirSync(folder, { recursive: true })
-  copyFileSync(path.join(packageRoot, 'build/Release/clustor.node'), path.join(folder, 'local.node'))
+  copyFileSync(
+    path.join(packageRoot, 'build/Release/clustor.node'),
+    path.join(folder, 'local.node'),
+  )
 }
 
 /**

@@ -1,45 +1,8 @@
-import type { Basis } from './pipeline.js'
+import type { Derived, DerivedEvent } from './derived.js'
 import { SinkLedger } from './sink-ledger.js'
 import type { LedgerState } from './sink-ledger.js'
 
-/** A derived event. `toCloudEvent` makes of it what a sink gets. */
-export interface DerivedEvent {
-  readonly specversion: '1.0'
-  readonly id: string
-  readonly source: string
-  readonly type: string
-  /** When it happened, RFC 3339. */
-  readonly time: string
-  readonly datacontenttype: 'application/json'
-  readonly rule: string
-  readonly defversion: number
-  readonly status: 'firing' | 'resolved'
-  /** The last millisecond of the window that was judged. */
-  readonly windowend: number
-  readonly data: Readonly<Record<string, unknown>>
-  readonly [attribute: string]: unknown
-}
-
-/** A derived event with what explains it. */
-export interface Derived {
-  readonly sequence: number
-  readonly bundle: string
-  readonly channel: string
-  readonly event: DerivedEvent
-  readonly labels: Readonly<Record<string, string>>
-  /** Present when the rule has `labels` or `annotations`. Both then stand in the event's `data` too. */
-  readonly annotations?: Readonly<Record<string, string>>
-  readonly basis?: Basis
-  /** The moment whose windows were judged. */
-  readonly at: number
-  /** When its alert began. */
-  readonly since: number
-  /** The values that the rule's queries had. */
-  readonly readings: Readonly<Record<string, number | null>>
-  /** The event that decided: its entry of the log, and its position there. */
-  readonly index: number
-  readonly offset: number
-}
+export type { Derived, DerivedEvent }
 
 /** An item of an entry `delivered`: the key of a sink, and the sequence number up to which it is served. A report needs the feature
  *  gate. It says that the last of these events was refused, or why the sink takes none. */

@@ -1,5 +1,5 @@
 import type { Sink } from '../language/sink.js'
-import type { Derived } from './outbox.js'
+import type { Derived } from './derived.js'
 
 /** How the deliveries to one sink have gone. */
 export interface SinkRecord {
