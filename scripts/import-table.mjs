@@ -102,6 +102,8 @@ export const rooms = {
       'transport',
       'apply',
       'replica',
+      'client',
+      'key-value',
       'control-plane',
       'telemetry',
       'admin',

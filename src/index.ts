@@ -58,7 +58,7 @@ export type {
 } from './raft/membership.js'
 export type { PartitionHistory } from './base/history.js'
 export type { Payload } from './base/values.js'
-export type { HistoryOptions } from './replica/replica-api.js'
+export type { ForwardedResult, ForwardOptions, HistoryOptions } from './replica/replica-api.js'
 export type { ProposeResult } from './replica/proposals.js'
 export type { PartitionStatus, PeerProgress } from './replica/partition-status.js'
 export type { LocalRead, ReadOptions } from './replica/read-gate.js'

@@ -87,12 +87,21 @@ interface PartitionAccess {
   readonly requests: RequestQueue
 }
 
+/** What a node gives to the client that forwards its own requests. */
+interface NodeClientParts extends Pick<ClientContext, 'cluster' | 'secure'> {
+  readonly endpoints: () => readonly string[]
+  readonly options: ClientContext['options'] & Pick<ClientContext, 'connectTimeoutMs'>
+}
+
+/** A client that connects when it is first used, to endpoints that may change. Not public. */
+export let clientOfNode: (parts: NodeClientParts) => Client
+
 /** A client of a cluster: one connection per node, any number of requests under way at a time.
  *
  *  It finds the leader of a partition and follows it. Every failure is a ClustorError whose `outcome` says whether the
  *  proposal may still be applied. An open client keeps the process alive; a closed one does not. */
 export class Client {
-  readonly #endpoints: readonly string[]
+  readonly #endpoints: () => readonly string[]
   readonly #context: ClientContext
   readonly #pool: NodePool
   readonly #deadlines: Deadlines
@@ -103,7 +112,18 @@ export class Client {
   readonly #subscriptions = new Set<Subscription>()
   #closed: Promise<void> | null = null
 
-  private constructor(endpoints: readonly string[], context: ClientContext) {
+  static {
+    clientOfNode = ({ endpoints, ...parts }) =>
+      new Client(endpoints, {
+        ...parts,
+        connectTimeoutMs: parts.options.connectTimeoutMs,
+        clusterIdentity: new ClusterIdentity(),
+        timers: systemTimers,
+        random: processRandom,
+      })
+  }
+
+  private constructor(endpoints: () => readonly string[], context: ClientContext) {
     this.#endpoints = endpoints
     this.#context = context
     this.#pool = new NodePool(context)
@@ -122,9 +142,10 @@ export class Client {
     const { tls: given } = options
     const plain = given === undefined ? undefined : () => given
     const secure = identity === undefined ? plain : await followIdentity(identity, cluster)
-    const client = new Client(readEndpoints(options), readContext(options, secure))
+    const endpoints = readEndpoints(options)
+    const client = new Client(() => endpoints, readContext(options, secure))
     try {
-      await firstConnection(client.#anyRoute, client.#endpoints, client.#context, signal)
+      await firstConnection(client.#anyRoute, endpoints, client.#context, signal)
       return client
     } catch (error) {
       await client.close()

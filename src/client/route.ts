@@ -21,7 +21,7 @@ export interface RouteUser {
  *  shows that this was the wrong one: the one that the refusal names, else the next endpoint. */
 export class Route implements ConnectionUser {
   readonly #pool: NodePool
-  readonly #endpoints: readonly string[]
+  readonly #endpoints: () => readonly string[]
   readonly #context: ClientContext
   readonly #backoff: Backoff
   readonly #users = new Set<RouteUser>()
@@ -35,7 +35,8 @@ export class Route implements ConnectionUser {
   #failures = 0
   #closed = false
 
-  constructor(pool: NodePool, endpoints: readonly string[], context: ClientContext) {
+  /** @param endpoints at least one; they may change between two calls. */
+  constructor(pool: NodePool, endpoints: () => readonly string[], context: ClientContext) {
     this.#pool = pool
     this.#endpoints = endpoints
     this.#context = context
@@ -43,7 +44,7 @@ export class Route implements ConnectionUser {
     const msMax = Math.min(retryMsMax, seekMsMax)
     this.#backoff = new Backoff({ msMin: retryMsMin, msMax }, context.random)
     // Clients that start together do not all ask the same node first.
-    this.#position = context.random.nextUint32() % endpoints.length
+    this.#position = context.random.nextUint32() % endpoints().length
   }
 
   /** Why the last attempt failed; null when none has since the last answer. */
@@ -116,7 +117,7 @@ export class Route implements ConnectionUser {
     this.#lastError = error
     this.#failures += 1
     if (connection.ended) this.#failedAddress = connection.address
-    else if (this.#failures % (2 * this.#endpoints.length) === 0) this.#failedAddress = ''
+    else if (this.#failures % (2 * this.#endpoints().length) === 0) this.#failedAddress = ''
     for (const user of [...this.#users]) user.routeFailed?.(error, this.#failures)
   }
 
@@ -128,17 +129,18 @@ export class Route implements ConnectionUser {
 
   #retryNext(connection: NodeConnection, error: ClustorError): void {
     this.#followedHint = false
-    const fresh = this.#failures === 1 && this.#endpoints.length > 1
+    const fresh = this.#failures === 1 && this.#endpoints().length > 1
     const address = this.#nextEndpoint(connection.address)
     this.#later(fresh && error.code !== 'ERR_NOT_LEADER' ? 0 : this.#backoff.next(), address)
   }
 
   #nextEndpoint(except: string): string {
-    for (let tries = 0; tries < this.#endpoints.length; tries++) {
-      this.#position = (this.#position + 1) % this.#endpoints.length
-      if (this.#endpoints[this.#position] !== except) break
+    const endpoints = this.#endpoints()
+    for (let tries = 0; tries < endpoints.length; tries++) {
+      this.#position = (this.#position + 1) % endpoints.length
+      if (endpoints[this.#position] !== except) break
     }
-    return this.#endpoints[this.#position] ?? except
+    return endpoints[this.#position] ?? except
   }
 
   #later(pauseMs: number, address: string): void {
@@ -150,7 +152,8 @@ export class Route implements ConnectionUser {
   }
 
   #connectNext(): void {
-    this.#connect(this.#endpoints[this.#position] ?? '')
+    const endpoints = this.#endpoints()
+    this.#connect(endpoints[this.#position % endpoints.length] ?? '')
   }
 
   #connect(address: string): void {

@@ -36,6 +36,7 @@ import { ClusterMembers } from './members/cluster-members.js'
 import { assertServes, isPartOfLeaving } from './members/phase.js'
 import { prepareDataDirectory } from './data-directory.js'
 import { ControlFeeds } from './control/control-feeds.js'
+import { Forwarder } from './forwarder.js'
 import type { Machines } from './control/keeper.js'
 import type { NodeOptions, ThreadNodeOptions } from './node-options.js'
 import { ThreadNode } from './thread/thread-node.js'
@@ -79,6 +80,7 @@ export class Node {
   readonly #administration: Administration
   readonly #credentials: Credentials | undefined
   readonly #guard: CallGuard
+  readonly #forwarder: Forwarder
   #clients: ClientListeners | null = null
   #closing: Promise<void> | null = null
 
@@ -162,12 +164,15 @@ export class Node {
       assertServes: (call) => assertServes(config.nodeId, this.#membership.phase, call),
     })
     this.#leftBehind = leftBehind
+    const ownAddress = (): string => this.#clients?.address ?? config.clientListen
+    this.#forwarder = new Forwarder({ config, members, credentials, ownAddress })
     this.#partitions = new PartitionHost({
       config,
       keys: keys.start(members.rules.keyEpoch),
       members,
       transport,
       archive,
+      forwarder: this.#forwarder,
       found: () => this.#membership.found,
       // Without a control plane there is nobody who could say that all know it.
       mayUse: (gate) => this.#membership.control?.gates.includes(gate) ?? true,
@@ -412,7 +417,7 @@ export class Node {
   }
 
   async #close(): Promise<void> {
-    const closed = this.#partitions.closeAll()
+    const closed = Promise.all([this.#forwarder.close(), this.#partitions.closeAll()])
     await this.#membership.close()
     await closed
     await this.#membership.farewell()

@@ -6,7 +6,7 @@ import { frozen } from '../apply/fence.js'
 import type { StateMachine, StateRoom } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
 import { assertHistory } from '../base/history.js'
-import { payloadBytes } from '../base/values.js'
+import { invalidArgument, payloadBytes } from '../base/values.js'
 import type { Payload } from '../base/values.js'
 import { entryKinds } from '../raft/entry-range.js'
 import type { EntryKind } from '../raft/entry-range.js'
@@ -14,7 +14,7 @@ import type { CallOptions } from '../transport/call-options.js'
 import type { ReplicaLoop } from './loop.js'
 import { tooLarge } from './proposals.js'
 import type { ProposalRequest, ProposalWaiter, ProposeResult } from './proposals.js'
-import type { ProposeOptions } from './replica-api.js'
+import type { ForwardedResult, ForwardOptions, ProposeOptions } from './replica-api.js'
 import type { ReplicaOptions } from './replica-options.js'
 import { assertStamp } from './session.js'
 import { SessionIds } from './session-ids.js'
@@ -23,7 +23,15 @@ import { copyWith } from './stop-errors.js'
 
 type Options = Pick<
   ReplicaOptions<StateMachine>,
-  'name' | 'machine' | 'stateRoom' | 'settings' | 'ticks' | 'history' | 'usesHistories' | 'random'
+  | 'name'
+  | 'machine'
+  | 'stateRoom'
+  | 'settings'
+  | 'ticks'
+  | 'history'
+  | 'usesHistories'
+  | 'random'
+  | 'forward'
 >
 
 /** Checks what callers propose to a replica, and queues it for the replica's loop. */
@@ -45,6 +53,18 @@ export class Proposer {
     return new Promise((resolve, reject) => {
       this.proposeBatch([payloadBytes(payload, 'payload')], options, { resolve, reject })
     })
+  }
+
+  /** See Replica.propose. */
+  async forward(payload: Payload, options: ForwardOptions): Promise<ForwardedResult> {
+    const { session = null } = options as Pick<ProposeOptions, 'session'>
+    if (session !== null) {
+      throw invalidArgument('session', session, 'no session: a forwarded proposal has its own')
+    }
+    const { stopError } = this.#loop
+    if (stopError !== null) throw copyWith(stopError, 'not-applied')
+    if (this.#options.forward !== undefined) return this.#options.forward(payload, options)
+    throw new ClustorError('ERR_INVALID_ARGUMENT', 'this replica has no node to forward through')
   }
 
   /** See Replica.proposeBatch. */

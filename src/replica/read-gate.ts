@@ -4,6 +4,8 @@ import type { CallOptions } from '../transport/call-options.js'
 export interface ReadOptions extends CallOptions {
   /** Whether a follower or learner may answer, having asked its leader; false by default. */
   readonly anywhere?: boolean | undefined
+  /** As `anywhere`, and the read waits through an election instead of failing with ERR_NOT_LEADER. */
+  readonly forward?: boolean | undefined
   /** `quorum`: this read waits for no durability proof, whatever the option of that name says. */
   readonly readGate?: 'quorum' | undefined
 }

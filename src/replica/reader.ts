@@ -4,6 +4,7 @@ import { assertHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
 import { checkedPosition } from '../base/values.js'
 import type { CallOptions } from '../transport/call-options.js'
+import { readWithRetries } from './forwarded-read.js'
 import type { ReplicaLoop } from './loop.js'
 import { withIndex } from './read-gate.js'
 import type { LocalRead, ReadOptions } from './read-gate.js'
@@ -39,6 +40,11 @@ export class Reader<Machine extends StateMachine> {
 
   /** See Replica.read. */
   read<Value>(query: Query<Machine, Value>, options: ReadOptions): Promise<Awaited<Value>> {
+    if (options.forward === true) {
+      const { timeoutMs = this.#options.settings.requestTimeoutMs } = options
+      const once = { ...options, timeoutMs, forward: false }
+      return readWithRetries((each) => this.read(query, each), once)
+    }
     const add = (request: ReadRequest): void => this.#loop.reads.add(request)
     const { readGate } = this.#options
     if (!readGate || options.readGate === 'quorum') return this.#read(query, options, add)

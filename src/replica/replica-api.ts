@@ -1,6 +1,7 @@
 /** The calls of a replica that programs see, and their options. */
 import type { SessionOwner, SessionStamp } from '../apply/command.js'
 import type { PartitionHistory } from '../base/history.js'
+import type { LogIndex } from '../base/ids.js'
 import type { CallOptions } from '../transport/call-options.js'
 
 /** A call that rests on an index or version that was read earlier. */
@@ -15,6 +16,22 @@ export interface ProposeOptions extends HistoryOptions {
   readonly session?: SessionStamp | null | undefined
   /** Whose it is: a leader with too much to do shares its room between tenants (docs/explanation/overload.md). */
   readonly tenant?: string | null | undefined
+  /** See ForwardOptions. */
+  readonly forward?: false | undefined
+}
+
+/** How to propose on any node. */
+export interface ForwardOptions extends HistoryOptions {
+  /** Sends the proposal to the leader, and retries it through leader changes in a session that applies it once. */
+  readonly forward: true
+  readonly tenant?: string | undefined
+}
+
+/** What a forwarded proposal gives: the same on every node, and as for a remote client. */
+export interface ForwardedResult {
+  readonly index: LogIndex
+  /** The bytes that the state machine returned; none for undefined and null, and JSON text for anything else. */
+  readonly result: Uint8Array
 }
 
 export interface SessionOptions extends CallOptions {

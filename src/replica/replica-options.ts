@@ -3,6 +3,7 @@ import type { StateMachine, StateRoom } from '../apply/state-machine.js'
 import type { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
+import type { Payload } from '../base/values.js'
 import type { Random } from '../base/random.js'
 import type { TenantLimits } from '../flow/tenants.js'
 import type { MembershipChange, MembershipConfiguration } from '../raft/membership.js'
@@ -16,6 +17,7 @@ import type { ReplicaObserver } from './proposal-times.js'
 import type { ReadGate } from './read-gate.js'
 import type { ReplicaSettings } from './settings.js'
 import type { TickDriver } from './ticks.js'
+import type { ForwardedResult, ForwardOptions } from './replica-api.js'
 
 /** A node that may lead: its name and where its clients connect. */
 export interface NodeAddress {
@@ -75,6 +77,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   /** Whom a session is to belong to; by default to whoever asks for it.
    *  @param asked null for this process itself. */
   sessionOwner?(asked: SessionOwner): SessionOwner
+  /** Carries a proposal to the leader; absent: this replica cannot forward. */
+  forward?(payload: Payload, options: ForwardOptions): Promise<ForwardedResult>
   /** Joins the network; called once. */
   connect(
     receive: (message: PeerMessage) => void,

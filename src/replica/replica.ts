@@ -33,6 +33,8 @@ import type { SessionAccess } from './session-access.js'
 import { asError } from './stop-errors.js'
 import { notLeader } from './not-leader.js'
 import type {
+  ForwardedResult,
+  ForwardOptions,
   HistoryOptions,
   PartitionMember,
   ProposeOptions,
@@ -126,13 +128,21 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     })
   }
 
+  /** Proposes on any node: waits for a leader, forwards, and retries until the deadline. Applied exactly once, in the order of this
+   *  node's forwarded calls. @throws as `Client.propose`. */
+  propose(payload: Payload, options: ForwardOptions): Promise<ForwardedResult>
   /** Replicates a payload and applies it; resolves when it is durable on a quorum and applied here. Bytes are copied
    *  before the call returns. Calls get their place in the log in call order. Leader only.
    *  @param payload at most proposalBytesMax bytes.
    *  @throws with `outcome` 'not-applied': ERR_NOT_LEADER (fields leader, leaderHint), ERR_BUSY, ERR_DISK_FULL, ERR_TOO_LARGE,
    *  ERR_INVALID_ARGUMENT, ERR_HISTORY_CHANGED, ERR_SESSION_GAP, ERR_SESSION_EXPIRED; with either outcome: ERR_PROPOSAL_LOST, ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED,
    *  ERR_APPLY_FAULT, ERR_LOG_POISONED. */
-  propose(payload: Payload, options: ProposeOptions = {}): Promise<ProposeResult> {
+  propose(payload: Payload, options?: ProposeOptions): Promise<ProposeResult>
+  propose(
+    payload: Payload,
+    options: ProposeOptions | ForwardOptions = {},
+  ): Promise<ProposeResult | ForwardedResult> {
+    if (options.forward === true) return this.#proposer.forward(payload, options)
     return this.#proposer.propose(payload, options)
   }
 
@@ -226,6 +236,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   /** Reads linearizably: sees every write that was answered before the call. ReadIndex, no log entry. The leader reads, or
    *  with `anywhere` a follower or learner too: it asks its leader how far it must have applied, and waits for that.
+   *  With `forward` it also waits for a leader, so that the same call works on every node at any time.
    *  `query` runs between two batches of the state machine and may return a promise if the machine's data allow it.
    *  @throws ERR_NOT_LEADER with fields leader and leaderHint, with `anywhere` only when no leader is known or it has just lost
    *  its leadership; ERR_TIMEOUT, ERR_ABORTED, ERR_BUSY, and the reason for which the replica stopped. */

@@ -94,6 +94,7 @@ export function createReplica<Machine extends StateMachine>(
       })
       return link
     },
+    forward: (payload, options) => host.ports.forwarder.client.propose(name, payload, options),
     addressOf: (replica) => members.addressOf(replica),
     sessionOwner: (asked) => {
       const isKnown = config.tls !== null && host.ports.mayUse('session-owners')

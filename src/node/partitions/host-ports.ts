@@ -1,5 +1,6 @@
 import type { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
+import type { Client } from '../../client/client.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { Gate } from '../../control-plane/gates.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
@@ -39,6 +40,8 @@ export interface PartitionHostPorts {
   readonly membershipApplied: (change: MembershipChange) => void
   /** A configuration came with a snapshot. */
   readonly membershipRestored: (configuration: MembershipConfiguration) => void
+  /** The client that carries this node's own requests to leaders. */
+  readonly forwarder: { readonly client: Client }
   readonly readGateOf: (partition: string) => ReadGate | undefined
   readonly observerOf: (partition: string) => ReplicaObserver
   /** A partition was closed, deleted or moved away, while the node goes on. */

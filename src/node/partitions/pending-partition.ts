@@ -2,8 +2,12 @@ import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { asIndex, asTerm } from '../../base/ids.js'
 import type { LogIndex } from '../../base/ids.js'
+import { copyBytes, payloadBytes } from '../../base/values.js'
+import type { Payload } from '../../base/values.js'
 import { notLeader } from '../../replica/not-leader.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { ProposeResult } from '../../replica/proposals.js'
+import type { ForwardedResult, ForwardOptions, ProposeOptions } from '../../replica/replica-api.js'
 import type { LocalRead, ReadOptions } from '../../replica/read-gate.js'
 import type { Partition, SubscribeOptions } from '../../replica/replica.js'
 import type { Change } from '../../replica/subscription.js'
@@ -57,8 +61,15 @@ export class PendingPartition<
     )
   }
 
-  propose(...given: Arguments<'propose'>): ReturnType<Partition['propose']> {
-    return this.#running?.propose(...given) ?? this.#refuse()
+  propose(payload: Payload, options: ForwardOptions): Promise<ForwardedResult>
+  propose(payload: Payload, options?: ProposeOptions): Promise<ProposeResult>
+  async propose(
+    payload: Payload,
+    options: ProposeOptions | ForwardOptions = {},
+  ): Promise<ProposeResult | ForwardedResult> {
+    if (options.forward !== true) return this.#running?.propose(payload, options) ?? this.#refuse()
+    const bytes = copyBytes(payloadBytes(payload, 'payload'))
+    return this.#onceRunning(options, (running, rest) => running.propose(bytes, rest))
   }
 
   openSession(...given: Arguments<'openSession'>): ReturnType<Partition['openSession']> {
@@ -84,20 +95,29 @@ export class PendingPartition<
   }
 
   read<Value>(query: Query<Machine, Value>, options?: ReadOptions): Promise<Awaited<Value>> {
-    return this.#running?.read(query, options) ?? this.#refuse()
+    if (options?.forward !== true) return this.#running?.read(query, options) ?? this.#refuse()
+    return this.#onceRunning(options, (running, rest) => running.read(query, rest))
   }
 
-  async readAt<Value>(
+  readAt<Value>(
     index: LogIndex,
     query: Query<Machine, Value>,
     options: CallOptions = {},
   ): Promise<Awaited<Value>> {
-    if (this.#running !== null) return await this.#running.readAt(index, query, options)
+    return this.#onceRunning(options, (running, rest) => running.readAt(index, query, rest))
+  }
+
+  /** Makes a call as soon as the replica runs, with the time that is left. */
+  async #onceRunning<Options extends CallOptions, Value>(
+    options: Options,
+    call: (running: Partition<Machine>, options: Options) => Promise<Value>,
+  ): Promise<Value> {
+    if (this.#running !== null) return call(this.#running, options)
     const { timeoutMs = this.#parts.requestTimeoutMs, signal } = options
     const deadlineMs = performance.now() + timeoutMs
     const running = await this.#whenRunning({ timeoutMs, signal })
     const remainingMs = Math.max(1, Math.ceil(deadlineMs - performance.now()))
-    return await running.readAt(index, query, { ...options, timeoutMs: remainingMs })
+    return call(running, { ...options, timeoutMs: remainingMs })
   }
 
   readLocal<Value>(query: (machine: Machine) => Value): LocalRead<Value> {

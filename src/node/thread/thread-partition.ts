@@ -7,7 +7,7 @@ import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { ProposeResult } from '../../replica/proposals.js'
 import type { LocalRead, ReadOptions } from '../../replica/read-gate.js'
 import type { ProposeOptions, SubscribeOptions } from '../../replica/replica.js'
-import type { HistoryOptions } from '../../replica/replica-api.js'
+import type { ForwardedResult, ForwardOptions, HistoryOptions } from '../../replica/replica-api.js'
 import { Session } from '../../replica/session.js'
 import type { Compaction, SnapshotStatus } from '../../replica/snapshots/snapshots.js'
 import type { Change } from '../../replica/subscription.js'
@@ -46,7 +46,12 @@ export class ThreadPartition<Machine extends StateMachine = StateMachine> {
   }
 
   /** As `Partition.propose`. */
-  async propose(payload: Payload, options: ProposeOptions = {}): Promise<ProposeResult> {
+  propose(payload: Payload, options: ForwardOptions): Promise<ForwardedResult>
+  propose(payload: Payload, options?: ProposeOptions): Promise<ProposeResult>
+  async propose(
+    payload: Payload,
+    options: ProposeOptions | ForwardOptions = {},
+  ): Promise<ProposeResult | ForwardedResult> {
     // The call is posted later in this turn, and the caller may reuse its buffer before that.
     return this.#call('propose', [new Uint8Array(payloadBytes(payload, 'payload'))], options)
   }

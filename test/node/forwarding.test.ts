@@ -1,0 +1,41 @@
+import test from 'ava'
+
+import type { CommittedBatch, StateMachine } from '../../src/index.js'
+import { TestCluster } from '../../src/testing.js'
+import { directoryOnDisk } from '../support/temporary-directory.js'
+
+class Counter implements StateMachine {
+  total = 0
+
+  apply(batch: CommittedBatch): readonly unknown[] {
+    return batch.map(({ payload }) => (this.total += Number(Buffer.from(payload))))
+  }
+}
+
+const forward = { forward: true, timeoutMs: 60_000 } as const
+
+test('forwarded proposals apply once and in order through a leader change', async (t) => {
+  const machines = { counter: () => new Counter() }
+  const cluster = await TestCluster.start({ parentDirectory: directoryOnDisk(), machines })
+  t.teardown(() => cluster.remove())
+  const on = (name: string) => cluster.node(name).whenOpen<Counter>('default')
+  for (const name of cluster.names) await (await on(name)).propose('1', forward)
+  const leader = await cluster.leaderOf()
+  const [follower = '', other = ''] = cluster.names.filter((name) => name !== leader)
+  const partition = await on(follower)
+
+  const proposed = Array.from({ length: 3_000 }, () => partition.propose('1', forward))
+  await proposed[0]
+  await cluster.stop(leader)
+  const during = await (await on(other)).read(({ total }) => total, forward)
+  const totals = (await Promise.all(proposed)).map(({ result }) => Number(Buffer.from(result)))
+
+  t.true(during >= 4)
+  t.deepEqual(
+    totals,
+    Array.from({ length: 3_000 }, (_, at) => 4 + at),
+  )
+  t.is(await (await on(other)).read(({ total }) => total, forward), 3_003)
+  await cluster.stop(follower)
+  await t.throwsAsync(partition.propose('1', forward), { code: 'ERR_CLOSED' })
+})
