@@ -46,7 +46,7 @@ function checksOf(tarball) {
     { name: 'publint', command: ['publint', 'run', tarball, '--strict'] },
     {
       name: 'attw: are the types wrong?',
-      command: ['attw', tarball, '--profile', 'esm-only'],
+      command: ['attw', tarball, '--ignore-rules', 'cjs-resolves-to-esm'],
     },
   ]
 }

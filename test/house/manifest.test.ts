@@ -7,6 +7,7 @@ interface Manifest {
   readonly scripts: Readonly<Record<string, string>>
   readonly files: readonly string[]
   readonly exports: Readonly<Record<string, string | { readonly default: string }>>
+  readonly typesVersions: { readonly '*': Readonly<Record<string, readonly string[]>> }
   readonly bin: Readonly<Record<string, string>>
   readonly dependencies: Readonly<Record<string, string>>
   readonly optionalDependencies: Readonly<Record<string, string>>
@@ -35,6 +36,16 @@ test('every export and the command have a source file', (t) => {
     sources.filter((source) => !projectFileExists(source)),
     [],
   )
+})
+
+test('every entry has types for TypeScript settings that ignore `exports`', (t) => {
+  const types = Object.entries(manifest.exports).flatMap(([name, entry]) =>
+    typeof entry === 'string' || name === '.'
+      ? []
+      : [[name.slice('./'.length), [entry.default.replace(/\.js$/, '.d.ts')]]],
+  )
+
+  t.deepEqual(manifest.typesVersions['*'], Object.fromEntries(types))
 })
 
 test('installing the package runs no script and compiles nothing', (t) => {
