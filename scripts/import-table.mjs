@@ -115,7 +115,12 @@ export const rooms = {
     pure: false,
     imports: ['base', 'config', 'public'],
     // The executable plugs the benchmarks in when they are asked for; nothing else knows them.
-    importsFiles: ['bench/command.ts', 'src/key-value/codec.ts', 'src/transport/catalog.ts'],
+    importsFiles: [
+      'bench/command.ts',
+      'src/key-value/codec.ts',
+      'src/transport/catalog.ts',
+      'src/transport/socket-file.ts',
+    ],
     packages: ['commander', 'cli-progress', 'string-width'],
   },
 }

@@ -4,6 +4,7 @@ import path from 'node:path'
 import { Client, ClustorError } from '../client.js'
 import type { TlsSettings } from '../security.js'
 import { fileLayer } from '../config/config-layers.js'
+import { pathLengthProblem } from '../transport/socket-file.js'
 import { knownNodes } from './known-nodes.js'
 
 /** Where packages of clustor put the configuration of a node; CLUSTOR_CONFIG names another file. */
@@ -36,7 +37,7 @@ export async function findLocalNode(
     if (code === 'EACCES') throw notYours(directory)
     const isAbsent = code === 'ENOENT' || code === 'ERR_UNAVAILABLE'
     if (isAbsent && dataDir === undefined) return null
-    throw isAbsent ? notRunning(directory) : error
+    throw isAbsent ? (tooDeep(socket) ?? notRunning(directory)) : error
   }
 }
 
@@ -75,6 +76,13 @@ async function askForWay(socket: string, signal: AbortSignal): Promise<WayIn> {
     endpoints: endpoints.length === 0 ? [socket] : endpoints,
     ...(tls === null ? {} : { identity: tls }),
   }
+}
+
+function tooDeep(socket: string): ClustorError | null {
+  const problem = pathLengthProblem(socket)
+  if (problem === null) return null
+  const message = `cannot connect to ${socket}: ${problem}. Use --endpoints instead of --data-dir`
+  return new ClustorError('ERR_UNAVAILABLE', message)
 }
 
 const notRunning = (directory: string): ClustorError =>

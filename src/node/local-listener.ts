@@ -22,17 +22,28 @@ export async function listenLocally({
   ...options
 }: LocalListenerOptions): Promise<ClientServer | null> {
   const file = localSocketOf(dataDir)
+  let server: ClientServer | undefined
   try {
     if (await isAnswered(file)) throw taken(file)
     await rm(file, { force: true })
-    const server = await ClientServer.listen({ ...options, listen: formatSocketFile(file) })
+    server = await ClientServer.listen({ ...options, listen: formatSocketFile(file) })
     await chmod(file, 0o600)
     return server
   } catch (error) {
-    if (!(error instanceof ClustorError)) throw error
-    options.onProblem(error)
+    await server?.close()
+    options.onProblem(withoutSocket(file, error))
     return null
   }
+}
+
+function withoutSocket(file: string, cause: unknown): ClustorError {
+  const known = cause instanceof ClustorError ? cause : undefined
+  const reason = known?.message ?? `cannot listen on ${file}: ${String(cause)}`
+  return new ClustorError(
+    known?.code ?? 'ERR_IO',
+    `${reason}. The node runs without its local socket: give commands --endpoints instead of --data-dir`,
+    { cause, fields: { path: file, ...known?.fields } },
+  )
 }
 
 /** A process that was killed leaves its file behind, and nobody behind it. */

@@ -7,6 +7,15 @@ import type { Server } from 'node:net'
 const usesPipes = process.platform === 'win32'
 const pipePattern = /^\\\\\.\\pipe\\clustor-[0-9a-f]{32}$/
 
+const pathBytesMax = process.platform === 'linux' ? 107 : 103
+
+/** Why `file` cannot be a socket, or null. Node.js would silently truncate such a path, and use another file. */
+export function pathLengthProblem(file: string): string | null {
+  const bytes = Buffer.byteLength(file)
+  if (usesPipes || bytes <= pathBytesMax) return null
+  return `the path has ${bytes} bytes, and a Unix domain socket allows ${pathBytesMax}`
+}
+
 /** The `path` to pass to `net.connect`. For a file that names no pipe it is the file itself, and the connection reports the error. */
 export function connectPathOf(file: string): string {
   if (!usesPipes) return file
@@ -20,6 +29,11 @@ export function connectPathOf(file: string): string {
 
 /** Starts listening at a socket file, which is removed when the server closes. Failures are `error` events of the server. */
 export function listenAtFile(server: Server, file: string, onListening: () => void): void {
+  const problem = pathLengthProblem(file)
+  if (problem !== null) {
+    server.emit('error', Object.assign(new Error(problem), { code: 'ENAMETOOLONG' }))
+    return
+  }
   if (!usesPipes) {
     server.listen({ path: file }, onListening)
     return
