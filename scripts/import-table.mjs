@@ -118,6 +118,7 @@ export const rooms = {
     importsFiles: [
       'bench/command.ts',
       'src/key-value/codec.ts',
+      'src/key-value/extended-commands.ts',
       'src/transport/catalog.ts',
       'src/transport/socket-file.ts',
     ],

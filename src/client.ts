@@ -8,7 +8,20 @@ export type { KeyRange, KeyValueResult, KeyValueRow } from './key-value/codec.js
 export { Client } from './client/client.js'
 export type { ClientOptions, StatusOptions, SubscribeOptions } from './client/client.js'
 export { KeyValueClient } from './key-value/client.js'
-export type { ScanOptions } from './key-value/client.js'
+export type { PutOptions } from './key-value/client.js'
+export type { Election, Leader } from './key-value/election.js'
+export type { OperationResult } from './key-value/extended-commands.js'
+export type { LeaseInfo } from './key-value/extended-queries.js'
+export type { Lease, LeaseOptions } from './key-value/lease.js'
+export type { Lock, LockOptions } from './key-value/lock.js'
+export type { Listing, Scan, ScanOptions } from './key-value/scan.js'
+export type {
+  Condition,
+  KeyOperation,
+  Transaction,
+  TransactionResult,
+} from './key-value/transaction.js'
+export type { KeyChange, Watch, WatchOptions, WatchPosition } from './key-value/watch.js'
 export type { Proposed } from './client/proposal.js'
 export type {
   AdministrationOptions,

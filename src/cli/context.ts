@@ -1,4 +1,3 @@
-import type { ExitCode } from './exit-codes.js'
 import { exitCodes } from './exit-codes.js'
 import { Output } from './output.js'
 
@@ -7,10 +6,11 @@ export class CommandContext {
   readonly output: Output
   readonly environment: NodeJS.ProcessEnv
   /** The exit code when nothing is thrown; a command lowers or raises it. */
-  exitCode: ExitCode = exitCodes.ok
+  exitCode: number = exitCodes.ok
   readonly #stop = new AbortController()
   /** What a hang-up does instead of ending the command. */
   #hungUp: (() => void) | null = null
+  #ignoresSignals = false
   /** A command that runs within this one: signals are for it. */
   #inner: CommandContext | null = null
 
@@ -23,6 +23,7 @@ export class CommandContext {
     })
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
       process.on(signal, () => {
+        if ((context.#inner ?? context).#ignoresSignals) return
         if (signal === 'SIGHUP' && context.#hangUp !== null) {
           context.#hangUp()
           return
@@ -58,6 +59,16 @@ export class CommandContext {
     return {
       [Symbol.dispose]: () => {
         this.#hungUp = before
+      },
+    }
+  }
+
+  /** Leaves Ctrl-C, SIGTERM and SIGHUP to a command that passes them on to a child process, until the result is disposed of. */
+  ignoreSignals(): Disposable {
+    this.#ignoresSignals = true
+    return {
+      [Symbol.dispose]: () => {
+        this.#ignoresSignals = false
       },
     }
   }

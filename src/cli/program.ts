@@ -7,7 +7,9 @@ import { addDiagnostics } from './commands/diagnostics.js'
 import { addDev } from './commands/dev.js'
 import { addGet } from './commands/get.js'
 import { addKeys } from './commands/keys.js'
+import { addLease, addTtl } from './commands/lease.js'
 import { addLoad } from './commands/load.js'
+import { addElect, addLeader, addLock } from './commands/lock.js'
 import { addLog } from './commands/log.js'
 import { addMembers, addTransfer } from './commands/members.js'
 import { addNodes } from './commands/nodes.js'
@@ -26,8 +28,10 @@ import type { RunWords } from './commands/shell.js'
 import { addStart } from './commands/start.js'
 import { addStatus } from './commands/status.js'
 import { addTail } from './commands/tail.js'
+import { addTransaction } from './commands/txn.js'
 import { addUpgrade } from './commands/upgrade.js'
 import { addWait } from './commands/wait.js'
+import { addWatch } from './commands/watch.js'
 import { addWhy } from './commands/why.js'
 import type { CommandContext } from './context.js'
 import { addExamples } from './examples.js'
@@ -75,7 +79,17 @@ const withArguments = (command: Command): string =>
 /** Every command, under its heading in `clustor --help`. */
 const groups = {
   'Run nodes:': [addDev, addStart],
-  'Read and write:': [addPut, addGet, addDelete, addScan, addLoad, addTail],
+  'Read and write:': [
+    addPut,
+    addGet,
+    addDelete,
+    addScan,
+    addTransaction,
+    addWatch,
+    addLoad,
+    addTail,
+  ],
+  'Leases and locks:': [addLease, addTtl, addLock, addElect, addLeader],
   'Monitor:': [addStatus, addWhy, addWait, addConsole, addMembers, addDiagnostics],
   'Change the cluster:': [addNodes, addPartitions, addTransfer, addUpgrade],
   'Storage and recovery:': [addSnapshot, addBackup, addRepair, addLog, addRecover],

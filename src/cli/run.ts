@@ -13,7 +13,7 @@ export async function run(
   words: readonly string[],
   context: CommandContext,
   plugins: readonly Plugin[] = [],
-): Promise<ExitCode> {
+): Promise<number> {
   try {
     const program = createProgram(context, (line, inner) => run(line, inner, plugins), plugins)
     await program.parseAsync(commandFirst(words), { from: 'user' })

@@ -258,6 +258,7 @@ export class Client {
     return new KeyValueClient({
       propose: (payload, options) => this.#propose(target, payload, options),
       query: (request, options) => this.#query(target, request, options),
+      history: (options) => this.history(partition, options),
     })
   }
 

@@ -21,6 +21,8 @@ export const gateTable = {
     'Sessions, subscriptions and `_control` tell the histories of a partition apart, and a rollback affects one partition.',
   'control-backups':
     '`_control` is backed up like any other partition, backups record their gaps, and nodes compare their clocks and corrupt replicas.',
+  transactions:
+    'The key-value store has transactions, leases and locks, and its snapshots hold leases and recent changes.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -88,6 +88,9 @@ const tags = {
 const outcomes = ['done', 'version-differs', 'refused'] as const
 const packr = new Packr({ useRecords: false, moreTypes: false, variableMapSize: true })
 
+/** The MessagePack of an array that `unpackArray` reads back. */
+export const packArray = (fields: readonly unknown[]): Uint8Array => packr.pack(fields)
+
 /** @throws ERR_TOO_LARGE for a key over keyBytesMax or a value over valueBytesMax. */
 export function encodeCommand(command: KeyValueCommand): Uint8Array {
   assertKey(command.key)
@@ -231,11 +234,11 @@ function encodeKeyed(tag: number, key: string, value: Uint8Array | null): Uint8A
   return bytes
 }
 
-function rowFields(row: KeyValueRow): readonly unknown[] {
+export function rowFields(row: KeyValueRow): readonly unknown[] {
   return [row.key, row.value, row.version]
 }
 
-function decodeRow(fields: unknown): KeyValueRow {
+export function decodeRow(fields: unknown): KeyValueRow {
   if (!Array.isArray(fields)) throw notAnAnswer()
   const [key, value, version] = fields as unknown[]
   if (!isKey(key) || !isValue(value) || !isPosition(version)) throw notAnAnswer()
@@ -244,12 +247,12 @@ function decodeRow(fields: unknown): KeyValueRow {
 
 const notAnAnswer = () => new ClustorError('ERR_PROTOCOL', 'the bytes are no key-value answer')
 
-function rangeFields(range: KeyRange): readonly unknown[] {
+export function rangeFields(range: KeyRange): readonly unknown[] {
   if (typeof range !== 'object') throw invalidArgument('range', range, '{ prefix } or { from, to }')
   return [range.prefix ?? null, range.from ?? null, range.to ?? null]
 }
 
-function decodeRange(prefix: unknown, from: unknown, to: unknown): KeyRange | null {
+export function decodeRange(prefix: unknown, from: unknown, to: unknown): KeyRange | null {
   const range: { prefix?: string; from?: string; to?: string } = {}
   if (typeof prefix === 'string') range.prefix = prefix
   else if (prefix !== null) return null
@@ -260,7 +263,7 @@ function decodeRange(prefix: unknown, from: unknown, to: unknown): KeyRange | nu
   return range
 }
 
-function unpackArray(bytes: Uint8Array): readonly unknown[] {
+export function unpackArray(bytes: Uint8Array): readonly unknown[] {
   const value = readPlain(bytes)
   return Array.isArray(value) ? value : []
 }
@@ -269,16 +272,16 @@ const isPosition = (value: unknown): value is number =>
   typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
 
 // A string of n UTF-16 units has between n and 3n UTF-8 bytes: most keys are decided without encoding them.
-const isKey = (value: unknown): value is string =>
+export const isKey = (value: unknown): value is string =>
   typeof value === 'string' &&
   (value.length * 3 <= keyBytesMax || Buffer.byteLength(value) <= keyBytesMax)
 
 const isWellFormed = (text: string): boolean => !/\p{Surrogate}/u.test(text)
 
-const isValue = (value: unknown): value is Uint8Array =>
+export const isValue = (value: unknown): value is Uint8Array =>
   value instanceof Uint8Array && value.length <= valueBytesMax
 
-function assertKey(key: string): void {
+export function assertKey(key: string): void {
   if (typeof key !== 'string') throw invalidArgument('key', key, 'a string')
   if (!isWellFormed(key)) {
     const message = 'a key holds half of a surrogate pair, which UTF-8 cannot carry'
@@ -291,7 +294,7 @@ function assertKey(key: string): void {
   })
 }
 
-function assertValue(value: Uint8Array): void {
+export function assertValue(value: Uint8Array): void {
   if (!isBytes(value)) throw invalidArgument('value', value, 'a Uint8Array')
   if (value.length <= valueBytesMax) return
   throw new ClustorError(

@@ -8,72 +8,98 @@ import type {
 } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
 import { assertNever } from '../base/invariant.js'
-import {
-  decodeCommand,
-  decodeQuery,
-  encodeAnswer,
-  encodeResult,
-  isPlainPut,
-  scanBytesMax,
-  scanRowsMax,
-} from './codec.js'
+import { decodeCommand, decodeQuery, encodeAnswer, encodeResult, isPlainPut } from './codec.js'
 import type {
   KeyRange,
   KeyValueAnswer,
-  KeyValueCommand,
   KeyValueQuery,
   KeyValueResult,
   KeyValueRow,
 } from './codec.js'
-import { Rows, rowBytes } from './rows.js'
+import { decodeExtendedCommand, encodeOutcome, isExtended } from './extended-commands.js'
+import { decodeExtendedQuery, encodeLeaseInfo, encodePage } from './extended-queries.js'
+import type { ExtendedQuery } from './extended-queries.js'
+import { detachedHost } from './host.js'
+import type { KeyValueHost } from './host.js'
+import { LeaseExpiry } from './lease-expiry.js'
+import { rowBytes } from './rows.js'
+import type { Rows } from './rows.js'
 import { readSnapshot, writeSnapshot } from './snapshot.js'
+import { Store } from './store.js'
+import { growthBytes, runExtended } from './store-commands.js'
+import { Views } from './views.js'
+import { Watchers } from './watchers.js'
 
 /** Rows that are counted in one turn of the event loop: about a millisecond. */
 const countedRowsMax = 20_000
 
 /** The built-in state machine: UTF-8 keys, byte values, and for each value the index of the entry that wrote it last.
- *  Commands and queries are the bytes of codec.ts. Bytes that are no command are refused before they are proposed; if they
- *  stand in the log nevertheless, their outcome is `refused`, on every replica. */
+ *  Commands and queries are the bytes of codec.ts, extended-commands.ts and extended-queries.ts. Bytes that are no command are refused
+ *  before they are proposed; if they stand in the log nevertheless, their outcome is `refused`, on every replica. */
 export class KeyValueMachine implements StateMachine {
   readonly kind = 'key-value'
-  #rows = new Rows()
+  readonly #store = new Store()
+  readonly #views = new Views()
+  #host = detachedHost
+  readonly #watchers = new Watchers(this.#store, () => this.#host)
+  readonly #expiry = new LeaseExpiry(this.#store, () => this.#host)
 
   /** How many keys there are. */
   get keyCount(): number {
-    return this.#rows.count
+    return this.#store.rows.count
   }
 
   get stateBytes(): number {
-    return this.#rows.bytes
+    return this.#store.rows.bytes + this.#store.leases.bytes
   }
 
-  /** @throws ERR_COMMAND_INVALID for what is no command; ERR_STATE_FULL for a write that needs more memory than is left. */
+  /** Called by the node when the partition starts. Without it, transactions and leases are refused. */
+  attach(host: KeyValueHost): void {
+    this.#host = host
+    this.#expiry.schedule()
+  }
+
+  /** @throws ERR_COMMAND_INVALID for what is no command; ERR_STATE_FULL for a write that needs more memory than is left;
+   *  ERR_GATE_CLOSED for a transaction or lease that some node could not apply. */
   admit(payload: Uint8Array, { bytesLeft }: StateRoom): void {
     if (rowBytes('', payload) <= bytesLeft && isPlainPut(payload)) return
+    if (isExtended(payload)) {
+      this.#admitExtended(payload, bytesLeft)
+      return
+    }
+    const { rows } = this.#store
     const command = decodeCommand(payload)
     if (command === null) throw notACommand(payload)
     if (command.kind === 'delete' || command.value === null) return
     const neededBytes = rowBytes(command.key, command.value)
     // Only what grows the state is refused, so that a value can be replaced by a smaller one.
     if (neededBytes <= bytesLeft) return
-    const heldBytes = rowBytes(command.key, this.#rows.find(command.key)?.value)
-    if (neededBytes > heldBytes) throw stateFull(this.#rows, bytesLeft)
+    const heldBytes = rowBytes(command.key, rows.find(command.key)?.value)
+    if (neededBytes > heldBytes) throw stateFull(rows, bytesLeft)
   }
 
   apply(batch: CommittedBatch): readonly Uint8Array[] {
-    return batch.map(({ index, payload }) => {
+    const store = this.#store
+    const before = store.version
+    store.changes.trim(this.#host.changeBytesMax())
+    const results = batch.map(({ index, payload }) => {
+      store.version = index
+      if (isExtended(payload)) return this.#applyExtended(payload)
       const command = decodeCommand(payload)
-      return encodeResult(command === null ? refused : this.#run(command, index))
+      return encodeResult(command === null ? refused : store.run(command))
     })
+    this.#watchers.changed(before)
+    this.#expiry.schedule()
+    return results
   }
 
   query(request: Uint8Array): Uint8Array | Promise<Uint8Array> {
     const query = decodeQuery(request)
-    if (query === null) {
-      return encodeAnswer({ kind: 'refused', reason: 'the bytes are no key-value query' })
-    }
-    if (query.kind === 'count') return countInPages(this.#rows, query.range)
-    return encodeAnswer(this.answer(query))
+    if (query?.kind === 'count') return countInPages(this.#store.rows, query.range)
+    if (query !== null) return encodeAnswer(this.answer(query))
+    const extended = decodeExtendedQuery(request)
+    if (extended !== null) return this.#queryExtended(extended)
+    return encodeAnswer({ kind: 'refused', reason: 'the bytes are no key-value query' })
   }
 
   /** Answers a decoded query from the applied state, without yielding to the event loop. */
@@ -92,51 +118,78 @@ export class KeyValueMachine implements StateMachine {
 
   /** One key, or null. */
   get(key: string): KeyValueRow | null {
-    return this.#rows.get(key)
+    return this.#store.rows.get(key)
   }
 
   /** Keys of a range in ascending order, at most `limit` and scanRowsMax rows and scanBytesMax bytes, but at least one. */
   scan(range: KeyRange, limit: number): { rows: readonly KeyValueRow[]; more: boolean } {
-    const rows: KeyValueRow[] = []
-    const rowsMax = Math.min(limit, scanRowsMax)
-    let bytes = 0
-    let more = false
-    this.#rows.visit(range, (row) => {
-      bytes += row.key.length + row.value.length
-      more = rows.length >= rowsMax || (rows.length > 0 && bytes > scanBytesMax)
-      if (!more) rows.push(row)
-      return !more
-    })
-    return { rows, more }
+    return this.#store.rows.page(range, limit)
   }
 
   /** How many keys a range holds. Takes a twentieth of a second for a million of them; `query` lets others in between. */
   count(range: KeyRange): number {
-    return this.#rows.countPage(range, Infinity).count
+    return this.#store.rows.countPage(range, Infinity).count
   }
 
   snapshot({ signal }: SnapshotMoment): AsyncIterable<Uint8Array> {
-    return writeSnapshot(this.#rows.copy(), signal)
+    const store = this.#store
+    const mayExtend = store.isExtended || this.#host.gateRefusal() === null
+    return writeSnapshot(store.rows.copy(), signal, mayExtend ? store.records() : null)
   }
 
-  async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async restore(chunks: AsyncIterable<Uint8Array>, at?: { readonly index: number }): Promise<void> {
     // The old rows go first: both together may be more than memory holds.
-    this.#rows = new Rows()
-    await readSnapshot(chunks, this.#rows)
+    this.#views.clear()
+    this.#watchers.releaseAll()
+    const store = this.#store
+    store.reset(at?.index ?? 0)
+    await readSnapshot(chunks, store.rows, (record) => store.addRecord(record))
+    store.isRestoring = false
+    this.#expiry.schedule()
   }
 
-  #run(command: KeyValueCommand, index: number): KeyValueResult {
-    const previous = this.#rows.find(command.key)
-    const previousVersion = previous?.version ?? 0
-    if (command.kind === 'compare-and-set' && command.expectedVersion !== previousVersion) {
-      return { outcome: 'version-differs', previousVersion, version: previousVersion }
+  /** Stops the timers, and answers the watches that wait. */
+  close(): void {
+    this.#expiry.close()
+    this.#watchers.releaseAll()
+    this.#views.clear()
+  }
+
+  #admitExtended(payload: Uint8Array, bytesLeft: number): void {
+    const command = decodeExtendedCommand(payload)
+    if (command === null) throw notACommand(payload)
+    // Only the leader's own clock may end a lease.
+    if (command.kind === 'expire' || command.kind === 'checkpoint') {
+      if (!this.#expiry.hasProposed(payload)) throw notACommand(payload)
     }
-    if (command.kind === 'delete' || command.value === null) {
-      if (previous !== undefined) this.#rows.delete(command.key, previous)
-      return { outcome: 'done', previousVersion, version: 0 }
+    const refusal = this.#store.isExtended ? null : this.#host.gateRefusal()
+    if (refusal !== null) throw refusal
+    const neededBytes = growthBytes(this.#store, command)
+    if (neededBytes > 0 && neededBytes > bytesLeft) throw stateFull(this.#store.rows, bytesLeft)
+  }
+
+  #applyExtended(payload: Uint8Array): Uint8Array {
+    const command = decodeExtendedCommand(payload)
+    if (command === null) return encodeResult(refused)
+    this.#store.isExtended = true
+    return encodeOutcome(runExtended(this.#store, command))
+  }
+
+  #queryExtended(query: ExtendedQuery): Uint8Array | Promise<Uint8Array> {
+    const store = this.#store
+    if (store.isRestoring) throw new ClustorError('ERR_BUSY', 'the store is loading a snapshot')
+    // Entries that the machine never sees count too: another replica may know this moment by their index.
+    const version = Math.max(store.version, this.#host.appliedIndex())
+    switch (query.kind) {
+      case 'watch':
+        return this.#watchers.poll(query, version)
+      case 'page':
+        return encodePage(this.#views.page(query, store.rows, version))
+      case 'lease':
+        return encodeLeaseInfo(this.#expiry.describe(query.name))
+      default:
+        return assertNever(query)
     }
-    this.#rows.set(command.key, { value: command.value, version: index }, previous)
-    return { outcome: 'done', previousVersion, version: index }
   }
 }
 

@@ -1,6 +1,7 @@
 import sortedBTree from 'sorted-btree'
 
 import { isBuffer } from '../base/bytes.js'
+import { scanBytesMax, scanRowsMax } from './codec.js'
 import type { KeyRange, KeyValueRow } from './codec.js'
 
 /** Node.js imports the whole CommonJS module as the default; Bun imports its `default` export. */
@@ -13,15 +14,18 @@ const stringBytesMax = 4096
 /** What a row takes besides the bytes of its key and value: four objects and their places in the tree. Measured with 10 million rows. */
 const rowOverheadBytes = 160
 
+/** A value in memory: a string holds one byte in each character. */
+export type StoredValue = string | Uint8Array
+
 /** What stands under a key. */
 export interface Cell {
   /** A copy: the payload is a view into a whole batch, which would live as long. */
-  value: string | Uint8Array
+  value: StoredValue
   version: number
 }
 
 /** A range of keys as the tree wants it; `end` is exclusive, null for none. */
-interface Bounds {
+export interface Bounds {
   readonly start: string
   readonly end: string | null
 }
@@ -62,20 +66,23 @@ export class Rows {
     return cell === undefined ? null : rowOf(key, cell)
   }
 
-  /** @param previous what `find` says of the key: the caller has looked it up already. */
+  /** @param previous what `find` says of the key: the caller has looked it up already.
+   *  @returns the value as it is stored, which never changes. */
   set(
     key: string,
     { value, version }: { readonly value: Uint8Array; readonly version: number },
     previous: Cell | undefined,
-  ): void {
+  ): StoredValue {
+    const stored = copyOf(value)
     this.#bytes += rowBytes(key, value) - rowBytes(key, previous?.value)
     if (version > this.#highestVersion) this.#highestVersion = version
     if (previous === undefined || previous.version <= this.#sharedVersion) {
-      this.#tree.set(key, { value: copyOf(value), version })
+      this.#tree.set(key, { value: stored, version })
     } else {
-      previous.value = copyOf(value)
+      previous.value = stored
       previous.version = version
     }
+    return stored
   }
 
   /** @param previous what `find` says of the key. */
@@ -87,6 +94,21 @@ export class Rows {
   /** Hands the rows of a range to `visit` until that returns false. */
   visit(range: KeyRange, visit: (row: KeyValueRow) => boolean): void {
     this.#visitCells(range, (key, cell) => visit(rowOf(key, cell)))
+  }
+
+  /** At most `limit` and scanRowsMax rows of a range, and scanBytesMax bytes unless that is less than one row. */
+  page(range: KeyRange, limit: number): { rows: readonly KeyValueRow[]; more: boolean } {
+    const rows: KeyValueRow[] = []
+    const rowsMax = Math.min(limit, scanRowsMax)
+    let bytes = 0
+    let more = false
+    this.visit(range, (row) => {
+      bytes += row.key.length + row.value.length
+      more = rows.length >= rowsMax || (rows.length > 0 && bytes > scanBytesMax)
+      if (!more) rows.push(row)
+      return !more
+    })
+    return { rows, more }
   }
 
   /** Counts at most `countMax` rows of a range. @returns how many, and the key to go on from, or null. */
@@ -120,13 +142,16 @@ const stop = { break: 0 }
 
 const ascending = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
 
+export const bytesOf = (value: StoredValue): Uint8Array =>
+  typeof value === 'string' ? Buffer.from(value, 'latin1') : value
+
 const rowOf = (key: string, { value, version }: Cell): KeyValueRow => ({
   key,
-  value: typeof value === 'string' ? Buffer.from(value, 'latin1') : value,
+  value: bytesOf(value),
   version,
 })
 
-function boundsOf({ prefix, from = '', to }: KeyRange): Bounds {
+export function boundsOf({ prefix, from = '', to }: KeyRange): Bounds {
   const end = to ?? null
   if (prefix === undefined) return { start: from, end }
   const after = prefixEnd(prefix)
@@ -145,7 +170,7 @@ function prefixEnd(prefix: string): string | null {
   return null
 }
 
-function copyOf(value: Uint8Array): string | Uint8Array {
+export function copyOf(value: Uint8Array): StoredValue {
   if (value.length > stringBytesMax) return new Uint8Array(value)
   const bytes = isBuffer(value) ? value : Buffer.from(value.buffer, value.byteOffset, value.length)
   return bytes.toString('latin1')

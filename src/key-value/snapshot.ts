@@ -1,17 +1,23 @@
 /** The rows of a key-value machine as a stream of bytes. Little-endian; chunks end anywhere:
- *    0  version u8 = 1
+ *    0  version u8 = 1 or 2
  *    then each row, by rising key:
  *      key bytes u16, value bytes u32, version u64, key in UTF-8, value
+ *    then, in version 2, each record of store.ts:
+ *      u16 = 0xfffe, record bytes u32, a MessagePack array
  *    then u16 = 0xffff, count of rows u64: the end
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
 import { readUint64, writeUint64 } from '../base/integers.js'
+import { packArray, unpackArray } from './codec.js'
 import type { KeyValueRow } from './codec.js'
 import type { Rows } from './rows.js'
 
-const formatVersion = 1
+const rowsVersion = 1
+const recordsVersion = 2
+const recordMark = 0xfffe
+const recordHeadBytes = 6
 const rowHeadBytes = 14
 const endMark = 0xffff
 const endBytes = 10
@@ -20,13 +26,15 @@ const endBytes = 10
 const chunkBytes = 256 * 1024
 
 /** Rows as chunks. The event loop turns between two of them.
- *  @param rows nobody may change them. */
+ *  @param rows nobody may change them.
+ *  @param records what else the store holds; null for the layout that every release reads. */
 export async function* writeSnapshot(
   rows: Rows,
   signal: AbortSignal,
+  records: Iterable<readonly unknown[]> | null = null,
 ): AsyncGenerator<Uint8Array, void> {
   let next: string | null = ''
-  let head: Uint8Array = Uint8Array.of(formatVersion)
+  let head: Uint8Array = Uint8Array.of(records === null ? rowsVersion : recordsVersion)
   while (next !== null) {
     if (signal.aborted) throw unwanted(signal)
     const page = takePage(rows, next)
@@ -35,13 +43,25 @@ export async function* writeSnapshot(
     head = new Uint8Array(0)
     await nextTurn()
   }
+  for (const record of records ?? []) {
+    if (signal.aborted) throw unwanted(signal)
+    yield encodeRecord(record)
+    await nextTurn()
+  }
   yield encodeEnd(rows.count)
 }
 
+/** Takes a record of a snapshot. @returns false for one that it cannot read. */
+type AddRecord = (record: readonly unknown[]) => boolean
+
 /** Adds the rows of a snapshot.
  *  @throws ERR_FORMAT_NEWER for another version; ERR_PROTOCOL for a stream that writeSnapshot does not make. */
-export async function readSnapshot(chunks: AsyncIterable<Uint8Array>, rows: Rows): Promise<void> {
-  const reader = new SnapshotReader(rows)
+export async function readSnapshot(
+  chunks: AsyncIterable<Uint8Array>,
+  rows: Rows,
+  addRecord: AddRecord,
+): Promise<void> {
+  const reader = new SnapshotReader(rows, addRecord)
   for await (const chunk of chunks) reader.add(chunk)
   reader.end()
 }
@@ -74,6 +94,14 @@ function encodeRow({ key, value, version }: KeyValueRow): Uint8Array {
   return bytes
 }
 
+function encodeRecord(record: readonly unknown[]): Uint8Array {
+  const body = packArray(record)
+  const head = Buffer.alloc(recordHeadBytes)
+  head.writeUInt16LE(recordMark, 0)
+  head.writeUInt32LE(body.length, 2)
+  return Buffer.concat([head, body])
+}
+
 function encodeEnd(count: number): Uint8Array {
   const bytes = Buffer.alloc(endBytes)
   bytes.writeUInt16LE(endMark, 0)
@@ -83,12 +111,14 @@ function encodeEnd(count: number): Uint8Array {
 
 class SnapshotReader {
   readonly #rows: Rows
+  readonly #addRecord: AddRecord
   /** What was read and not understood yet: less than a row. */
   #rest: Buffer = Buffer.alloc(0)
   #hasVersion = false
   #hasEnded = false
 
-  constructor(rows: Rows) {
+  constructor(rows: Rows, addRecord: AddRecord) {
+    this.#addRecord = addRecord
     this.#rows = rows
   }
 
@@ -105,7 +135,7 @@ class SnapshotReader {
   }
 
   #readVersion(bytes: Buffer): number {
-    if (bytes[0] !== formatVersion) {
+    if (bytes[0] !== rowsVersion && bytes[0] !== recordsVersion) {
       const message = `a key-value snapshot of version ${bytes[0] ?? 0}; update clustor`
       throw new ClustorError('ERR_FORMAT_NEWER', message)
     }
@@ -119,6 +149,7 @@ class SnapshotReader {
     if (this.#hasEnded) throw malformed('bytes follow its end')
     const keyBytes = bytes.readUInt16LE(0)
     if (keyBytes === endMark) return this.#readEnd(bytes)
+    if (keyBytes === recordMark) return this.#readRecord(bytes)
     if (bytes.length < rowHeadBytes) return 0
     const valueAt = rowHeadBytes + keyBytes
     const end = valueAt + bytes.readUInt32LE(2)
@@ -126,6 +157,15 @@ class SnapshotReader {
     const key = bytes.toString('utf8', rowHeadBytes, valueAt)
     const row = { value: bytes.subarray(valueAt, end), version: readUint64(bytes, 6) }
     this.#rows.set(key, row, undefined)
+    return end
+  }
+
+  #readRecord(bytes: Buffer): number {
+    if (bytes.length < recordHeadBytes) return 0
+    const end = recordHeadBytes + bytes.readUInt32LE(2)
+    if (bytes.length < end) return 0
+    const record = unpackArray(bytes.subarray(recordHeadBytes, end))
+    if (!this.#addRecord(record)) throw malformed('it holds an invalid record')
     return end
   }
 

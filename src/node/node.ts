@@ -11,6 +11,7 @@ import { ownGates } from '../control-plane/gates.js'
 import { retiredWarnings } from '../config/resolve.js'
 import { flattenTls } from '../config/tls-settings.js'
 import { readName, readPartitionName } from '../config/settings.js'
+import type { KeyValueClient } from '../key-value/client.js'
 import type { Partition } from '../replica/replica.js'
 import { CallGuard } from '../security/call-guard.js'
 import { Credentials } from '../security/credentials.js'
@@ -176,9 +177,8 @@ export class Node {
       found: () => this.#membership.found,
       // Without a control plane there is nobody who could say that all know it.
       mayUse: (gate) => this.#membership.control?.gates.includes(gate) ?? true,
-      opened: (partition) => {
-        this.#membership.opened(partition)
-      },
+      peersWithout: (gate) => this.#membership.contact.peersWithout(gate),
+      opened: (partition) => this.#membership.opened(partition),
       assertNewest: (log) => {
         this.#membership.assertNewest(log)
       },
@@ -374,6 +374,11 @@ export class Node {
   /** Adds a name to `tls.nodes` until this node closes: whoever has a certificate for it may speak for any node. */
   trustNode(name: string): void {
     this.#credentials?.addNode(name)
+  }
+
+  /** The key-value store of a partition, as `Client.keyValue`. It works on any node, whichever leads or holds the partition. */
+  keyValue(partition: string): KeyValueClient {
+    return this.#forwarder.client.keyValue(partition)
   }
 
   /** An open partition, or undefined. */

@@ -27,7 +27,7 @@ const zshMenus = `compdef() { }; _files() { print files }
 _describe() { [[ $1 == -o ]] && shift; print -rl -- \${(P)2%%:*} | grep -e "^$words[CURRENT]" }`
 
 const lines = [
-  { line: ['clustor', 'lo'], offered: ['load', 'log'] },
+  { line: ['clustor', 'lo'], offered: ['load', 'lock', 'log'] },
   { line: ['clustor', 'log', 've'], offered: ['verify'] },
   { line: ['clustor', 'log', 'verify', '--ke'], offered: ['--keys'] },
   { line: ['clustor', 'ls', '--lim'], offered: ['--limit'] },

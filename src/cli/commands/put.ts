@@ -3,11 +3,13 @@ import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
-import { addClientFlags, readCount } from '../flags.js'
+import { addClientFlags, readCount, readDuration, readPositive } from '../flags.js'
 import { readAll } from '../read-all.js'
 
 interface PutFlags extends ClientFlags {
   readonly ifVersion?: number
+  readonly ttl?: number
+  readonly lease?: number
 }
 
 /** `clustor put KEY VALUE`: sets a key of the built-in key-value machine. */
@@ -19,6 +21,8 @@ export function addPut(program: Command, context: CommandContext): void {
     .argument('<key>', 'UTF-8, at most 1 KiB')
     .argument('<value>', 'the value, or - to read it from standard input')
     .option('--if-version <version>', 'only if the key has this version; 0 means absent', readCount)
+    .option('--ttl <duration>', 'delete the key after this long', readDuration)
+    .option('--lease <id>', 'delete the key when this lease ends', readPositive)
   addClientFlags(command, context).action(async (key: string, value: string, flags: PutFlags) => {
     await put(key, value, flags, context)
   })
@@ -34,10 +38,11 @@ async function put(
   await using client = await connect(flags, context)
   const store = client.keyValue(flags.partition)
   const { signal, output } = context
+  const options = { signal, ttlMs: flags.ttl, lease: flags.lease }
   const result =
     flags.ifVersion === undefined
-      ? await store.put(key, bytes, { signal })
-      : await store.compareAndSet(key, flags.ifVersion, bytes, { signal })
+      ? await store.put(key, bytes, options)
+      : await store.compareAndSet(key, flags.ifVersion, bytes, options)
   if (flags.json) output.json({ key, ...result })
   else if (result.outcome === 'done') output.line(`${key} has version ${result.version}`)
   else output.note(`${key} has version ${result.previousVersion}; nothing was written`)

@@ -13,6 +13,7 @@ interface ScanFlags extends ClientFlags {
   readonly values?: true
   readonly count?: true
   readonly local?: true
+  readonly consistent?: true
 }
 
 interface Row {
@@ -34,6 +35,7 @@ export function addScan(program: Command, context: CommandContext): void {
     .option('--keys', 'print keys only')
     .option('--values', 'print values only, one per line')
     .option('--count', 'print the number of keys')
+    .option('--consistent', 'fail unless all keys show one moment, and print its version')
     .option('--local', 'read the state of the first reachable node, which may be stale')
   addClientFlags(command, context).action(async (prefix: string | undefined, flags: ScanFlags) => {
     await using client = await connect(flags, context)
@@ -52,11 +54,17 @@ export function addScan(program: Command, context: CommandContext): void {
       return
     }
     let printed = 0
-    for await (const row of store.scan(range, { ...settings, limit: flags.limit ?? Infinity })) {
+    const rows = store.scan(range, {
+      ...settings,
+      limit: flags.limit,
+      consistent: flags.consistent,
+    })
+    for await (const row of rows) {
       await context.output.write(`${formatRow(row, flags)}\n`)
       printed += 1
     }
     if (printed === 0) context.output.note('no keys')
+    if (flags.consistent) context.output.note(`version ${rows.version ?? 0}`)
   })
 }
 

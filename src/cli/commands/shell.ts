@@ -6,14 +6,13 @@ import { describeCommands } from '../completion.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
-import type { ExitCode } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
 import { addClientFlags } from '../flags.js'
 import { suggest } from '../suggestions.js'
 import { wordsOf } from '../words.js'
 
 /** Runs one command line, as `run` does. */
-export type RunWords = (words: readonly string[], context: CommandContext) => Promise<ExitCode>
+export type RunWords = (words: readonly string[], context: CommandContext) => Promise<number>
 
 interface ShellFlags extends ClientFlags {
   readonly dataDir?: string

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { decodeCommand } from '../../key-value/codec.js'
+import { decodeExtendedCommand } from '../../key-value/extended-commands.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'
@@ -52,7 +53,7 @@ async function tail(flags: TailFlags, context: CommandContext): Promise<void> {
 /** An entry for people: key-value commands decoded, other payloads as they are. */
 export function describeChange({ index, term, payload }: Change): Record<string, unknown> {
   const command = decodeCommand(payload)
-  if (command === null) return { index, term, ...valueFields(payload) }
+  if (command === null) return { index, term, ...describeOther(payload) }
   const { kind, key } = command
   switch (kind) {
     case 'put':
@@ -65,6 +66,37 @@ export function describeChange({ index, term, payload }: Change): Record<string,
       return { index, term, command: kind, key, expectedVersion, ...fields }
     }
   }
+}
+
+function describeOther(payload: Uint8Array): Record<string, unknown> {
+  const command = decodeExtendedCommand(payload)
+  if (command === null) return valueFields(payload)
+  if (command.kind === 'enqueue') {
+    const { kind, value, ...fields } = command
+    return { command: kind, ...fields, ...valueFields(value) }
+  }
+  if (command.kind !== 'transaction') {
+    const { kind, ...fields } = command
+    return { command: kind, ...fields }
+  }
+  const [then, otherwise] = [command.success, command.failure].map((steps) =>
+    steps.map((step) => {
+      if (step.kind !== 'put') return { [step.kind]: step.key }
+      const { key, value, ttlMs, lease } = step
+      return {
+        put: key,
+        ...valueFields(value),
+        ...(ttlMs > 0 && { ttlMs }),
+        ...(lease > 0 && { lease }),
+      }
+    }),
+  )
+  const conditions = command.comparisons.map(({ key, operator, operand }) => ({
+    key,
+    is: operator,
+    ...(typeof operand === 'number' ? { version: operand } : valueFields(operand)),
+  }))
+  return { command: command.kind, if: conditions, then, else: otherwise }
 }
 
 /** Aborts when nothing restarted it for a while, or when the outer signal does. */

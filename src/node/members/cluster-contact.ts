@@ -1,6 +1,8 @@
 /** A node's contact with its cluster below Raft: finding it, telling it from another of its name, and finding its members. */
 import type { ClustorError } from '../../base/errors.js'
-import { readList } from '../../control-plane/known-member.js'
+import type { ReplicaId } from '../../base/ids.js'
+import type { Gate } from '../../control-plane/gates.js'
+import { readList, readReplica } from '../../control-plane/known-member.js'
 import type { ControlMap } from '../../transport/control-codec.js'
 import { areOtherClusters } from './cluster-id.js'
 import { ClusterSearch } from './cluster-search.js'
@@ -16,6 +18,9 @@ export interface ClusterContactPorts
   readonly halt: (reason: ClustorError) => void
 }
 
+/** Gates that a cluster without a control plane must not use before every node knows them. */
+const announcedGates: readonly Gate[] = ['transactions']
+
 export class ClusterContact {
   /** Resolves when the node belongs to a cluster, durably. Rejects when the node closes or halts first. */
   readonly found: Promise<void>
@@ -25,6 +30,7 @@ export class ClusterContact {
   readonly #former: FormerCluster
   readonly #search: ClusterSearch
   readonly #discovery: PeerDiscovery
+  readonly #peerGates = new Map<ReplicaId, readonly string[]>()
 
   constructor(ports: ClusterContactPorts) {
     this.#ports = ports
@@ -47,13 +53,28 @@ export class ClusterContact {
 
   /** Further keys of this node's hello. */
   introduce(): ControlMap {
-    return { ...this.#former.introduce(), ...this.#discovery.introduce() }
+    return {
+      ...this.#former.introduce(),
+      ...this.#discovery.introduce(),
+      knows: announcedGates.join(' '),
+    }
   }
 
   /** Another node has dialled. @throws ERR_CLUSTER_MISMATCH */
   greet(hello: ControlMap): void {
     this.#former.check(hello)
     this.#discovery.meet(hello)
+    const replica = readReplica(hello['replica'])
+    if (this.#ports.members.get(replica) === null) return
+    const { knows } = hello
+    this.#peerGates.set(replica, typeof knows === 'string' ? knows.split(' ') : [])
+  }
+
+  /** The names of the peers whose latest hello did not announce a gate, or that have sent none to this process. */
+  peersWithout(gate: Gate): readonly string[] {
+    return this.#ports.members.peers
+      .filter(({ replica }) => this.#peerGates.get(replica)?.includes(gate) !== true)
+      .map(({ node }) => node)
   }
 
   /** Answers the calls that any node may make; null for the others. @throws ERR_CLUSTER_MISMATCH for those, from another cluster. */

@@ -26,6 +26,8 @@ export interface PartitionHostPorts {
   readonly found: () => Promise<void>
   /** Whether every node can read what is behind a gate. */
   readonly mayUse: (gate: Gate) => boolean
+  /** The peers that have not told this process that they know a gate. */
+  readonly peersWithout: (gate: Gate) => readonly string[]
   readonly opened: (partition: Partition) => void
   /** @throws ERR_LOG_ROLLED_BACK when an older copy of the log was put back. */
   readonly assertNewest: (log: FoundLog) => void

@@ -33,6 +33,7 @@ import { isInternal } from './partition-settings.js'
 import { isMissingLog, restoreNewest } from './partition-storage.js'
 import type { PeerRegister } from '../members/peer-register.js'
 import { PartitionProof } from '../proofs/partition-proof.js'
+import { attachKeyValue } from './key-value-host.js'
 import { StateBudget } from './state-budget.js'
 
 /** How to open a partition. */
@@ -435,6 +436,7 @@ export class PartitionHost {
     // A replica is a Replica<StateMachine> for everybody but its opener: nobody else sees the machine's own type.
     const plain = replica as unknown as Replica
     const { register, machine, stored } = parts
+    attachKeyValue(machine, plain, this.#ports, this.#stateBudget)
     const service = new ReplicaService(plain)
     const { log } = stored
     const proof = new PartitionProof(plain, identity.created, register)

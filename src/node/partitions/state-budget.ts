@@ -23,6 +23,11 @@ export class StateBudget implements StateRoom {
     return this.#bytesMax
   }
 
+  /** The budget, divided equally among the machines. */
+  get shareBytes(): number {
+    return this.#bytesMax / Math.max(1, this.#machines.size)
+  }
+
   get bytesLeft(): number {
     const nowMs = performance.now()
     if (nowMs - this.#countedAtMs >= freshMs) {

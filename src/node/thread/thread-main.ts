@@ -4,6 +4,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import { callsOf } from '../../key-value/client.js'
 import type { MembershipChange } from '../../raft/membership.js'
 import type { Replica, SubscribeOptions } from '../../replica/replica.js'
 import type { CallOptions } from '../../transport/call-options.js'
@@ -62,6 +63,9 @@ async function run(
     const administration = node.cluster as unknown as Record<string, (request: unknown) => unknown>
     return administration[method]?.(args[0])
   }
+  if (callee === 'key-value') {
+    return callKeyValue(method, args, { ...(call.arguments.at(-1) as CallOptions), signal })
+  }
   const partition = node.partition(callee.partition)
   if (partition === undefined) {
     throw new ClustorError('ERR_CLOSED', `partition ${callee.partition} is not open`)
@@ -69,6 +73,18 @@ async function run(
   // The node holds replicas; programs see part of them.
   const callOptions = { ...(call.arguments.at(-1) as CallOptions), signal }
   return partitionCalls[method]?.(partition as Replica, args, callOptions)
+}
+
+async function callKeyValue(
+  method: string,
+  [partition, bytes]: readonly unknown[],
+  callOptions: CallOptions,
+): Promise<unknown> {
+  const calls = callsOf(node.keyValue(partition as string))
+  if (method === 'history') return calls.history?.(callOptions)
+  if (method === 'query') return new Uint8Array(await calls.query(bytes as Uint8Array, callOptions))
+  const { result } = await calls.propose(bytes as Uint8Array, callOptions)
+  return { result: new Uint8Array(result) }
 }
 
 const nodeCalls: Readonly<Record<string, (...names: string[]) => Promise<unknown>>> = {

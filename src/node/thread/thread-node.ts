@@ -4,6 +4,7 @@ import type { StateMachine } from '../../apply/state-machine.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import { administrationCalls } from '../../control-plane/administration.js'
+import { KeyValueClient } from '../../key-value/client.js'
 import { problemTeller } from '../../telemetry/logger.js'
 import type { Logger } from '../../telemetry/logger.js'
 import type { NodeStatus } from '../node-status.js'
@@ -74,6 +75,22 @@ export class ThreadNode {
   async whenOpen<Machine extends StateMachine>(name: string): Promise<ThreadPartition<Machine>> {
     await this.#calls.call('node', 'whenOpen', [name])
     return new ThreadPartition(name, this.#calls)
+  }
+
+  /** As `Node.keyValue`. Leases are renewed from the calling thread, so a program that blocks for long loses its locks. */
+  keyValue(partition: string): KeyValueClient {
+    const call = <Value>(
+      method: string,
+      bytes: Uint8Array | null,
+      options: object,
+    ): Promise<Value> =>
+      this.#calls.call('key-value', method, [partition, bytes && new Uint8Array(bytes)], options)
+    return new KeyValueClient({
+      // The lease is in the payload already, and its handle cannot cross.
+      propose: (payload, options) => call('propose', payload, { ...options, lease: undefined }),
+      query: (request, options) => call('query', request, options),
+      history: (options) => call('history', null, options),
+    })
   }
 
   closePartition(name: string): Promise<void> {

@@ -46,6 +46,19 @@ example delete
 example scan prints Ada
 example scan prints apple
 example scan prints 4
+example put
+example ttl prints left
+example txn prints succeeded
+example watch prints Ada interrupted
+LEASE=$(example 'lease grant' | tail -1)
+export LEASE
+example 'lease renew'
+example 'lease renew' interrupted
+example 'lease show' prints left
+example 'lease revoke' prints revoked
+for _ in 1 2; do example lock; done
+example elect
+example leader interrupted
 example load
 example load
 example tail interrupted >/dev/null

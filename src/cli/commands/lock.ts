@@ -1,0 +1,136 @@
+import { hostname } from 'node:os'
+import type { Command } from 'commander'
+import { Option } from 'commander'
+import { ClustorError } from '../../client.js'
+import type { Election, Leader, Lock } from '../../client.js'
+import { connect } from '../connect.js'
+import type { CommandContext } from '../context.js'
+import { exitCodes } from '../exit-codes.js'
+import type { ClientFlags } from '../flags.js'
+import { addClientFlags, readDuration } from '../flags.js'
+import { runLocked } from '../locked-command.js'
+import { valueFields } from '../value-fields.js'
+
+interface HoldFlags extends ClientFlags {
+  readonly ttl: number
+}
+
+interface LockFlags extends HoldFlags {
+  readonly wait?: number
+  readonly try?: true
+}
+
+interface LeaderFlags extends ClientFlags {
+  readonly watch?: true
+}
+
+/** `clustor lock NAME -- COMMAND`: runs a command while it holds a lock. */
+export function addLock(program: Command, context: CommandContext): void {
+  const command = program
+    .command('lock')
+    .description('run a command while holding a lock')
+    .argument('<name>')
+    .option('--wait <duration>', 'give up after this long (default: never)', readDuration)
+    .addOption(new Option('--try', 'give up at once if the lock is taken').conflicts('wait'))
+  addHoldFlags(command, context).action(async (name: string, words: string[], flags: LockFlags) => {
+    await using client = await connect(flags, context)
+    const store = client.keyValue(flags.partition)
+    const value = `${hostname()} pid ${process.pid}`
+    const options = { ttlMs: flags.ttl, value, timeoutMs: flags.wait, signal: context.signal }
+    const lock = await (flags.try ? store.tryLock(name, options) : store.lock(name, options))
+    if (lock === null) throw new ClustorError('ERR_BUSY', `the lock ${name} is taken`)
+    await hold(lock, words, flags, context)
+  })
+}
+
+/** `clustor elect NAME VALUE -- COMMAND`: runs a command while it leads an election. */
+export function addElect(program: Command, context: CommandContext): void {
+  const command = program
+    .command('elect')
+    .description('run a command while leading an election')
+    .argument('<name>')
+    .argument('<value>', 'what clustor leader prints, such as an address')
+  addHoldFlags(command, context).action(
+    async (name: string, value: string, words: string[], flags: HoldFlags) => {
+      await using client = await connect(flags, context)
+      const election = client.keyValue(flags.partition).election(name)
+      const lock = await election.campaign(value, { ttlMs: flags.ttl, signal: context.signal })
+      await hold(lock, words, flags, context)
+    },
+  )
+}
+
+/** `clustor leader NAME`: prints who leads an election. */
+export function addLeader(program: Command, context: CommandContext): void {
+  const command = program
+    .command('leader')
+    .description("print the value of an election's leader")
+    .argument('<name>')
+    .option('--watch', 'print each new leader until Ctrl-C, and an empty line for none')
+  addClientFlags(command, context).action(async (name: string, flags: LeaderFlags) => {
+    await using client = await connect(flags, context)
+    const election = client.keyValue(flags.partition).election(name)
+    if (flags.watch) {
+      await observe(election, flags, context)
+      return
+    }
+    const leader = await election.leader({ signal: context.signal })
+    if (leader === null) context.exitCode = exitCodes.failed
+    if (leader === null && !flags.json) context.output.note(`clustor: nobody leads ${name}`)
+    else context.output.line(formatLeader(leader, flags))
+  })
+}
+
+function addHoldFlags(command: Command, context: CommandContext): Command {
+  command
+    .argument('[command...]', 'after --; without one, hold on until Ctrl-C')
+    .option('--ttl <duration>', 'how long others wait if this process dies', readDuration, 10_000)
+  return addClientFlags(command, context)
+}
+
+async function hold(
+  lock: Lock,
+  [file, ...args]: readonly string[],
+  flags: HoldFlags,
+  context: CommandContext,
+): Promise<void> {
+  const { output } = context
+  try {
+    if (file !== undefined) {
+      context.exitCode = await runLocked(lock, { file, args }, context)
+      return
+    }
+    if (flags.json) output.json({ key: lock.key, token: lock.token })
+    else output.line(String(lock.token))
+    await new Promise((resolve) => {
+      if (lock.signal.aborted) resolve(undefined)
+      lock.signal.addEventListener('abort', resolve)
+      context.stopped().then(resolve, resolve)
+    })
+    lock.signal.throwIfAborted()
+  } finally {
+    // The exit code is the command's, and the lease ends by itself.
+    await lock.release({ timeoutMs: Math.min(flags.timeout, 2_000) }).catch(() => {
+      output.note('clustor: the lock could not be released; it ends with its TTL')
+    })
+  }
+}
+
+async function observe(
+  election: Election,
+  flags: LeaderFlags,
+  { signal, output }: CommandContext,
+): Promise<void> {
+  try {
+    for await (const leader of election.observe({ signal, timeoutMs: flags.timeout })) {
+      await output.write(`${formatLeader(leader, flags)}\n`)
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error
+  }
+}
+
+function formatLeader(leader: Leader | null, { json }: ClientFlags): string {
+  if (json) return JSON.stringify(leader && { token: leader.token, ...valueFields(leader.value) })
+  return leader === null ? '' : Buffer.from(leader.value).toString()
+}

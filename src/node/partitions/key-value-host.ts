@@ -1,0 +1,45 @@
+/** Gives a key-value machine what it needs from its node: leadership and proposals for expiry, the gate, and a share of memory. */
+import type { StateMachine } from '../../apply/state-machine.js'
+import { ClustorError } from '../../base/errors.js'
+import { gateClosedText } from '../../control-plane/gates.js'
+import { changeBytesMax } from '../../key-value/host.js'
+import type { KeyValueMachine } from '../../key-value/machine.js'
+import type { Replica } from '../../replica/replica.js'
+import type { PartitionHostPorts } from './host-ports.js'
+import type { StateBudget } from './state-budget.js'
+
+/** Recent changes are outside the state budget, because deleting keys could not free them. They take this share of it on top. */
+const changeShare = 1 / 8
+
+/** Does nothing for a machine of another kind. */
+export function attachKeyValue(
+  machine: StateMachine & Partial<Pick<KeyValueMachine, 'attach'>>,
+  replica: Replica,
+  ports: PartitionHostPorts,
+  budget: StateBudget,
+): void {
+  if (machine.kind !== 'key-value') return
+  machine.attach?.({
+    leads: () => replica.activity.leads,
+    appliedIndex: () => replica.readLocal(() => null).appliedIndex,
+    propose: (payload) => replica.propose(payload),
+    gateRefusal: () => gateRefusal(ports),
+    changeBytesMax: () => Math.min(changeBytesMax, changeShare * budget.shareBytes),
+  })
+}
+
+/** An earlier release would skip a transaction that the others apply. Without a control plane each peer must have announced the gate. */
+function gateRefusal({
+  hasControl,
+  mayUse,
+  peersWithout,
+}: PartitionHostPorts): ClustorError | null {
+  if (hasControl) {
+    if (mayUse('transactions')) return null
+    return new ClustorError('ERR_GATE_CLOSED', gateClosedText('transactions'))
+  }
+  const nodes = peersWithout('transactions').join(', ')
+  if (nodes === '') return null
+  const message = `the first transaction, lease or lock of a partition needs every node running with a version that knows them: start or upgrade ${nodes}`
+  return new ClustorError('ERR_GATE_CLOSED', message, { fields: { nodes } })
+}
