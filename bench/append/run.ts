@@ -1,6 +1,7 @@
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { describeMachine, type Machine } from '../cluster/machine.js'
+import { makeWorkDirectory } from '../work-directory.js'
 import { loadAppends, type AppendFigures } from './closed-loop.js'
 import {
   eventLoopReport,
@@ -57,8 +58,7 @@ export interface AppendReport {
 export async function benchAppend(bench: AppendBench): Promise<AppendReport> {
   const { against } = bench.matrix
   const modules = await loadPeers(against, bench.peerCache, bench.onProgress, bench.signal)
-  await mkdir(bench.directory, { recursive: true })
-  const directory = await mkdtemp(join(bench.directory, 'clustor-bench-'))
+  const directory = await makeWorkDirectory(bench.directory)
   try {
     const samples: AppendSample[] = []
     const loops: EventLoopSample[] = []

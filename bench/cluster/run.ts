@@ -1,6 +1,7 @@
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { RunContext } from '../flags.js'
+import { makeWorkDirectory } from '../work-directory.js'
 import type { ClusterFigures, ClusterRatio, LoadPoint, Sample } from './figures.js'
 import { summarize } from './figures.js'
 import { OthersMeter } from './processes.js'
@@ -59,8 +60,7 @@ const defaultClients = 64
 /** Measures three node processes, and the systems to compare with, in interleaved rounds: only ratios within a round
  *  hold on a machine whose speed drifts. Each system has the machine to itself while it is measured. */
 export async function benchCluster(bench: ClusterBench): Promise<ClusterReport> {
-  await mkdir(bench.directory, { recursive: true })
-  const directory = await mkdtemp(join(bench.directory, 'clustor-bench-'))
+  const directory = await makeWorkDirectory(bench.directory)
   try {
     const samples: Sample[] = []
     const stages = stagesOf(bench)

@@ -1,10 +1,11 @@
 import { fork } from 'node:child_process'
 import { on, once } from 'node:events'
-import { mkdtemp, readdir, rm, stat } from 'node:fs/promises'
+import { readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 import { freeAddresses } from '../../src/cli/dev/free-ports.js'
+import { makeWorkDirectory } from '../work-directory.js'
 import type { DiskNews, DiskPlan } from './member.js'
 
 export interface DiskBenchOptions {
@@ -33,7 +34,7 @@ const valueBytes = 16 * 1024
 
 /** Overwrites 1,000 keys of one node until much went through its log, kills it, and starts it again. */
 export async function benchDisk(options: DiskBenchOptions): Promise<DiskBenchReport> {
-  const directory = await mkdtemp(join(options.directory, 'clustor-disk-'))
+  const directory = await makeWorkDirectory(options.directory)
   try {
     return await measure(directory, options)
   } finally {

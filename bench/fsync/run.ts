@@ -1,10 +1,10 @@
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
-import { ClustorError, messageOf } from '../../src/base/errors.js'
+import { rm } from 'node:fs/promises'
+import { resolve } from 'node:path'
 import { findUnsafeMounts } from '../../src/node/observe/mounts.js'
 import { describeMachine, type Machine } from '../cluster/machine.js'
 import { OthersMeter } from '../cluster/processes.js'
 import type { RunContext } from '../flags.js'
+import { makeWorkDirectory } from '../work-directory.js'
 import type { FsyncMethod } from './loops.js'
 import { DiskLoops, fsyncMethods } from './loops.js'
 import type { FsyncFigures } from './recorder.js'
@@ -77,16 +77,6 @@ export async function benchFsync(bench: FsyncBench): Promise<FsyncReport> {
     }
   } finally {
     await rm(directory, { recursive: true, force: true })
-  }
-}
-
-async function makeWorkDirectory(parent: string): Promise<string> {
-  try {
-    await mkdir(parent, { recursive: true })
-    return await mkdtemp(join(parent, 'clustor-bench-'))
-  } catch (cause) {
-    const message = `cannot create files in ${JSON.stringify(parent)} (${messageOf(cause)}); set --dir to a writable directory`
-    throw new ClustorError('ERR_NOT_WRITABLE', message, { cause, fields: { path: parent } })
   }
 }
 

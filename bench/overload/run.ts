@@ -1,9 +1,8 @@
-import { mkdir, mkdtemp } from 'node:fs/promises'
-import { join } from 'node:path'
 import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { ClustorSystem } from '../cluster/clustor.js'
 import type { Machine } from '../cluster/machine.js'
 import { describeMachine } from '../cluster/machine.js'
+import { makeWorkDirectory } from '../work-directory.js'
 import { runOpenLoop } from './open-loop.js'
 import type { OpenLoopResult } from './open-loop.js'
 
@@ -33,8 +32,7 @@ export interface OverloadReport extends OpenLoopResult {
 
 /** Three node processes: first under as many clients as they like, then under callers who send more than can be done. */
 export async function benchOverload(bench: OverloadBench): Promise<OverloadReport> {
-  await mkdir(bench.directory, { recursive: true })
-  const directory = await mkdtemp(join(bench.directory, 'clustor-overload-'))
+  const directory = await makeWorkDirectory(bench.directory)
   const { payloadBytes, clients, connections, factor, seconds, nodeFlags, signal } = bench
   const machine = describeMachine(directory)
   const addresses = await freeAddresses(3)

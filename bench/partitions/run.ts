@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readdir, rm, stat } from 'node:fs/promises'
+import { readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { freeAddresses } from '../../src/cli/dev/free-ports.js'
@@ -8,6 +8,7 @@ import { runClosedLoop } from '../cluster/closed-loop.js'
 import type { Machine } from '../cluster/machine.js'
 import { describeMachine } from '../cluster/machine.js'
 import { cpuSecondsOf, residentBytesOf } from '../cluster/processes.js'
+import { makeWorkDirectory } from '../work-directory.js'
 
 /** What to measure. */
 export interface PartitionsBench {
@@ -54,8 +55,7 @@ const clientsOfSession = 1_000
 
 /** Three node processes with default options that hold many partitions: idle, busy, and without one of the nodes. */
 export async function benchPartitions(bench: PartitionsBench): Promise<PartitionsReport> {
-  await mkdir(bench.directory, { recursive: true })
-  const directory = await mkdtemp(join(bench.directory, 'clustor-partitions-'))
+  const directory = await makeWorkDirectory(bench.directory)
   const cluster = new LocalCluster({
     cluster: 'bench',
     directory,

@@ -1,11 +1,12 @@
 import { fork } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 
 import { freeAddresses } from '../../src/cli/dev/free-ports.js'
+import { makeWorkDirectory } from '../work-directory.js'
 import { Link } from './link.js'
 import type { MemberCall, MemberStatus } from './member.js'
 
@@ -37,7 +38,7 @@ const pollMs = 100
 
 /** Three nodes; one is away while the others cut their logs, and then gets the state over a link that breaks. */
 export async function benchSnapshot(options: SnapshotBenchOptions): Promise<SnapshotBenchReport> {
-  const directory = await mkdtemp(join(options.directory, 'clustor-snapshot-'))
+  const directory = await makeWorkDirectory(options.directory)
   const cluster = await Cluster.start(directory, options.bytes)
   try {
     return await measure(cluster, options)
