@@ -58,7 +58,7 @@ class Log::Impl {
   StatusOr<SegmentRoot> MerkleRoot(uint64_t segment_seq) const;
   Status TruncatePrefix(uint64_t before) EXCLUDES(close_mutex_);
   StatusOr<ScrubStep> Scrub(ScrubCursor* cursor, uint64_t bytes_max);
-  void Quarantine(const Status& damage);
+  void Quarantine(const Status& damage) EXCLUDES(close_mutex_);
   Status SetKeys(std::shared_ptr<const KeyRing> keys) EXCLUDES(close_mutex_);
   Status GiveUp(const std::vector<NonceRange>& ranges) { return committer_->GiveUp(ranges); }
   LogStats Stats() const { return committer_->Stats(); }
@@ -85,7 +85,7 @@ class Log::Impl {
   uint64_t opened_ms_ = 0;
 
   std::atomic<bool> open_{false};  // Release when opened or closed, acquire where it is checked.
-  // Held while closing, and by calls that rename or remove files: those must end before the
+  // Held while closing, and by calls that write or remove files: those must end before the
   // directory is unlocked. Before every other lock.
   Mutex close_mutex_;
   Mutex submit_mutex_;  // After close_mutex_, before the locks of queue and pool.
@@ -243,6 +243,7 @@ StatusOr<ScrubStep> Log::Impl::Scrub(ScrubCursor* cursor, uint64_t bytes_max) {
 }
 
 void Log::Impl::Quarantine(const Status& damage) {
+  const MutexLock hold(&close_mutex_);
   if (!open_.load(std::memory_order_acquire)) return;
   StatusDetails details = damage.details();
   details.message = "the log is quarantined and takes no writes: " + details.message +
