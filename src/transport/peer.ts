@@ -9,6 +9,7 @@ import { connectionLost, FramedSocket } from './framed-socket.js'
 import { GracePeriod } from './grace-period.js'
 import { checkPeerWelcome, peerHello, takesDatagrams } from './handshake.js'
 import type { PeerConfig, PeerIdentity } from './handshake.js'
+import { hostLookup } from './host-lookup.js'
 import type { DecodeFrames } from './message-codec.js'
 import { PeerConnection } from './peer-connection.js'
 import type { AttachedPartition } from './peer-connection.js'
@@ -293,5 +294,10 @@ export class Peer {
 const isUnreachable = (code: string | null): boolean =>
   code === 'ERR_CONNECTION_LOST' || code === 'ERR_TIMEOUT'
 
-const tooSlow = ({ node, address }: { node: string; address: string }): ClustorError =>
-  new ClustorError('ERR_TIMEOUT', `${node} at ${address} timed out while connecting`)
+function tooSlow({ node, address }: { node: string; address: string }): ClustorError {
+  const { host } = parseAddress(address)
+  const what = hostLookup.isWaitingFor(host)
+    ? `waiting for the DNS lookup of ${host}; check the name servers`
+    : 'connecting'
+  return new ClustorError('ERR_TIMEOUT', `${node} at ${address} timed out while ${what}`)
+}

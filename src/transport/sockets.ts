@@ -5,6 +5,7 @@ import tls from 'node:tls'
 import { ClustorError } from '../base/errors.js'
 import type { Credentials } from '../security/credentials.js'
 import type { ConnectionLimit } from './connection-limit.js'
+import { hostLookup } from './host-lookup.js'
 import { divertPlain } from './plain-connections.js'
 import { connectPathOf, listenAtFile } from './socket-file.js'
 
@@ -71,10 +72,11 @@ export function dialSocket(
   onReady: () => void,
 ): net.Socket {
   if ('path' in address) return net.connect({ path: connectPathOf(address.path) }, onReady)
+  const { lookup } = hostLookup
   const socket =
     secure === undefined
-      ? net.connect({ ...address, noDelay: true }, onReady)
-      : tls.connect({ ...secure, ...address }, onReady)
+      ? net.connect({ ...address, lookup, noDelay: true }, onReady)
+      : tls.connect({ ...secure, ...address, lookup }, onReady)
   socket.setNoDelay(true)
   return socket
 }
