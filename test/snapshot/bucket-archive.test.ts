@@ -1,0 +1,69 @@
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { RequestListener } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import test from 'ava'
+import type { ExecutionContext } from 'ava'
+
+import { openArchive } from '../../src/snapshot/backup/archive.js'
+
+process.env['AWS_ACCESS_KEY_ID'] = 'dummy'
+process.env['AWS_SECRET_ACCESS_KEY'] = 'dummy'
+
+async function bucketServedBy(t: ExecutionContext, listener: RequestListener) {
+  const server = createServer(listener).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  t.teardown(() => {
+    server.close().closeAllConnections()
+  })
+  const { port } = server.address() as AddressInfo
+  return openArchive(`s3://bucket/prefix?endpoint=http://127.0.0.1:${port}`)
+}
+
+/** Sends `content`, and cuts the connection in the middle of the first `cuts` responses. */
+const cutting =
+  (cuts: number): RequestListener =>
+  (_request, response) => {
+    response.writeHead(200, { 'content-length': 7 })
+    if (cuts-- > 0) response.write('con', () => response.destroy())
+    else response.end('content')
+  }
+
+test('an upload carries the checksum that Object Lock requires', async (t) => {
+  const checksums: unknown[] = []
+  const archive = await bucketServedBy(t, (request, response) => {
+    checksums.push(request.headers['content-md5'])
+    request.resume().on('end', () => response.end())
+  })
+
+  await archive.put('a', Buffer.from('content'))
+
+  t.deepEqual(checksums, [createHash('md5').update('content').digest('base64')])
+})
+
+test('a download that breaks off is repeated', async (t) => {
+  const archive = await bucketServedBy(t, cutting(2))
+
+  t.is(String(await archive.get('a')), 'content')
+})
+
+test('downloads that keep breaking off end with an error about the network', async (t) => {
+  const archive = await bucketServedBy(t, cutting(Infinity))
+
+  await t.throwsAsync(archive.get('a'), { code: 'ERR_BACKUP_UNAVAILABLE', message: /network$/ })
+})
+
+for (const [status, code, message] of [
+  [403, 'AccessDenied', /AWS_ACCESS_KEY_ID/],
+  [404, 'NoSuchBucket', /check the bucket/],
+  [503, 'SlowDown', /overloaded/],
+] as const) {
+  test(`the remedy fits the response ${code}`, async (t) => {
+    const archive = await bucketServedBy(t, (_request, response) => {
+      response.writeHead(status).end(`<Error><Code>${code}</Code></Error>`)
+    })
+
+    await t.throwsAsync(archive.get('a'), { code: 'ERR_BACKUP_UNAVAILABLE', message })
+  })
+}
