@@ -7,6 +7,8 @@ const depthMax = 2
 
 /** What a node holds no more; who wants to look at it names it. */
 const isPutAside = /^(trash|(damaged|restoring)-.*)$/
+/** At the root of a volume; only root may read it. */
+const fileSystemsOwn = 'lost+found'
 
 /** The logs in a directory: itself, when it is the directory of a partition, else the partitions of a node below it.
  *  @throws ERR_INVALID_ARGUMENT when there is none; what the file system says when it cannot be read. */
@@ -33,7 +35,9 @@ async function search(directory: string, depth: number): Promise<string[]> {
     return [directory]
   }
   if (depth === 0) return []
-  const below = entries.filter((entry) => entry.isDirectory() && !isPutAside.test(entry.name))
+  const below = entries.filter(
+    (entry) => entry.isDirectory() && entry.name !== fileSystemsOwn && !isPutAside.test(entry.name),
+  )
   const found = await Promise.all(below.map(({ name }) => search(join(directory, name), depth - 1)))
   return found.flat()
 }
