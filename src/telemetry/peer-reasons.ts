@@ -1,3 +1,4 @@
+import { shellWord } from '../base/shell-word.js'
 import type { IntactCopyFacts } from './facts.js'
 import { row, when } from './reason-row.js'
 
@@ -37,11 +38,8 @@ function continueFrom({ directory, lastIndex, alsoIntact, unheard }: IntactCopyF
     alsoIntact.length === 0
       ? ''
       : ` There is also an intact copy on ${alsoIntact.join(' and ')}; \`clustor recover compare\` confirms which is the most advanced.`
-  return `${first}To continue from this copy, stop NODE, run \`clustor recover force ${quoted(directory)} --yes\` on its machine (with --keys FILE if the log is encrypted), and start NODE again. The other replicas are then replaced automatically. Entries after ${lastIndex}, if the others had any, are lost. Delete nothing.${compare}`
+  return `${first}To continue from this copy, stop NODE, run \`clustor recover force ${shellWord(directory)} --yes\` on its machine (with --keys FILE if the log is encrypted), and start NODE again. The other replicas are then replaced automatically. Entries after ${lastIndex}, if the others had any, are lost. Delete nothing.${compare}`
 }
-
-const quoted = (path: string): string =>
-  /^[\w./:@+-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`
 
 function formatSkew(ms: number): string {
   const seconds = Math.round(ms / 1_000)

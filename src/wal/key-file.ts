@@ -1,5 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import {
+  chmodSync,
+  chownSync,
   closeSync,
   fstatSync,
   fsyncSync,
@@ -8,10 +10,12 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   writeSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
 import { ClustorError, isError } from '../base/errors.js'
+import { shellWord } from '../base/shell-word.js'
 import { HeldKeys, keyBytes, type KeyKind, type KeyRingKeys } from './keys.js'
 import { syncOpenFlags } from './replace-file.js'
 
@@ -19,6 +23,8 @@ const fileVersion = 1
 const fileBytesMax = 1024 * 1024
 /** Of a file's mode: what group and others may do. */
 const othersMask = 0o077
+/** Root may let a group read its file: Kubernetes mounts a Secret that way for a pod with `fsGroup`. */
+const othersMaskOfRoot = 0o037
 
 /** What a key file holds, without its keys. */
 export interface KeyFileSummary {
@@ -71,9 +77,18 @@ export function rotateKeyFile(path: string): KeyFileSummary {
   )
   held.wipe()
   writeBeside(path, grown, (written) => {
+    copyAccess(path, written)
     renameSync(written, path)
   })
   return summary(path, grown)
+}
+
+/** A node must still be able to read its key file after root has rotated it. */
+function copyAccess(from: string, to: string): void {
+  if (process.geteuid?.() !== 0) return
+  const { uid, gid, mode } = statSync(from)
+  chownSync(to, uid, gid)
+  chmodSync(to, mode & 0o777)
 }
 
 function summary(path: string, held: HeldKeys): KeyFileSummary {
@@ -88,9 +103,10 @@ function summary(path: string, held: HeldKeys): KeyFileSummary {
 function readPrivately(path: string): Buffer {
   const file = openForReading(path)
   try {
-    const { mode, size } = fstatSync(file)
+    const { mode, size, uid } = fstatSync(file)
     if (size > fileBytesMax) throw invalid(path, `it has ${size} bytes; that is no key file`)
-    if (process.platform !== 'win32' && (mode & othersMask) !== 0) throw exposed(path, mode)
+    const forbidden = uid === 0 ? othersMaskOfRoot : othersMask
+    if (process.platform !== 'win32' && (mode & forbidden) !== 0) throw exposed(path, mode)
     return readFileSync(file)
   } catch (error) {
     throw error instanceof ClustorError ? error : invalid(path, messageOf(error), error)
@@ -229,7 +245,7 @@ function exposed(path: string, mode: number): ClustorError {
   const octal = (mode & 0o777).toString(8).padStart(3, '0')
   return new ClustorError(
     'ERR_KEY_FILE_EXPOSED',
-    `key file ${path} has mode ${octal}, which gives other users access; run: chmod 600 ${path}`,
+    `key file ${path} has mode ${octal}, which gives other users access; run: chmod 600 ${shellWord(path)}`,
     { fields: { path, mode: octal } },
   )
 }

@@ -1,4 +1,12 @@
-import { chmodSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import type { NativeKeys } from '../../src/native/addon.js'
@@ -174,10 +182,41 @@ test('two rotations at a time do not lose keys: the second is refused', (t) => {
   t.is(readFileSync(path, 'utf8'), before)
 })
 
+const isRoot = process.geteuid?.() === 0
+
+testNeeding(
+  'root',
+  isRoot,
+  'a key file of root may be readable by its group, also after a rotation',
+  (t) => {
+    const path = join(temporaryDirectory(t), 'keys.json')
+    createKeyFile(path)
+    chownSync(path, 0, 1000)
+    chmodSync(path, 0o440)
+
+    rotateKeyFile(path)
+
+    t.like(statSync(path), { uid: 0, gid: 1000, mode: 0o100440 })
+    for (const mode of [0o444, 0o460]) {
+      chmodSync(path, mode)
+      t.throws(() => KeyRing.fromFile(path), { code: 'ERR_KEY_FILE_EXPOSED' })
+    }
+  },
+)
+
+testNeeding('file modes', hasModes, 'the suggested chmod quotes the path', (t) => {
+  const path = join(temporaryDirectory(t), "Ann's keys.json")
+  writeFileSync(path, '{}')
+  chmodSync(path, 0o644)
+
+  t.throws(() => KeyRing.fromFile(path), { message: /chmod 600 '.*Ann'\\''s keys\.json'$/ })
+})
+
 for (const mode of [0o640, 0o604, 0o620]) {
   const title = `a key file of mode ${mode.toString(8)} is refused with the chmod to run`
   testNeeding('file modes', hasModes, title, (t) => {
     const path = written(t, '{}', mode)
+    if (isRoot) chownSync(path, 1000, 1000)
 
     const error = t.throws(() => KeyRing.fromFile(path), { code: 'ERR_KEY_FILE_EXPOSED' })
 
