@@ -20,11 +20,13 @@ export interface StreamOptions {
 }
 
 const pauseMs = 1000
-const attemptsMax = 10
+const pauseMsMax = 30_000
+/** With `--once`; otherwise there is no limit, so that the backup resumes after an outage of any length. */
+const attemptsOnce = 10
 
 /** Ships each segment once when it is complete, and the keys as they are then. A segment that stays open for longer than the allowed
  *  lag is ended.
- *  @throws what the destination says after ten attempts. */
+ *  @throws what the destination says, unless it may pass. */
 export async function stream({ source, destination, maxLag, once }: StreamOptions): Promise<void> {
   const maxLagMs = readDuration(maxLag)
   if (maxLagMs === undefined) {
@@ -40,7 +42,8 @@ export async function stream({ source, destination, maxLag, once }: StreamOption
       await endSegment(dataDirectory)
       endMs = Date.now() + maxLagMs
     }
-    if (await retry(() => shipper.ship())) endMs = Date.now() + maxLagMs
+    if (await retry(() => shipper.ship(), once === true ? attemptsOnce : Infinity))
+      endMs = Date.now() + maxLagMs
     if (once === true) return
     await setTimeout(pauseMs)
   }
@@ -130,7 +133,7 @@ async function endSegment(dataDirectory: string): Promise<void> {
   }
 }
 
-async function retry<Value>(work: () => Promise<Value>): Promise<Value> {
+async function retry<Value>(work: () => Promise<Value>, attemptsMax: number): Promise<Value> {
   for (let attempt = 1; ; attempt += 1) {
     try {
       return await work()
@@ -143,7 +146,7 @@ async function retry<Value>(work: () => Promise<Value>): Promise<Value> {
         )
       }
       console.error(`craton-backup: ${(error as Error).message}; trying again`)
-      await setTimeout(pauseMs * attempt)
+      await setTimeout(Math.min(pauseMs * attempt, pauseMsMax))
     }
   }
 }

@@ -46,7 +46,7 @@ withS3(
       s3.environment,
     )
 
-    t.regex(refused.stderr, /bucket backups: .*\(forbidden\)/)
+    t.regex(refused.stderr, /s3:\/\/backups\/.*\(forbidden\)/)
     t.regex(shipped.stdout, /^shipped positions 0 to 1706 in [2-9] segments\n$/, shipped.stderr)
     t.is(restored.code, 0, restored.stderr)
     await copyFile(path.join(directory, 'meta/master.key'), path.join(target, 'meta/master.key'))
