@@ -1,9 +1,12 @@
+import { setTimeout } from 'node:timers/promises'
 import type { KMSClient } from '@aws-sdk/client-kms'
 import type * as Sdk from '@aws-sdk/client-kms'
 import { CratonError } from '../core/errors.js'
 import type { MasterKey } from './master-key.js'
 
 const answerMs = 10_000
+/** Before each retry of a call that failed in a way that may pass. */
+const pausesMs = [250, 1000]
 
 /** A key of AWS KMS, by its SDK, which is installed by who needs it. Region and credentials are found as the SDK finds them. */
 export class AwsMasterKey implements MasterKey {
@@ -17,7 +20,7 @@ export class AwsMasterKey implements MasterKey {
   async wrap(key: Buffer): Promise<string> {
     const { EncryptCommand } = await loadSdk()
     const command = new EncryptCommand({ KeyId: this.#keyId, Plaintext: key })
-    const { CiphertextBlob: wrapped } = await (await this.#open()).send(command)
+    const { CiphertextBlob: wrapped } = await this.#send((client) => client.send(command))
     return Buffer.from(wrapped ?? []).toString('base64url')
   }
 
@@ -25,14 +28,27 @@ export class AwsMasterKey implements MasterKey {
     const { DecryptCommand } = await loadSdk()
     const blob = Buffer.from(wrapped, 'base64url')
     const command = new DecryptCommand({ KeyId: this.#keyId, CiphertextBlob: blob })
-    const { Plaintext: key } = await (await this.#open()).send(command)
+    const { Plaintext: key } = await this.#send((client) => client.send(command))
     return Buffer.from(key ?? [])
+  }
+
+  async #send<Output>(send: (client: KMSClient) => Promise<Output>): Promise<Output> {
+    const client = await this.#open()
+    try {
+      return await send(client)
+    } catch (error) {
+      throw unusable(this.#keyId, error)
+    }
   }
 
   async #open(): Promise<KMSClient> {
     const { KMSClient: Client } = await loadSdk()
     const region = /^arn:[^:]+:kms:([^:]+):/.exec(this.#keyId)?.[1]
-    this.#client ??= new Client(region === undefined ? {} : { region })
+    this.#client ??= new Client({
+      ...(region === undefined ? {} : { region }),
+      // The SDK retries with back-off, but has no deadline of its own.
+      requestHandler: { connectionTimeout: answerMs, socketTimeout: answerMs },
+    })
     return this.#client
   }
 }
@@ -142,13 +158,23 @@ const post = (url: string, token: string, body: object): Promise<Record<string, 
 
 /** @throws unavailable with what the service says. */
 async function ask(url: string, call: RequestInit): Promise<Record<string, string>> {
-  try {
-    const response = await fetch(url, { ...call, signal: AbortSignal.timeout(answerMs) })
-    const text = await response.text()
-    if (!response.ok) throw new Error(`it answered ${response.status}: ${text.slice(0, 300)}`)
-    return JSON.parse(text) as Record<string, string>
-  } catch (error) {
-    const message = `the master key at ${new URL(url).host} cannot be used: ${(error as Error).message}`
-    throw new CratonError('unavailable', message, {}, { cause: error })
+  for (let attempt = 0; ; attempt += 1) {
+    let mayPass = true
+    try {
+      const response = await fetch(url, { ...call, signal: AbortSignal.timeout(answerMs) })
+      const text = await response.text()
+      if (response.ok) return JSON.parse(text) as Record<string, string>
+      mayPass = response.status >= 500 || [408, 429].includes(response.status)
+      throw new Error(`it answered ${response.status}: ${text.slice(0, 300)}`)
+    } catch (error) {
+      const pauseMs = pausesMs[attempt]
+      if (!mayPass || pauseMs === undefined) throw unusable(`at ${new URL(url).host}`, error)
+      await setTimeout(pauseMs)
+    }
   }
+}
+
+function unusable(key: string, cause: unknown): CratonError {
+  const message = `the master key ${key} cannot be used: ${(cause as Error).message}`
+  return new CratonError('unavailable', message, {}, { cause })
 }

@@ -98,3 +98,19 @@ test('a key of Azure Key Vault wraps and unwraps by RSA-OAEP-256', async (t) => 
 
   t.deepEqual(await master.unwrap(await master.wrap(key)), key)
 })
+
+test('a failure that may pass is retried, and a refusal is not', async (t) => {
+  const statuses = [503, 429, 200, 403]
+  const server = createServer((_request, response) => {
+    response.writeHead(statuses.shift() ?? 200).end('{"plaintext":"a2V5"}')
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  t.teardown(() => {
+    server.close().closeAllConnections()
+  })
+  const service = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const master = new GoogleMasterKey('k', { service, token: service, given: 'dummy' })
+
+  t.is(String(await master.unwrap('')), 'key')
+  await t.throwsAsync(master.unwrap(''), { code: 'unavailable', message: /403/ })
+})
