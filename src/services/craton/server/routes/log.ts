@@ -4,6 +4,8 @@ import { CratonError } from '../../core/errors.js'
 import type { Services } from '../services.js'
 
 const tileWidth = 256
+/** A tile does not change, but a log that was restored from a backup may be served at the same address. */
+const tileCaching = 'public, max-age=3600'
 /** Anybody may check the log. */
 const open = { config: { access: 'public' } } as const
 
@@ -23,7 +25,10 @@ export function logRoutes({
       reply.type('text/plain').send(`${notary.verifier}\n`),
     )
     app.get('/v1/log/checkpoint', open, (_request, reply) =>
-      reply.type('text/plain; charset=utf-8').send(notary.checkpoint()),
+      reply
+        .header('cache-control', 'no-store')
+        .type('text/plain; charset=utf-8')
+        .send(notary.checkpoint()),
     )
     app.get<{ Params: TileParameters }>('/v1/log/tile/:level/*', open, ({ params }, reply) => {
       const { index, width } = readTilePath(params['*'])
@@ -34,7 +39,7 @@ export function logRoutes({
       const isWhole = params.level === 'entries' ? body !== null : body?.length === width * 32
       if (body === null || !isWhole)
         throw new CratonError('not_found', 'the log has no such tile yet')
-      return reply.type('application/octet-stream').send(body)
+      return reply.header('cache-control', tileCaching).type('application/octet-stream').send(body)
     })
     app.get<{ Params: { segment: string }; Querystring: { from?: string; to?: string } }>(
       '/v1/log/segments/:segment',
