@@ -5,6 +5,7 @@ import type { ErrorCode } from '../core/errors.js'
 import { CratonError, errorTable } from '../core/errors.js'
 import type { CloudEvent } from '../core/event.js'
 import type { Answers, Projection, Schema } from '../sql/messages.js'
+import { exactJson } from './exact-json.js'
 import type { Answer, TlsOptions } from './transport.js'
 import { Transport } from './transport.js'
 
@@ -77,7 +78,10 @@ export class CratonClient {
   /** Appends events, all or none. They get their ids here, so that an answer that is lost on the way is asked for again: each is written
    *  once. A server with too much to do says when to come back, and that is waited for. */
   append({ events = [], ...rest }: Append): Promise<Appended> {
-    const body = { ...rest, events: events.map((event) => ({ id: randomUUID(), ...event })) }
+    const body = {
+      ...rest,
+      events: events.map((event) => ({ ...event, id: event.id ?? randomUUID() })),
+    }
     return retry(
       () => this.#json('POST', this.#tenant('/events'), body),
       events.length > 0 ? isPassing : isNotApplied,
@@ -209,7 +213,7 @@ export class CratonClient {
         ...(options.follow === true ? { accept: 'text/event-stream' } : {}),
         ...(apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` }),
       },
-      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+      ...(body === undefined ? {} : { body: exactJson(body) }),
       signal: options.signal,
       timeoutMs: options.follow === true ? undefined : (options.timeoutMs ?? timeoutMs),
     }

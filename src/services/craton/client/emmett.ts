@@ -10,15 +10,19 @@ import type {
   ReadStreamResult,
 } from '@event-driven-io/emmett'
 import {
+  assertExpectedVersionMatchesCurrent,
   ExpectedVersionConflictError,
   NO_CONCURRENCY_CHECK,
   STREAM_DOES_NOT_EXIST,
   STREAM_EXISTS,
 } from '@event-driven-io/emmett'
 import { CratonError } from '../core/errors.js'
-import type { CratonClient, StoredEvent } from './client.js'
+import type { CratonClient, NewEvent, StoredEvent } from './client.js'
+import { exactJson } from './exact-json.js'
 
 const pageEvents = 1000
+/** The CloudEvents attribute that holds Emmett's metadata, as JSON text: attributes cannot be objects. */
+const metadataAttribute = 'metadata'
 
 /** Craton as an event store of Emmett. */
 export function getCratonEventStore(
@@ -34,6 +38,15 @@ interface Range {
   readonly maxCount?: bigint
 }
 
+/** Converts an event between the application's form and the stored one. */
+type Cast = (event: never) => { readonly data: unknown; readonly metadata?: object }
+
+interface Casts {
+  readonly schema?: { readonly versioning?: { readonly upcast?: Cast; readonly downcast?: Cast } }
+}
+
+type ReadOptions = Range & Casts & Pick<AppendToStreamOptions, 'expectedStreamVersion'>
+
 class CratonEventStore {
   readonly #client: CratonClient
 
@@ -45,22 +58,27 @@ class CratonEventStore {
     stream: string,
     { evolve, initialState, read }: AggregateStreamOptions<State, EventType>,
   ): Promise<AggregateStreamResult<State>> {
-    const { events, ...rest } = await this.readStream<EventType>(stream, read as Range)
+    const { events, ...rest } = await this.readStream<EventType>(stream, read as ReadOptions)
     const state = events.reduce((before, event) => evolve(before, event as never), initialState())
-    return { ...rest, state }
+    // The version of the state, so that an append after a partial read conflicts.
+    const isPartial = read?.to !== undefined || read?.maxCount !== undefined
+    const partialVersion = events.at(-1)?.metadata.streamPosition ?? 0n
+    return { ...rest, ...(isPartial && { currentStreamVersion: partialVersion }), state }
   }
 
   async readStream<EventType extends Event>(
     stream: string,
-    { from = 1n, to, maxCount }: Range = {},
+    { from = 1n, to, maxCount, expectedStreamVersion, schema }: ReadOptions = {},
   ): Promise<ReadStreamResult<EventType, ReadEventMetadataWithGlobalPosition>> {
     const all = await this.#readAll(stream)
+    const currentStreamVersion = BigInt(all.at(-1)?.version ?? 0)
+    assertExpectedVersionMatchesCurrent(currentStreamVersion, expectedStreamVersion, 0n)
     const last = to ?? (maxCount === undefined ? BigInt(all.length) : from + maxCount - 1n)
     const events = all
       .filter(({ version }) => BigInt(version) >= from && BigInt(version) <= last)
-      .map((event) => toRead<EventType>(event))
+      .map((event) => cast(toRead<EventType>(event), schema?.versioning?.upcast))
     return {
-      currentStreamVersion: BigInt(all.at(-1)?.version ?? 0),
+      currentStreamVersion,
       events,
       streamExists: all.length > 0,
     }
@@ -69,12 +87,12 @@ class CratonEventStore {
   async appendToStream(
     stream: string,
     events: readonly Event[],
-    { expectedStreamVersion: expected }: AppendToStreamOptions = {},
+    { expectedStreamVersion: expected, schema }: Omit<ReadOptions, keyof Range> = {},
   ): Promise<AppendToStreamResult> {
     const version = toExpected(expected)
     try {
       const { versions } = await this.#client.append({
-        events: events.map(({ type, data }) => ({ subject: stream, type, data })),
+        events: events.map((event) => toNew(stream, cast(event, schema?.versioning?.downcast))),
         ...(version === null ? {} : { expect: { [stream]: version } }),
       })
       const next = versions[stream] ?? 0
@@ -87,7 +105,12 @@ class CratonEventStore {
   }
 
   async streamExists(stream: string): Promise<boolean> {
-    return (await this.#client.read({ stream, limit: 1 })).length > 0
+    try {
+      return (await this.#client.read({ stream, limit: 1 })).length > 0
+    } catch (error) {
+      if (error instanceof CratonError && error.code === 'erased') return false
+      throw error
+    }
   }
 
   async #readAll(stream: string): Promise<StoredEvent[]> {
@@ -107,6 +130,30 @@ function toExpected(expected: unknown): number | 'exists' | null {
   return expected === STREAM_EXISTS ? 'exists' : Number(expected)
 }
 
+function cast<Given extends object>(event: Given, convert: Cast | undefined): Given {
+  if (convert === undefined) return event
+  const { data, metadata } = convert(event as never)
+  const before = (event as { readonly metadata?: object }).metadata
+  return { ...event, data, ...(metadata && { metadata: { ...before, ...metadata } }) }
+}
+
+/** A bigint is stored as its digits, as in Emmett's other stores. */
+function toNew(subject: string, event: Event & { readonly metadata?: unknown }): NewEvent {
+  const json = (value: unknown): string => exactJson(value, { bigint: 'string' })
+  const { data } = JSON.parse(json({ data: event.data })) as { readonly data?: unknown }
+  const metadata = event.metadata === undefined ? {} : { [metadataAttribute]: json(event.metadata) }
+  return { subject, type: event.type, data, ...metadata }
+}
+
+/** Other writers may use the attribute for something else. */
+function readMetadata(text: unknown): object {
+  try {
+    return typeof text === 'string' && text.startsWith('{') ? (JSON.parse(text) as object) : {}
+  } catch {
+    return {}
+  }
+}
+
 const toRead = <EventType extends Event>({
   type,
   data,
@@ -114,12 +161,14 @@ const toRead = <EventType extends Event>({
   subject,
   version,
   position,
+  [metadataAttribute]: metadata,
 }: StoredEvent): ReadEvent<EventType, ReadEventMetadataWithGlobalPosition> =>
   ({
     kind: 'Event',
     type,
     data,
     metadata: {
+      ...readMetadata(metadata),
       messageId: id,
       streamName: subject,
       streamPosition: BigInt(version),

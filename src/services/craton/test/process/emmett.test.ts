@@ -31,5 +31,24 @@ test('Emmett appends, aggregates, and hears of a conflict', async (t) => {
   t.like(total, { state: 5, currentStreamVersion: 2n, streamExists: true })
   const conflict = store.appendToStream<Added>('cart-1', [added(1)], { expectedStreamVersion: 1n })
   await t.throwsAsync(conflict, { instanceOf: ExpectedVersionConflictError })
+
+  const partial = await store.aggregateStream<number, Added>('cart-1', {
+    initialState: () => 0,
+    evolve: (sum: number, { data }: Added) => sum + data.pieces,
+    read: { to: 1n },
+  })
+  t.like(partial, { state: 2, currentStreamVersion: 1n })
+  const stale = store.readStream('cart-1', { expectedStreamVersion: 5n })
+  await t.throwsAsync(stale, { instanceOf: ExpectedVersionConflictError })
+
+  type Paid = Event<'Paid', { cents: bigint }, { userId: string }>
+  const paid: Paid = { type: 'Paid', data: { cents: 2n ** 60n }, metadata: { userId: 'u7' } }
+  await store.appendToStream<Paid>('cart-2', [paid])
+  const upcast = (event: Paid) => ({ ...event, data: { cents: BigInt(event.data.cents) } })
+  const read = await store.readStream<Paid>('cart-2', { schema: { versioning: { upcast } } })
+  t.like(read.events, [{ ...paid, metadata: { userId: 'u7', streamPosition: 1n } }])
+
+  await client.erase('cart-2')
+  t.false(await store.streamExists('cart-2'))
   client.close()
 })
