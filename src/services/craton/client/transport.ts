@@ -16,7 +16,7 @@ export interface TlsOptions {
 export interface Call {
   readonly method: string
   readonly headers?: Readonly<Record<string, string>>
-  readonly body?: string
+  readonly body?: string | Buffer
   readonly signal?: AbortSignal | undefined
   /** Silence after which the call fails; none when absent. */
   readonly timeoutMs?: number | undefined

@@ -1,6 +1,8 @@
 import { canonicalJson } from './canonical.js'
 import { CratonError } from './errors.js'
 
+export { parseJson } from './json.js'
+
 /** A CloudEvent 1.0. `subject` names its stream. */
 export interface CloudEvent {
   readonly specversion: '1.0'
@@ -48,42 +50,22 @@ export function completeEvent(given: unknown, order: number, defaults: EventDefa
     )
   }
   if (event['time'] !== time && !isTime(String(event['time']))) {
-    throw invalid(order, `has the time ${String(event['time'])}, which is none (RFC 3339)`)
+    throw invalid(
+      order,
+      `has the time ${String(event['time'])}, which is not a valid RFC 3339 time`,
+    )
   }
   return event as unknown as CloudEvent
 }
 
 const isTime = (text: string): boolean =>
-  /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i.test(text) &&
-  !Number.isNaN(Date.parse(text))
+  /^\d{4}-\d\d-\d\d[T ](?!24)\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i.test(text) &&
+  !Number.isNaN(Date.parse(text)) &&
+  // Date.parse takes 30 February for 2 March.
+  new Date(text.slice(0, 10)).toISOString().startsWith(text.slice(0, 10))
 
 /** The event as RFC 8785 JSON: what its hash is made of. */
 export const canonicalText = (event: CloudEvent): string => canonicalJson(event)
-
-/** Reads JSON, and refuses numbers that would come out as other numbers. @throws invalid_request. */
-export function parseJson(text: string): unknown {
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch (error) {
-    throw new CratonError('invalid_request', `this is no JSON: ${(error as Error).message}`)
-  }
-  if (/\d{16}/.test(text)) refuseInexact(text)
-  return value
-}
-
-/** @param text valid JSON: the pattern takes exponential time on a string that is never closed. */
-function refuseInexact(text: string): void {
-  for (const [token] of text.matchAll(/"(?:[^"\\]+|\\.)*"|-?\d[\d.eE+-]*/g)) {
-    if (token.startsWith('"') || !/^-?\d{16,}$/.test(token)) continue
-    if (String(Number(token)) !== token) {
-      throw new CratonError(
-        'invalid_request',
-        `the number ${token} would be stored as ${Number(token)}; send it as a string`,
-      )
-    }
-  }
-}
 
 const invalid = (order: number, what: string): CratonError =>
   new CratonError('invalid_request', `event ${order + 1} ${what}`, { event: order + 1 })

@@ -61,7 +61,7 @@ async function forward(
       },
       signal,
       timeoutMs: forwardMs,
-      ...(typeof body === 'string' ? { body } : {}),
+      ...(body instanceof Buffer ? { body } : {}),
     })
   } catch (error) {
     const what = signal.aborted ? 'was replaced' : `does not answer (${(error as Error).message})`

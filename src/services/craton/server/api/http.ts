@@ -11,6 +11,7 @@ import { CratonError, errorTable } from '../../core/errors.js'
 import { toLeader } from './forward.js'
 import type { Access } from './gate.js'
 import { admitToCluster, admitToTenant } from './admission.js'
+import { checkQuery } from './check-query.js'
 import { openApi } from './open-api.js'
 import { toCratonError } from '../cluster/replica.js'
 import { adminRoutes } from '../routes/admin.js'
@@ -48,7 +49,7 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
   }) as unknown as FastifyInstance
   limitBodies(app)
   app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => {
+  app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => {
     done(null, body)
   })
   app.addHook('onRequest', (request, reply, done) => {
@@ -56,6 +57,7 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
     // Such a request needs no key, so its body must not be read.
     if (request.is404) refuseUnknown(request)
     guard(services, request)
+    checkQuery(request)
     done()
   })
   const routes: RouteOptions[] = []

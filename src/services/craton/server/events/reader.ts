@@ -1,8 +1,9 @@
 import { setImmediate } from 'node:timers/promises'
+import { CratonError } from '../../core/errors.js'
 import type { CloudEvent } from '../../core/event.js'
 import type { RecordHead } from '../../core/record.js'
 import { parseHead } from '../../core/record.js'
-import { keys, readHead } from '../../core/state.js'
+import { erasedMark, keys, readHead } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { RawRecord } from '../../store/segments.js'
@@ -48,6 +49,13 @@ export class Reader {
     return query.stream === undefined
       ? this.#all(tenant, tenantKeys, query)
       : this.#stream(tenant, tenantKeys, tenantKeys.streamId(query.stream), query)
+  }
+
+  /** @throws erased. */
+  async assertNotErased(tenant: number, stream: string): Promise<void> {
+    const id = (await this.#tenants.keys(tenant)).streamId(stream)
+    if (this.#log.state.get(keys.streamKeys(tenant, id)) === erasedMark)
+      throw new CratonError('erased', `stream ${stream} was erased`)
   }
 
   async #all(

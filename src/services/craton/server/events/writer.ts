@@ -45,7 +45,8 @@ interface Sealed {
 }
 
 /** An append is encrypted and applied in the thread of Raft, which must not pause for an election timeout. */
-const eventsMax = 10_000
+/** Events of one append. */
+export const eventsMax = 10_000
 
 /** Takes events from clients: completes, seals and proposes them. Works on the leader. */
 export class Writer {
@@ -334,8 +335,13 @@ function readEvents(given: unknown): readonly unknown[] {
   if (given === undefined) return []
   if (!Array.isArray(given)) throw new CratonError('invalid_request', 'events must be a list')
   if (given.length <= eventsMax) return given
-  const message = `the append has ${given.length} events; send at most ${eventsMax} at a time`
-  throw new CratonError('limit_exceeded', message, { max: eventsMax })
+  throw tooManyEvents()
+}
+
+/** The refusal of an append with more than `eventsMax` events. */
+export function tooManyEvents(): CratonError {
+  const message = `the append has too many events; send at most ${eventsMax} at a time`
+  return new CratonError('limit_exceeded', message, { max: eventsMax })
 }
 
 function readExpect(given: unknown): Record<string, Expected> {
@@ -383,7 +389,8 @@ function refuseRepeatedIds(events: readonly SealedEvent[]): void {
 const idHash = ({ source, id }: CloudEvent): string =>
   hash('sha256', `${source}\0${id}`, 'base64url').slice(0, 22)
 
-const tooLarge = (what: string, limit: string, max: number): CratonError =>
+/** The refusal of what exceeds a setting of `limits`. */
+export const tooLarge = (what: string, limit: string, max: number): CratonError =>
   new CratonError('limit_exceeded', `${what} is larger than limits.${limit}, ${max} bytes`, {
     limit,
     max,

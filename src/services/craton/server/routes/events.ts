@@ -3,12 +3,11 @@ import { Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CratonError } from '../../core/errors.js'
-import { parseJson } from '../../core/event.js'
 import { readCursor } from '../../core/state.js'
 import type { Services } from '../services.js'
 import type { EventQuery } from '../events/reader.js'
-import type { AppendRequest } from '../events/writer.js'
-import { eventually, readBody, tenantOf } from './parameters.js'
+import { eventually, tenantOf } from './parameters.js'
+import { readAppend } from './request-body.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
 
 const limitDefault = 100
@@ -39,7 +38,7 @@ export function eventRoutes(services: Services): (app: FastifyInstance) => Promi
         const span = tracer.start('craton.write', request.headers['traceparent'])
         const answer = await writer.append(
           tenantOf(services, request.params),
-          readAppend(request),
+          readAppend(request, services.config.limits),
           span,
         )
         span?.end()
@@ -83,20 +82,6 @@ export function eventRoutes(services: Services): (app: FastifyInstance) => Promi
   }
 }
 
-/** Our own body, or CloudEvents: one, a batch, or one whose attributes are headers. */
-function readAppend(request: FastifyRequest): AppendRequest {
-  const type = request.headers['content-type'] ?? ''
-  const text = typeof request.body === 'string' ? request.body : ''
-  if (type.startsWith('application/cloudevents-batch+json')) return { events: parseJson(text) }
-  if (type.startsWith('application/cloudevents+json')) return { events: [parseJson(text)] }
-  if (request.headers['ce-specversion'] === undefined) return readBody(request)
-  const attributes = Object.entries(request.headers)
-    .filter(([name]) => name.startsWith('ce-'))
-    .map(([name, value]) => [name.slice(3), decodeURIComponent(String(value))])
-  const event = { ...(Object.fromEntries(attributes) as object), datacontenttype: type }
-  return { events: [text === '' ? event : { ...event, data: parseJson(text) }] }
-}
-
 async function readEvents(
   services: Services,
   feeds: Feeds,
@@ -112,6 +97,7 @@ async function readEvents(
     throw new CratonError('limit_exceeded', `limit is ${limit}; at most ${limitMax} events at once`)
   }
   await eventually(services, request.query)
+  if (stream !== undefined) await services.reader.assertNotErased(tenant, stream)
   if (request.headers.accept?.includes('text/event-stream') !== true) {
     return reply
       .type('application/json; charset=utf-8')

@@ -1,6 +1,4 @@
-import type { FastifyRequest } from 'fastify'
 import { CratonError } from '../../core/errors.js'
-import { parseJson } from '../../core/event.js'
 import type { Services } from '../services.js'
 
 export interface TenantParameters {
@@ -44,14 +42,4 @@ export async function eventually(
     await replica.log.changed.next(100)
   }
   return position
-}
-
-/** The body as JSON. @throws invalid_request. */
-export function readBody(request: FastifyRequest): Record<string, unknown> {
-  const text = request.body
-  const body = typeof text === 'string' && text !== '' ? parseJson(text) : {}
-  if (typeof body !== 'object' || body === null || Array.isArray(body)) {
-    throw new CratonError('invalid_request', 'the body must be a JSON object')
-  }
-  return body as Record<string, unknown>
 }

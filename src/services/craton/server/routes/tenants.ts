@@ -3,7 +3,7 @@ import type { FastifyInstance } from 'fastify'
 import { CratonError } from '../../core/errors.js'
 import { refuseForeignTenant, residenceOf } from '../config/directory.js'
 import type { Services } from '../services.js'
-import { readBody } from './parameters.js'
+import { readBody } from './request-body.js'
 
 /** Tenants: who has streams, keys and tables of their own. */
 export function tenantRoutes(services: Services): (app: FastifyInstance) => Promise<void> {

@@ -13,7 +13,8 @@ test('canonical JSON is that of another implementation of RFC 8785', (t) => {
     JSON.stringify([...characters, '\u2028', '\ud7ff', '\ue000', '😀']),
     '{"10":[],"9":{},"":null,"😀":true,"\ufb33":1,"__proto__":[-0,1e21,1e-7,4.50,[null]]}',
   ]
-  for (const value of texts.map(parseJson)) t.true(canonicalJson(value) === canonicalize(value))
+  for (const value of texts.map((text) => parseJson(text)))
+    t.true(canonicalJson(value) === canonicalize(value))
 })
 
 test('what would not be read back as it was sent is refused', (t) => {

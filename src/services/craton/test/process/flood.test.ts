@@ -55,7 +55,7 @@ test('a truncated body and a huge batch are refused at once', async (t) => {
 
   t.regex(
     await post(`${url}/events`, `{"events":[{"data":"card 4111111111111111 ${'x'.repeat(60)}`),
-    /this is no JSON/,
+    /invalid JSON/,
   )
   t.regex(
     await post(
