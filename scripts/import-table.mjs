@@ -110,6 +110,11 @@ export const rooms = {
     ],
     importsTypes: ['console'],
   },
+  service: {
+    pure: false,
+    imports: ['base', 'config'],
+    packages: ['commander', 'csv-parse', 'iconv-lite'],
+  },
   testing: { pure: false, imports: ['base', 'config', 'node'] },
   cli: {
     pure: false,
@@ -135,6 +140,7 @@ export const publicEntries = [
   'src/security.ts',
   'src/snapshot.ts',
   'src/control.ts',
+  'src/service.ts',
   'src/testing.ts',
 ]
 

@@ -1,0 +1,12 @@
+/** `clustor/service`: what programs that are built on clustor share. It loads neither the addon nor an HTTP server. */
+export { EventFields } from './service/input/event-fields.js'
+export type { EventIdentity } from './service/input/event-fields.js'
+export { FieldCheck, similarField } from './service/input/field-check.js'
+export type { ExpectedField } from './service/input/field-check.js'
+export { addEventFlags, addInputFlags } from './service/input/flags.js'
+export { InputFile } from './service/input/input-file.js'
+export type { InputSettings, ObjectRecord, TextRecord } from './service/input/input-file.js'
+export { parseExactJson } from './service/input/long-numbers.js'
+export type { EventOptions, InputOptions } from './service/input/options.js'
+export { FileError, RecordError, quote } from './service/input/records.js'
+export type { Place, RawRecord } from './service/input/records.js'
