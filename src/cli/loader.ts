@@ -1,21 +1,16 @@
 import { createHistogram, performance } from 'node:perf_hooks'
-import type { Readable } from 'node:stream'
-import type { LineFormat, MalformedLine, SourceLine } from './line-source.js'
-import { readLines } from './line-source.js'
+import type { InputFile, RawRecord } from '../service.js'
 
 /** What to load, and where to. */
 export interface LoadPlan {
-  readonly stream: Readable
-  readonly format: LineFormat
-  readonly lineBytesMax: number
+  readonly input: InputFile
   readonly prefix: string
   /** Lines under way at a time; more wait in the file. */
   readonly window: number
+  /** The position at which `input` starts. */
   readonly fromLine: number
   /** Resolves when the line is acknowledged. Calls are made in line order and applied in call order. */
   readonly put: (key: string, value: Uint8Array) => Promise<{ readonly version: number }>
-  /** May throw to stop the load. */
-  readonly onMalformed: (line: MalformedLine) => void
   readonly onProgress?: (progress: LoadedSoFar) => void
   /** Called for every acknowledged line, in line order. */
   readonly onAcknowledged?: (line: AcknowledgedLine) => void
@@ -28,7 +23,7 @@ export interface LoadedSoFar {
   readonly malformed: number
 }
 
-export interface AcknowledgedLine extends SourceLine {
+export interface AcknowledgedLine extends RawRecord {
   readonly key: string
   /** Log index of the write. */
   readonly version: number
@@ -57,19 +52,16 @@ export const lineKey = (prefix: string, lineNumber: number): string =>
 export async function loadLines(plan: LoadPlan): Promise<LoadSummary> {
   const pipeline = new Pipeline(plan)
   try {
-    for await (const group of readLines(plan.stream, plan.format, plan.lineBytesMax)) {
+    for await (const group of plan.input.bytes()) {
       for (const line of group) {
-        if (line.lineNumber < plan.fromLine) continue
         if (pipeline.stopped || plan.signal.aborted) break
-        if ('malformed' in line) pipeline.passOver(line)
-        else await pipeline.send(line)
+        await pipeline.send(line)
       }
       if (pipeline.stopped || plan.signal.aborted) break
     }
   } catch (error) {
     pipeline.fail(error)
   }
-  plan.stream.destroy()
   await pipeline.drained()
   return pipeline.summary()
 }
@@ -81,7 +73,6 @@ class Pipeline {
   #underWay = 0
   #lines = 0
   #bytes = 0
-  #malformed = 0
   #nextLine: number
   #failure: Error | null = null
   #putFailed = false
@@ -102,19 +93,14 @@ class Pipeline {
     this.#failure ??= error instanceof Error ? error : new Error(String(error))
   }
 
-  passOver(line: MalformedLine): void {
-    this.#plan.onMalformed(line)
-    this.#malformed += 1
-  }
-
-  async send(line: SourceLine): Promise<void> {
+  async send(line: RawRecord): Promise<void> {
     while (this.#underWay >= this.#plan.window) await this.#room()
     // Room may come from a failure: what is sent then would wait for its own deadline.
     if (this.stopped || this.#plan.signal.aborted) return
-    const key = lineKey(this.#plan.prefix, line.lineNumber)
+    const key = lineKey(this.#plan.prefix, line.position)
     const sentAt = performance.now()
     this.#underWay += 1
-    const answer = this.#plan.put(key, line.value)
+    const answer = this.#plan.put(key, line.bytes)
     this.#tail = this.#settle(line, key, sentAt, answer, this.#tail)
   }
 
@@ -128,7 +114,7 @@ class Pipeline {
     return {
       lines: this.#lines,
       bytes: this.#bytes,
-      malformed: this.#malformed,
+      malformed: this.#plan.input.skippedCount,
       seconds,
       linesPerSecond: this.#lines / seconds,
       p50Ms: ms(this.#latency.percentile(50)),
@@ -142,7 +128,7 @@ class Pipeline {
 
   async #settle(
     ...[line, key, sentAt, answer, before]: [
-      SourceLine,
+      RawRecord,
       string,
       number,
       Promise<{ readonly version: number }>,
@@ -167,10 +153,14 @@ class Pipeline {
   #acknowledge(line: AcknowledgedLine, nanoseconds: number): void {
     this.#latency.record(Math.max(1, nanoseconds))
     this.#lines += 1
-    this.#bytes += line.value.length + 1
-    this.#nextLine = line.lineNumber + 1
+    this.#bytes += line.bytes.length + 1
+    this.#nextLine = line.position + 1
     this.#plan.onAcknowledged?.(line)
-    this.#plan.onProgress?.({ lines: this.#lines, bytes: this.#bytes, malformed: this.#malformed })
+    this.#plan.onProgress?.({
+      lines: this.#lines,
+      bytes: this.#bytes,
+      malformed: this.#plan.input.skippedCount,
+    })
   }
 
   #room(): Promise<void> {

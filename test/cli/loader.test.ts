@@ -3,6 +3,8 @@ import test from 'ava'
 import { ClustorError } from '../../src/base/errors.js'
 import type { LoadPlan, LoadSummary } from '../../src/cli/loader.js'
 import { lineKey, loadLines } from '../../src/cli/loader.js'
+import type { InputOptions } from '../../src/service.js'
+import { InputFile } from '../../src/service.js'
 
 /** A store that answers when it is told to. */
 class ManualStore {
@@ -21,17 +23,18 @@ class ManualStore {
   }
 }
 
-function load(lines: readonly string[], change: Partial<LoadPlan> = {}): Promise<LoadSummary> {
+async function load(
+  lines: readonly string[],
+  change: Partial<LoadPlan> & InputOptions = {},
+): Promise<LoadSummary> {
   const store = new ManualStore()
+  const stream = Readable.from([Buffer.from(lines.join('\n'))])
   return loadLines({
-    stream: Readable.from([Buffer.from(lines.join('\n'))]),
-    format: 'plain',
-    lineBytesMax: 1000,
+    input: await InputFile.open('lines', change, { stream, note: () => undefined }),
     prefix: 'p/',
     window: 4,
     fromLine: 1,
     put: (key) => store.put(key),
-    onMalformed: () => undefined,
     signal: new AbortController().signal,
     ...change,
   })
@@ -92,20 +95,15 @@ test('after a failed put nothing more is sent and the load continues at the fail
 })
 
 test('a malformed line that stops the load leaves the lines before it acknowledged', async (t) => {
-  const summary = await load(['{}', '{}', '{', '{}'], {
-    format: 'ndjson',
-    onMalformed: ({ lineNumber }) => {
-      throw new ClustorError('ERR_MALFORMED_LINE', `line ${lineNumber}`)
-    },
-  })
+  const summary = await load(['{}', '{}', '{', '{}'], { format: 'ndjson' })
 
   t.is(summary.lines, 2)
   t.is(summary.nextLine, 3)
-  t.is(summary.failure?.message, 'line 3')
+  t.regex(summary.failure?.message ?? '', /^lines:3: not JSON/)
 })
 
 test('a malformed line that is passed over counts and the rest is loaded', async (t) => {
-  const summary = await load(['{}', '{', '{}'], { format: 'ndjson' })
+  const summary = await load(['{}', '{', '{}'], { format: 'ndjson', onError: 'continue' })
 
   t.like(summary, { lines: 2, malformed: 1, nextLine: 4, failure: null })
 })

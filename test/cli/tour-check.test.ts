@@ -8,12 +8,13 @@ const keys = ['tour/1', 'tour/2', 'tour/3']
 const acknowledged: AcknowledgedLine[] = keys.map((key, position) => ({
   key,
   lineNumber: position + 1,
-  value: Buffer.from(`line ${position}`),
+  position: position + 1,
+  bytes: Buffer.from(`line ${position}`),
   version: 10 + position,
 }))
 
 const heldRows = (): Map<string, HeldRow> =>
-  new Map(acknowledged.map(({ key, value, version }) => [key, { value, version }]))
+  new Map(acknowledged.map(({ key, bytes, version }) => [key, { value: bytes, version }]))
 
 function judge(change: (held: Map<string, HeldRow>) => void, applied = keys): NodeCheck {
   const held = heldRows()

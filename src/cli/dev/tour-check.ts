@@ -62,8 +62,8 @@ export function judgeNode(
   }
 }
 
-function isHeld({ value, version }: AcknowledgedLine, row: HeldRow | undefined): boolean {
-  return row?.version === version && value.equals(row.value)
+function isHeld({ bytes, version }: AcknowledgedLine, row: HeldRow | undefined): boolean {
+  return row?.version === version && bytes.equals(row.value)
 }
 
 export const isComplete = ({ lost, doubled, moved }: NodeCheck): boolean =>

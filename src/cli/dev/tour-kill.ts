@@ -1,9 +1,8 @@
-import { createReadStream } from 'node:fs'
 import { performance } from 'node:perf_hooks'
 import { valueBytesMax } from '../../key-value/codec.js'
+import { InputFile } from '../../service.js'
 import type { ReachedNode } from '../cluster-view.js'
 import { leaderOf, viewCluster } from '../cluster-view.js'
-import { malformedLineError } from '../line-source.js'
 import type { AcknowledgedLine, LoadSummary } from '../loader.js'
 import { loadLines } from '../loader.js'
 import type { LocalCluster } from './local-cluster.js'
@@ -55,17 +54,13 @@ const roundsAfterKill = 2
 /** Loads the whole file once.
  *  @throws the first failure: the tour's file has no malformed lines, and a line that fails is a finding. */
 export async function loadRound(round: Round): Promise<LoadSummary> {
+  const settings = { note: () => undefined, recordBytesMax: valueBytesMax }
   const summary = await loadLines({
-    stream: createReadStream(round.file),
-    format: 'ndjson',
-    lineBytesMax: valueBytesMax,
+    input: await InputFile.open(round.file, { format: 'ndjson' }, settings),
     prefix: round.prefix,
     window,
     fromLine: 1,
     put: (key, value) => round.store.put(key, value),
-    onMalformed: (line) => {
-      throw malformedLineError(round.file, line)
-    },
     onAcknowledged: round.onAcknowledged,
     signal: round.signal,
   })
