@@ -1,32 +1,14 @@
-import { createReadStream } from 'node:fs'
-import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
 import type { Command } from 'commander'
-import type { NewEvent } from '../../client/client.js'
-import { CratonError } from '../../core/errors.js'
 import { parseJson } from '../../core/event.js'
 import { common, connect, print, table } from '../run.js'
+import { addLoadCommand } from './load.js'
 
-const batchEvents = 250
 const pollMs = 500
-
-interface LoadOptions {
-  readonly type: string
-  readonly stream: string
-}
 
 /** Commands that write and read events. */
 export function addDataCommands(program: Command): void {
-  program
-    .command('load')
-    .description('append an NDJSON file as events; lines with an id are deduplicated')
-    .argument('<FILE>', 'NDJSON, or - for standard input')
-    .requiredOption('--type <TYPE>', 'type of the events')
-    .requiredOption(
-      '--stream <FIELD>',
-      'the field that holds the stream name, or a fixed stream name',
-    )
-    .action(load)
+  addLoadCommand(program)
   program
     .command('append')
     .description('append one event')
@@ -58,67 +40,6 @@ export function addDataCommands(program: Command): void {
     .argument('<SQL>', 'may end in AS OF POSITION n')
     .argument('[PARAMETERS...]', 'values of $1, $2, …')
     .action(sql)
-}
-
-async function load(file: string, given: LoadOptions, command: Command): Promise<void> {
-  const client = connect(common(command))
-  let events = 0
-  let repeated = 0
-  const write = async (batch: readonly NewEvent[]): Promise<void> => {
-    try {
-      const { duplicate } = await client.append({ events: batch })
-      if (duplicate === true) repeated += batch.length
-      else events += batch.length
-    } catch (error) {
-      if (batch.length === 1 || !isForWholeBatch(error)) throw error
-      await write(batch.slice(0, batch.length >> 1))
-      await write(batch.slice(batch.length >> 1))
-    }
-  }
-  let batch: NewEvent[] = []
-  let lineNumber = 0
-  const input = file === '-' ? process.stdin : createReadStream(file)
-  for await (const line of createInterface({ input, crlfDelay: Infinity })) {
-    lineNumber += 1
-    if (line.trim() === '') continue
-    try {
-      // Trimming drops a byte order mark, too.
-      batch.push(toEvent(line.trim(), given))
-    } catch (error) {
-      const message = `line ${lineNumber} of ${file}: ${(error as Error).message}; ${events} events were written before`
-      throw new CratonError('invalid_request', message)
-    }
-    if (batch.length < batchEvents) continue
-    await write(batch)
-    batch = []
-  }
-  if (batch.length > 0) await write(batch)
-  const known = repeated > 0 ? `, ${repeated} were there already` : ''
-  print(common(command), { events, repeated }, () => `${events} events${known}`)
-}
-
-/** Smaller batches get through: of a file that has grown since it was loaded, or that has long lines. */
-const isForWholeBatch = (error: unknown): boolean =>
-  error instanceof CratonError &&
-  (error.code === 'id_conflict' || error.fields['limit'] === 'max_batch_size')
-
-function toEvent(line: string, { type, stream }: LoadOptions): NewEvent {
-  if (!line.startsWith('{'))
-    throw new CratonError('invalid_request', 'each line must be a JSON object')
-  const data = parseJson(line) as Record<string, unknown>
-  const { id, time } = data
-  const subject = data[stream] ?? stream
-  if (typeof subject !== 'string' && typeof subject !== 'number') {
-    throw new CratonError('invalid_request', `the field ${stream} is no name: ${line.slice(0, 80)}`)
-  }
-  const isTime = typeof time === 'number' || (typeof time === 'string' && !isNaN(Date.parse(time)))
-  return {
-    type,
-    subject: String(subject),
-    data,
-    ...(typeof id === 'string' || typeof id === 'number' ? { id: String(id) } : {}),
-    ...(isTime ? { time: new Date(time).toISOString() } : {}),
-  }
 }
 
 async function append(

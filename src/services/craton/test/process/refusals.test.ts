@@ -116,14 +116,15 @@ test('load takes a byte order mark, CRLF and a file that has grown, and names a 
       file,
       '--type',
       'T',
-      '--stream',
+      '--stream-name',
       's',
+      '--no-time',
     ])
     return stdout + stderr
   }
   t.is(await load('\ufeff{"id":1}\r\n{"id":2}\r\n'), '2 events\n')
   t.is(await load('{"id":3}\n'), '1 events, 2 were there already\n')
-  t.regex(await load('null\n'), /line 4 of .*must be a JSON object/)
+  t.regex(await load('null\n'), /lines:4: each record must be a JSON object/)
 })
 
 test('a client that asks too often is told when to come back [66]', async (t) => {
