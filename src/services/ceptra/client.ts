@@ -61,6 +61,12 @@ export class CeptraClient {
     return this.post('/v1/definitions', text)
   }
 
+  /** The YAML of a bundle, without its credentials. */
+  async definition(name: string): Promise<string> {
+    const answer = await this.#send(`/v1/definitions/${encodeURIComponent(name)}`, {})
+    return answer.status === 200 ? answer.body : (resultOf(answer) as string)
+  }
+
   /** @param overrides partitions whose warm-up is not waited for: they take no events until it is over. */
   activate(name: string, overrides: readonly string[] = []): Promise<{ readonly version: number }> {
     const query = overrides.map((partition) => `override=${encodeURIComponent(partition)}`)

@@ -1,13 +1,17 @@
 import { once } from 'node:events'
+import type { EventOptions, InputOptions } from 'clustor/service'
+import { addEventFlags, addInputFlags } from 'clustor/service'
 import { Command } from 'commander'
 import type { DerivedEvent } from '../engine/outbox.js'
 import type { ComparisonResult } from '../explain/comparison.js'
+import type { Rule } from '../language/rules.js'
 import { counted, describeEvent, note } from './describe.js'
-import { linesOf, readText } from './files.js'
+import { EventFile } from './event-file.js'
+import { readText } from './files.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 
-interface BacktestOptions extends ServerOptions {
+interface BacktestOptions extends ServerOptions, InputOptions, EventOptions {
   readonly events?: string
   readonly json?: true
 }
@@ -17,10 +21,14 @@ export function backtestCommand(): Command {
   const command = new Command('backtest')
     .description('run a bundle against past events, from the cluster or from a file')
     .argument('<bundle>', 'a YAML file')
-    .option('--events <file>', 'read events from this NDJSON file; - for standard input')
+    .option(
+      '--events <file>',
+      'read events from this NDJSON, JSON or CSV file; - for standard input',
+    )
     .option('--json', 'print derived events as NDJSON')
+  addEventFlags(addInputFlags(command, { onError: 'continue', hasFields: true }))
   return withServer(command).action(async (file: string, options: BacktestOptions) => {
-    const text = readText(file)
+    const text = await readText(file)
     if (options.events === undefined) await compare(text, options)
     else await runFile(text, options.events, options)
   })
@@ -48,7 +56,8 @@ async function compare(text: string, options: BacktestOptions): Promise<void> {
   else console.log(summary)
 }
 
-async function runFile(text: string, file: string, { json }: BacktestOptions): Promise<void> {
+async function runFile(text: string, file: string, options: BacktestOptions): Promise<void> {
+  const { json } = options
   const { compileBundle } = await import('../language/bundle.js')
   const { Backtest } = await import('../explain/backtest.js')
   const { warningsOf } = await import('../engine/budget.js')
@@ -63,17 +72,42 @@ async function runFile(text: string, file: string, { json }: BacktestOptions): P
     const shown = derived.map((event) => `${json ? JSON.stringify(event) : describeEvent(event)}\n`)
     if (!process.stdout.write(shown.join(''))) await once(process.stdout, 'drain')
   }
-  for await (const lines of linesOf(file)) await print(lines.flatMap((line) => backtest.take(line)))
+  const events = await EventFile.open(file, options, {
+    bundles: [bundle],
+    withoutTime: 'the newest time so far (or 1970) is used',
+    needsTime: bundle.queries.length > 0 || bundle.rules.some(isTimed),
+  })
+  const { input } = events
+  let taken = 0
+  try {
+    for await (const lines of events.lines()) {
+      const derived: DerivedEvent[] = []
+      try {
+        for (const line of lines) {
+          for (const event of backtest.take(line.text, line.lineNumber)) derived.push(event)
+          if (backtest.refusal === null) taken++
+          else input.skip(line, backtest.refusal)
+        }
+      } finally {
+        await print(derived)
+      }
+    }
+  } finally {
+    input.summarize()
+  }
   await print(backtest.finish())
-  const { events, refused, duplicates, firstRefusal, uncounted } = backtest
-  if (firstRefusal !== null) note(firstRefusal)
+  const { duplicates, uncounted } = backtest
+  const refused = input.skippedCount
   for (const { reason, count, first } of uncounted) {
     note(
       `${counted(count, 'event')} not counted (${reason.replaceAll('_', ' ')}); the first: ${first}`,
     )
   }
-  const summary = `${events} events, ${duplicates} repeated, ${refused} unreadable; ${counted(alerts, 'alert')}`
+  const summary = `${taken + refused} events, ${duplicates} repeated, ${refused} unreadable; ${counted(alerts, 'alert')}`
   if (json) note(summary)
   else console.log(summary)
-  if (refused > 0 && refused === events) process.exitCode = 1
+  if (refused > 0) process.exitCode = 1
 }
+
+const isTimed = ({ forMs, absentMs, sequence, unless }: Rule): boolean =>
+  (forMs ?? absentMs ?? sequence ?? unless) !== null

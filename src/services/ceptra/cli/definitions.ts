@@ -16,7 +16,7 @@ function checkCommand(): Command {
     .action(async (file: string) => {
       const { compileBundle } = await import('../language/bundle.js')
       const { budgetsOf, warningsOf } = await import('../engine/budget.js')
-      const bundle = compileBundle(readText(file))
+      const bundle = compileBundle(await readText(file))
       for (const warning of warningsOf(bundle)) note(warning)
       console.log(
         `${bundle.name} version ${bundle.version} is valid: ${counted(bundle.rules.length, 'rule')}`,
@@ -37,7 +37,7 @@ function defineCommand(): Command {
   return withServer(command).action(
     async (file: string, options: ServerOptions & { activate?: true }) => {
       const client = clientOf(options)
-      const { name, version, state, inForce, warnings } = await client.define(readText(file))
+      const { name, version, state, inForce, warnings } = await client.define(await readText(file))
       for (const warning of warnings) note(warning)
       if (state === 'active') console.log(`${name} version ${version} is in force`)
       else if (options.activate) {

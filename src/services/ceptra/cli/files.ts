@@ -1,7 +1,10 @@
-import { createReadStream, existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
+import type { InputOptions, InputSettings } from 'clustor/service'
+import { InputFile } from 'clustor/service'
+import { note } from './describe.js'
 
 /** The folders of this package and of clustor, which bring examples and data. */
 const packageFolders = [
@@ -20,19 +23,16 @@ function findFile(name: string): string {
   return found
 }
 
-export const readText = (name: string): string => readFileSync(findFile(name), 'utf8')
+/** A file of events, or with `-` standard input. */
+export const openEvents = (
+  name: string,
+  options: InputOptions,
+  settings: Omit<InputSettings, 'note'>,
+): Promise<InputFile> =>
+  InputFile.open(name === '-' ? name : findFile(name), options, { ...settings, note })
 
-/** The lines of a file, or with `-` of standard input, as many at a time as have come: a pipe that pauses is not waited for. Each is
- *  without the white space around it, of which CR and the byte order mark are some. */
-export async function* linesOf(name: string): AsyncGenerator<string[]> {
-  const input =
-    name === '-' ? process.stdin : createReadStream(findFile(name), { highWaterMark: 256 * 1024 })
-  let rest = ''
-  for await (const chunk of input.setEncoding('utf8') as AsyncIterable<string>) {
-    const lines = chunk.split('\n')
-    lines[0] = rest + (lines[0] ?? '')
-    rest = lines.pop() ?? ''
-    yield lines.map((line) => line.trim())
-  }
-  yield [rest.trim()]
+/** The text of a bundle. */
+export async function readText(name: string): Promise<string> {
+  const file = await InputFile.open(findFile(name), {}, { note })
+  return file.text('not valid UTF-8; save the file as UTF-8')
 }

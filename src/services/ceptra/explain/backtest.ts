@@ -27,9 +27,8 @@ export class Backtest {
   #line = 0
   events = 0
   duplicates = 0
-  refused = 0
-  /** What is wrong with the first line that is no event. */
-  firstRefusal: string | null = null
+  /** Why the last line was not an event; null if it was one. */
+  refusal: string | null = null
 
   constructor(bundle: Bundle, limitBytes?: number) {
     const emit = (firing: Firing): void => {
@@ -65,13 +64,13 @@ export class Backtest {
   }
 
   /** Judges a line of the file. @returns what the bundle says to it. */
-  take(line: string): readonly DerivedEvent[] {
-    this.#line++
+  take(line: string, lineNumber = this.#line + 1): readonly DerivedEvent[] {
+    this.#line = lineNumber
+    this.refusal = null
     if (line === '') return nothing
     const event = readEvent(line, { index: ++this.events, offset: 0, leaderMs: this.#newest })
     if (typeof event === 'string') {
-      this.refused++
-      this.firstRefusal ??= `line ${this.#line} ${event}`
+      this.refusal = `the event ${event}`
     } else if (this.#isNew(event)) {
       this.#newest = Math.max(this.#newest, event.time)
       this.#pipeline.applyAll([event], { leaderMs: this.#newest, stampMs: this.#newest })

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { gunzipSync } from 'node:zlib'
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteShorthandOptions } from 'fastify'
 import { ClustorError } from 'clustor'
 import { isHttpUrl } from '../address.js'
@@ -126,12 +127,26 @@ export const bodyOf = ({ body }: FastifyRequest): string =>
  *  data of a CloudEvent in binary mode may be any bytes. */
 export function takeText(app: FastifyInstance): void {
   app.removeAllContentTypeParsers()
-  app.addContentTypeParser('*', { parseAs: 'buffer' }, ({ url, headers }, bytes: Buffer, done) => {
+  app.addContentTypeParser('*', { parseAs: 'buffer' }, (request, sent: Buffer, done) => {
+    const { url, headers, routeOptions } = request
+    const isPacked =
+      url.startsWith('/append') && /^(x-)?gzip$/i.test(headers['content-encoding'] ?? '')
+    const bytes = isPacked ? gunzip(sent, routeOptions.bodyLimit) : sent
     const isBinary = url.startsWith('/append') && isBinaryMode(headers)
-    if (isBinary) done(null, bytes)
+    if (bytes instanceof CeptraError) done(bytes)
+    else if (isBinary) done(null, bytes)
     else if (!isUtf8(bytes)) done(invalid('the body is not valid UTF-8'))
     else done(null, url.startsWith('/admin/') ? objectOrText(bytes.toString()) : bytes.toString())
   })
+}
+
+function gunzip(bytes: Buffer, maxOutputLength: number): Buffer | CeptraError {
+  try {
+    return gunzipSync(bytes, { maxOutputLength })
+  } catch (error) {
+    if (error instanceof RangeError) return new CeptraError('ERR_LIMIT', tooLarge)
+    return invalid(`the body is not valid gzip (${messageOf(error)})`)
+  }
 }
 
 /** CloudEvents HTTP binding §3: the content type chooses the mode, and a structured event may repeat its attributes in headers. */

@@ -36,7 +36,7 @@ test('a backtest prints lines of JSON, alike in every time zone, from files with
     windowend: Date.UTC(2024, 0, 1, 12, 0, 14, 999),
     data: { user: 'eve', failures: 2, hour: 12 },
   })
-  t.regex(stderr, /line 3 is no JSON object/)
+  t.regex(stderr, /-:3: not JSON/)
 })
 
 test('load names the line that is refused, takes the others, and ends with 1', async (t) => {
@@ -48,7 +48,7 @@ test('load names the line that is refused, takes the others, and ends with 1', a
   )
 
   t.regex(stdout, /2 events taken, 0 known already, 1 refused; 1 alert/)
-  t.regex(stderr, /line 3 is refused: the event is no JSON object/)
+  t.regex(stderr, /events\.ndjson:3: not JSON/)
   t.is(code, 1)
 })
 

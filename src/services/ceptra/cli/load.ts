@@ -1,0 +1,151 @@
+import type { EventOptions, InputFile, InputOptions } from 'clustor/service'
+import { addEventFlags, addInputFlags } from 'clustor/service'
+import { Command } from 'commander'
+import type { CeptraClient } from '../client.js'
+import { messageOf } from '../errors.js'
+import { RequestError } from '../http-request.js'
+import type { Bundle } from '../language/bundle.js'
+import { counted, describeEvent, note } from './describe.js'
+import type { EventLine } from './event-file.js'
+import { EventFile } from './event-file.js'
+import type { ServerOptions } from './server.js'
+import { clientOf, withServer } from './server.js'
+import { UncountedTally } from './uncounted.js'
+
+interface LoadOptions extends ServerOptions, InputOptions, EventOptions {
+  readonly fromLine: number
+}
+
+/** A request has at most 1 MiB. It is sent once it has `requestBytes`, so the last line always fits. */
+const lineBytesMax = 768 * 1024
+const requestBytes = 255 * 1024
+
+export function loadCommand(): Command {
+  const command = new Command('load')
+    .description('send the events of a file, and show the alerts that they trigger')
+    .argument('<file>', 'NDJSON, a JSON array or CSV; - for standard input')
+  addEventFlags(addInputFlags(command, { onError: 'continue', hasFields: true }))
+  return withServer(command).action(load)
+}
+
+async function load(file: string, options: LoadOptions): Promise<void> {
+  const client = clientOf(options)
+  const events = await EventFile.open(file, options, {
+    bundles: await activeBundles(client),
+    withoutTime: 'the time of the load is used',
+    recordBytesMax: lineBytesMax,
+  })
+  const sender = new Sender(client, events.input, options.fromLine)
+  try {
+    for await (const lines of events.lines()) await sender.sendAll(lines)
+  } catch (error) {
+    const { totals, nextLine } = sender
+    if (nextLine > 1)
+      note(`${counted(totals.accepted, 'event')} taken; continue with --from-line ${nextLine}`)
+    throw error
+  } finally {
+    events.input.summarize()
+  }
+  const { accepted, duplicates, late, alerts, shown } = sender.totals
+  const refused = events.input.skippedCount
+  for (const sentence of sender.uncounted.sentences) note(sentence)
+  if (late > 0)
+    note(
+      `${counted(late, 'event')} came when their window was over: is the file in the order of time? \`ceptra late\` lists them`,
+    )
+  if (shown < alerts) note(`${shown} of the alerts are shown; \`ceptra events\` lists the latest`)
+  console.log(
+    `${accepted} events taken, ${duplicates} known already, ${refused} refused; ${counted(alerts, 'alert')}`,
+  )
+  if (refused > 0) process.exitCode = 1
+}
+
+/** The bundles only add to the summary, so a load goes on without those that it cannot read. */
+async function activeBundles(client: CeptraClient): Promise<Bundle[]> {
+  const { compileBundle } = await import('../language/bundle.js')
+  const bundles: Bundle[] = []
+  const { active } = await client
+    .get<{ active: { name: string }[] }>('/v1/definitions')
+    .catch((error: unknown) => {
+      if (error instanceof RequestError) return { active: [] }
+      throw error
+    })
+  for (const { name } of active) {
+    try {
+      bundles.push(compileBundle(await client.definition(name)))
+    } catch (error) {
+      note(`the fields of bundle ${name} are not checked: ${messageOf(error)}`)
+    }
+  }
+  return bundles
+}
+
+class Sender {
+  readonly #client: CeptraClient
+  readonly #input: InputFile
+  readonly totals = { accepted: 0, duplicates: 0, late: 0, alerts: 0, shown: 0 }
+  readonly uncounted = new UncountedTally()
+  /** The first position that is not known to be taken. */
+  nextLine: number
+
+  constructor(client: CeptraClient, input: InputFile, fromLine: number) {
+    this.#client = client
+    this.#input = input
+    this.nextLine = fromLine
+  }
+
+  async sendAll(lines: readonly EventLine[]): Promise<void> {
+    const batch: EventLine[] = []
+    let batchBytes = 0
+    for (const line of lines) {
+      const bytes = Buffer.byteLength(line.text)
+      if (bytes <= lineBytesMax) batch.push(line)
+      if ((batchBytes += bytes + 1) < requestBytes) continue
+      await this.#send(batch.splice(0))
+      batchBytes = 0
+      if (bytes > lineBytesMax) this.#input.skip(line, `longer than ${lineBytesMax} bytes as JSON`)
+    }
+    await this.#send(batch)
+  }
+
+  async #send(lines: readonly EventLine[]): Promise<void> {
+    const last = lines.at(-1)
+    if (last === undefined) return
+    const answer = await this.#client.append(lines.map(({ text }) => text))
+    const { totals } = this
+    totals.accepted += answer.accepted
+    totals.late += answer.late.length
+    totals.alerts += answer.fired
+    totals.shown += answer.derived.filter(({ status }) => status === 'firing').length
+    for (const item of (answer as Partial<typeof answer>).uncounted ?? [])
+      this.uncounted.add(item, lines[item.offset]?.lineNumber ?? 0)
+    for (const event of answer.derived) console.log(describeEvent(event))
+    const divergent = answer.duplicates.filter((duplicate) => duplicate.divergent)
+    const known = await this.#knownAsWritten(divergent.map(({ offset }) => lines[offset] ?? last))
+    totals.duplicates += answer.duplicates.length - divergent.length + known.size
+    const refusals = [
+      ...answer.refused,
+      ...divergent
+        .filter(({ offset }) => !known.has(lines[offset] ?? last))
+        .map(({ offset, index }) => ({
+          offset,
+          message: `another event had its id, at entry ${index}`,
+        })),
+    ]
+    for (const { offset, message } of refusals.sort((a, b) => a.offset - b.offset)) {
+      this.nextLine = (lines[offset] ?? last).position
+      this.#input.skip(lines[offset] ?? last, message)
+    }
+    this.nextLine = last.position + 1
+  }
+
+  /** Of lines whose ids are taken, those that another sender has appended as the file has them, with their long numbers unquoted. */
+  async #knownAsWritten(lines: readonly EventLine[]): Promise<Set<EventLine>> {
+    const quoted = lines.filter((line) => line.unquoted !== null)
+    if (quoted.length === 0) return new Set()
+    const { duplicates } = await this.#client.append(quoted.map(({ unquoted }) => unquoted ?? ''))
+    return new Set(
+      duplicates.flatMap(({ offset, divergent }) => (divergent ? [] : (quoted[offset] ?? []))),
+    )
+  }
+}
