@@ -1,8 +1,7 @@
 import { randomUUID } from 'node:crypto'
-import { createReadStream } from 'node:fs'
-import { readFile } from 'node:fs/promises'
-import { text as textOf } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
+import type { InputOptions } from 'clustor/service'
+import { InputFile, addInputFlags, parseExactJson } from 'clustor/service'
 import type { Command } from 'commander'
 import type { Message } from '../state/types.js'
 import { ApiClient, ApiError } from './api-client.js'
@@ -13,7 +12,7 @@ import { batchLines } from './line-batches.js'
 const demoLog = new URL('../../examples/incident-desk/demo.log', import.meta.url)
 const linesMax = 500
 
-interface SendFlags {
+interface SendFlags extends InputOptions {
   readonly demo?: boolean
   readonly file?: string
   readonly conversationId?: string
@@ -21,7 +20,7 @@ interface SendFlags {
 }
 
 export function messageCommands(program: Command): void {
-  program
+  const sendCommand = program
     .command('send')
     .description('send a message to an agent')
     .argument('<agent>')
@@ -30,7 +29,7 @@ export function messageCommands(program: Command): void {
     .option('--file <file>', 'send this text or JSON file as one message, up to 8 MiB')
     .option('--conversation-id <id>', 'continue this conversation')
     .option('--lines <count>', 'lines of standard input per message', readCount, linesMax)
-    .action(send)
+  addInputFlags(sendCommand, { onError: 'continue' }).action(send)
   program
     .command('ask')
     .description('ask an agent and wait for its answer')
@@ -38,6 +37,7 @@ export function messageCommands(program: Command): void {
     .argument('[text]', 'text or JSON; - reads standard input')
     .option('--file <file>', 'send this text or JSON file as one message, up to 8 MiB')
     .option('--conversation-id <id>', 'continue this conversation')
+    .option('--encoding <name>', 'of the file or standard input (default: UTF-8)')
     .action(ask)
 }
 
@@ -52,8 +52,17 @@ async function send(
   if (flags.demo !== true && (text ?? flags.file) === undefined) {
     command.error('error: specify a message: text, - for standard input, --file or --demo')
   }
-  const isStream = flags.demo === true || text === '-'
-  const input = flags.demo === true ? createReadStream(fileURLToPath(demoLog)) : process.stdin
+  const isSplit = flags.file !== undefined && flags.format !== undefined
+  const name =
+    flags.demo === true
+      ? fileURLToPath(demoLog)
+      : text === '-'
+        ? text
+        : isSplit
+          ? flags.file
+          : undefined
+  const input = name === undefined ? null : await InputFile.open(name, flags, { note })
+  const isStream = input !== null
   const contents = isStream ? batchLines(input, flags.lines) : [await contentOf(text, flags)]
   let messages = 0
   let lines = 0
@@ -72,7 +81,9 @@ async function send(
     messages += 1
     lines += isStream ? String(content).split('\n').length : 1
   }
-  print(command, { conversation_id: conversation, messages, lines, queued }, () => {
+  const skipped = input?.skippedCount ?? 0
+  if (skipped > 0) process.exitCode = 1
+  print(command, { conversation_id: conversation, messages, lines, queued, skipped }, () => {
     const amount = isStream
       ? `${counted(lines, 'line')} in ${counted(messages, 'message')}`
       : 'sent'
@@ -82,6 +93,10 @@ async function send(
         `${counted(queued, 'message')} queued on this node alone, until it reaches a majority`,
       )
   })
+}
+
+function note(message: string): void {
+  console.error(`caxton: ${message}`)
 }
 
 const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? '' : 's'}`
@@ -106,7 +121,7 @@ async function sendOne(
 async function ask(
   agent: string,
   text: string | undefined,
-  flags: Pick<SendFlags, 'conversationId' | 'file'>,
+  flags: Pick<SendFlags, 'conversationId' | 'file' | 'encoding'>,
   command: Command,
 ): Promise<void> {
   if ((text ?? flags.file) === undefined)
@@ -127,20 +142,24 @@ async function ask(
   console.error(`\nconversation ${answer.conversation_id}`)
 }
 
-async function contentOf(
-  text: string | undefined,
-  { file }: Pick<SendFlags, 'file'>,
-): Promise<unknown> {
-  if (file !== undefined) return read(new TextDecoder().decode(await readFile(file)))
-  return read(text === '-' ? await textOf(process.stdin) : (text ?? ''))
-}
-
 /** What looks like a JSON object or array is sent as one. */
-function read(text: string): unknown {
+async function contentOf(
+  given: string | undefined,
+  flags: Pick<SendFlags, 'file' | 'encoding'>,
+): Promise<unknown> {
+  const name = flags.file ?? (given === '-' ? given : undefined)
+  const file = name === undefined ? null : await InputFile.open(name, flags, { note })
+  const text = (await file?.text()) ?? given ?? ''
   if (!/^\s*[{[]/.test(text)) return text
+  const warnings = new Set<string>()
   try {
-    return JSON.parse(text) as unknown
+    const place = { lineNumber: 1, position: 1 }
+    return parseExactJson(text, place, (_, finding, advice) =>
+      warnings.add(`${finding}; ${advice}`),
+    ).value
   } catch {
     return text
+  } finally {
+    warnings.forEach(note)
   }
 }
