@@ -1,8 +1,7 @@
 import type { Event } from './event.js'
 import { readEvent } from './event.js'
-import { Heap } from './heap.js'
+import { LabelSet } from './label-sets.js'
 import type { LabelValues } from './lanes.js'
-import { textBytes } from './memory.js'
 import type { Position } from './uncounted.js'
 
 /** An event as it is kept: its line takes much less memory than its parsed form. Plain data. */
@@ -18,7 +17,7 @@ export class LazyEvent implements KeptEvent {
   readonly index: number
   readonly offset: number
   line: string
-  parsed: Pick<Event, 'payload' | 'headers'> | null = null
+  parsed: Parsed | null = null
 
   constructor({ time, index, offset, line }: KeptEvent) {
     this.time = time
@@ -28,17 +27,19 @@ export class LazyEvent implements KeptEvent {
   }
 
   get payload(): unknown {
-    return (this.parsed ?? this.#parse()).payload
+    return (this.parsed ??= parse(this)).payload
   }
 
   get headers(): unknown {
-    return (this.parsed ?? this.#parse()).headers
+    return (this.parsed ??= parse(this)).headers
   }
+}
 
-  #parse(): Pick<Event, 'payload' | 'headers'> {
-    const event = readEvent(this.line, { index: 0, offset: 0, leaderMs: this.time })
-    return (this.parsed = typeof event === 'string' ? { payload: {}, headers: {} } : event)
-  }
+type Parsed = Pick<Event, 'payload' | 'headers'>
+
+function parse({ line, time }: KeptEvent): Parsed {
+  const event = readEvent(line, { index: 0, offset: 0, leaderMs: time })
+  return typeof event === 'string' ? { payload: {}, headers: {} } : event
 }
 
 /** What a rule made of an event when it arrived. */
@@ -54,7 +55,7 @@ export const flag = {
 
 /** An event that a bundle took, with what its sources made of it. */
 export class Arrival extends LazyEvent {
-  readonly values: LabelValues
+  readonly labels: LabelSet
   /** By slot; NaN for none. */
   readonly samples: number[]
   readonly leaderMs: number
@@ -70,12 +71,21 @@ export class Arrival extends LazyEvent {
   dropped: number[] | null = null
   position = -1
 
-  constructor(event: KeptEvent, values: LabelValues, samples: number[], leaderMs: number) {
+  constructor(event: KeptEvent, labels: LabelSet, samples: number[], leaderMs: number) {
     super(event)
-    this.values = values
+    this.labels = labels
     this.samples = samples
     this.leaderMs = leaderMs
-    this.bytes = 256 + event.line.length + textBytes(values) + 8 * samples.length
+    this.bytes = 256 + event.line.length + labels.bytes + 8 * samples.length
+  }
+
+  get values(): LabelValues {
+    return this.labels.values
+  }
+
+  /** Whether it came in order, all windows counted it, and no rule has marked it. */
+  get isPlain(): boolean {
+    return this.isInOrder && this.flags === null && this.dropped === null
   }
 
   has(rule: number, bit: number): boolean {
@@ -102,7 +112,7 @@ export class Arrival extends LazyEvent {
   static load(saved: SavedArrival): Arrival {
     const { sequence, isInOrder, flags, dropped } = saved
     const samples = saved.samples.map((sample) => sample ?? Number.NaN)
-    const arrival = new Arrival(saved, saved.values, samples, saved.leaderMs)
+    const arrival = new Arrival(saved, new LabelSet(saved.values), samples, saved.leaderMs)
     return Object.assign(arrival, { sequence, isInOrder, flags, dropped })
   }
 }
@@ -118,43 +128,3 @@ export interface SavedArrival
 /** Events are ordered by time, and by the log where times are equal. */
 export const isBefore = (a: Arrival, b: Arrival): boolean =>
   a.time < b.time || (a.time === b.time && a.sequence < b.sequence)
-
-/** The events that wait for the watermark. Those that arrive in order, as most do, go through a queue and not through the heap. */
-export class ReorderBuffer {
-  #queue: (Arrival | undefined)[] = []
-  #head = 0
-  readonly #others = new Heap<Arrival>(isBefore)
-  bytes = 0
-
-  get first(): Arrival | undefined {
-    const queued = this.#queue[this.#head]
-    const other = this.#others.first
-    return other !== undefined && (queued === undefined || isBefore(other, queued)) ? other : queued
-  }
-
-  /** In order. */
-  get all(): Arrival[] {
-    const queued = this.#queue.slice(this.#head) as Arrival[]
-    return queued.concat(this.#others.items).sort((a, b) => (isBefore(a, b) ? -1 : 1))
-  }
-
-  add(arrival: Arrival): void {
-    const last = this.#queue[this.#queue.length - 1]
-    if (last === undefined || last.time <= arrival.time) this.#queue.push(arrival)
-    else this.#others.place(arrival)
-    this.bytes += arrival.bytes
-  }
-
-  /** Removes `first`. */
-  shift(first: Arrival): void {
-    this.bytes -= first.bytes
-    if (first.position >= 0) {
-      this.#others.remove(first)
-      return
-    }
-    this.#queue[this.#head++] = undefined
-    if (this.#head < 1_024 || 2 * this.#head < this.#queue.length) return
-    this.#queue = this.#queue.slice(this.#head)
-    this.#head = 0
-  }
-}

@@ -3,11 +3,12 @@
 // order. So the result does not depend on the order of arrival, as long as no event arrives behind the watermark.
 import type { Bundle } from '../language/bundle.js'
 import type { SavedArrival } from './arrivals.js'
-import { Arrival, flag, ReorderBuffer } from './arrivals.js'
+import { Arrival, flag } from './arrivals.js'
 import type { ClockState } from './clock.js'
 import { EventClock, unsetClock } from './clock.js'
 import type { Event } from './event.js'
 import { fieldsOf } from './event.js'
+import { LabelSets } from './label-sets.js'
 import { LateSamples } from './late-samples.js'
 import type { Budget } from './memory.js'
 import { Account } from './memory.js'
@@ -15,6 +16,7 @@ import type { EntryTime, Firing, Pipeline, PipelineCounts } from './pipeline.js'
 import type { QueryReader } from './query-reader.js'
 import { readersOf } from './query-reader.js'
 import { RecentPanes } from './recent-panes.js'
+import { ReorderBuffer } from './reorder-buffer.js'
 import { Reservations } from './reservations.js'
 import type { Progress, RuleRunner } from './rules/evaluator.js'
 import { TimerQueue } from './rules/lane-table.js'
@@ -49,8 +51,12 @@ export class OrderedPipeline implements Pipeline {
   readonly #windows: readonly Windows[]
   readonly #judgement: Judgement
   readonly #sources: Sources<Windows>
+  readonly #noSamples: readonly number[]
   readonly #rules: readonly RuleRunner[]
+  /** The rules that must see every event when it is settled, also one that matched nothing in order. */
+  #following: readonly RuleRunner[] = []
   readonly #reservations: Reservations
+  readonly #labelSets = new LabelSets()
   readonly #buffer = new ReorderBuffer()
   readonly #timers = new TimerQueue()
   readonly #progress: Progress = { index: 0, offset: 0, leaderMs: 0, sawDisorder: false }
@@ -80,6 +86,7 @@ export class OrderedPipeline implements Pipeline {
     this.#windows = windows
     this.#judgement = judgement
     this.#sources = new Sources(bundle, { judgement, counts, targetsOf, bounded: true })
+    this.#noSamples = new Array<number>(this.#sources.samples.length).fill(Number.NaN)
     const shared = { judgement, queries, clock, memory, counts, uncounted, emit }
     const [timers, progress] = [this.#timers, this.#progress]
     this.#rules = runnersOf({ partition, bundle, timers, progress, ...shared })
@@ -208,7 +215,10 @@ export class OrderedPipeline implements Pipeline {
     for (const [position, { tables }] of this.#rules.entries()) {
       for (const [at, table] of tables.entries()) table.load(state.rules[position]?.[at] as never)
     }
-    for (const saved of state.waiting) this.#hold(Arrival.load(saved))
+    for (const arrival of state.waiting.map((saved) => Arrival.load(saved))) {
+      this.#charge(arrival)
+      this.#buffer.add(arrival, 'object')
+    }
   }
 
   /** Moves the watermark to that of another version, as far as the difference in `lateness` explains it. */
@@ -260,8 +270,8 @@ export class OrderedPipeline implements Pipeline {
     const { leaderMs } = this.#progress
     this.recentPanes.add(event.time)
     this.uncounted.taken(leaderMs)
-    const values = this.#sources.labelsOf(taken)
-    const samples = this.#sources.samples.map(() => Number.NaN)
+    const labels = this.#labelSets.of(this.#sources.labelsOf(taken))
+    const samples = this.#noSamples.slice()
     for (const source of taken) {
       for (const sample of source.samples) {
         const value = this.#sources.sampleOf(sample)
@@ -271,25 +281,25 @@ export class OrderedPipeline implements Pipeline {
         this.uncounted.note(event, 'not_a_number', notNumberMessage(sample.metric))
       }
     }
-    const arrival = new Arrival(event, values, samples, leaderMs)
+    const arrival = new Arrival(event, labels, samples, leaderMs)
     arrival.parsed = event
     return arrival
   }
 
   #count(arrival: Arrival, event: Event): void {
-    const { values, time, samples } = arrival
+    const { labels, values, time, samples } = arrival
     const { watermark } = this.clock
     for (const { slot, targets } of this.#sources.samples) {
       const value = samples[slot] as number
       if (Number.isNaN(value)) continue
       for (const windows of targets) {
-        const outcome = windows.accepts(time, watermark) ? windows.add(values, time, value) : 'late'
-        if (outcome === 'counted' || !windows.selects(values)) continue
+        const outcome = windows.accepts(time, watermark) ? windows.add(labels, time, value) : 'late'
+        if (outcome === 'counted' || outcome === 'ignored' || !windows.selects(values)) continue
         const subject = `query ${windows.named.name}`
         if (outcome === 'late') {
           this.late.note(windows.named, event, watermark)
           this.uncounted.note(event, 'late', lateMessage(subject, time, watermark))
-        } else if (outcome !== 'ignored') {
+        } else {
           const detail = outcome === 'budget' ? this.memory.refusal : domainMessage(windows.bound)
           this.uncounted.refuse(event, { subject, cause: outcome }, detail)
         }
@@ -319,9 +329,10 @@ export class OrderedPipeline implements Pipeline {
 
   #arrive(arrival: Arrival): void {
     this.#reservations.claim(arrival)
-    this.#hold(arrival)
+    this.#charge(arrival)
     for (const rule of this.#rules) rule.arrive?.(arrival)
     arrival.parsed = null
+    this.#buffer.add(arrival, this.#progress.sawDisorder ? 'object' : 'packed')
     // A full buffer shortens `lateness`. Events that then arrive behind the watermark still count, within `correction`.
     while (this.#buffer.bytes > this.memory.bufferBytesMax) {
       this.clock.force((this.#buffer.first as Arrival).time)
@@ -329,8 +340,7 @@ export class OrderedPipeline implements Pipeline {
     }
   }
 
-  #hold(arrival: Arrival): void {
-    this.#buffer.add(arrival)
+  #charge(arrival: Arrival): void {
     this.memory.bytes += arrival.bytes
     this.#reservations.charge(arrival)
     if (this.#progress.sawDisorder) this.#toWindows(arrival, 'wait')
@@ -376,6 +386,7 @@ export class OrderedPipeline implements Pipeline {
       for (const rule of this.#rules) rule.rewind(this.clock.reached)
       this.#isReset = false
     }
+    this.#following = this.#rules.filter((rule) => rule.isIdle !== true)
     for (;;) {
       const arrival = this.#buffer.first
       const timer = this.#timers.first
@@ -390,6 +401,7 @@ export class OrderedPipeline implements Pipeline {
 
   /** Settles all events without running a timer: the time of these events is in doubt. */
   #settleWaiting(): void {
+    this.#following = this.#rules
     for (let first = this.#buffer.first; first !== undefined; first = this.#buffer.first) {
       this.#settleEvent(first)
     }
@@ -402,7 +414,8 @@ export class OrderedPipeline implements Pipeline {
     this.#toWindows(arrival, 'settle')
     const isStale = arrival.sequence < this.#staleBelow
     if (!arrival.isInOrder) this.#staleBelow = Math.max(this.#staleBelow, arrival.sequence)
-    for (const rule of this.#rules) rule.settle(arrival, isStale)
+    const isDecided = arrival.isPlain && !isStale
+    for (const rule of isDecided ? this.#following : this.#rules) rule.settle(arrival, isStale)
   }
 }
 

@@ -73,15 +73,10 @@ export class Sources<Target> {
 
   /** A label that has no value for an event is the empty text, as in Prometheus. */
   labelsOf(sources: readonly SourcePlan<Target>[]): LabelValues {
-    return this.#labels.map((_, position) => {
-      for (const { labels } of sources) {
-        const expression = labels[position]
-        const value = expression === undefined ? undefined : this.#evaluate(expression)
-        if (value === undefined || value === null) continue
-        return this.#bounded ? shortened(asLabel(value)) : asLabel(value)
-      }
-      return ''
-    })
+    // `map` makes another kind of array once V8 has optimized it, and all code that reads labels would be compiled again.
+    const values = this.#labels.slice()
+    for (let at = 0; at < values.length; at++) values[at] = this.#labelOf(sources, at)
+    return values
   }
 
   /** A number is a sample and true is 1. @returns null for false, null and a missing field; NaN for any other value. */
@@ -91,6 +86,16 @@ export class Sources<Target> {
     if (value === true) return 1
     if (typeof value === 'bigint') return Number(value)
     return value === false || value === null || value === undefined ? null : Number.NaN
+  }
+
+  #labelOf(sources: readonly SourcePlan<Target>[], position: number): string {
+    for (const { labels } of sources) {
+      const expression = labels[position]
+      const value = expression === undefined ? undefined : this.#evaluate(expression)
+      if (value === undefined || value === null) continue
+      return this.#bounded ? shortened(asLabel(value)) : asLabel(value)
+    }
+    return ''
   }
 
   #evaluate(expression: Expression): unknown {

@@ -6,6 +6,7 @@ import type { Arrival } from './arrivals.js'
 import { isBefore } from './arrivals.js'
 import { finite } from './clock.js'
 import { spread } from './hash.js'
+import type { LabelSet } from './label-sets.js'
 import type { LabelValues } from './lanes.js'
 import { laneKey, LaneLayout } from './lanes.js'
 import type { Account } from './memory.js'
@@ -23,10 +24,13 @@ export type Outcome = 'counted' | 'ignored' | 'budget' | 'lane_domains'
 interface Lane {
   readonly values: LabelValues
   series: OrderedSeries[]
+  /** The only series of a lane without `group`, without the way through the list. */
+  single: OrderedSeries | null
   /** The names of its series, and their positions; null where a lane is a single series. */
   group: Group | null
   /** Its latest event that waits for the watermark. */
   newest: Arrival | null
+  isDropped: boolean
 }
 
 interface Group {
@@ -82,9 +86,10 @@ export class Windows extends LaneLayout {
   }
 
   /** Counts a sample in the view `all`. */
-  add(values: LabelValues, timeMs: number, value: number): Outcome {
-    if (!this.selects(values)) return 'ignored'
-    let lane = this.#find(values)
+  add(labels: LabelSet, timeMs: number, value: number): Outcome {
+    const { values } = labels
+    let lane = this.#laneOf(labels)
+    if (lane === null) return 'ignored'
     let position = lane === undefined ? -1 : this.#positionIn(lane, values)
     if (lane === undefined || position < 0) {
       if (this.#seriesCount >= this.bound) return 'lane_domains'
@@ -92,7 +97,7 @@ export class Windows extends LaneLayout {
       lane ??= this.#addLane(values)
       position = this.#addSeries(lane, laneKey(values, this.seriesPositions), this.#make())
     } else if (this.#memory.isExhausted) return 'budget'
-    const series = lane.series[position] as OrderedSeries
+    const series = lane.single ?? (lane.series[position] as OrderedSeries)
     const before = series.bytes
     const atMs = timeMs + this.#offsetMs
     series.add(paneOf(atMs, this.window.paneMs), atMs, this.#sample(values, value))
@@ -104,8 +109,8 @@ export class Windows extends LaneLayout {
 
   /** Notes a counted event that waits for the watermark. */
   noteWaiting(arrival: Arrival): void {
-    const lane = this.selects(arrival.values) ? this.#find(arrival.values) : undefined
-    if (lane !== undefined && (lane.newest === null || isBefore(lane.newest, arrival))) {
+    const lane = this.#laneOf(arrival.labels)
+    if (lane && (lane.newest === null || isBefore(lane.newest, arrival))) {
       lane.newest = arrival
     }
   }
@@ -118,14 +123,15 @@ export class Windows extends LaneLayout {
   /** Counts a sample, which `add` has counted, in the view `settled`. */
   settle(arrival: Arrival, value: number, how: 'settle' | 'settleLate'): void {
     const { values, time } = arrival
-    const lane = this.selects(values) ? this.#find(values) : undefined
-    if (lane === undefined) return
+    const lane = this.#laneOf(arrival.labels)
+    if (!lane) return
     if (lane.newest === arrival) lane.newest = null
     const position = this.#positionIn(lane, values)
-    const series = lane.series[position]
+    const series = lane.single ?? lane.series[position]
     if (series === undefined || this.#offsetMs > 0) return
     const before = series.bytes
-    const [pane, sample] = [paneOf(time, this.window.paneMs), this.#sample(values, value)]
+    const pane = paneOf(time, this.window.paneMs)
+    const sample = this.#sample(values, value)
     if (how === 'settle') series.settle(pane, time, sample)
     else series.settleLate(pane, time, sample)
     this.#memory.bytes += series.bytes - before
@@ -140,7 +146,7 @@ export class Windows extends LaneLayout {
     const view = this.#offsetMs > 0 ? 'all' : wanted
     const value =
       lane.group === null
-        ? valueIn(lane.series[0] as OrderedSeries, endPane, query, view)
+        ? valueIn(lane.single as OrderedSeries, endPane, query, view)
         : this.#aggregate(lane, lane.group, { query, view, endPane, values })
     if (Number.isNaN(value)) return undefined
     return query.aggregation === 'count' && lane.group === null ? 1 : value
@@ -216,6 +222,20 @@ export class Windows extends LaneLayout {
     return this.itemPosition < 0 ? value : spread(values[this.itemPosition] ?? '')
   }
 
+  /** The lane of an event's samples; null if the query does not select them. */
+  #laneOf({ values, lanes }: LabelSet): Lane | null | undefined {
+    let lane = lanes[this.position] as Lane | null | undefined
+    if (lane === undefined || lane?.isDropped === true) {
+      lane = this.selects(values) ? this.#find(values) : null
+      lanes[this.position] = lane
+    }
+    if (lane) {
+      this.#found = lane
+      this.#foundFor = values
+    }
+    return lane
+  }
+
   /** The lane of an event. It is asked for by every query and rule in turn, so the last answer is kept. */
   #find(values: LabelValues): Lane | undefined {
     if (values !== this.#foundFor) {
@@ -230,7 +250,8 @@ export class Windows extends LaneLayout {
   }
 
   #addLane(values: LabelValues): Lane {
-    const lane = { values, series: [], group: this.isSingle ? null : newGroup(), newest: null }
+    const group = this.isSingle ? null : newGroup()
+    const lane = { values, series: [], single: null, group, newest: null, isDropped: false }
     this.#lanes.set(this.keyOf(values), lane)
     this.#foundFor = null
     this.#memory.bytes += laneBytes(lane)
@@ -242,6 +263,7 @@ export class Windows extends LaneLayout {
     // A literal has no spare room, and most lanes never get a second series.
     if (position === 0) lane.series = [series]
     else lane.series.push(series)
+    if (lane.group === null) lane.single = series
     lane.group?.names.push(name)
     lane.group?.positions.set(name, position)
     this.#seriesCount++
@@ -261,6 +283,7 @@ export class Windows extends LaneLayout {
     }
     if (lane.series.length > 0) return
     this.#lanes.delete(key)
+    lane.isDropped = true
     this.#memory.bytes -= laneBytes(lane)
   }
 

@@ -4,6 +4,7 @@ import type { Entry, WireEntry } from '../engine/entries.js'
 import { decodeEntry, elapsedOf, resetsClock } from '../engine/entries.js'
 import type { Event } from '../engine/event.js'
 import { compileVersion } from '../engine/installed.js'
+import { LabelSet } from '../engine/label-sets.js'
 import type { LabelValues } from '../engine/lanes.js'
 import { Account, ownBudget } from '../engine/memory.js'
 import { restamped } from '../engine/ordered-pipeline.js'
@@ -73,7 +74,7 @@ export class OrderedEvidence {
     this.#at = question.at ?? event.time
     this.#enter(event, [])
     const values = this.#sources.labelsOf(this.#sources.matching())
-    this.#target = new Arrival(event, values, [], decoded.leaderMs)
+    this.#target = new Arrival(event, new LabelSet(values), [], decoded.leaderMs)
   }
 
   /** Reads the next entries. @returns the explanation once no further entry can change it. */
@@ -120,7 +121,7 @@ export class OrderedEvidence {
       }
       for (const windows of sample.targets) {
         if (!this.#isWanted(windows, event, values) || !this.#wasCounted(windows, event)) continue
-        windows.add(values, event.time, value)
+        windows.add(new LabelSet(values), event.time, value)
         counted.push(windows)
       }
     }

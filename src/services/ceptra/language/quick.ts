@@ -17,9 +17,11 @@ interface Part {
 
 type Fields = Readonly<Record<string, unknown>>
 
+const readPayload: Quick = (scope) => (scope as Fields)['payload'] ?? unsure
+
 /** Each has a function of its own, so that V8 sees one name at each place. */
 const variables = new Map<string, Quick>([
-  ['payload', (scope) => (scope as Fields)['payload'] ?? unsure],
+  ['payload', readPayload],
   ['headers', (scope) => (scope as Fields)['headers']],
   ['labels', (scope) => (scope as Fields)['labels']],
 ])
@@ -71,8 +73,10 @@ function property(target: ASTNode, key: string): Part | null {
   const part = compile(target)
   if (part === null || part.constant || key in Object.prototype) return null
   const { read } = part
+  const isPayload = read === readPayload
   return varying((scope) => {
-    const object = read(scope) as Fields | undefined
+    // V8 inlines the direct call.
+    const object = (isPayload ? readPayload(scope) : read(scope)) as Fields | undefined
     if (object === undefined) return undefined
     const value = object.constructor === Object ? object[key] : null
     return value === null ? unsure : value

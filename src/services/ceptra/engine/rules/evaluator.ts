@@ -51,6 +51,8 @@ export interface RuleRunner {
   readonly tables: readonly Pick<LaneTable<never>, 'save' | 'load'>[]
   readonly pendingCount: number
   readonly alertCount: number
+  /** Whether `settle` does nothing for an event that came in order and has no flag. */
+  readonly isIdle?: boolean
   /** Whether the event would add a lane, or a pending match to one. */
   needsRoom(arrival: Arrival): boolean
   /** The charge for the lane that the event would add. Without this method, `needsRoom` is asked only when memory is full. */

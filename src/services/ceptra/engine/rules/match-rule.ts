@@ -51,6 +51,10 @@ export class MatchRule implements RuleRunner {
     return this.#alerts.table.size
   }
 
+  get isIdle(): boolean {
+    return !this.#isWatching
+  }
+
   needsRoom(arrival: Arrival): boolean {
     return this.#isWatching && this.#watchOf(arrival) === undefined
   }
