@@ -54,6 +54,11 @@ export class EventClock implements BundleClock {
     return this.#fallback === null ? this.watermark : this.#fallback - this.#latenessMs
   }
 
+  /** As `reached`, also while the clock has seen only one event. */
+  get present(): number {
+    return this.reached === -Infinity ? (this.ahead ?? -Infinity) : this.reached
+  }
+
   /** Notes an event. @returns false when it is behind the watermark. */
   observe(timeMs: number, leaderMs: number): boolean {
     this.#idleMs = null

@@ -53,8 +53,22 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   return { kind, leaderMs, body: buffer.toString('utf8', headBytes) }
 }
 
-/** The time that a `tick` reports, which the leader measured with a monotonic clock. Earlier releases wrote an empty tick each second. */
-export const elapsedOf = ({ body }: Entry): number => (body === '' ? 1_000 : Number(body))
+/** What an entry `tick` says. */
+export interface Tick {
+  /** Measured by the leader with a monotonic clock. */
+  readonly elapsedMs: number
+  /** Whether the ticks may stop here. If they stop after any other, the partition had no working leader. */
+  readonly isLast: boolean
+}
+
+/** The body of the tick that a leader writes when nothing waits for time any more. Other ticks hold their elapsed time. */
+export const lastTick = 'last'
+
+/** Earlier releases wrote an empty tick each second, and did not mark the last. */
+export function tickOf({ body }: Entry): Tick {
+  if (body === '') return { elapsedMs: 1_000, isLast: true }
+  return { elapsedMs: body === lastTick ? 0 : Number(body), isLast: body === lastTick }
+}
 
 /** Whether an entry resets the clock of a bundle. Its body is the name of one bundle, or empty for all. */
 export const resetsClock = ({ kind, body }: Entry, bundle: string): boolean =>

@@ -1,7 +1,7 @@
 import { compileBundle } from '../language/bundle.js'
 import type { Bundle } from '../language/bundle.js'
 import type { Entry } from './entries.js'
-import { elapsedOf, resetsClock } from './entries.js'
+import { resetsClock, tickOf } from './entries.js'
 import type { Event } from './event.js'
 import { LegacyPipeline } from './legacy/pipeline.js'
 import type { Mark } from './marks.js'
@@ -46,7 +46,7 @@ export function pipelineOf(partition: string, version: Version, ports: Installed
 
 /** Lets a pipeline follow an entry that is not of the kind `events`. */
 export function followClock(pipeline: Pipeline, entry: Entry, leaderMs: number): void {
-  if (entry.kind === 'tick') pipeline.tick({ leaderMs, stampMs: entry.leaderMs }, elapsedOf(entry))
+  if (entry.kind === 'tick') pipeline.tick({ leaderMs, stampMs: entry.leaderMs }, tickOf(entry))
   if (resetsClock(entry, pipeline.bundle.name)) pipeline.resetClock()
 }
 

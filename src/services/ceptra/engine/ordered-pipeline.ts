@@ -6,12 +6,15 @@ import type { SavedArrival } from './arrivals.js'
 import { Arrival, flag } from './arrivals.js'
 import type { ClockState } from './clock.js'
 import { EventClock, unsetClock } from './clock.js'
+import type { Tick } from './entries.js'
 import type { Event } from './event.js'
 import { fieldsOf } from './event.js'
 import { LabelSets } from './label-sets.js'
 import { LateSamples } from './late-samples.js'
 import type { Budget } from './memory.js'
 import { Account } from './memory.js'
+import type { OutagesState } from './outages.js'
+import { Outages } from './outages.js'
 import type { EntryTime, Firing, Pipeline, PipelineCounts } from './pipeline.js'
 import type { QueryReader } from './query-reader.js'
 import { readersOf } from './query-reader.js'
@@ -58,6 +61,7 @@ export class OrderedPipeline implements Pipeline {
   readonly #reservations: Reservations
   readonly #labelSets = new LabelSets()
   readonly #buffer = new ReorderBuffer()
+  readonly #outages = new Outages()
   readonly #timers = new TimerQueue()
   readonly #progress: Progress = { index: 0, offset: 0, leaderMs: 0, sawDisorder: false }
   /** The number of events taken. */
@@ -88,8 +92,8 @@ export class OrderedPipeline implements Pipeline {
     this.#sources = new Sources(bundle, { judgement, counts, targetsOf, bounded: true })
     this.#noSamples = new Array<number>(this.#sources.samples.length).fill(Number.NaN)
     const shared = { judgement, queries, clock, memory, counts, uncounted, emit }
-    const [timers, progress] = [this.#timers, this.#progress]
-    this.#rules = runnersOf({ partition, bundle, timers, progress, ...shared })
+    const [timers, progress, outages] = [this.#timers, this.#progress, this.#outages]
+    this.#rules = runnersOf({ partition, bundle, timers, progress, outages, ...shared })
     this.#reservations = new Reservations(this.#rules, memory)
     this.correctionMs = Math.max(
       0,
@@ -121,6 +125,7 @@ export class OrderedPipeline implements Pipeline {
   applyAll(events: readonly Event[], time: EntryTime, before?: (event: Event) => void): void {
     this.memory.refresh()
     this.#progress.leaderMs = time.stampMs
+    this.#outages.resume(time.stampMs, this.clock.present)
     // A line is a slice that keeps the text of its whole request alive, which is not charged.
     let takenCount = 0
     for (const each of events) {
@@ -131,10 +136,11 @@ export class OrderedPipeline implements Pipeline {
     this.#settle(this.clock.watermark)
   }
 
-  tick({ stampMs }: EntryTime, elapsedMs: number): void {
+  tick({ stampMs }: EntryTime, tick: Tick): void {
     this.memory.refresh()
     this.#progress.leaderMs = stampMs
-    this.clock.tick(elapsedMs, { hasTimers: this.#timers.first !== undefined })
+    this.#outages.tick(stampMs, tick, this.clock.present)
+    this.clock.tick(tick.elapsedMs, { hasTimers: this.#timers.first !== undefined })
     this.#settle(this.clock.watermark)
   }
 
@@ -151,6 +157,7 @@ export class OrderedPipeline implements Pipeline {
     this.#settleWaiting()
     this.clock.load({ ...unsetClock, oldest: this.clock.save().oldest ?? null })
     this.uncounted.clearRecent()
+    this.#outages.reset()
     this.#isReset = true
     this.#settledTo = -Infinity
   }
@@ -165,6 +172,7 @@ export class OrderedPipeline implements Pipeline {
     // With another `lateness`, what lies between the two watermarks would be evaluated twice or not at all.
     this.#advanceTo(former)
     former.#advanceTo(this)
+    this.#outages.state = { ...former.#outages.state }
     const positions = this.bundle.labels.map((label) => former.bundle.labels.indexOf(label))
     const valuesOf = (values: readonly string[]): string[] =>
       positions.map((at) => values[at] ?? '')
@@ -193,6 +201,7 @@ export class OrderedPipeline implements Pipeline {
       late: this.late,
       uncounted: { counts: this.uncounted.counts, runs: this.uncounted.runs },
       progress: this.#progress,
+      outages: this.#outages.state,
       order: { sequence: this.#sequence, staleBelow: this.#staleBelow, isReset: this.#isReset },
       windows: this.#windows.map((windows) => windows.save()),
       rules: this.#rules.map(({ tables }) => tables.map((table) => table.save())),
@@ -208,6 +217,7 @@ export class OrderedPipeline implements Pipeline {
     Object.assign(this.late, state.late)
     Object.assign(this.uncounted, state.uncounted)
     Object.assign(this.#progress, state.progress)
+    this.#outages.state = { ...state.outages }
     this.#sequence = state.order.sequence
     this.#staleBelow = state.order.staleBelow
     this.#isReset = state.order.isReset
@@ -250,6 +260,7 @@ export class OrderedPipeline implements Pipeline {
     if (taken.length === 0) return false
     const arrival = this.#read(event, taken)
     if (isSparse) arrival.line = structuredClone(arrival.line)
+    this.#outages.observe(time, clock.present)
     const isTimely = clock.observe(time, leaderMs)
     if (!isTimely || Math.abs(clock.watermark - this.#settledTo) >= settleStepMs) {
       this.#settle(clock.watermark)
@@ -435,6 +446,7 @@ interface OrderedState {
   readonly late: object
   readonly uncounted: Pick<Uncounted, 'counts' | 'runs'>
   readonly progress: Progress
+  readonly outages: OutagesState
   readonly order: { sequence: number; staleBelow: number; isReset: boolean }
   readonly windows: readonly unknown[]
   readonly rules: readonly (readonly unknown[])[]

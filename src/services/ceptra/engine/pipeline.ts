@@ -1,6 +1,7 @@
 import type { Bundle } from '../language/bundle.js'
 import type { Rule } from '../language/rules.js'
 import type { BundleClock } from './clock.js'
+import type { Tick } from './entries.js'
 import type { Event } from './event.js'
 import type { LabelValues } from './lanes.js'
 import type { LateSamples } from './late-samples.js'
@@ -86,7 +87,7 @@ export interface Pipeline {
   readonly laneCount: number
   /** Applies the events of an entry. @param before is called before the clock sees an event. */
   applyAll(events: readonly Event[], time: EntryTime, before?: (event: Event) => void): void
-  tick(time: EntryTime, elapsedMs: number): void
+  tick(time: EntryTime, tick: Tick): void
   /** Forgets the watermark; the next events set it. */
   resetClock(): void
   /** The alerts that are firing, each as the event that announced it. */

@@ -1,7 +1,7 @@
 import { Arrival } from '../engine/arrivals.js'
 import { EventClock, unsetClock } from '../engine/clock.js'
 import type { Entry, WireEntry } from '../engine/entries.js'
-import { decodeEntry, elapsedOf, resetsClock } from '../engine/entries.js'
+import { decodeEntry, resetsClock, tickOf } from '../engine/entries.js'
 import type { Event } from '../engine/event.js'
 import { compileVersion } from '../engine/installed.js'
 import { LabelSet } from '../engine/label-sets.js'
@@ -89,7 +89,7 @@ export class OrderedEvidence {
   #follow(entry: Entry, index: number): void {
     const events = this.#reader.follow(entry, index)
     const { basis } = this.#question
-    if (entry.kind === 'tick') this.#clock.tick(elapsedOf(entry), { hasTimers: true })
+    if (entry.kind === 'tick') this.#clock.tick(tickOf(entry).elapsedMs, { hasTimers: true })
     if (resetsClock(entry, this.#bundle.name)) this.#clock.load(unsetClock)
     for (const event of events) {
       if (this.#isComplete || (basis !== undefined && order(event, basis.until) > 0)) return

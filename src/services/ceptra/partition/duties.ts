@@ -1,4 +1,5 @@
 import type { Node } from 'clustor'
+import { lastTick } from '../engine/entries.js'
 import { differences, portable } from '../engine/settings.js'
 import { hasCode } from '../errors.js'
 import type { SystemLog } from '../telemetry/system-log.js'
@@ -26,14 +27,18 @@ export function startDuties(name: string, ports: DutyPorts, background: Backgrou
     })
   }
   const stopwatch = new Stopwatch()
+  let wasWaiting = false
   repeat('warmup', 100, (partition) => warmUp(partition, ports))
   repeat('settings', 1_000, (partition) => copySettings(partition, ports.partitions))
   repeat('duties', 1_000, async (partition) => {
     await partition.look()
     partition.rate.note(partition.view.taken, performance.now())
     const elapsedMs = stopwatch.lap(partition, performance.now())
-    if (!partition.leads) return
-    if (partition.view.waiting) await partition.propose('tick', String(elapsedMs))
+    const { waiting } = partition.view
+    if (partition.leads && (waiting || wasWaiting)) {
+      await partition.propose('tick', waiting ? String(elapsedMs) : lastTick)
+    }
+    wasWaiting = waiting
   })
 }
 

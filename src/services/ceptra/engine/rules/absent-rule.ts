@@ -50,7 +50,8 @@ export class AbsentRule implements RuleRunner {
   correct(arrival: Arrival): boolean {
     const { evaluator } = this
     if (evaluator.atEvent(arrival, 'all').test() !== true) return true
-    if (arrival.time + this.#absentMs < evaluator.context.clock.watermark) return false
+    const { outages, clock } = evaluator.context
+    if (outages.after(arrival.time, this.#absentMs) < clock.watermark) return false
     if (arrival.time >= (this.#slotOf(arrival)?.state.last.time ?? -Infinity)) this.#see(arrival)
     return true
   }
@@ -107,12 +108,15 @@ export class AbsentRule implements RuleRunner {
   #schedule(slot: Slot<Lane>): void {
     const { last, alert } = slot.state
     const afterMs = alert === null ? this.#absentMs : (this.evaluator.rule.forgetMs ?? Infinity)
-    this.#lanes.schedule(slot, last.time + afterMs)
+    this.#lanes.schedule(slot, this.evaluator.context.outages.after(last.time, afterMs))
   }
 
   #onTimer(slot: Slot<Lane>, at: number): void {
     const { evaluator } = this
     const { state } = slot
+    // An outage since the timer was set postpones it.
+    this.#schedule(slot)
+    if (slot.due > at) return
     if (state.alert !== null) {
       evaluator.resolve(state.alert, at)
       this.#lanes.delete(slot)

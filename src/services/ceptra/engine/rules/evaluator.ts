@@ -10,6 +10,7 @@ import { derivedId } from '../hash.js'
 import type { LabelValues } from '../lanes.js'
 import { laneKey } from '../lanes.js'
 import type { Account } from '../memory.js'
+import type { Outages } from '../outages.js'
 import { payloadCharactersMax, payloadOf, readingsOf, render } from '../payload.js'
 import type { Basis, Firing, Match, PipelineCounts } from '../pipeline.js'
 import type { QueryReader } from '../query-reader.js'
@@ -36,6 +37,7 @@ export interface RuleContext {
   readonly judgement: Judgement
   readonly queries: readonly QueryReader[]
   readonly clock: EventClock
+  readonly outages: Outages
   readonly timers: TimerQueue
   readonly memory: Account
   readonly counts: PipelineCounts

@@ -130,7 +130,7 @@ export class ForRule implements RuleRunner {
   #onTimer(slot: Slot<Lane>, at: number): void {
     const { evaluator } = this
     const { state } = slot
-    if (at >= state.last.time + (evaluator.rule.forgetMs ?? Infinity)) {
+    if (at >= this.#forgetAt(state)) {
       if (state.alert !== null) evaluator.resolve(state.alert, at)
       this.#lanes.delete(slot)
       return
@@ -171,8 +171,8 @@ export class ForRule implements RuleRunner {
   }
 
   #schedule(slot: Slot<Lane>, at: number): void {
-    const { activeAt, clearedAt, alert, change, last } = slot.state
-    const { holdMs, forgetMs } = this.evaluator.rule
+    const { activeAt, clearedAt, alert, change } = slot.state
+    const { holdMs } = this.evaluator.rule
     const isInactive = activeAt === null && alert === null
     if (isInactive && (this.evaluator.isMonotonic || this.#watcher.isEmpty(slot.state, at))) {
       this.#lanes.delete(slot)
@@ -182,8 +182,13 @@ export class ForRule implements RuleRunner {
       change ?? Infinity,
       alert === null ? (activeAt ?? Infinity) + this.#forMs : Infinity,
       (clearedAt ?? Infinity) + (holdMs ?? 0),
-      last.time + (forgetMs ?? Infinity),
+      this.#forgetAt(slot.state),
     )
     this.#lanes.schedule(slot, due)
+  }
+
+  #forgetAt({ last }: Lane): number {
+    const { rule, context } = this.evaluator
+    return context.outages.after(last.time, rule.forgetMs ?? Infinity)
   }
 }

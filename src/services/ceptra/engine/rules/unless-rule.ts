@@ -56,7 +56,7 @@ export class UnlessRule implements RuleRunner {
 
   correct(arrival: Arrival): boolean {
     const evaluator = this.evaluator.atEvent(arrival, 'all')
-    const isOver = arrival.time + this.#unless.withinMs < evaluator.context.clock.watermark
+    const isOver = this.#endOf(arrival.time) < evaluator.context.clock.watermark
     const prevents = evaluator.test(this.#unless.when) === true
     const matches = evaluator.test() === true
     if (isOver) return !prevents && !matches
@@ -113,13 +113,20 @@ export class UnlessRule implements RuleRunner {
     const { pending, preventedAt } = slot.state
     const since = pending[0]?.time ?? preventedAt
     if (since === null) this.#lanes.delete(slot)
-    else this.#lanes.schedule(slot, since + this.#unless.withinMs)
+    else this.#lanes.schedule(slot, this.#endOf(since))
+  }
+
+  #endOf(timeMs: number): number {
+    return this.evaluator.context.outages.after(timeMs, this.#unless.withinMs)
   }
 
   #onTimer(slot: Slot<Lane>, at: number): void {
     const { state } = slot
+    // An outage since the timer was set postpones it.
+    this.#schedule(slot)
+    if (slot.due > at) return
     const draft = state.pending.shift()
-    if ((state.preventedAt ?? Infinity) + this.#unless.withinMs <= at) state.preventedAt = null
+    if (this.#endOf(state.preventedAt ?? Infinity) <= at) state.preventedAt = null
     if (draft !== undefined) this.#lanes.charge(slot, -matchBytes(draft))
     this.#schedule(slot)
     if (draft === undefined || this.#alerts.extend(slot.key, at)) return
