@@ -1,4 +1,4 @@
-# Devices that run hot, gateways that slow down, and keys that are tried too often.
+# Devices that run hot or go silent, gateways that slow down, and keys that are tried too often.
 bundle:
   name: iot_workflow
   def_version: 1
@@ -51,11 +51,24 @@ workflow:
           - name: gateway_latency_regression
             when: now["latency"].has_value && now["latency"].value > 500
             hold: 5m
+            labels: { severity: warning }
+            annotations: { summary: '{{ labels.gateway }} takes {{ $value }} ms' }
             emit:
               channel: maintenance
               payload:
                 gateway: labels.gateway
                 latency_ms: now["latency"].value
+          - name: silent_device
+            absent: 15m
+            by: [device]
+            forget: 7d
+            labels: { severity: warning }
+            emit: { channel: maintenance }
+          - name: sustained_heat
+            when: now["temperature"].value > 70
+            for: 5m
+            labels: { severity: critical }
+            emit: { channel: maintenance }
           - name: authentication_threat
             when: now["rejected"].value >= 5
             hold: 10m

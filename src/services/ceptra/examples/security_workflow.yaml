@@ -61,6 +61,16 @@ workflow:
               payload:
                 address: labels.address
                 users: short["users"].value
+          - name: login_after_lockout
+            by: [user]
+            sequence:
+              within: 10m
+              steps:
+                - labels.outcome == "DENIED"
+                - labels.outcome == "LOCKED"
+                - labels.outcome == "OK"
+            labels: { severity: critical }
+            emit: { channel: soc }
           - name: host_compromise_candidate
             when: headers.type == "host.process" && long["suspicious"].value >= 2 && long["outbound"].value > 1000000000
             hold: 1h

@@ -96,10 +96,14 @@ function memberOf({ op, args }: ASTNode): [string, string] | null {
 export const readsVariable = (node: ASTNode, names: readonly string[]): boolean =>
   [...nodes(node)].some(({ op, args }) => op === 'id' && names.includes(args))
 
+/** The keys that an expression reads as `labels.key` or `labels["key"]`. */
+export const labelsNamed = (node: ASTNode): string[] =>
+  [...nodes(node)].map(memberOf).flatMap((member) => (member?.[0] === 'labels' ? member[1] : []))
+
 /** Those of a bundle's labels that an expression may read. */
 export function labelsRead(node: ASTNode, labels: readonly string[]): readonly string[] {
   const all = [...nodes(node)]
-  const named = all.map(memberOf).flatMap((member) => (member?.[0] === 'labels' ? member[1] : []))
+  const named = labelsNamed(node)
   const uses = all.filter(({ op, args }) => (op === '.' ? args[1] : args) === 'labels')
   return uses.length > named.length ? labels : labels.filter((label) => named.includes(label))
 }

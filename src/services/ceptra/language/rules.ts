@@ -249,14 +249,14 @@ function readBy(
 function readRuleTemplates(
   rule: Field,
   { references: [first] }: Expression,
-  { expressions, bindings }: RuleTools,
+  tools: RuleTools,
 ): Pick<Rule, 'labels' | 'annotations' | 'queries'> {
   const value = first === undefined ? null : `${first.alias}[${JSON.stringify(first.query)}].value`
   const queries: number[] = []
   const [labels = [], annotations = []] = ['labels', 'annotations'].map((option) => {
-    const templates = readTemplates(rule.get(option), expressions, value)
+    const templates = readTemplates(rule.get(option), tools, value)
     for (const part of templates.flatMap(({ parts }) => parts)) {
-      if (typeof part !== 'string') queries.push(...resolve(rule.get(option), part, bindings))
+      if (typeof part !== 'string') queries.push(...resolve(rule.get(option), part, tools.bindings))
     }
     return templates
   })

@@ -1,3 +1,4 @@
+import { labelsNamed } from './analysis.js'
 import type { Expression, Expressions } from './cel.js'
 import { located } from './compile.js'
 import type { Field } from './fields.js'
@@ -12,7 +13,7 @@ export interface Template {
  *  @param value the expression for `$value`; null when the condition reads no query. */
 export function readTemplates(
   fields: Field,
-  expressions: Expressions,
+  { expressions, labels }: { expressions: Expressions; labels: readonly string[] },
   value: string | null,
 ): Template[] {
   return fields.entries().map(([name, field]) => {
@@ -24,7 +25,11 @@ export function readTemplates(
       .split(/\{\{(.*?)\}\}/s)
       .map((text, position) => {
         if (position % 2 === 1) {
-          return located(field, () => expressions.compile(toCel(text, value, field)))
+          const expression = located(field, () => expressions.compile(toCel(text, value, field)))
+          const unknown = labelsNamed(expression.ast).find((label) => !labels.includes(label))
+          if (unknown === undefined) return expression
+          const known = labels.join(', ') || 'none'
+          return field.fail(`${name}: no source declares the label ${unknown}; there are ${known}`)
         }
         return text.includes('{{') ? field.fail(`${name}: "{{" is not closed by "}}"`) : text
       })

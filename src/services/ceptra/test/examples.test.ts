@@ -45,6 +45,8 @@ const cases: readonly {
         ...repeat(60, () => reading('d2', { temperature: 50, latency: 20 })),
         ...repeat(70, () => reading('d2', { temperature: 95, latency: 20 })),
       ],
+      silent_device: repeat(1_820, () => reading('d5', { temperature: 40, latency: 20 })),
+      sustained_heat: repeat(620, () => reading('d6', { temperature: 75, latency: 20 })),
       gateway_latency_regression: repeat(5, () => reading('d3', { temperature: 40, latency: 900 })),
       authentication_threat: repeat(6, () =>
         reading('d4', { temperature: 40, latency: 20, auth: 'rejected' }),
@@ -57,6 +59,9 @@ const cases: readonly {
     loud: {
       credential_stuffing_cluster: repeat(25, (number) =>
         login(`u${number}`, '10.6.6.6', 'DENIED'),
+      ),
+      login_after_lockout: ['DENIED', 'LOCKED', 'OK', 'OK', 'OK', 'OK', 'OK', 'OK'].map((outcome) =>
+        login('eve', '10.7.7.7', outcome),
       ),
       host_compromise_candidate: repeat(2, () => ({
         type: 'host.process',

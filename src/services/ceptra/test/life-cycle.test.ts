@@ -220,6 +220,10 @@ test('new options are refused before their gate, and in combinations without a m
   t.throws(() => compileBundle(bundleOf(['name: r, absent: 5m, labels: {host: all}'])), {
     message: /the label host tells the rule's lanes apart/,
   })
+  t.throws(
+    () => compileBundle(bundleOf(['name: r, absent: 5m, annotations: {a: "{{ $labels.hots }}"}'])),
+    { message: /no source declares the label hots; there are host, kind/ },
+  )
   t.notThrows(() =>
     compileBundle(bundleOf(['name: r, absent: 5m, labels: {host: "{{ $labels.host }}:22"}'])),
   )
