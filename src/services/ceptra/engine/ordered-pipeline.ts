@@ -168,7 +168,13 @@ export class OrderedPipeline implements Pipeline {
     this.memory.refresh()
     this.clock.catchUp(former.clock.watermark)
     this.#settle(this.clock.watermark)
-    if (!(former instanceof OrderedPipeline) || this.clock.watermark === -Infinity) return
+    if (former instanceof OrderedPipeline && this.clock.watermark > -Infinity) {
+      this.#adopt(former, from)
+    }
+    this.#takeOver(former)
+  }
+
+  #adopt(former: OrderedPipeline, from: number): void {
     // With another `lateness`, what lies between the two watermarks would be evaluated twice or not at all.
     this.#advanceTo(former)
     former.#advanceTo(this)
@@ -178,6 +184,7 @@ export class OrderedPipeline implements Pipeline {
       positions.map((at) => values[at] ?? '')
     const identityOf = ({ evaluator: { rule } }: RuleRunner): string => [rule.name, rule.by].join()
     if (this.#sequence === 0) Object.assign(this.#progress, former.#progress)
+    if (former.#progress.sawDisorder && !this.#progress.sawDisorder) this.#noteDisorder()
     for (const rule of this.#rules) {
       const same = former.#rules.find((each) => identityOf(each) === identityOf(rule))
       if (same === undefined) continue
@@ -236,6 +243,22 @@ export class OrderedPipeline implements Pipeline {
     this.memory.refresh()
     this.clock.force(Math.min(clock.watermark, this.clock.reached - bundle.time.latenessMs))
     this.#settle(this.clock.watermark)
+  }
+
+  /** Keeps what the former version fired for events that still wait here. A legacy version evaluated every event at its arrival. */
+  #takeOver(former: Pipeline): void {
+    const firing = new Set(former.ongoing().map(({ rule, lane }) => `${rule.name}\0${lane}`))
+    const waiting = this.#buffer.all
+    for (const runner of this.#rules) {
+      const { evaluator } = runner
+      const { name, resolves } = evaluator.rule
+      const { dialect, rules } = former.bundle
+      const isDone = !resolves && dialect.legacy && rules.some((rule) => rule.name === name)
+      for (const arrival of waiting) {
+        const key = `${name}\0${evaluator.laneOf(arrival.values)}`
+        if (isDone || (resolves && firing.has(key))) runner.takeOver?.(arrival)
+      }
+    }
   }
 
   /** A staged version emits nothing, so a waiting event has had its alert only if the former version announced it. */

@@ -1,5 +1,6 @@
 import test from 'ava'
 import { decodeState, digestOf, encodeState } from '../engine/codec.js'
+import { lastTick } from '../engine/entries.js'
 import type { DerivedEvent } from '../engine/outbox.js'
 import { Partition } from '../engine/partition.js'
 import { Stopwatch } from '../partition/stopwatch.js'
@@ -133,6 +134,124 @@ test('a delayed event that completes a match fires at once, and one that is too 
   engine.send([at(1_000, { host: 'c' }), at(1_001, { host: 'c' })])
   t.like(engine.send([at(1, { host: 'c' })]), { fired: 0, uncounted: [{ reason: 'late' }] })
 })
+
+test('an alert that the first delayed event undoes resolves, and hides no later one', (t) => {
+  const engine = new LiveEngine(
+    bundleOf(['name: r, when: w.a.value > 5, hold: 1h'], ['avg(avg_over_time(v[10s]))']),
+  )
+  engine.send([at(0, { v: 4 }), at(1, { v: 8 })])
+
+  engine.send([at(0.5, { v: 0 }), at(30, { v: 9 }), at(31, { v: 9 })])
+  engine.idle(5)
+
+  t.deepEqual(timeline(engine.said), ['firing 1', 'resolved 1', 'firing 10'])
+})
+
+for (const rule of ['absent: 10s', 'when: "true", unless: {within: 10s, when: "true"}']) {
+  for (const [kind, firesAt] of [
+    ['lost', 74],
+    ['resent', 14],
+  ] as const) {
+    test(`after an outage whose heartbeats are ${kind}, only a dead host fires (${rule})`, (t) => {
+      const engine = new LiveEngine(
+        bundleOf([`name: r, by: [host], ${rule}, labels: {of: "{{ labels.host }}"}`]),
+      )
+      const beat = (second: number, ...hosts: string[]): void => {
+        engine.send(hosts.map((host) => at(second, { host })))
+      }
+      const pass = (from: number, to: number, ...hosts: string[]): void => {
+        for (let second = from; second < to; second++, engine.leaderMs += 1_000) {
+          beat(second, ...hosts)
+          engine.apply('tick', '1000')
+        }
+      }
+      pass(0, 5, 'a', 'b', 'dead')
+
+      engine.leaderMs += 59_000
+      engine.apply('tick', '0')
+      decodeState(engine.partition, encodeState(engine.partition))
+      if (kind === 'resent') for (let second = 5; second < 64; second++) beat(second, 'a', 'b')
+      pass(64, 90, 'a', 'b')
+
+      t.deepEqual(timeline(engine.said), [`firing ${firesAt}`])
+      t.like(engine.said[0]?.data, { labels: { of: 'dead' } })
+    })
+  }
+}
+
+test('a pause of the ticks after the last one is no outage', (t) => {
+  const engine = new LiveEngine(bundleOf(['name: r, by: [host], absent: 10s']))
+  engine.send([at(0, { host: 'a' }), at(0, { host: 'a' })])
+  engine.apply('tick', '1000')
+  engine.apply('tick', lastTick)
+
+  engine.leaderMs += 60_000
+  engine.send([at(60, { host: 'b' }), at(60, { host: 'b' })])
+
+  t.deepEqual(timeline(engine.said), ['firing 10'])
+})
+
+for (const hold of ['', ', hold: 1m']) {
+  for (const ordered of [undefined, true]) {
+    test(`a version that waits does not repeat an alert (ordered: ${ordered}${hold})`, (t) => {
+      const engine = new LiveEngine(burst.replace('name: echo', 'name: other'))
+      const activate = (version: number, time: string, flags: object): void => {
+        const text = bundleOf(
+          [`name: r, when: w.a.value > 5${hold}`],
+          ['avg(avg_over_time(v[1m]))'],
+          time,
+        ).replace('def_version: 2', `def_version: ${version}`)
+        engine.apply('define', JSON.stringify({ text, from: engine.log.length + 2, ...flags }))
+        if (version === 3) engine.send([at(0, { host: 'a', v: 1 }), at(1, { host: 'b', v: 20 })])
+        engine.apply('activate', 'echo')
+      }
+      activate(2, '{}', { bounded: true, ordered })
+
+      activate(3, '{lateness: 5s}', { bounded: true, ordered: true })
+      engine.idle(10)
+
+      t.deepEqual(timeline(engine.said.filter(({ rule }) => rule === 'r')), ['firing 1'])
+    })
+  }
+}
+
+for (const seed of [1, 2, 3]) {
+  test(`a new version amid delayed events neither loses nor repeats an alert (seed ${seed})`, (t) => {
+    const random = randomNumbers(seed)
+    const pick = (choices: number): number => Math.floor(random() * choices)
+    const textOf = (version: number): string =>
+      bundleOf(rules, queries, `{lateness: ${10 + pick(10)}s, wait: ${pick(2) === 0}}`).replace(
+        'def_version: 2',
+        `def_version: ${version}`,
+      )
+    const sorted = Array.from({ length: 300 }, (_, second) =>
+      at(second + random(), { host: `h${pick(3)}`, kind: pick(2), v: pick(10) }),
+    )
+    const delayed = sorted.map((event) => ({ event, atMs: event.time + random() * 9_000 }))
+    const end = [at(400, { host: 'end' }), at(400, { host: 'end' })]
+    const engine = new LiveEngine(textOf(2))
+    const from = engine.log.length + 1
+
+    for (const [position, { event }] of delayed.sort((a, b) => a.atMs - b.atMs).entries()) {
+      engine.send([event])
+      if (position % 40 !== 39) continue
+      const version = { text: textOf(position), from, bounded: true, ordered: true }
+      engine.apply('define', JSON.stringify(version))
+      for (const [before, entry] of engine.log.entries()) {
+        engine.partition.replay('echo', entry, before + 1)
+      }
+      engine.apply('activate', 'echo')
+    }
+    engine.send(end)
+
+    const summary = (events: readonly DerivedEvent[]): string[] =>
+      events
+        .map(({ rule, status, data }) => JSON.stringify([rule, status, data['labels']]))
+        .filter((line) => !line.includes('"end"'))
+        .sort()
+    t.deepEqual(summary(engine.said), summary(backtest(textOf(2), [...sorted, ...end])))
+  })
+}
 
 test('ticks leave out time without office, a paused process and a frozen partition', (t) => {
   const stopwatch = new Stopwatch()

@@ -34,6 +34,14 @@ export class HeldAlerts {
     this.#keep(this.#evaluator.fire(draft), null)
   }
 
+  /** Resolves an announced alert that a delayed event has undone, unless another match has confirmed it. */
+  withdraw(lane: string): void {
+    const slot = this.table.get(lane)
+    if (slot?.state.last !== null) return
+    this.table.delete(slot)
+    this.#evaluator.resolve(slot.state.match, slot.state.match.time)
+  }
+
   /** Notes a match. @returns whether the lane has an alert already, which it extends. */
   extend(lane: string, windowEnd: number): boolean {
     const slot = this.table.get(lane)

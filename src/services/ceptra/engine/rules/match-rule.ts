@@ -75,7 +75,9 @@ export class MatchRule implements RuleRunner {
     if (arrival.has(position, flag.denied)) return
     const slot = this.#isWatching ? this.#follow(arrival, arrival.time) : undefined
     const isAnnounced = arrival.has(position, flag.announced)
-    const holds = isAnnounced || this.#holdsInOrder(arrival, isStale)
+    const isCertain = isAnnounced && (evaluator.isMonotonic || (arrival.isInOrder && !isStale))
+    const holds = isCertain || this.#holdsInOrder(arrival, isStale)
+    if (isAnnounced && !holds) this.#alerts.withdraw(evaluator.laneOf(arrival.values))
     if (slot !== undefined) slot.state.holds = holds
     if (!holds || (isAnnounced && evaluator.rule.holdMs === null)) return
     evaluator.atEvent(arrival, 'settled')
@@ -100,6 +102,15 @@ export class MatchRule implements RuleRunner {
       if (holds) this.#match('pane')
     }
     return true
+  }
+
+  takeOver(arrival: Arrival): void {
+    const { evaluator } = this
+    if (arrival.has(evaluator.position, flag.announced | flag.denied)) return
+    const holds = evaluator.atEvent(arrival, 'all').holds()
+    if (arrival.isInOrder ? arrival.has(evaluator.position, flag.matched) : holds) {
+      this.#announce(arrival)
+    }
   }
 
   rewind(nowMs: number): void {

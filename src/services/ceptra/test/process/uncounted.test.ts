@@ -35,6 +35,26 @@ test('late events are reported everywhere, and count again after the clock is re
   t.deepEqual((await client.append(dated(failures(5, ['a', 'b']), past))).uncounted, [])
 })
 
+test('a full budget is reported everywhere, and known users are still counted', async (t) => {
+  const { client, services } = await LocalNode.start(t)
+  const ceptra = async (words: string): Promise<string> =>
+    (await run(`ceptra ${words} --server ${services.url}`)).stdout
+  const failure = (id: string, user: string): string => JSON.stringify({ id, user, failed: true })
+  await client.define(watchBundle({ least: 2 }))
+  await ceptra('settings set state_bytes_max=65536')
+
+  const { uncounted } = await client.append(
+    Array.from({ length: 200 }, (_, user) => failure(`e${user}`, `u${user}`)),
+  )
+
+  t.like(uncounted.at(-1), { offset: 199, reason: 'no_room' })
+  t.regex(await ceptra('status'), new RegExp(`not counted: ${uncounted.length} no.room`))
+  t.regex(await ceptra('why --rule many_failures --event e199'), /state_bytes_max/)
+  const metrics = await (await fetch(`${services.url}/metrics`)).text()
+  t.regex(metrics, /^ceptra_uncounted_events_total{.*reason="no_room".*} [1-9]/m)
+  t.like(await client.append([failure('again', 'u0')]), { fired: 1, uncounted: [] })
+})
+
 test('readiness says when most events are ahead of the clock of the leader', async (t) => {
   const { client } = await LocalNode.start(t)
 
