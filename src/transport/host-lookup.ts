@@ -29,7 +29,7 @@ export class HostLookup {
         if (options.all === true) callback(null, addresses)
         else callback(null, addresses[0]?.address ?? '', addresses[0]?.family)
       },
-      (error: NodeJS.ErrnoException) => callback(error, []),
+      (error: unknown) => callback(error as NodeJS.ErrnoException, []),
     )
   }
 

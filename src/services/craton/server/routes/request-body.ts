@@ -92,7 +92,7 @@ function decodeHeader(name: string, value: string): string {
 }
 
 const bytesOf = ({ body }: FastifyRequest): Buffer =>
-  body instanceof Buffer ? body : Buffer.alloc(0)
+  Buffer.isBuffer(body) ? body : Buffer.alloc(0)
 
 function textOf(request: FastifyRequest): string {
   const bytes = bytesOf(request)

@@ -44,7 +44,7 @@ test('Emmett appends, aggregates, and hears of a conflict', async (t) => {
   type Paid = Event<'Paid', { cents: bigint }, { userId: string }>
   const paid: Paid = { type: 'Paid', data: { cents: 2n ** 60n }, metadata: { userId: 'u7' } }
   await store.appendToStream<Paid>('cart-2', [paid])
-  const upcast = (event: Paid) => ({ ...event, data: { cents: BigInt(event.data.cents) } })
+  const upcast = (event: Paid) => ({ ...event, data: { cents: BigInt(String(event.data.cents)) } })
   const read = await store.readStream<Paid>('cart-2', { schema: { versioning: { upcast } } })
   t.like(read.events, [{ ...paid, metadata: { userId: 'u7', streamPosition: 1n } }])
 
