@@ -41,7 +41,12 @@ export async function createApp(options: AppOptions, subject: AdminSubject): Pro
   const createFastify = await loadFastify()
   const entrance = new Entrance({ ...options, guard: subject.guard })
   const app = createFastify({ routerOptions: { maxParamLength: 256 } })
-  app.addHook('onRequest', async (request) => {
+  app.addHook('onRequest', async (request, reply) => {
+    // Relative, so that it also works behind a proxy with a path prefix.
+    if (request.is404 && request.method === 'GET' && request.url === '/') {
+      await reply.redirect('console')
+      return
+    }
     // That there is no such route may be known to everybody, but nobody gets a body buffered for it.
     if (request.is404) throw notFound(request)
     await entrance.arrive(request, request.routeOptions.config as RouteConfig)

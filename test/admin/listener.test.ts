@@ -79,6 +79,13 @@ test('a product adds routes, checks, explanations and metrics of its own', async
   t.like((await ask(address, '/clustor/v1/why/shelves')).json, { reasons: [reason] })
 })
 
+test('the root leads a browser to the console', async (t) => {
+  const { address } = await start(t)
+
+  t.like(await ask(address, '/'), { status: 302, headers: { location: 'console' } })
+  t.is((await ask(address, '/', { method: 'POST' })).status, 404)
+})
+
 test('a check that throws or hangs is unhealthy, and the others are told', async (t) => {
   const { cluster, address } = await start(t)
   const { health } = cluster.node('n1')
