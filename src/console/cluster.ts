@@ -211,9 +211,9 @@ function silenceOf({ nodes, seenThrough }: ClusterFacts): string | null {
 }
 
 function reasonsInShort({ reasons }: ClusterFacts): string {
-  if (reasons.length > 1) return `${spelled(reasons.length)} things are not as they should be.`
+  if (reasons.length > 1) return `${spelled(reasons.length)} problems need attention.`
   const sentence = reasons[0]?.sentence ?? ''
-  return sentence.length > headlineCharactersMax ? 'One thing is not as it should be.' : sentence
+  return sentence.length > headlineCharactersMax ? 'One problem needs attention.' : sentence
 }
 
 /** The foot of the matrix. */

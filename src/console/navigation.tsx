@@ -50,7 +50,7 @@ export const keyTable: readonly (readonly [key: string, does: string])[] = [
   ['g r', 'Operations'],
   ['j k', 'next and previous link'],
   ['y', 'copy the command that has the focus, or the first'],
-  ['p', 'hold still'],
+  ['p', 'pause'],
   ['w', 'for the wall'],
   ['t', 'light or dark'],
   ['?', 'these keys'],

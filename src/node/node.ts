@@ -475,4 +475,4 @@ const provesNothing = (): ClustorError =>
   )
 
 const unknownCall = ({ call }: ControlMap): ClustorError =>
-  new ClustorError('ERR_PROTOCOL', `this node knows no call ${String(call)}`)
+  new ClustorError('ERR_PROTOCOL', `unknown peer call ${JSON.stringify(call)}`)

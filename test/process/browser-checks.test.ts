@@ -244,7 +244,7 @@ browserTest(
     await page.keyboard.press('Enter')
     await page.waitForURL(/#\/partition\/default$/)
     await page.keyboard.press('?')
-    await page.getByText('hold still', { exact: true }).last().waitFor()
+    await page.getByText('pause', { exact: true }).last().waitFor()
     await page.keyboard.press('Escape')
     t.is(await page.locator('dialog').count(), 0)
   },

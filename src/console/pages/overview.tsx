@@ -127,7 +127,10 @@ const Meanwhile = (): JSX.Element => (
         <Command command="clustor status --endpoints HOST:26031" />
       </li>
       <li>
-        <p>Only if they are lost for good: go on without them. What they alone had is lost then.</p>
+        <p>
+          Only if they are permanently lost: continue without them. Writes that only they had are
+          lost.
+        </p>
         <Command command="clustor recover --help" />
       </li>
     </ol>
@@ -150,7 +153,7 @@ const FirstSteps = (): JSX.Element => (
         <Command command="npx clustor load data/earthquakes.ndjson --prefix quakes/" />
       </li>
       <li>
-        <p>Ask at any time what is not as it should be.</p>
+        <p>List the current problems at any time.</p>
         <Command command="npx clustor why" />
       </li>
     </ol>

@@ -21,7 +21,7 @@ export function Rail({ facts }: { facts: ClusterFacts }): JSX.Element {
           <a href="#/overview" aria-current={page.value.name === 'overview' ? 'page' : undefined}>
             Overview{' '}
             {wrong > 0 && (
-              <span class="count" title="not as it should be">
+              <span class="count" title="problems">
                 {wrong}
               </span>
             )}
@@ -67,7 +67,7 @@ export function Rail({ facts }: { facts: ClusterFacts }): JSX.Element {
         </p>
         <FootButton run={actions.theme} text="light or dark" hint="t" />
         <FootButton run={actions.wall} text="for the wall" hint="w" />
-        <FootButton run={actions.hold} text="hold still" hint="p" />
+        <FootButton run={actions.hold} text="pause" hint="p" />
         <FootButton run={actions.keys} text="all keys" hint="?" />
       </div>
     </nav>
@@ -101,7 +101,7 @@ const HowToRead = (): JSX.Element => (
   <dl class="legend" aria-label="How to read the pictures">
     <div>
       <dt class="pencil" />
-      <dd>under way</dd>
+      <dd>in progress</dd>
     </div>
     <div>
       <dt class="ink" />
@@ -109,11 +109,11 @@ const HowToRead = (): JSX.Element => (
     </div>
     <div>
       <dt class="good" />
-      <dd>for good</dd>
+      <dd>committed</dd>
     </div>
     <div>
       <dt class="wrong" />
-      <dd>not as it should be</dd>
+      <dd>problem</dd>
     </div>
   </dl>
 )

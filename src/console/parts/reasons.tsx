@@ -19,7 +19,7 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
   return (
     <section class="first">
       <div class="head">
-        <h2>Not as it should be</h2>
+        <h2>Problems</h2>
         <span class="aside" data-v="reasons">
           {reasons.length > room && `${room} of `}
           {reasons.length}

@@ -87,7 +87,9 @@ export function resultOf({ status, body }: HttpAnswer): unknown {
   try {
     return parse(body)
   } catch {
-    throw new RequestError(502, { message: 'the answer is no JSON: is that a node of ceptra?' })
+    throw new RequestError(502, {
+      message: 'invalid JSON response; check that the address is a ceptra node',
+    })
   }
 }
 

@@ -20,7 +20,7 @@ const day = 24 * 60 * 60 * second
 /** Every key of the configuration file; docs/configuration.md has the same table. */
 export const settings = {
   'node.id': setting('text', hostname().split('.')[0] ?? 'node-1', 'name of this node'),
-  'node.data_dir': setting('text', '/var/lib/caxton', 'where everything is kept'),
+  'node.data_dir': setting('text', '/var/lib/caxton', 'data directory'),
   'node.workers': setting('number', 2, 'threads that run agents'),
   'api.listen': setting('text', '0.0.0.0:8080', 'where clients reach this node'),
   'metrics.listen': setting('text', '0.0.0.0:9090', 'where Prometheus reads /metrics'),
@@ -29,7 +29,7 @@ export const settings = {
   'coordination.cluster.advertise_addr': setting<string | null>(
     'text',
     null,
-    'the address told to others',
+    'address advertised to other nodes',
   ),
   'coordination.cluster.bootstrap_expect': setting('number', 1, 'nodes that found a cluster'),
   'coordination.cluster.seeds': setting<string[]>('list', [], 'nodes to join, host:port'),
@@ -38,18 +38,22 @@ export const settings = {
     {},
     'the founding nodes: their cluster and api addresses by name',
   ),
-  'coordination.cluster.gossip_interval': setting('duration', 200, 'pause between gossips'),
-  'coordination.cluster.gossip_fanout': setting('number', 3, 'nodes told at a time'),
+  'coordination.cluster.gossip_interval': setting('duration', 200, 'gossip interval'),
+  'coordination.cluster.gossip_fanout': setting('number', 3, 'nodes per gossip round'),
   'coordination.cluster.probe_interval': setting('duration', second, 'pause between probes'),
   'coordination.cluster.probe_timeout': setting('duration', 500, 'wait for the answer to a probe'),
-  'coordination.cluster.suspicion_multiplier': setting('number', 4, 'patience with a suspect'),
+  'coordination.cluster.suspicion_multiplier': setting(
+    'number',
+    4,
+    'multiplier of the suspicion timeout',
+  ),
   'coordination.partition.detection_timeout': setting(
     'duration',
     5 * second,
     'without a leader for so long, a node counts itself to a minority',
   ),
   'coordination.partition.queue_writes': setting('boolean', true, 'keep writes of a minority'),
-  'security.cluster.mtls.enabled': setting('boolean', false, 'nodes show each other certificates'),
+  'security.cluster.mtls.enabled': setting('boolean', false, 'enable mutual TLS between nodes'),
   'security.cluster.mtls.ca_cert': setting<string | null>(
     'text',
     null,
@@ -61,11 +65,11 @@ export const settings = {
     'certificate of this node',
   ),
   'security.cluster.mtls.node_key': setting<string | null>('text', null, 'key of this node'),
-  'security.api.keys': setting<string[]>('list', [], 'keys that callers of the API show'),
+  'security.api.keys': setting<string[]>('list', [], 'accepted API keys'),
   'node.rotation.renewal_threshold': setting(
     'duration',
     30 * day,
-    'when a certificate is a warning',
+    'remaining validity at which a certificate gives a warning',
   ),
   'hooks.restart': setting('text', 'systemctl restart caxton', 'command that restarts this node'),
   'hooks.upgrade': setting<string | null>(

@@ -137,7 +137,7 @@ class DevCluster {
       if (child.exitCode !== 0 && child.signalCode !== 'SIGKILL') {
         throw new Error([`${nodeId} has failed, so the cluster ends`, ...this.#held].join('\n'))
       }
-      this.#tell(`ceptra: ${nodeId} has ended, and starts again`)
+      this.#tell(`ceptra: ${nodeId} exited; restarting`)
     }
   }
 

@@ -102,14 +102,14 @@ class Verifier {
     const leaf = leafHash(record.head)
     const known = this.#leaves.read(place.position)
     if (known !== null && !known.equals(leaf)) {
-      return { ...place, reason: 'its first line is not the one whose hash is in the tree' }
+      return { ...place, reason: 'the record header does not match its hash in the tree' }
     }
     const head = tryParse(record.head)
     if (head?.position !== place.position) {
-      return { ...place, reason: `its first line does not belong at position ${place.position}` }
+      return { ...place, reason: `the record header is not that of position ${place.position}` }
     }
     if (textHash(record.stored.toString('latin1')) !== head.stored) {
-      return { ...place, reason: 'its second line is not the one that its first line names' }
+      return { ...place, reason: 'the record body does not match the hash in its header' }
     }
     const before = this.#streams.get(`${head.tenant}/${head.stream}`)
     if ((before?.leaf ?? null) !== head.previous) {

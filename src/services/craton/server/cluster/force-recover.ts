@@ -42,7 +42,10 @@ export async function beginRecovery(
   await refuseWithQuorum(config)
   const { epoch, index } = await forceRecovery(path.join(config.storage.data_dir, 'wal', 'craton'))
   writeDurably(marker, pending)
-  logger.warn({ epoch, index }, 'This node goes on alone; start the others to let them join it')
+  logger.warn(
+    { epoch, index },
+    'Forced recovery complete; this node is the only voter. Start the others so that they join it',
+  )
   return true
 }
 
