@@ -1,8 +1,6 @@
 import { canonicalJson } from './canonical.js'
 import { CratonError } from './errors.js'
 
-export { parseJson } from './json.js'
-
 /** A CloudEvent 1.0. `subject` names its stream. */
 export interface CloudEvent {
   readonly specversion: '1.0'

@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { parseJson } from '../../core/event.js'
+import { parseJson } from '../../core/json.js'
 import { common, connect, print, table } from '../run.js'
 import { addLoadCommand } from './load.js'
 

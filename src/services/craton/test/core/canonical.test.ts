@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import canonicalize from 'canonicalize'
 import { canonicalJson } from '../../core/canonical.js'
-import { parseJson } from '../../core/event.js'
+import { parseJson } from '../../core/json.js'
 
 const quakes = new URL('../../../../../../data/earthquakes.ndjson', import.meta.url)
 
