@@ -7,7 +7,7 @@ import type { ComparisonResult } from '../explain/comparison.js'
 import type { Rule } from '../language/rules.js'
 import { counted, describeEvent, note } from './describe.js'
 import { EventFile } from './event-file.js'
-import { readText } from './files.js'
+import { findEvents, readText } from './files.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 
@@ -30,7 +30,7 @@ export function backtestCommand(): Command {
   return withServer(command).action(async (file: string, options: BacktestOptions) => {
     const text = await readText(file)
     if (options.events === undefined) await compare(text, options)
-    else await runFile(text, options.events, options)
+    else await runFile(text, findEvents(options.events), options)
   })
 }
 
@@ -63,7 +63,8 @@ async function runFile(text: string, file: string, options: BacktestOptions): Pr
   const { warningsOf } = await import('../engine/budget.js')
   const bundle = compileBundle(text)
   for (const warning of warningsOf(bundle)) note(warning)
-  const backtest = new Backtest(bundle)
+  // A file has no latency to save, so its alerts wait for the watermark and equal those of the sorted file.
+  const backtest = new Backtest({ ...bundle, time: { ...bundle.time, wait: true } })
   // As in the engine's thread: an expression without a value may throw, and needs no stack.
   Error.stackTraceLimit = 0
   let alerts = 0

@@ -1,18 +1,13 @@
 /** From the records of a user's file to the lines that `/append` and a backtest take. */
 import { createHash, randomUUID } from 'node:crypto'
 import path from 'node:path'
-import type {
-  EventOptions,
-  InputFile,
-  InputOptions,
-  ObjectRecord,
-  TextRecord,
-} from 'clustor/service'
-import { EventFields, FieldCheck, quote } from 'clustor/service'
+import type { EventOptions, InputOptions, ObjectRecord, TextRecord } from 'clustor/service'
+import { EventFields, FieldCheck, InputFile, RecordError, quote } from 'clustor/service'
+import { decodeData } from '../engine/event-data.js'
 import type { Bundle } from '../language/bundle.js'
 import type { PayloadField } from '../language/payload-fields.js'
 import { payloadFields } from '../language/payload-fields.js'
-import { openEvents } from './files.js'
+import { note } from './describe.js'
 
 /** An event as one line of JSON. */
 export interface EventLine extends TextRecord {
@@ -46,7 +41,12 @@ export class EventFile {
     const fields = payloadFields(settings.bundles)
     const labels = fields.filter(({ isLabel, isNumber }) => isLabel && !isNumber)
     const nameFields = [...EventFields.namesOf(options), ...labels.flatMap((field) => field.path)]
-    const input = await openEvents(name, options, { ...settings, nameFields })
+    const input = await InputFile.open(name, options, {
+      note,
+      ...settings,
+      nameFields,
+      roundsFractions: true,
+    })
     return new EventFile(input, options, { ...settings, fields })
   }
 
@@ -72,7 +72,7 @@ export class EventFile {
     return this.input.objects((record) => {
       const { lineNumber, position, original } = record
       const exact = this.#withNumbers(record)
-      const text = this.#toEvent(exact)
+      const text = withDecodedData(this.#toEvent(exact))
       const isQuoted = text === exact.text && original !== null && text !== original
       const isSameEvent = isQuoted && typeof member(JSON.parse(original), 'id') === 'string'
       return { lineNumber, position, text, unquoted: isSameEvent ? original : null }
@@ -97,7 +97,8 @@ export class EventFile {
       (ownId !== '' && ownId !== id && (idField !== 'id' || identity.id === null)) ||
       (given !== null && time !== given && timeField !== 'time')
     if (isCloudEvent || (typeof source === 'string' && !isReplaced)) {
-      this.#check.check(isCloudEvent ? fields['data'] : event, record)
+      if (!('data_base64' in fields))
+        this.#check.check(isCloudEvent ? fields['data'] : event, record)
       return event === fields ? record.text : JSON.stringify(event)
     }
     this.#check.check(fields, record)
@@ -138,6 +139,13 @@ export class EventFile {
     }
     return { ...record, text }
   }
+}
+
+/** Decodes `data_base64` as `/append` does, which a backtest does not pass through. */
+function withDecodedData(line: string): string {
+  const decoded = decodeData(line)
+  if (typeof decoded === 'string') return decoded
+  throw new RecordError(`the event ${decoded.problem}`)
 }
 
 const member = (value: unknown, name: string): unknown =>

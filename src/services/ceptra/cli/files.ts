@@ -2,7 +2,6 @@ import { existsSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { InputOptions, InputSettings } from 'clustor/service'
 import { InputFile } from 'clustor/service'
 import { note } from './describe.js'
 
@@ -24,12 +23,7 @@ function findFile(name: string): string {
 }
 
 /** A file of events, or with `-` standard input. */
-export const openEvents = (
-  name: string,
-  options: InputOptions,
-  settings: Omit<InputSettings, 'note'>,
-): Promise<InputFile> =>
-  InputFile.open(name === '-' ? name : findFile(name), options, { ...settings, note })
+export const findEvents = (name: string): string => (name === '-' ? name : findFile(name))
 
 /** The text of a bundle. */
 export async function readText(name: string): Promise<string> {

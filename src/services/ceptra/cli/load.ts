@@ -8,6 +8,7 @@ import type { Bundle } from '../language/bundle.js'
 import { counted, describeEvent, note } from './describe.js'
 import type { EventLine } from './event-file.js'
 import { EventFile } from './event-file.js'
+import { findEvents } from './files.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 import { UncountedTally } from './uncounted.js'
@@ -28,7 +29,8 @@ export function loadCommand(): Command {
   return withServer(command).action(load)
 }
 
-async function load(file: string, options: LoadOptions): Promise<void> {
+async function load(name: string, options: LoadOptions): Promise<void> {
+  const file = findEvents(name)
   const client = clientOf(options)
   const events = await EventFile.open(file, options, {
     bundles: await activeBundles(client),
