@@ -255,6 +255,16 @@ test('a backtest names the time field, the unit, and the fields that its rules l
   )
 })
 
+test('a backtest decodes data_base64', async (t) => {
+  const event = { specversion: '1.0', id: 'k', source: 's', time: '2024-01-01T00:00:00Z' }
+  const data = {
+    datacontenttype: 'application/json',
+    data_base64: btoa('{"user":"k","amount":101}'),
+  }
+
+  t.regex((await run(`${backtest} -`, ndjson({ ...event, ...data }))).stdout, /firing.*user=k/)
+})
+
 test('a bundle in Windows-1252 is refused with its line', async (t) => {
   await write('ansi.yaml', Buffer.from(bundle, 'latin1'))
 
@@ -279,6 +289,18 @@ test('craton writes no event to a stream that is named after a missing field', a
     (await eventsOf('H')).map(({ subject }) => subject),
     ['h1', 'h2', 'orders', 'user'],
   )
+})
+
+test('craton refuses a record whose id belongs to a different event, and takes it with --no-id', async (t) => {
+  const input = ndjson({ id: 'j', state: 'open' }, { id: 'j', state: 'paid' })
+  const load = 'craton-admin load - --type J --stream-name j'
+
+  const { code, stderr } = await run(load, input)
+  await run(`${load} --from-line 2 --no-id`, input)
+
+  t.is(code, 1)
+  t.regex(stderr, /-:2: a different event at position \d+ has the id "j"; .*--no-id/)
+  t.like(await eventsOf('J'), [{ data: { state: 'open' } }, { data: { state: 'paid' } }])
 })
 
 test('craton resumes at the line that it names, in the given date order and zone', async (t) => {

@@ -127,7 +127,19 @@ test('numbers keep their digits', async (t) => {
     { a: '1234567890123456781', b: ['1e999'], c: 9007199254740991, d: '1 1234567890123456781' },
   ])
   t.regex(notes[0] ?? '', /too long for a double in 1 of 1 record /)
-  t.regex((await objects('f', '{"a":0.12345678901234567891}')).notes[0] ?? '', /is rounded/)
+})
+
+test('a fraction that a double would change becomes a string, unless the command rounds', async (t) => {
+  const changed = ['98765432109876.543', '12345678901234567890.0', '9.007199254740993e15', '1e-400']
+  const kept = ['19.90000000000000000', '0.10000000000000001', '-122.419415499999999', '0e-400']
+  const json = `{"a":[${[...changed, ...kept].join()}]}`
+
+  const rounded = await objects('f', json, { roundsFractions: true })
+
+  t.deepEqual((await objects('f', json)).records, [{ a: [...changed, ...kept.map(Number)] }])
+  t.deepEqual((await objects('f.csv', `a,b\n${changed[0]},`)).records, [{ a: changed[0] }])
+  t.deepEqual(rounded.records, [JSON.parse(json)])
+  t.regex(rounded.notes[0] ?? '', /is rounded/)
 })
 
 const cells: [delimiter: string, cell: string, value: unknown, options?: InputOptions][] = [

@@ -1,16 +1,16 @@
 /** CSV has no types. A value becomes a number or a boolean only if nothing of it is lost. */
-import { isExact } from './long-numbers.js'
+import type { NumberPolicy } from './long-numbers.js'
+import { staysNumber } from './long-numbers.js'
 import type { InputOptions } from './options.js'
-import type { Place, Warn } from './records.js'
+import type { Place } from './records.js'
 import { RecordError, quote } from './records.js'
 
 type Mark = NonNullable<InputOptions['decimal']>
 
-interface ColumnSettings {
+interface ColumnSettings extends NumberPolicy {
   readonly decimal: Mark | undefined
   readonly delimiter: string
   readonly isName: boolean
-  readonly warn: Warn
 }
 
 /** A leading zero or plus sign marks a code, such as a postal code or a phone number, and so may a bare exponent (`12e3`). */
@@ -45,7 +45,7 @@ export class Column {
       return cell
     }
     this.#numberCount += 1
-    return isExact(digits, place, this.#settings.warn) ? Number(digits) : cell
+    return staysNumber(digits, place, this.#settings) ? Number(digits) : cell
   }
 
   describeMix(): string | null {

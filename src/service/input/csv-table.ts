@@ -2,15 +2,15 @@
 import { parse } from 'csv-parse/sync'
 import { messageOf } from '../../base/errors.js'
 import { Column } from './csv-column.js'
+import type { NumberPolicy } from './long-numbers.js'
 import type { InputOptions } from './options.js'
-import type { Place, RawRecord, Warn } from './records.js'
+import type { Place, RawRecord } from './records.js'
 import { FileError, RecordError, quote } from './records.js'
 
-export interface TableSettings {
+export interface TableSettings extends NumberPolicy {
   readonly decimal: InputOptions['decimal']
   /** Columns that name something: `1.10` and `1.1` must stay apart. */
   readonly nameFields: readonly string[]
-  readonly warn: Warn
 }
 
 export class CsvTable {
@@ -83,17 +83,16 @@ export class CsvTable {
       throw new FileError(
         `the header has two columns named ${quote(twice)}; rename one, or ${advice}`,
       )
-    const { decimal, nameFields, warn } = this.#settings
+    const { nameFields } = this.#settings
     const delimiter = this.#delimiter
     const lowerCase = nameFields.map((name) => name.toLowerCase())
     this.#header = cells
     this.#columns = names.map(
       (name) =>
         new Column(name, {
-          decimal,
+          ...this.#settings,
           delimiter,
           isName: lowerCase.includes(name.toLowerCase()),
-          warn,
         }),
     )
   }

@@ -31,7 +31,7 @@ export class EventFields {
 
   /** The fields that `read` looks at. */
   static namesOf({ id = 'id', time = 'time' }: EventOptions): string[] {
-    return time === false ? [id] : [id, time]
+    return [id, time].filter((name) => name !== false)
   }
 
   constructor(options: EventOptions, fallbacks: Fallbacks, warn: Warn) {
@@ -48,7 +48,8 @@ export class EventFields {
   }
 
   #readId(record: ObjectRecord): string | null {
-    const name = this.#options.id ?? 'id'
+    const { id: name = 'id' } = this.#options
+    if (name === false) return null
     const value = valueOf(record, name)
     if (typeof value === 'string' || typeof value === 'number') return String(value)
     const finding = `field ${quote(name)} is ${value === null ? 'missing' : 'not a string or a number'}`

@@ -50,6 +50,7 @@ export function addInputFlags(
 export function addEventFlags(command: Command): Command {
   return command
     .option('--id <field>', 'field with the id of an event (default: id)')
+    .option('--no-id', 'read no id from the records, such as a row number that repeats')
     .option('--time <field>', 'field with the time of an event (default: time)')
     .option('--no-time', 'read no time from the records')
     .addOption(

@@ -28,6 +28,8 @@ export interface InputSettings {
   readonly recordBytesMax?: number
   /** CSV columns that hold names, which are numbers only if they are written like one that JSON prints. */
   readonly nameFields?: readonly string[]
+  /** A fraction with more digits than a double is rounded, instead of becoming a string. */
+  readonly roundsFractions?: boolean
   /** Read instead of the named file. */
   readonly stream?: Readable
 }
@@ -178,7 +180,13 @@ export class InputFile {
       const splitter = this.#createSplitter(layout, use)
       if (splitter instanceof CsvSplitter && use !== 'bytes')
         this.#table = await this.#createTable()
-      const context = { format: layout.format, encoding, table: this.#table, warn: this.warn }
+      const context = {
+        ...this.#settings,
+        format: layout.format,
+        encoding,
+        table: this.#table,
+        warn: this.warn,
+      }
       for await (const records of split(layout.chunks, splitter)) {
         if (splitter instanceof CsvSplitter)
           this.#table?.prepare(
@@ -261,7 +269,12 @@ export class InputFile {
   async #createTable(): Promise<CsvTable> {
     const { CsvTable } = await import('./csv-table.js')
     const { nameFields = [] } = this.#settings
-    return new CsvTable({ decimal: this.#options.decimal, nameFields, warn: this.warn })
+    return new CsvTable({
+      ...this.#settings,
+      decimal: this.#options.decimal,
+      nameFields,
+      warn: this.warn,
+    })
   }
 
   #isBeforeStart({ position }: Place): boolean {

@@ -23,8 +23,8 @@ export interface InputOptions {
 
 /** How a record's id and time are read. */
 export interface EventOptions {
-  /** The field with the id. Every record must have a field that is named here. */
-  readonly id?: string
+  /** The field with the id. Every record must have a field that is named here; false reads no id. */
+  readonly id?: string | false
   /** The field with the time, likewise; false reads no time. */
   readonly time?: string | false
   readonly timeUnit?: 's' | 'ms' | 'us' | 'ns'

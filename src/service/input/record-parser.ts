@@ -3,9 +3,10 @@
 import { isUtf8 } from 'node:buffer'
 import type { CsvTable } from './csv-table.js'
 import { compactJson } from './json-values.js'
+import type { NumberPolicy } from './long-numbers.js'
 import { parseExactJson } from './long-numbers.js'
 import type { Format } from './options.js'
-import type { Place, RawRecord, Warn } from './records.js'
+import type { Place, RawRecord } from './records.js'
 import { RecordError } from './records.js'
 
 /** A record as one line of text. */
@@ -20,12 +21,11 @@ export interface ObjectRecord extends TextRecord {
   readonly original: string | null
 }
 
-export interface ParseContext {
+export interface ParseContext extends NumberPolicy {
   readonly format: Format
   readonly encoding: string | undefined
   /** Set for CSV and TSV, unless their bytes are stored. */
   readonly table: CsvTable | null
-  readonly warn: Warn
 }
 
 export function parseBytes(record: RawRecord, context: ParseContext): RawRecord | null {
@@ -66,7 +66,7 @@ export function parseObject(record: RawRecord, context: ParseContext): ObjectRec
     const fields = context.table.read(record)
     return fields && { lineNumber, position, text: JSON.stringify(fields), fields, original: null }
   }
-  const found = jsonOf(record, context, (json) => parseExactJson(json, record, context.warn))
+  const found = jsonOf(record, context, (json) => parseExactJson(json, record, context))
   if (found === null) return null
   const { text, value } = found.parsed
   if (typeof value !== 'object' || value === null || Array.isArray(value))

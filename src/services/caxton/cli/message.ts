@@ -154,9 +154,9 @@ async function contentOf(
   const warnings = new Set<string>()
   try {
     const place = { lineNumber: 1, position: 1 }
-    return parseExactJson(text, place, (_, finding, advice) =>
-      warnings.add(`${finding}; ${advice}`),
-    ).value
+    return parseExactJson(text, place, {
+      warn: (_, finding, advice) => warnings.add(`${finding}; ${advice}`),
+    }).value
   } catch {
     return text
   } finally {
