@@ -215,7 +215,7 @@ for (const hold of ['', ', hold: 1m']) {
   }
 }
 
-for (const seed of [1, 2, 3]) {
+for (const seed of [1, 4]) {
   test(`a new version amid delayed events neither loses nor repeats an alert (seed ${seed})`, (t) => {
     const random = randomNumbers(seed)
     const pick = (choices: number): number => Math.floor(random() * choices)

@@ -107,10 +107,9 @@ export class MatchRule implements RuleRunner {
   takeOver(arrival: Arrival): void {
     const { evaluator } = this
     if (arrival.has(evaluator.position, flag.announced | flag.denied)) return
+    // A delayed event may have completed the match since this one arrived.
     const holds = evaluator.atEvent(arrival, 'all').holds()
-    if (arrival.isInOrder ? arrival.has(evaluator.position, flag.matched) : holds) {
-      this.#announce(arrival)
-    }
+    if (holds || arrival.has(evaluator.position, flag.matched)) this.#announce(arrival)
   }
 
   rewind(nowMs: number): void {
