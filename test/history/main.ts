@@ -47,7 +47,7 @@ try {
     signal: interruption.signal,
     ...(network && { network }),
   })
-  const { history, verdict, faults } = report
+  const { history, verdict, faults, coordination, violations } = report
   if (values.out !== undefined) {
     writeFileSync(values.out, history.map((line) => `${JSON.stringify(line)}\n`).join(''))
   }
@@ -58,8 +58,13 @@ try {
     const by = kind === 'partition' ? ` (${report.network})` : ''
     console.log(`${kind}: ${faults[kind] === 0 ? 'NOT EXERCISED' : faults[kind]}${by}`)
   }
+  const { transactions, watches, holds } = coordination
+  console.log(
+    `${transactions.length} transactions, ${watches[0]?.length} watched changes, ${holds.length} locks`,
+  )
+  for (const violation of violations) console.log(violation)
   console.log(verdict.kind === 'violation' ? JSON.stringify(verdict) : verdict.kind)
-  process.exitCode = verdict.kind === 'linearizable' ? 0 : 1
+  process.exitCode = verdict.kind === 'linearizable' && violations.length === 0 ? 0 : 1
 } catch (error) {
   console.error(error)
   process.exitCode = 1

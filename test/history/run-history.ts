@@ -3,6 +3,9 @@ import { checkLinearizability } from '../sim/checkers/linearizability.js'
 import type { Verdict } from '../sim/checkers/linearizability.js'
 import type { Operation } from '../sim/history.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
+import { checkCoordination } from './check-coordination.js'
+import type { Coordination } from './check-coordination.js'
+import { CoordinationRecorder } from './coordination.js'
 import { Nemesis } from './nemesis.js'
 import type { NemesisName, Victims } from './nemesis.js'
 import { openNetwork } from '../cluster/network/open-network.js'
@@ -27,6 +30,9 @@ export interface HistoryOptions {
 export interface HistoryReport {
   readonly history: readonly Operation[]
   readonly verdict: Verdict
+  /** What the clients of transactions, watches and locks saw, and what is wrong with it. */
+  readonly coordination: Coordination
+  readonly violations: readonly string[]
   readonly faults: Readonly<Record<NemesisName, number>>
   readonly network: NetworkName
 }
@@ -35,6 +41,8 @@ const clientCount = 6
 
 const settings = {
   segmentBytes: 1024 * 1024,
+  // Restarted nodes take leases and watched changes from a snapshot.
+  snapshotIntervalMs: 1_000,
   // A disk that can be filled is small: it lasts eight times as long with small blocks.
   blockAlignmentBytes: 512,
   // A disk that can be filled is a file system in memory; processes die here, machines do not.
@@ -70,6 +78,8 @@ async function record(
   const random = new SeededRandom(seed)
   const nemesis = new Nemesis(victims, { random, kinds })
   const { endpoints } = victims.cluster
+  const coordinator = new CoordinationRecorder(endpoints, new SeededRandom(random.nextUint32()))
+  await coordinator.prepare()
   const startedNs = process.hrtime.bigint()
   const recorders = Array.from({ length: clientCount }, (_, at) => {
     const own = new SeededRandom(random.nextUint32())
@@ -77,12 +87,15 @@ async function record(
   })
   const endMs = performance.now() + seconds * 1_000
   const isOver = (): boolean => performance.now() > endMs || signal?.aborted === true
-  await Promise.all([
-    nemesis.run(isOver),
+  const healed = nemesis.run(isOver)
+  const [coordination] = await Promise.all([
+    coordinator.run(isOver, healed),
     ...recorders.map((recorder) => recorder.run(endpoints, isOver)),
   ])
   const history = recorders.flatMap((recorder) => recorder.history)
-  return { history, verdict: checkLinearizability(history), faults: nemesis.counts }
+  const verdict = checkLinearizability(history)
+  const violations = checkCoordination(coordination)
+  return { history, verdict, coordination, violations, faults: nemesis.counts }
 }
 
 function mountDisks(directory: string, nodeCount: number): ReadonlyMap<string, SmallDisk> {

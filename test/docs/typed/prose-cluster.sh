@@ -19,6 +19,12 @@ printf 'first\nsecond\n' >lines.txt
 clustor load lines.txt
 prints second clustor scan lines.txt/ --values
 prints '"index"' clustor tail --from 1 --limit 1
+prints second clustor watch lines.txt/ --after 0 --limit 2
+clustor elect scheduler here -- true
+keep_running node "$main" elect scheduler here
+prints here clustor leader scheduler --watch
+kill "${nodes[-1]}"
+unset 'nodes[-1]'
 prints second clustor shell <<<'scan lines.txt/'
 prints n1 clustor status --watch
 

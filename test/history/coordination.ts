@@ -1,0 +1,142 @@
+/** Clients that run transactions, watch them, and contend for a lock, and record what they see. */
+import { setTimeout as sleep } from 'node:timers/promises'
+
+import { integerBetween } from '../../src/base/random.js'
+import type { Random } from '../../src/base/random.js'
+import { Client } from '../../src/client.js'
+import type { KeyValueClient, Lock, Transaction } from '../../src/client.js'
+import { until } from '../../src/testing.js'
+import { guardedKey, prefix } from './check-coordination.js'
+import type { Change, Coordination, Hold, Transacted } from './check-coordination.js'
+import { wasNotApplied } from './recorder.js'
+
+const timeoutMs = 2_000
+const ttlMs = 1_500
+const keys = ['a', 'b', 'c', 'd'].map((name) => prefix + name)
+const lastKey = `${prefix}last`
+
+export class CoordinationRecorder {
+  readonly #endpoints: readonly string[]
+  readonly #random: Random
+  readonly #transactions: Transacted[] = []
+  readonly #holds: Hold[] = []
+  #count = 0
+
+  constructor(endpoints: readonly string[], random: Random) {
+    this.#endpoints = endpoints
+    this.#random = random
+  }
+
+  /** The first transaction needs every node, so it comes before the first fault. */
+  async prepare(): Promise<void> {
+    await this.#withStore((store) => until(() => store.transaction({}).catch(() => false)))
+  }
+
+  /** @param healed resolves when the faults are over. */
+  async run(isOver: () => boolean, healed: Promise<void>): Promise<Coordination> {
+    const working = Promise.all([
+      ...[1, 2].map(() => this.#withStore((store) => this.#transact(store, isOver))),
+      ...[1, 2].map(() => this.#contend(isOver)),
+    ])
+    const finishing = Promise.all([working, healed]).then(() =>
+      this.#withStore(async (store) => {
+        await store.put(lastKey, 'last')
+        return store.list({ prefix })
+      }),
+    )
+    const watching = [0, 2].map((pauseMs) => this.#withStore((store) => watch(store, pauseMs)))
+    const [{ rows, version }, ...watches] = await Promise.all([finishing, ...watching])
+    const listed = rows.map((row) => ({ ...row, value: String(row.value) }))
+    const listing = { version, rows: listed }
+    return { transactions: this.#transactions, holds: this.#holds, watches, listing }
+  }
+
+  /** Reads two keys, and writes both on condition that neither has changed. */
+  async #transact(store: KeyValueClient, isOver: () => boolean): Promise<void> {
+    while (!isOver()) {
+      const first = this.#between(0, keys.length - 1)
+      const pair = [first, first + this.#between(1, 3)].map((at) => keys[at % keys.length]!)
+      const gets = pair.map((get) => ({ get }))
+      const read = await this.#record(store, { then: gets })
+      const value = `t${++this.#count}`
+      const second = this.#between(0, 3) === 0 ? { delete: pair[1]! } : { put: pair[1]!, value }
+      if (read !== null) {
+        const conditions = read.reads.map(({ key, version }) => ({ key, version }))
+        const then = [{ put: pair[0]!, value }, second]
+        await this.#record(store, { if: conditions, then, else: gets })
+      }
+      await sleep(this.#between(1, 8))
+    }
+  }
+
+  async #record(store: KeyValueClient, transaction: Transaction): Promise<Transacted['result']> {
+    const callMs = performance.now()
+    let [result, outcome]: [Transacted['result'], Transacted['outcome']] = [null, 'ok']
+    try {
+      const { succeeded, version, results } = await store.transaction(transaction, { timeoutMs })
+      const ran = (succeeded ? transaction.then : transaction.else) ?? []
+      const reads = results
+        .filter((_, at) => 'get' in ran[at]!)
+        .map((row) => ({
+          key: row.key,
+          version: row.version,
+          value: row.value && String(row.value),
+        }))
+      result = { succeeded, version, reads }
+    } catch (error) {
+      outcome = wasNotApplied(error) ? 'fail' : 'unknown'
+    }
+    this.#transactions.push({ transaction, outcome, result, callMs, returnMs: performance.now() })
+    return result
+  }
+
+  /** Each turn has a client of its own, and one in eight dies with the lock. */
+  async #contend(isOver: () => boolean): Promise<void> {
+    while (!isOver()) {
+      await this.#withStore(async (store) => {
+        const lock = await store.lock('history', { ttlMs, timeoutMs }).catch(() => null)
+        if (lock !== null) await this.#hold(store, lock)
+      })
+    }
+  }
+
+  async #hold(store: KeyValueClient, lock: Lock): Promise<void> {
+    const hold = { token: lock.token, fromMs: performance.now(), untilMs: Infinity }
+    this.#holds.push(hold)
+    const end = (): void => {
+      hold.untilMs = Math.min(hold.untilMs, performance.now())
+    }
+    lock.signal.addEventListener('abort', end)
+    await sleep(this.#between(10, 200))
+    const then = [{ put: guardedKey, value: `${lock.token}` }]
+    await this.#record(store, { if: [lock.isHeld], then })
+    if (lock.signal.aborted) return
+    if (this.#between(0, 7) > 0) {
+      await lock.release({ timeoutMs }).catch(() => undefined)
+      return
+    }
+    // The others must wait for all that is left of the lease.
+    lock.signal.removeEventListener('abort', end)
+    hold.untilMs = performance.now() + lock.lease.remainingMs
+  }
+
+  async #withStore<Value>(use: (store: KeyValueClient) => Promise<Value>): Promise<Value> {
+    const options = { endpoints: this.#endpoints, requestTimeoutMs: 30_000 }
+    await using client = await until(() => Client.connect(options).catch(() => undefined))
+    return await use(client.keyValue('default'))
+  }
+
+  #between(min: number, max: number): number {
+    return integerBetween(this.#random, min, max)
+  }
+}
+
+async function watch(store: KeyValueClient, pauseMs: number): Promise<Change[]> {
+  const changes: Change[] = []
+  for await (const { key, value, version } of store.watch({ prefix }, { after: 0 })) {
+    changes.push({ key, version, value: value && String(value) })
+    if (key === lastKey) break
+    if (pauseMs > 0) await sleep(pauseMs)
+  }
+  return changes
+}
