@@ -1,24 +1,26 @@
+import { ChangeChunk, changeBytes } from './change-chunk.js'
 import { scanBytesMax } from './codec.js'
 import type { ChangeFields, ChangePage } from './extended-queries.js'
-import { bytesOf } from './rows.js'
 import type { Bounds, StoredValue } from './rows.js'
 
-/** What a change takes besides its key and value: three array slots and two string headers. */
-const changeOverheadBytes = 64
+/** Chunks grow with the log, so that a partition with few changes takes little. The smallest has room for any one change. */
+const chunkBytesMin = 8 * 1024
+const chunkBytesMax = 64 * 1024
+/** Buffers of dropped chunks that wait to be used again. */
+const sparesMax = 16
 /** Changes that one poll looks at, and that it returns; it finishes the version that it is in. */
-const visitedChangesMax = 50_000
+const visitedChangesMax = 20_000
 const pageChangesMax = 2_000
 /** Leaves room in a wire frame for one more version, which is at most a whole transaction. */
 const pageBytesMax = scanBytesMax / 2
 
-/** The recent changes of a store, oldest first. It shares keys and values with the rows, so a put pays three array writes. */
+/** The recent changes of a store, oldest first. */
 export class ChangeLog {
-  #keys: string[] = []
-  #versions: number[] = []
-  #values: (StoredValue | null)[] = []
-  /** Slots before this one are trimmed. */
-  #head = 0
-  #bytes = 0
+  readonly #chunks: ChangeChunk[] = []
+  #newest: ChangeChunk | null = null
+  readonly #spares: Buffer[] = []
+  /** Of all chunks but the newest. */
+  #sealedBytes = 0
   #compactedVersion: number
 
   constructor(compactedVersion: number) {
@@ -30,94 +32,103 @@ export class ChangeLog {
     return this.#compactedVersion
   }
 
-  /** @param value null for a deletion. */
-  add(key: string, version: number, value: StoredValue | null): void {
-    this.#keys.push(key)
-    this.#versions.push(version)
-    this.#values.push(value)
-    this.#bytes += changeBytes(key, value)
+  /** @param value null for a deletion. @param stored the value as the rows keep it: a large one is shared, a small one is copied. */
+  add(key: string, version: number, value: Uint8Array | null, stored: StoredValue | null): void {
+    const shared = typeof stored === 'string' ? null : stored
+    if (this.#newest?.add(key, version, value, shared) === true) return
+    this.#sealedBytes += this.#newest?.bytes ?? 0
+    const bytes = this.#sealedBytes >= 8 * chunkBytesMax ? chunkBytesMax : chunkBytesMin
+    this.#newest = new ChangeChunk(this.#spares.pop() ?? Buffer.allocUnsafeSlow(bytes))
+    this.#chunks.push(this.#newest)
+    this.#newest.add(key, version, value, shared)
   }
 
-  /** Drops the oldest versions, each as a whole, until the rest fits. */
+  /** Drops the oldest chunks until the rest fits; the newest always stays. */
   trim(bytesMax: number): void {
-    if (this.#bytes <= bytesMax) return
-    let at = this.#head
-    for (; this.#bytes > bytesMax || this.#versions[at] === this.#compactedVersion; at++) {
-      this.#compactedVersion = this.#versions[at] ?? 0
-      this.#bytes -= this.#bytesAt(at)
-      this.#keys[at] = ''
-      this.#values[at] = null
+    while (this.#sealedBytes > 0 && this.#sealedBytes + (this.#newest?.bytes ?? 0) > bytesMax) {
+      const oldest = this.#chunks.shift()
+      if (oldest === undefined) return
+      this.#sealedBytes -= oldest.bytes
+      this.#compactedVersion = oldest.lastVersion
+      const isWanted = oldest.buffer.length === chunkBytesMax && this.#spares.length < sparesMax
+      if (isWanted) this.#spares.push(oldest.buffer)
     }
-    this.#head = at
-    if (at * 2 < this.#keys.length) return
-    this.#keys = this.#keys.slice(at)
-    this.#versions = this.#versions.slice(at)
-    this.#values = this.#values.slice(at)
-    this.#head = 0
   }
 
-  /** The next changes of a range, in whole versions.
+  /** The next changes of a range, in whole versions. Their values are valid until the next `add`.
    *  @param after at least `compactedVersion`. @param version the store's current version. */
   page(bounds: Bounds, after: number, version: number): ChangePage {
     const changes: ChangeFields[] = []
-    const start = this.#firstAfter(after)
-    let bytes = 0
-    for (let at = start, reached = after; at < this.#keys.length; at++) {
-      const isFull =
-        bytes >= pageBytesMax || changes.length >= pageChangesMax || at - start >= visitedChangesMax
-      if (isFull && this.#versions[at] !== reached) return { version: reached, changes }
-      reached = this.#versions[at] ?? 0
-      const key = this.#keys[at] ?? ''
-      if (!isWithin(bounds, key)) continue
-      changes.push(this.#fieldsAt(at))
-      // A UTF-16 unit takes up to three bytes on the wire.
-      bytes += this.#bytesAt(at) + 2 * key.length
+    let [reached, visited, bytes] = [after, 0, 0]
+    for (const { chunk, start } of this.#after(after)) {
+      const { keys, versions } = chunk.index()
+      for (let at = start; at < keys.length; at++, visited++) {
+        const isFull =
+          bytes >= pageBytesMax || changes.length >= pageChangesMax || visited >= visitedChangesMax
+        if (isFull && versions[at] !== reached) return { version: reached, changes }
+        reached = versions[at] ?? 0
+        const key = keys[at] ?? ''
+        if (!isWithin(bounds, key)) continue
+        const change = chunk.changeAt(at)
+        changes.push(change)
+        // A UTF-16 unit takes up to three bytes on the wire.
+        bytes += changeBytes(key, change[2]) + key.length
+      }
     }
     return { version: Math.max(after, version), changes }
   }
 
   /** The keys that changed after a version. */
   keysAfter(after: number): string[] {
-    return this.#keys.slice(this.#firstAfter(after))
+    return [...this.#after(after)].flatMap(({ chunk, start }) => chunk.index().keys.slice(start))
   }
 
-  /** The newest whole versions that fit into `bytesMax`, and the version before them. */
+  /** Copies of the newest whole versions that fit into `bytesMax`, and the version before them. */
   newest(bytesMax: number): { compactedVersion: number; changes: ChangeFields[] } {
-    let at = this.#keys.length - 1
-    for (let bytes = 0; at >= this.#head; at--) {
-      bytes += this.#bytesAt(at)
-      if (bytes > bytesMax) break
-    }
-    const compactedVersion = at < this.#head ? this.#compactedVersion : (this.#versions[at] ?? 0)
+    const compactedVersion = Math.max(this.#compactedVersion, this.#newestBeyond(bytesMax))
     const changes: ChangeFields[] = []
-    for (at = this.#firstAfter(compactedVersion); at < this.#keys.length; at++) {
-      changes.push(this.#fieldsAt(at))
+    for (const { chunk, start } of this.#after(compactedVersion)) {
+      for (let at = start; at < chunk.index().keys.length; at++) {
+        const [key, version, value] = chunk.changeAt(at)
+        changes.push([key, version, value && Buffer.from(value)])
+      }
     }
     return { compactedVersion, changes }
   }
 
-  #firstAfter(version: number): number {
-    let [low, high] = [this.#head, this.#versions.length]
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if ((this.#versions[middle] ?? 0) > version) high = middle
-      else low = middle + 1
+  /** The version of the newest change that does not fit into `bytesMax` with those after it; 0 when all fit. */
+  #newestBeyond(bytesMax: number): number {
+    let bytes = 0
+    for (const chunk of [...this.#chunks].reverse()) {
+      for (let at = chunk.index().keys.length - 1; at >= 0; at--) {
+        const [key, version, value] = chunk.changeAt(at)
+        bytes += changeBytes(key, value)
+        if (bytes > bytesMax) return version
+      }
     }
-    return low
+    return 0
   }
 
-  #bytesAt(at: number): number {
-    return changeBytes(this.#keys[at] ?? '', this.#values[at] ?? null)
-  }
-
-  #fieldsAt(at: number): ChangeFields {
-    const value = this.#values[at] ?? null
-    return [this.#keys[at] ?? '', this.#versions[at] ?? 0, value === null ? null : bytesOf(value)]
+  /** The chunks with changes after a version, each with the position of the first such change. */
+  *#after(version: number): Generator<{ chunk: ChangeChunk; start: number }, void> {
+    const chunks = this.#chunks
+    const first = firstWhere(chunks, (chunk) => chunk.lastVersion > version)
+    for (const chunk of chunks.slice(first)) {
+      yield { chunk, start: firstWhere(chunk.index().versions, (each) => each > version) }
+    }
   }
 }
 
 export const isWithin = ({ start, end }: Bounds, key: string): boolean =>
   key >= start && (end === null || key < end)
 
-const changeBytes = (key: string, value: StoredValue | null): number =>
-  changeOverheadBytes + key.length + (value === null ? 0 : value.length)
+/** Binary search: the position from which `holds` is true to the end, or the length. */
+export function firstWhere<Item>(items: readonly Item[], holds: (item: Item) => boolean): number {
+  let [low, high] = [0, items.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (holds(items[middle] as Item)) high = middle
+    else low = middle + 1
+  }
+  return low
+}

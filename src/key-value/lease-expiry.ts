@@ -8,8 +8,8 @@ import type { Store } from './store.js'
 const sweepMs = 100
 /** About a millisecond of work. */
 const sweptLeasesMax = 50_000
-/** After a failed proposal, such as on a frozen partition or a full disk. */
-const retryMs = 1_000
+/** After a failed proposal, such as under overload or on a frozen partition. */
+const retryMs = 250
 /** A new leader ends no lease for this long, or for its TTL if that is less: nobody could renew it while there was no leader. */
 const graceMsMax = 5_000
 /** The time that one checkpoint stands for. Part of the replicated rules. */

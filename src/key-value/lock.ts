@@ -155,9 +155,12 @@ async function contend(
   const request = { prefix, value: checkedValue(value), ttlMs: checkedTtl(ttlMs) }
   const lease = await Lease.grant(calls, { kind: 'enqueue', ...request }, { signal }).catch(
     (error: unknown) => {
-      throw signal.aborted ? signal.reason : error
+      if (signal.aborted) throw signal.reason
+      if (whenTaken === 'wait' && hasCode(error, 'ERR_LEASE_EXPIRED')) return null
+      throw error
     },
   )
+  if (lease === null) return null
   const ended = new AbortController()
   const lock = new Lock(calls, lease, ticketKey(prefix, lease.id), ended)
   onAbort(lease.signal, () => ended.abort(lease.signal.reason))

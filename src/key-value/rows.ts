@@ -8,7 +8,8 @@ import type { KeyRange, KeyValueRow } from './codec.js'
 const BTree = 'default' in sortedBTree ? sortedBTree.default : sortedBTree
 
 /** Values up to this are kept as one-byte strings: they live on the JavaScript heap, where making one costs a seventh of
- *  making a Uint8Array, whose bytes are allocated and freed one by one. Larger ones are kept as they are. */
+ *  making a Uint8Array, whose bytes are allocated and freed one by one. Larger ones are kept as they are.
+ *  A value of this size and the longest key must fit the smallest chunk of change-log.ts. */
 const stringBytesMax = 4096
 
 /** What a row takes besides the bytes of its key and value: four objects and their places in the tree. Measured with 10 million rows. */

@@ -45,7 +45,7 @@ export class Store {
   put(key: string, value: Uint8Array, previous: Cell | undefined): void {
     const { version } = this
     if (previous !== undefined && this.leases.records.size > 0) this.leases.detach(key)
-    this.changes.add(key, version, this.rows.set(key, { value, version }, previous))
+    this.changes.add(key, version, value, this.rows.set(key, { value, version }, previous))
   }
 
   /** @param previous what `rows.find` says of the key. */
@@ -53,7 +53,7 @@ export class Store {
     if (previous === undefined) return
     if (this.leases.records.size > 0) this.leases.detach(key)
     this.rows.delete(key, previous)
-    this.changes.add(key, this.version, null)
+    this.changes.add(key, this.version, null, null)
   }
 
   /** Empties the store for the snapshot at an index. */
@@ -101,7 +101,7 @@ export class Store {
       case recordTags.changes: {
         const changes = decodeList(first, decodeChange)
         for (const [key, version, value] of changes ?? []) {
-          this.changes.add(key, version, value === null ? null : copyOf(value))
+          this.changes.add(key, version, value, value && copyOf(value))
         }
         return changes !== null
       }

@@ -10,10 +10,10 @@ import { decodeChanges, encodeExtendedQuery } from './extended-queries.js'
 import type { ChangePage } from './extended-queries.js'
 import { pollMs } from './watchers.js'
 
-/** A version, with the history in which it is valid: a listing, or an earlier watch. */
+/** A version, with the history in which it is valid: a listing, a finished scan, or an earlier watch. */
 export interface WatchPosition {
   readonly version: number | undefined
-  readonly history: PartitionHistory | undefined
+  readonly history?: PartitionHistory | undefined
 }
 
 export interface WatchOptions {

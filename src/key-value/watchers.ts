@@ -1,5 +1,5 @@
 import { ClustorError } from '../base/errors.js'
-import { isWithin } from './change-log.js'
+import { firstWhere, isWithin } from './change-log.js'
 import { encodeChanges } from './extended-queries.js'
 import type { WatchQuery } from './extended-queries.js'
 import type { KeyValueHost } from './host.js'
@@ -95,13 +95,7 @@ export class Watchers {
 }
 
 function sortedHas(keys: readonly string[], bounds: Bounds): boolean {
-  let [low, high] = [0, keys.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((keys[middle] ?? '') >= bounds.start) high = middle
-    else low = middle + 1
-  }
-  const first = keys[low]
+  const first = keys[firstWhere(keys, (key) => key >= bounds.start)]
   return first !== undefined && isWithin(bounds, first)
 }
 

@@ -1,13 +1,13 @@
 import { once } from 'node:events'
-import { setTimeout as sleep } from 'node:timers/promises'
 
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
-import { Client } from '../../src/client.js'
-import type { KeyValueClient, Lock } from '../../src/client.js'
+import { Client, KeyValueClient } from '../../src/client.js'
+import type { Lock } from '../../src/client.js'
 import { Node } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
+import { callsOf } from '../../src/key-value/client.js'
 import { until } from '../../src/testing.js'
 import { LoopbackCluster, machines } from '../cluster/loopback-cluster.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
@@ -32,7 +32,8 @@ const aborted = async ({ signal }: Pick<Lock, 'signal'>): Promise<unknown> => {
 test.serial(
   'a watch, a lease and a lock go on through a snapshot install and a failover',
   async (t) => {
-    const { cluster, store } = await start(t, { machines })
+    const options = { machines, logKeepBytes: 0 }
+    const { cluster, store } = await start(t, options)
     const leader = await cluster.leaderOf()
     const [behind, other] = cluster.names.filter((name) => name !== leader) as [string, string]
     const local = cluster.node(other).keyValue('default')
@@ -52,7 +53,12 @@ test.serial(
     const late = await store.list({ prefix: 'n/' })
     await write(10)
     for (const name of [leader, other]) await cluster.partition(name).snapshot()
-    await cluster.start(behind, { machines })
+    const installed = await cluster.start(behind, options)
+    await until(() => installed.status().snapshots?.newest)
+    await until(async () => {
+      await cluster.node(other).cluster.transferLeadership({ partition: 'default', to: behind })
+      return installed.status().role === 'leader'
+    })
     await cluster.stop(leader)
     await write(10)
     watches.push(cluster.node(behind).keyValue('default').watch({ prefix: 'n/' }, { after: late }))
@@ -166,13 +172,19 @@ test.serial(
   async (t) => {
     const { cluster, store } = await start(t, { machines })
     const leader = await cluster.leaderOf()
-    const holder = await Client.connect({ endpoints: cluster.endpoints })
-    const first = await holder.keyValue('default').lock('a', { ttlMs: 1_000 })
+    const calls = callsOf(store)
+    let isCutOff = false
+    const silence = new Promise<never>(() => undefined)
+    const holder = new KeyValueClient({
+      propose: (payload, options) => (isCutOff ? silence : calls.propose(payload, options)),
+      query: (request, options) => calls.query(request, options).then((answer) => (isCutOff ? silence : answer)),
+    })
+    const first = await holder.lock('a', { ttlMs: 1_000 })
     const { signal } = first
     const second = store.lock('a').then((lock) => ({ lock, hadAborted: signal.aborted }))
-    await sleep(100)
 
-    await Promise.all([holder.close(), cluster.stop(leader)])
+    isCutOff = true
+    await cluster.stop(leader)
 
     const { lock, hadAborted } = await second
     t.true(hadAborted)

@@ -312,6 +312,28 @@ test('a consumer that falls behind gets an unbroken beginning, then an error', a
   t.is(watch.version, 16)
 })
 
+test('changes of every size come back whole while their buffers are used again', async (t) => {
+  const random = new SeededRandom(7)
+  const bench = new Bench({ changeBytesMax: () => 1024 * 1024 })
+  const watch = bench.store.watch({}, { after: 0 })
+  const sizes = [0, 1, 100, 4_096, 4_097, 30_000]
+
+  for (let round = 0; round < 40; round++) {
+    const then = Array.from({ length: 40 }, (_, at) => ({
+      put: `${at}`.padEnd(integerBetween(random, 0, 1) * 1_000, 'k') + '😀',
+      value: Buffer.alloc(sizes[integerBetween(random, 0, 5)]!, round + at),
+    }))
+    const { version } = await bench.store.transaction({ then })
+    if (round === 30) await bench.restart()
+
+    for (const { put, value } of then) {
+      const change = (await watch.next()).value!
+      t.true(change.key === put && change.version === version && value.equals(change.value!))
+    }
+  }
+  watch.close()
+})
+
 test('a watch refuses options and ranges that it would misread', (t) => {
   const { store } = new Bench()
   const code = 'ERR_INVALID_ARGUMENT'
