@@ -54,7 +54,7 @@ test.serial(
     await write(10)
     for (const name of [leader, other]) await cluster.partition(name).snapshot()
     const installed = await cluster.start(behind, options)
-    await until(() => installed.status().snapshots?.newest)
+    await until(() => (installed.status().snapshots?.index ?? 0) > late.version)
     await until(async () => {
       await cluster.node(other).cluster.transferLeadership({ partition: 'default', to: behind })
       return installed.status().role === 'leader'
@@ -84,8 +84,8 @@ test.serial(
     const kept = await store.lease({ ttlMs: 60_000 })
     await store.put('kept', 'x', { lease: kept })
     const startMs = performance.now()
-    await store.put('own', 'x', { ttlMs: 700 })
-    const dropped = await store.lease({ ttlMs: 700, keepAlive: false })
+    await store.put('own', 'x', { ttlMs: 2_000 })
+    const dropped = await store.lease({ ttlMs: 2_000, keepAlive: false })
     await store.put('shared', 'x', { lease: dropped })
 
     for (const name of cluster.names) await cluster.partition(name).snapshot()
@@ -93,7 +93,7 @@ test.serial(
     await Promise.all(['n1', 'n2'].map((name) => cluster.start(name)))
 
     await Promise.race([gone(store, 'own'), gone(store, 'shared')])
-    t.true(performance.now() - startMs >= 700)
+    t.true(performance.now() - startMs >= 2_000)
     await Promise.all([gone(store, 'own'), gone(store, 'shared')])
     t.like(await aborted(dropped), { code: 'ERR_LEASE_EXPIRED' })
     t.like(await store.timeToLive('kept'), { id: kept.id, ttlMs: 60_000, keys: ['kept'] })
@@ -177,7 +177,8 @@ test.serial(
     const silence = new Promise<never>(() => undefined)
     const holder = new KeyValueClient({
       propose: (payload, options) => (isCutOff ? silence : calls.propose(payload, options)),
-      query: (request, options) => calls.query(request, options).then((answer) => (isCutOff ? silence : answer)),
+      query: (request, options) =>
+        calls.query(request, options).then((answer) => (isCutOff ? silence : answer)),
     })
     const first = await holder.lock('a', { ttlMs: 1_000 })
     const { signal } = first
