@@ -19,6 +19,8 @@ export interface Caller {
   /** The tenants that he may see; null: all. */
   readonly tenants: readonly number[] | null
   readonly isNode?: true
+  /** The cluster that its certificate names, if that is not this one. */
+  readonly foreignCluster?: string
 }
 
 /** A line of the file of API keys. Only the hash of a key is kept. */
@@ -35,6 +37,7 @@ export class Gate {
   readonly #needsKey: boolean
   readonly #keys: ReadonlyMap<string, ApiKey>
   readonly #metrics: Metrics
+  readonly #cluster: string
   #nodeToken: string | null = null
 
   /** @throws ConfigError when others could reach the API without showing who they are. */
@@ -43,6 +46,7 @@ export class Gate {
     this.#isOpen = auth.mode === 'none'
     this.#keys = checkAccess(config)
     this.#metrics = metrics
+    this.#cluster = config.server.cluster_name
     this.#needsKey = auth.mode === 'api-key' || config.security.require_client_cert
   }
 
@@ -59,8 +63,10 @@ export class Gate {
       return { name: 'node', access: 'admin', tenants: null, isNode: true }
     }
     if (secret !== '') return this.#byKey(secret)
+    // A browser presents its certificate whichever page makes the request.
+    refuseForeignOrigin(headers)
     if (socket instanceof TLSSocket && socket.authorized) {
-      return this.#known('certificate', byCertificate(socket))
+      return this.#known('certificate', byCertificate(socket, this.#cluster))
     }
     if (this.#isOpen) return { name: 'anybody', access: 'admin', tenants: null }
     if (!isLocal(socket) || (this.#needsKey && socket.localAddress !== undefined)) return nobody
@@ -100,11 +106,19 @@ const accessOfRole: Readonly<Record<string, Access>> = {
   node: 'admin',
 }
 
-function byCertificate(socket: TLSSocket): Caller {
+function byCertificate(socket: TLSSocket, ownCluster: string): Caller {
   const { subject, subjectaltname: names = '' } = socket.getPeerCertificate()
-  const [, role = '', name] = /URI:spiffe:\/\/[^/]+\/(\w+)\/([^,]+)/.exec(names) ?? []
+  const [, cluster, role = '', name] = /URI:spiffe:\/\/([^/]+)\/(\w+)\/([^,]+)/.exec(names) ?? []
   const access = accessOfRole[role] ?? 'write'
-  return { name: name ?? String(subject.CN), access, tenants: null }
+  const foreign = cluster === undefined || cluster === ownCluster ? {} : { foreignCluster: cluster }
+  return { name: name ?? String(subject.CN), access, tenants: null, ...foreign }
+}
+
+/** Clusters may share a CA, but not their keys. @throws forbidden. */
+export function refuseForeignCluster({ name, foreignCluster }: Caller): void {
+  if (foreignCluster === undefined) return
+  const message = `the certificate of ${name} is for the cluster ${foreignCluster}; the master key needs one for this cluster`
+  throw new CratonError('forbidden', message)
 }
 
 /** @throws unauthenticated, forbidden. */
@@ -160,6 +174,11 @@ const isLocal = ({ localAddress = '127.' }: Socket): boolean =>
   /^(::1|(::ffff:)?127\..*)$/.test(localAddress)
 
 const isLoopbackAddress = (address: string): boolean => /^(127\.|localhost:|\[::1\])/.test(address)
+
+function refuseForeignOrigin({ host = '', origin }: FastifyRequest['headers']): void {
+  if (origin === undefined || origin === `http://${host}` || origin === `https://${host}`) return
+  throw new CratonError('forbidden', `a page of ${origin} may not call this node`)
+}
 
 /** A browser names the page that makes it call, and the name that it looked up for this address. */
 function refuseForeignPages({ host = '', origin }: FastifyRequest['headers']): void {

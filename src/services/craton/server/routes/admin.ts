@@ -2,6 +2,7 @@ import { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { isBackedUp } from '../../backup/source.js'
 import { version } from '../../core/version.js'
+import { refuseForeignCluster } from '../api/gate.js'
 import { clusterStatus } from '../cluster/cluster-status.js'
 import { readMasterKeyFile } from '../cluster/open-master-key.js'
 import { repairLog } from '../../store/repair.js'
@@ -33,9 +34,10 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
       }
     })
     app.get('/v1/configuration', () => services.config)
-    app.get('/v1/master-key', (_request, reply) =>
-      reply.type('text/plain').send(readMasterKeyFile(services.config)),
-    )
+    app.get('/v1/master-key', ({ raw, headers }, reply) => {
+      refuseForeignCluster(services.gate.callerOf(raw.socket, headers))
+      return reply.type('text/plain').send(readMasterKeyFile(services.config))
+    })
     app.get('/v1/backup/state', async (_request, reply) => {
       const { log } = replica
       await log.flush()
