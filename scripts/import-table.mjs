@@ -77,6 +77,7 @@ export const rooms = {
     imports: ['base', 'apply', 'transport'],
     packages: ['msgpackr', 'sorted-btree'],
   },
+  machine: { pure: false, imports: ['base', 'apply', 'transport'] },
   'control-plane': {
     pure: true,
     imports: ['base'],
@@ -84,8 +85,8 @@ export const rooms = {
   },
   client: {
     pure: false,
-    imports: ['base', 'config', 'flow', 'security', 'transport', 'key-value'],
-    importsTypes: ['control-plane'],
+    imports: ['base', 'config', 'flow', 'security', 'transport', 'key-value', 'machine'],
+    importsTypes: ['control-plane', 'node'],
     packages: ['msgpackr'],
   },
   node: {
@@ -104,6 +105,7 @@ export const rooms = {
       'replica',
       'client',
       'key-value',
+      'machine',
       'control-plane',
       'telemetry',
       'admin',
@@ -115,7 +117,7 @@ export const rooms = {
     imports: ['base', 'config'],
     packages: ['commander', 'csv-parse', 'iconv-lite'],
   },
-  testing: { pure: false, imports: ['base', 'config', 'node'] },
+  testing: { pure: false, imports: ['base', 'config', 'machine', 'node'] },
   cli: {
     pure: false,
     imports: ['base', 'config', 'public'],

@@ -22,6 +22,11 @@ export type {
   TransactionResult,
 } from './key-value/transaction.js'
 export type { KeyChange, Watch, WatchOptions, WatchPosition } from './key-value/watch.js'
+export { defineMachine } from './machine/definition.js'
+export type { Commands, MachineDefinition, MachineOptions, Queries } from './machine/definition.js'
+export type { CommandContext } from './machine/command-context.js'
+export type { CommandOptions, MachineHandle, MachineQueryOptions } from './machine/handle.js'
+export type { PlainNodeStatus, PlainPartitionStatus } from './node/node-status.js'
 export type { Proposed } from './client/proposal.js'
 export type {
   AdministrationOptions,

@@ -1,4 +1,6 @@
 /** `clustor/testing`: clusters and processes for the tests of a program that is built on clustor. Works with any test runner. */
+export { checkMachine } from './testing/check-machine.js'
+export type { CheckedMachine } from './testing/check-machine.js'
 export { freePortRange, freePorts } from './testing/free-ports.js'
 export { TestCluster } from './testing/test-cluster.js'
 export type { TestClusterOptions } from './testing/test-cluster.js'

@@ -40,6 +40,9 @@ export interface StateMachine {
    *  it, and its proposer hears the error. This is the place for what cannot be decoded, and for what depends on this process,
    *  such as its memory or its clock. What it lets through must not make `apply` throw, on no replica. */
   admit?(payload: Uint8Array, room: StateRoom): void
+  /** Overwrites bytes of a proposal as it enters the log, with what only the leader may decide, such as the time. Every replica
+   *  applies the changed bytes. It gets the log's own copy, may get a payload that `admit` has not seen, and must not throw. */
+  stamp?(payload: Uint8Array): void
   /** Applies a batch in order.
    *  @returns one result per entry, in order; it goes to the proposer. A remote client gets bytes
    *  as they are, undefined and null as no bytes, and anything else as its JSON text.
@@ -61,6 +64,9 @@ export interface StateMachine {
   /** For machines that keep their state in files of their own: everything up to this entry is durable there, and is not
    *  applied again after a restart. 0 for nothing, and from the beginning of `restore` to its end. */
   durableIndex?(): LogIndex
+  /** Releases the machine's resources. Called once, after the last `apply` has ended, when the partition is closed, moved away,
+   *  deleted or reopened, and when the node closes. A failure is reported to `onProblem`. */
+  close?(): unknown
 }
 
 /** What a machine is made with. */

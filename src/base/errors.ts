@@ -144,6 +144,16 @@ export const errorCodes = {
   ERR_LEASE_EXPIRED: row('refused', 'the lease has ended, or was not renewed in time'),
   ERR_LOCK_LOST: row('refused', "the key of a lock's holder was deleted"),
   ERR_SCAN_INTERRUPTED: row('later', 'the node no longer holds the moment that a scan was reading'),
+  // Typed state machines
+  ERR_COMMAND_UNKNOWN: row(
+    'refused',
+    'the running version of the machine lacks the command or query',
+  ),
+  ERR_FENCED: row('refused', 'the command was fenced to another term; nothing was applied'),
+  ERR_JOB_FAILED: row('later', 'a `whileLeader` job threw'),
+  ERR_MACHINE_CHECK: row('refused', '`checkMachine` found a defect in the machine'),
+  ERR_MIGRATION_FAILED: row('refused', 'a migration threw on a copy of the state'),
+  ERR_REJECTED: row('refused', 'the command or query threw'),
   // Snapshots
   ERR_BACKUP_FOREIGN: row('refused', 'the backup holds a different history under the same names'),
   ERR_BACKUP_UNAVAILABLE: row('later', 'the directory or bucket of a backup cannot be used'),

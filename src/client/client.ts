@@ -14,6 +14,11 @@ import { optionTable } from '../config/options.js'
 import { readOption, resolveGroup } from '../config/resolve.js'
 import { readName } from '../config/settings.js'
 import { KeyValueClient } from '../key-value/client.js'
+import { checkedCode } from '../machine/definition.js'
+import { typedKind } from '../machine/entries.js'
+import { createHandle, untilActive } from '../machine/handle.js'
+import type { AnyDefinition, MachineAccess, MachineHandle } from '../machine/handle.js'
+import type { PlainNodeStatus, PlainPartitionStatus } from '../node/node-status.js'
 import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/call-options.js'
 import { followIdentity } from '../security/credentials.js'
 import {
@@ -96,6 +101,9 @@ interface NodeClientParts extends Pick<ClientContext, 'cluster' | 'secure'> {
 /** A client that connects when it is first used, to endpoints that may change. Not public. */
 export let clientOfNode: (parts: NodeClientParts) => Client
 
+/** The way to a typed partition through a client. Not public. */
+export let machineAccessOf: (client: Client, partition: string) => MachineAccess
+
 /** A client of a cluster: one connection per node, any number of requests under way at a time.
  *
  *  It finds the leader of a partition and follows it. Every failure is a ClustorError whose `outcome` says whether the
@@ -121,6 +129,13 @@ export class Client {
         timers: systemTimers,
         random: processRandom,
       })
+    machineAccessOf = (client, partition) => {
+      const target = machineTarget(partition, typedKind)
+      return {
+        propose: (payload, options) => client.#propose(target, payload, options),
+        query: (request, options) => client.#query(target, request, options),
+      }
+    }
   }
 
   private constructor(endpoints: () => readonly string[], context: ClientContext) {
@@ -212,8 +227,16 @@ export class Client {
     return history === undefined ? undefined : readHistory(history)
   }
 
-  /** What one of the endpoints says about itself, or about one of its partitions: plain data.
+  /** What one of the endpoints says about itself, or about one of its partitions: plain data. The type parameter keeps a
+   *  caller's own type assertion valid.
    *  @throws (by rejection) as query. */
+  status<Status = PlainPartitionStatus>(
+    options: CallOptions & { readonly partition: string },
+  ): Promise<Status>
+  status<Status = PlainNodeStatus>(
+    options?: CallOptions & { readonly partition?: undefined },
+  ): Promise<Status>
+  status<Status = PlainNodeStatus | PlainPartitionStatus>(options?: StatusOptions): Promise<Status>
   async status({ partition, ...options }: StatusOptions = {}): Promise<unknown> {
     const of = partition === undefined ? 'node' : 'partition'
     const { payload } = await this.#anyQueue.send(
@@ -260,6 +283,19 @@ export class Client {
       query: (request, options) => this.#query(target, request, options),
       history: (options) => this.history(partition, options),
     })
+  }
+
+  /** The typed calls of a partition that runs a definition of `defineMachine`. Resolves when the partition accepts commands.
+   *  @throws (by rejection) ERR_MACHINE_MISMATCH when it runs a raw state machine; as query. */
+  async machine<Definition extends AnyDefinition>(
+    partition: string,
+    definition: Definition,
+    { timeoutMs = this.#context.options.requestTimeoutMs, signal }: CallOptions = {},
+  ): Promise<MachineHandle<Definition>> {
+    const code = checkedCode(definition)
+    const access = machineAccessOf(this, partition)
+    await untilActive(access, { timeoutMs, signal })
+    return createHandle(code, access)
   }
 
   /** Ends all connections. What is under way fails with ERR_CLOSED; what was sent may still be applied. */

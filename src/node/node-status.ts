@@ -17,12 +17,23 @@ export interface NodeStatus {
   readonly partitions: readonly PartitionStatus[]
 }
 
+/** The status of a replica as `Client.status` returns it. */
+export type PlainPartitionStatus = ReturnType<typeof plainStatus>
+
+/** The status of a node as `Client.status` returns it. */
+export interface PlainNodeStatus extends Omit<NodeStatus, 'peers' | 'partitions'> {
+  readonly peers: readonly PlainPeerStatus[]
+  readonly partitions: readonly PlainPartitionStatus[]
+}
+
+type PlainPeerStatus = Omit<PeerStatus, 'lastError'> & { readonly lastError: string | null }
+
 /** The same without classes, as it travels and is printed. */
-export function plainNodeStatus({ partitions, peers, ...status }: NodeStatus): object {
+export function plainNodeStatus({ partitions, peers, ...status }: NodeStatus): PlainNodeStatus {
   return { ...status, peers: plainPeers(peers), partitions: partitions.map(plainStatus) }
 }
 
-export const plainPeers = (peers: readonly PeerStatus[]): readonly object[] =>
+export const plainPeers = (peers: readonly PeerStatus[]): readonly PlainPeerStatus[] =>
   peers.map(({ lastError, ...peer }) => ({ ...peer, lastError: lastError?.message ?? null }))
 
 /** The status of a replica without classes. */

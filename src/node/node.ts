@@ -2,16 +2,14 @@ import { setTimeout as delay } from 'node:timers/promises'
 
 import type { MachineFactory, StateMachine } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
-import { aliasLayer } from '../config/config-layers.js'
-import { resolveNodeConfig, settingNames } from '../config/node-config.js'
 import type { NodeConfig } from '../config/node-config.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
 import { emptyControlState } from '../control-plane/control-state.js'
 import { ownGates } from '../control-plane/gates.js'
-import { retiredWarnings } from '../config/resolve.js'
-import { flattenTls } from '../config/tls-settings.js'
 import { readName, readPartitionName } from '../config/settings.js'
 import type { KeyValueClient } from '../key-value/client.js'
+import type { AnyDefinition } from '../machine/handle.js'
+import type { Replicated } from '../machine/leader-job.js'
 import type { Partition } from '../replica/replica.js'
 import { CallGuard } from '../security/call-guard.js'
 import { Credentials } from '../security/credentials.js'
@@ -44,6 +42,8 @@ import { ThreadNode } from './thread/thread-node.js'
 import { handOver } from './partitions/hand-over.js'
 import { NodeKeys } from './keys/node-keys.js'
 import { listenForPeers } from './listen-for-peers.js'
+import { TypedPartitions } from './machines/typed-partitions.js'
+import type { ReplicateOptions } from './machines/typed-partitions.js'
 import { Membership } from './membership.js'
 import type { Retain } from './option-groups.js'
 import type { NodeRepairs } from './operate-repairs.js'
@@ -54,6 +54,7 @@ import { PartitionHost } from './partitions/partition-host.js'
 import { PartitionOpener } from './partitions/partition-opener.js'
 import { directoriesOf } from './partitions/volumes.js'
 import { assertProtected } from './protection.js'
+import { readConfig } from './read-config.js'
 
 /** What a node is made of, opened before it. */
 interface NodeParts {
@@ -82,6 +83,7 @@ export class Node {
   readonly #credentials: Credentials | undefined
   readonly #guard: CallGuard
   readonly #forwarder: Forwarder
+  readonly #typed: TypedPartitions
   #clients: ClientListeners | null = null
   #closing: Promise<void> | null = null
 
@@ -151,9 +153,10 @@ export class Node {
   private constructor(
     config: NodeConfig,
     keys: NodeKeys,
-    { members, transport, credentials, machines, logger, leftBehind, archive, anchors }: NodeParts,
+    parts: NodeParts,
     onProblem: (error: ClustorError) => void,
   ) {
+    const { members, transport, credentials, logger, leftBehind } = parts
     this.#config = config
     this.#keys = keys
     this.#transport = transport
@@ -167,9 +170,26 @@ export class Node {
     this.#leftBehind = leftBehind
     const ownAddress = (): string => this.#clients?.address ?? config.clientListen
     this.#forwarder = new Forwarder({ config, members, credentials, ownAddress })
-    this.#partitions = new PartitionHost({
-      config,
-      keys: keys.start(members.rules.keyEpoch),
+    this.#partitions = this.#host(parts)
+    const common = { ...parts, config, host: this.#partitions, onProblem }
+    this.#membership = new Membership({
+      ...common,
+      keys,
+      facts: () => this.#administration.watch.facts(),
+    })
+    this.#typed = new TypedPartitions({
+      ...common,
+      membership: this.#membership,
+      forwarder: this.#forwarder,
+    })
+    this.#opener = new PartitionOpener(config, this.#partitions, this.#membership, onProblem)
+    this.#administration = this.#administer(logger)
+  }
+
+  #host({ members, transport, machines, archive, anchors }: NodeParts): PartitionHost {
+    return new PartitionHost({
+      config: this.#config,
+      keys: this.#keys.start(members.rules.keyEpoch),
       members,
       transport,
       archive,
@@ -178,7 +198,10 @@ export class Node {
       // Without a control plane there is nobody who could say that all know it.
       mayUse: (gate) => this.#membership.control?.gates.includes(gate) ?? true,
       peersWithout: (gate) => this.#membership.contact.peersWithout(gate),
-      opened: (partition) => this.#membership.opened(partition),
+      opened: (partition) => {
+        this.#membership.opened(partition)
+        this.#typed.opened(partition.name)
+      },
       assertNewest: (log) => {
         this.#membership.assertNewest(log)
       },
@@ -198,24 +221,8 @@ export class Node {
       observerOf: (name) => this.#administration.writes.observerOf(name),
       closed: (name) => this.#administration.writes.forget(name),
       release: (log, options) => this.#membership.release(log, options),
-      onProblem,
+      onProblem: this.#onProblem,
     })
-    this.#membership = new Membership({
-      config,
-      anchors,
-      members,
-      transport,
-      credentials,
-      keys,
-      host: this.#partitions,
-      machines,
-      leftBehind,
-      logger,
-      facts: () => this.#administration.watch.facts(),
-      onProblem,
-    })
-    this.#opener = new PartitionOpener(config, this.#partitions, this.#membership, onProblem)
-    this.#administration = this.#administer(logger)
   }
 
   #administer(logger: Logger | undefined): Administration {
@@ -292,6 +299,18 @@ export class Node {
   ): Promise<Partition<Machine>> {
     readPartitionName(name, 'openPartition')
     return this.#opener.open(name, options)
+  }
+
+  /** Creates a partition that runs a definition of `defineMachine`, or opens it. Resolves when it accepts commands. Every node may
+   *  call it, also at the same time.
+   *  @throws ERR_INVALID_ARGUMENT unless the definition is in `machines`; ERR_MACHINE_MISMATCH when the partition runs another;
+   *  ERR_TIMEOUT and ERR_ABORTED by the options; ERR_CLOSED; as `ready`. */
+  replicate<Definition extends AnyDefinition>(
+    name: string,
+    definition: Definition,
+    options: ReplicateOptions = {},
+  ): Promise<Replicated<Definition>> {
+    return this.#typed.replicate(name, definition, options)
   }
 
   /** Closes a partition: what waits fails with ERR_CLOSED, its files stay, and it can be opened again. Nothing happens when it is
@@ -422,6 +441,7 @@ export class Node {
   }
 
   async #close(): Promise<void> {
+    this.#typed.close()
     const closed = Promise.all([this.#forwarder.close(), this.#partitions.closeAll()])
     await this.#membership.close()
     await closed
@@ -439,33 +459,11 @@ export class Node {
 
   /** Answers another node. */
   #answer(request: ControlMap): Promise<ControlMap> {
-    const answer = this.#membership.answer(request)
+    const answer = this.#membership.answer(request) ?? this.#typed.answer(request)
     if (answer !== null) return answer
     if (request['call'] === 'facts') return this.#administration.watch.answer()
     return Promise.reject(unknownCall(request))
   }
-}
-
-type ConfigInput = Omit<
-  NodeOptions,
-  'onProblem' | 'keys' | 'admin' | 'logger' | 'registry' | 'machines' | 'gates'
->
-
-function readConfig(given: ConfigInput): NodeConfig {
-  const known = new Set<string>(settingNames)
-  const entries = Object.entries(flattenTls({ ...given }, 'Node.open'))
-  for (const warning of retiredWarnings({ source: 'Node.open', values: given })) {
-    process.emitWarning(warning, 'DeprecationWarning')
-  }
-  const { source, values } = aliasLayer(process.env)
-  return resolveNodeConfig([
-    { source, settings: {}, options: values },
-    {
-      source: () => 'Node.open',
-      settings: Object.fromEntries(entries.filter(([name]) => known.has(name))),
-      options: Object.fromEntries(entries.filter(([name]) => !known.has(name))),
-    },
-  ])
 }
 
 const provesNothing = (): ClustorError =>

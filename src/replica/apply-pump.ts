@@ -49,11 +49,17 @@ export class ApplyPump {
   /** A snapshot comes: committed entries before it are not applied any more, and may be gone. */
   #superseded = false
   #stopped = false
+  #idle = Promise.resolve()
 
   constructor(parts: PumpParts, ports: PumpPorts) {
     this.#parts = parts
     this.#ports = ports
     this.#committedIndex = parts.applier.appliedIndex
+  }
+
+  /** Resolves when the work that is under way has ended. */
+  get idle(): Promise<void> {
+    return this.#idle
   }
 
   /** Entries up to here may be applied. */
@@ -129,7 +135,8 @@ export class ApplyPump {
 
   #start(work: Promise<void>): void {
     this.#busy = true
-    this.#ports.track(this.#finish(work))
+    this.#idle = this.#finish(work)
+    this.#ports.track(this.#idle)
   }
 
   async #finish(work: Promise<void>): Promise<void> {

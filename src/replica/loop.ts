@@ -131,6 +131,11 @@ export class ReplicaLoop {
     return this.#role
   }
 
+  /** Resolves when the state machine has ended what it is doing. */
+  get idle(): Promise<void> {
+    return this.#pump.idle
+  }
+
   get term(): Term {
     return this.#term
   }

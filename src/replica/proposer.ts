@@ -4,6 +4,7 @@ import { encodeProposal, encodeRefused } from '../apply/command.js'
 import type { SessionStamp } from '../apply/command.js'
 import { frozen } from '../apply/fence.js'
 import type { StateMachine, StateRoom } from '../apply/state-machine.js'
+import { viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import { assertHistory } from '../base/history.js'
 import { invalidArgument, payloadBytes } from '../base/values.js'
@@ -134,14 +135,21 @@ export class Proposer {
   ): Uint8Array | ClustorError {
     const limitBytes = proposalLimitBytes(this.#options.settings)
     if (payload.length > limitBytes) return tooLarge(payload.length, limitBytes)
-    if (room === null) return encodeProposal(payload, stamp)
+    if (room === null) return this.#encode(payload, stamp)
     const busy =
       this.#loop.refusal === null ? this.#loop.admission.refusal(stamp, tenant, nowMs) : null
     if (busy !== null) return busy
     const refusal =
       frozen(this.#applier.fence) ?? admissionError(this.#options.machine, payload, room)
-    if (refusal === null) return encodeProposal(payload, stamp)
+    if (refusal === null) return this.#encode(payload, stamp)
     return stamp === null ? refusal : encodeRefused(refusal, stamp)
+  }
+
+  /** Also on a follower, which may be elected before its queue is emptied. */
+  #encode(payload: Uint8Array, stamp: SessionStamp | null): Uint8Array {
+    const bytes = encodeProposal(payload, stamp)
+    this.#options.machine.stamp?.(viewOf(bytes, bytes.length - payload.length, bytes.length))
+    return bytes
   }
 
   #queue(

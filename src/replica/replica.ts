@@ -339,6 +339,20 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return { leads: this.#loop.role === 'leader', rests: this.#loop.clock.isResting }
   }
 
+  /** The term in which this replica leads; 0 if it does not. */
+  get leadingTerm(): number {
+    return this.#loop.role === 'leader' && !this.isStopped ? this.#loop.term : 0
+  }
+
+  get isStopped(): boolean {
+    return this.#loop.stopError !== null
+  }
+
+  /** After `close`: resolves when the state machine is no longer in use. */
+  get idle(): Promise<void> {
+    return this.#loop.idle
+  }
+
   status(): PartitionStatus {
     const { log, settings, addressOf } = this.#options
     const { proposals, admission, reads, stopError, diskError } = this.#loop

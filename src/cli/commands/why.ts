@@ -110,7 +110,7 @@ async function askNode(
       requestTimeoutMs,
     })
     const [status, members, reasons] = (await Promise.all([
-      client.status(options),
+      client.status<unknown>(options),
       knownNodes(client, options),
       // With the reasons of the program around the node. Older versions tell their own alone, in the status.
       client.operate(null, { operation: 'why' }, options).catch(() => null),

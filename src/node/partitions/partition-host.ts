@@ -17,6 +17,7 @@ import type { ReplicaLog } from '../../wal/replica-log.js'
 import type { AnchorRow } from '../members/anchors.js'
 import { anchorOf } from './anchor-of.js'
 import { ReplicaService } from './client-service.js'
+import { closeMachine } from './close-machine.js'
 import { createReplica } from './create-replica.js'
 import type { PartitionIdentity, PartitionParts } from './create-replica.js'
 import type { PartitionHostPorts } from './host-ports.js'
@@ -222,7 +223,7 @@ export class PartitionHost {
     this.repairs.drop(name)
     const open = this.#open.get(name)
     if (open === undefined) return
-    await closeOne(open)
+    await closeOne(open, this.#ports)
     this.#stateBudget.remove(open.machine)
     this.#open.delete(name)
     this.#ports.closed(name)
@@ -238,7 +239,7 @@ export class PartitionHost {
     const opening = [...this.#opening.values()]
     for (const { ending } of opening) ending.abort(closedNode())
     await Promise.allSettled(opening.map(({ done }) => done))
-    await Promise.all([...this.#open.values()].map(closeOne))
+    await Promise.all([...this.#open.values()].map((open) => closeOne(open, this.#ports)))
   }
 
   /** Resolves when a partition is open. @throws ERR_CLOSED */
@@ -363,7 +364,8 @@ export class PartitionHost {
   #reopen(name: string, open: OpenPartition, damage?: ClustorError): void {
     this.#open.delete(name)
     this.#stateBudget.remove(open.machine)
-    this.#begin(name, open.options, { closed: closeOne(open), ...(damage && { damage }) }).catch(
+    const closed = closeOne(open, this.#ports)
+    this.#begin(name, open.options, { closed, ...(damage && { damage }) }).catch(
       (error: unknown) => {
         if (!this.#isClosed) this.#ports.onProblem(stopped(name, asClustorError(error)))
       },
@@ -396,9 +398,10 @@ export class PartitionHost {
       signal,
     })
     const { log } = storage
+    let machine: Machine | undefined
     try {
       const directory = await machineDirectory(this.#directoryOf(name))
-      const machine = await options.stateMachine({ partition: name, directory })
+      machine = await options.stateMachine({ partition: name, directory })
       const restored = await restoreNewest(machine, storage)
       // A rotation passes over logs that are still being opened.
       if (this.#keys !== keys && this.#keys !== undefined) await log.rotateKeys(this.#keys)
@@ -406,6 +409,7 @@ export class PartitionHost {
       const stored = { ...storage, restored, abstainBefore: replaced?.votesFrom }
       return this.#start(identity, { stored, register, machine, retain: options.retain }, options)
     } catch (error) {
+      if (machine !== undefined) await closeMachine(name, machine, this.#ports)
       await log.close()
       throw error
     }
@@ -467,10 +471,13 @@ export class PartitionHost {
 const isClosing = new WeakSet<Replica>()
 
 /** The register first: the log holds the lock of their directory. */
-async function closeOne({ register, replica }: OpenPartition): Promise<void> {
+async function closeOne(
+  { register, replica, machine }: OpenPartition,
+  ports: PartitionHostPorts,
+): Promise<void> {
   isClosing.add(replica)
   await register.close()
-  await replica.close()
+  await replica.close().finally(() => closeMachine(replica.name, machine, ports, replica.idle))
 }
 
 const closedNode = (): ClustorError => new ClustorError('ERR_CLOSED', 'the node was closed')

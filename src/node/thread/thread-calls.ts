@@ -16,7 +16,7 @@ export class ThreadCalls {
   readonly #worker: Worker
   readonly #outbox: Outbox<Request>
   readonly #waiting = new Map<number, Waiting>()
-  readonly #onProblem: (error: ClustorError) => void
+  readonly onProblem: (error: ClustorError) => void
   #lastId = 0
   #ended: ClustorError | null = null
 
@@ -24,7 +24,7 @@ export class ThreadCalls {
    *  @param data what it begins with. @throws ERR_INVALID_ARGUMENT when that holds what cannot cross, such as a function. */
   constructor(data: object, onProblem: (error: ClustorError) => void) {
     this.#worker = startWorker(data)
-    this.#onProblem = onProblem
+    this.onProblem = onProblem
     this.#outbox = new Outbox(this.#worker, (request, error) => {
       this.#take(request.id)?.reject(cannotCross(error))
     })
@@ -74,7 +74,7 @@ export class ThreadCalls {
         this.#take(reply.id)?.reject(errorOf(reply.error))
         return
       case 'problem':
-        this.#onProblem(clustorErrorOf(reply.error))
+        this.onProblem(clustorErrorOf(reply.error))
     }
   }
 
@@ -87,7 +87,7 @@ export class ThreadCalls {
   #end(error: ClustorError): void {
     if (this.#ended !== null) return
     this.#ended = error
-    if (error.code !== 'ERR_CLOSED') this.#onProblem(error)
+    if (error.code !== 'ERR_CLOSED') this.onProblem(error)
     // What was under way may have been committed.
     const lost = new ClustorError(error.code, error.message, {
       outcome: 'unknown',

@@ -11,6 +11,7 @@ import type { CallOptions } from '../../transport/call-options.js'
 import { Node } from '../node.js'
 import type { NodeOptions } from '../node-options.js'
 import { plainNodeStatus, plainStatus } from '../node-status.js'
+import { ThreadMachines } from './thread-machines.js'
 import { Outbox, packed, plainError } from './thread-messages.js'
 import type { Reply, Request } from './thread-messages.js'
 
@@ -27,6 +28,7 @@ const outbox = new Outbox<Reply>(port, (reply, error) => {
 const aborts = new Map<number, AbortController>()
 let machines: Readonly<Record<string, unknown>> = {}
 let node: Node
+let typed: ThreadMachines
 
 port.on('message', (requests: readonly Request[]) => {
   for (const request of requests) {
@@ -66,12 +68,13 @@ async function run(
   if (callee === 'key-value') {
     return callKeyValue(method, args, { ...(call.arguments.at(-1) as CallOptions), signal })
   }
+  const callOptions = { ...(call.arguments.at(-1) as CallOptions), signal }
+  if ('typed' in callee) return typed.answer(callee.typed, method, args[0], callOptions)
   const partition = node.partition(callee.partition)
   if (partition === undefined) {
     throw new ClustorError('ERR_CLOSED', `partition ${callee.partition} is not open`)
   }
   // The node holds replicas; programs see part of them.
-  const callOptions = { ...(call.arguments.at(-1) as CallOptions), signal }
   return partitionCalls[method]?.(partition as Replica, args, callOptions)
 }
 
@@ -98,6 +101,7 @@ const nodeCalls: Readonly<Record<string, (...names: string[]) => Promise<unknown
       onProblem,
       ...(kinds === undefined ? {} : { machines: kinds }),
     })
+    typed = new ThreadMachines(node, kinds)
   },
   openPartition: async (name = '', machine = '') => {
     // The calls from the other thread need the running replica, not a pending handle.

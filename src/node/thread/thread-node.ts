@@ -1,14 +1,19 @@
+import { setMaxListeners } from 'node:events'
 import { pathToFileURL } from 'node:url'
 
 import type { StateMachine } from '../../apply/state-machine.js'
-import type { ClustorError } from '../../base/errors.js'
+import { ClustorError } from '../../base/errors.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import { administrationCalls } from '../../control-plane/administration.js'
 import { KeyValueClient } from '../../key-value/client.js'
+import type { AnyDefinition } from '../../machine/handle.js'
+import type { Replicated } from '../../machine/leader-job.js'
 import { problemTeller } from '../../telemetry/logger.js'
 import type { Logger } from '../../telemetry/logger.js'
+import type { ReplicateOptions } from '../machines/typed-partitions.js'
 import type { NodeStatus } from '../node-status.js'
 import { ThreadCalls } from './thread-calls.js'
+import { replicateInThread } from './thread-machines.js'
 import { ThreadPartition } from './thread-partition.js'
 
 /** What a node in a thread of its own is opened with, besides what every node is. */
@@ -34,6 +39,7 @@ export class ThreadNode {
   /** Nodes, members, leaderships and partitions of the cluster. */
   readonly cluster: ClusterAdministration
   readonly #calls: ThreadCalls
+  readonly #ending = new AbortController()
   #closing: Promise<void> | null = null
 
   /** @throws as Node.open; ERR_INVALID_ARGUMENT for options that hold functions, which cannot cross. */
@@ -55,6 +61,7 @@ export class ThreadNode {
   private constructor(nodeId: string, calls: ThreadCalls) {
     this.nodeId = nodeId
     this.#calls = calls
+    setMaxListeners(0, this.#ending.signal)
     const names = Object.keys(administrationCalls)
     const ask = (name: string) => (request: unknown) => calls.call('cluster', name, [request])
     this.cluster = Object.fromEntries(
@@ -69,6 +76,16 @@ export class ThreadNode {
   ): Promise<ThreadPartition<Machine>> {
     await this.#calls.call('node', 'openPartition', [name, stateMachine])
     return new ThreadPartition(name, this.#calls)
+  }
+
+  /** As `Node.replicate`, with a definition of the module's `machines`. `whileLeader` jobs run in the program's thread. */
+  replicate<Definition extends AnyDefinition>(
+    name: string,
+    definition: Definition,
+    options: ReplicateOptions = {},
+  ): Promise<Replicated<Definition>> {
+    const node = { partition: name, closing: this.#ending.signal, onProblem: this.#calls.onProblem }
+    return replicateInThread(this.#calls, node, definition, options)
   }
 
   /** As `Node.whenOpen`. */
@@ -121,6 +138,7 @@ export class ThreadNode {
   }
 
   async #close(): Promise<void> {
+    this.#ending.abort(new ClustorError('ERR_CLOSED', 'the node was closed'))
     try {
       await this.#calls.call('node', 'close', [])
     } finally {

@@ -1,0 +1,150 @@
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { ClustorError } from '../base/errors.js'
+import { invalidArgument } from '../base/values.js'
+import type { CallOptions } from '../transport/call-options.js'
+import type { Consistency } from '../transport/client-service.js'
+import type { MachineDefinition } from './definition.js'
+import { activationQuery, encodeCommand, encodeQuery } from './entries.js'
+import type { Activation, MachineCode } from './machine-code.js'
+import { decodeReply } from './replies.js'
+
+/** How to call a command. */
+export interface CommandOptions extends CallOptions {
+  /** At most 256 characters, such as the id of an HTTP request. A repeat from any caller returns the first result or rejection;
+   *  the same key with another command or input fails with ERR_IDEMPOTENCY_KEY_REUSED. */
+  readonly idempotencyKey?: string | undefined
+  /** The `term` of a `whileLeader` job. In any other term the command fails with ERR_FENCED and is not applied. */
+  readonly fence?: number | undefined
+}
+
+/** How to call a query. */
+export interface MachineQueryOptions extends CallOptions {
+  /** `linearizable` (the default) sees every command that was acknowledged before. `local` needs no leader and may be stale. */
+  readonly consistency?: Consistency | undefined
+}
+
+type Caller<Handler, Options> = Handler extends (state: never, ...rest: infer Rest) => infer Result
+  ? Rest extends readonly []
+    ? (input?: undefined, options?: Options) => Promise<Result>
+    : undefined extends Rest[0]
+      ? (input?: Rest[0], options?: Options) => Promise<Result>
+      : (input: Rest[0], options?: Options) => Promise<Result>
+  : never
+
+/** Any definition, as the bound of a type parameter. */
+export type AnyDefinition = MachineDefinition<unknown, unknown, unknown>
+
+/** A partition that runs a definition, from a node or from a remote client. Inputs and results are copies. */
+export interface MachineHandle<Definition extends AnyDefinition> {
+  /** Each is applied exactly once, in call order, through leader changes.
+   *  @throws (by rejection) ERR_REJECTED with what the command threw as `cause`; ERR_COMMAND_UNKNOWN; ERR_INVALID_ARGUMENT for an
+   *  input that cannot be encoded; as `Client.propose`. */
+  readonly commands: {
+    readonly [Name in keyof Definition['commands']]: Caller<
+      Definition['commands'][Name],
+      CommandOptions
+    >
+  }
+  /** @throws (by rejection) ERR_REJECTED, ERR_COMMAND_UNKNOWN and ERR_INVALID_ARGUMENT like a command; as `Client.query`. */
+  readonly queries: {
+    readonly [Name in keyof Definition['queries']]: Caller<
+      Definition['queries'][Name],
+      MachineQueryOptions
+    >
+  }
+  /** The version of the machine that the partition runs. It rises once every replica has a newer one. */
+  version(options?: MachineQueryOptions): Promise<number>
+}
+
+/** The way to one partition. It may keep the bytes that it gets. */
+export interface MachineAccess {
+  readonly propose: (
+    payload: Uint8Array,
+    options: CallOptions,
+  ) => Promise<{ readonly result: Uint8Array }>
+  readonly query: (request: Uint8Array, options: MachineQueryOptions) => Promise<Uint8Array>
+}
+
+const activeLookMs = 20
+const keyLengthMax = 256
+const commandOptions = ['timeoutMs', 'signal', 'idempotencyKey', 'fence']
+const queryOptions = ['timeoutMs', 'signal', 'consistency']
+const noOptions = {}
+
+export function createHandle<Definition extends AnyDefinition>(
+  { newest }: MachineCode,
+  access: MachineAccess,
+): MachineHandle<Definition> {
+  const command =
+    (name: string) =>
+    async (input: unknown, options: CommandOptions = noOptions): Promise<unknown> => {
+      if (options !== noOptions) assertCommandOptions(name, options)
+      const { idempotencyKey: key = null, fence = 0 } = options
+      const { result } = await access.propose(encodeCommand({ name, input, key, fence }), options)
+      return decodeReply(result, name)
+    }
+  const query =
+    (name: string) =>
+    async (input: unknown, options: MachineQueryOptions = noOptions): Promise<unknown> => {
+      if (options !== noOptions) assertQueryOptions(name, options)
+      return decodeReply(await access.query(encodeQuery(name, input), options), name)
+    }
+  return {
+    commands: Object.fromEntries([...newest.commands.keys()].map((name) => [name, command(name)])),
+    queries: Object.fromEntries([...newest.queries.keys()].map((name) => [name, query(name)])),
+    version: async (options = {}) => (await activationOf(access, options)).version,
+  } as MachineHandle<Definition>
+}
+
+/** What a partition runs. @throws (by rejection) as `Client.query`. */
+export async function activationOf(
+  access: Pick<MachineAccess, 'query'>,
+  options: MachineQueryOptions,
+): Promise<Activation> {
+  return decodeReply(await access.query(activationQuery, options), 'version') as Activation
+}
+
+/** A new partition accepts commands a moment after it has a leader. @throws (by rejection) ERR_TIMEOUT; as `Client.query`. */
+export async function untilActive(
+  access: MachineAccess,
+  options: CallOptions & { readonly timeoutMs: number },
+): Promise<void> {
+  const deadlineMs = performance.now() + options.timeoutMs
+  while ((await activationOf(access, options)).version === 0) {
+    if (performance.now() > deadlineMs) {
+      const message = "the partition's replicas have no version of its state machine in common"
+      throw new ClustorError('ERR_TIMEOUT', message)
+    }
+    await pause(activeLookMs)
+  }
+}
+
+function assertCommandOptions(name: string, options: CommandOptions): void {
+  assertOptions(name, options, commandOptions)
+  const { idempotencyKey: key, fence }: Readonly<Record<string, unknown>> = { ...options }
+  // In a pattern with the flag u, only an unpaired surrogate is of the category Cs.
+  const isKey =
+    typeof key === 'string' && key !== '' && key.length <= keyLengthMax && !/\p{Cs}/u.test(key)
+  if (key !== undefined && !isKey) {
+    throw invalidArgument('idempotencyKey', key, `text of 1 to ${keyLengthMax} characters`)
+  }
+  if (fence !== undefined && !(Number.isSafeInteger(fence) && (fence as number) > 0)) {
+    throw invalidArgument('fence', fence, 'the term that whileLeader gave')
+  }
+}
+
+function assertQueryOptions(name: string, options: MachineQueryOptions): void {
+  assertOptions(name, options, queryOptions)
+  const { consistency = 'local' } = options
+  if (['local', 'linearizable'].includes(consistency)) return
+  throw invalidArgument('consistency', consistency, "'linearizable' or 'local'")
+}
+
+/** A second value is more likely a second input than options. */
+function assertOptions(name: string, options: unknown, known: readonly string[]): void {
+  const isObject = typeof options === 'object' && options !== null
+  if (isObject && Object.keys(options).every((key) => known.includes(key))) return
+  const message = `${name} takes one input, then the options ${known.join(', ')}; put several values into one object`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { name } })
+}

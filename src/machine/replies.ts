@@ -1,0 +1,67 @@
+/** What a command or query answers: a list of tokens. It begins with null and holds the result, or with an error code and holds a
+ *  `Failure`. */
+import { ClustorError, errorCodes, isError } from '../base/errors.js'
+import type { ErrorCode } from '../base/errors.js'
+import { bodyBytesMax } from '../transport/frame-types.js'
+import { packTokens, unpackTokens } from './tokens.js'
+import { readValue } from './value-reader.js'
+import { writeValue } from './value-writer.js'
+
+interface Failure {
+  readonly message: string
+  /** The name and the properties of the error that the handler threw. */
+  readonly thrown?: Readonly<Record<string, unknown>>
+}
+
+/** What fits into a frame of the client protocol. */
+const replyBytesMax = bodyBytesMax - 1024
+const messageLengthMax = 4096
+
+/** @throws UnsupportedValue; a RangeError when it is too large. */
+export function encodeResult(result: unknown): Uint8Array {
+  const reply = packTokens(writeValue([null], result, 'result'))
+  if (reply.length <= replyBytesMax) return reply
+  throw new RangeError(`the result has ${reply.length} bytes, and the limit is ${replyBytesMax}`)
+}
+
+export const encodeFailure = (code: ErrorCode, message: string): Uint8Array =>
+  packTokens(writeValue([code], { message }, 'error'))
+
+/** The message, the name and those properties of an error that can be encoded. The stack differs between replicas and is left out. */
+export function encodeRejection(error: unknown): Uint8Array {
+  const source = typeof error === 'object' && error !== null ? error : { message: String(error) }
+  const text: unknown = (source as Partial<Error>).message
+  const message = typeof text === 'string' ? text.slice(0, messageLengthMax) : 'rejected'
+  const name = isError(error) ? error.name : 'Error'
+  const properties = Object.entries(source).filter(([key, value]) => {
+    return key !== 'stack' && isEncodable(value)
+  })
+  const reply = (thrown: Failure['thrown']): Uint8Array =>
+    packTokens(writeValue(['ERR_REJECTED'], { message, thrown }, 'error'))
+  const whole = reply({ ...Object.fromEntries(properties), name, message })
+  return whole.length <= replyBytesMax ? whole : reply({ name })
+}
+
+/** @param name of the command or query. @returns the result. @throws the failure. */
+export function decodeReply(reply: Uint8Array, name: string): unknown {
+  const tokens = unpackTokens(reply)
+  const value = readValue(tokens, 1, reply.length)
+  const [code] = tokens
+  if (code === null) return value
+  const { message, thrown } = value as Failure
+  const isKnown = typeof code === 'string' && Object.hasOwn(errorCodes, code)
+  throw new ClustorError(isKnown ? (code as ErrorCode) : 'ERR_INTERNAL', message, {
+    outcome: code === 'ERR_RESULT_GONE' ? 'unknown' : 'not-applied',
+    fields: { name },
+    cause: thrown && Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(thrown)),
+  })
+}
+
+function isEncodable(value: unknown): boolean {
+  try {
+    writeValue([], value, 'error')
+    return true
+  } catch {
+    return false
+  }
+}

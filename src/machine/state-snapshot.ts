@@ -1,0 +1,105 @@
+/** The snapshot of a typed machine: a format byte, then lists of tokens, each after its byte count as u32, little-endian. Together
+ *  the tokens are one `Contents`. */
+import { setImmediate as nextTurn } from 'node:timers/promises'
+
+import { ClustorError } from '../base/errors.js'
+import type { Activation } from './machine-code.js'
+import type { ObjectNumbers } from './object-numbers.js'
+import { packTokens, unpackTokens } from './tokens.js'
+import type { Token } from './tokens.js'
+import { ValueReader } from './value-reader.js'
+import { UnsupportedValue, ValueWriter } from './value-writer.js'
+
+/** Everything that a typed machine replicates. */
+export interface Contents {
+  readonly activation: Activation
+  readonly nowMs: number
+  readonly keys: Map<string, string>
+  readonly state: unknown
+}
+
+const format = 1
+/** A list takes a few milliseconds to encode or decode. */
+const listBytes = 256 * 1024
+const countBytes = 4
+
+/** Encodes all contents into memory, yielding to the event loop between lists. They must not change meanwhile.
+ *  @throws (by rejection) ERR_INVALID_RETURN_VALUE when the state cannot be encoded; the reason of the signal. */
+export async function encodeContents(
+  contents: Contents,
+  numbers: ObjectNumbers,
+  signal: AbortSignal | undefined,
+): Promise<Uint8Array[]> {
+  const writer = new ValueWriter(contents, { name: 'machine', numbers, depthMax: Infinity })
+  const chunks: Uint8Array[] = [Uint8Array.of(format)]
+  for (;;) {
+    const tokens: Token[] = []
+    const isComplete = writeList(writer, tokens)
+    const list = packTokens(tokens)
+    const chunk = Buffer.allocUnsafe(countBytes + list.length)
+    chunk.writeUInt32LE(list.length)
+    chunk.set(list, countBytes)
+    chunks.push(chunk)
+    if (isComplete) return chunks
+    await nextTurn()
+    signal?.throwIfAborted()
+  }
+}
+
+/** @throws (by rejection) ERR_FORMAT_NEWER; a TypeError for bytes that are no snapshot of a typed machine. */
+export async function decodeContents(chunks: AsyncIterable<Uint8Array>): Promise<Contents> {
+  const reader = new ValueReader(Infinity)
+  const queue = new ByteQueue()
+  let wanted: 'format' | 'count' | number = 'format'
+  for await (const chunk of chunks) {
+    queue.add(chunk)
+    for (;;) {
+      const bytes = queue.take(wanted === 'format' ? 1 : wanted === 'count' ? countBytes : wanted)
+      if (bytes === null) break
+      if (wanted === 'format') assertFormat(bytes.readUInt8())
+      if (typeof wanted === 'number') {
+        reader.read(unpackTokens(bytes))
+        await nextTurn()
+      }
+      wanted = wanted === 'count' ? bytes.readUInt32LE() : 'count'
+    }
+  }
+  return reader.finish() as Contents
+}
+
+function writeList(writer: ValueWriter, tokens: Token[]): boolean {
+  try {
+    return writer.write(tokens, listBytes)
+  } catch (cause) {
+    if (!(cause instanceof UnsupportedValue)) throw cause
+    const message = `no snapshot can be taken: ${cause.message.replace(/^machine\./, '')}`
+    throw new ClustorError('ERR_INVALID_RETURN_VALUE', message, { fields: { method: 'snapshot' } })
+  }
+}
+
+function assertFormat(found: number): void {
+  if (found === format) return
+  const message = `the snapshot has format ${found}: it is from a newer clustor, or not from a typed state machine`
+  throw new ClustorError('ERR_FORMAT_NEWER', message)
+}
+
+/** Gives bytes out in other portions than they came in. */
+class ByteQueue {
+  #chunks: Buffer[] = []
+  #length = 0
+
+  add(chunk: Uint8Array): void {
+    this.#chunks.push(Buffer.from(chunk))
+    this.#length += chunk.length
+  }
+
+  /** Null while fewer bytes are there. */
+  take(count: number): Buffer | null {
+    if (this.#length < count) return null
+    const [first] = this.#chunks
+    const all = this.#chunks.length === 1 && first ? first : Buffer.concat(this.#chunks)
+    this.#chunks = [all.subarray(count)]
+    this.#length -= count
+    return all.subarray(0, count)
+  }
+}

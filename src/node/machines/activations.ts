@@ -1,0 +1,165 @@
+import { ClustorError } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import { codeOf } from '../../machine/definition.js'
+import { encodeActivation } from '../../machine/entries.js'
+import type { MachineAccess } from '../../machine/handle.js'
+import {
+  commonActivation,
+  isActivation,
+  isSameActivation,
+  offerOf,
+} from '../../machine/machine-code.js'
+import type { Activation, Offer } from '../../machine/machine-code.js'
+import { rehearseMigration } from '../../machine/rehearsal.js'
+import { TypedMachine } from '../../machine/typed-machine.js'
+import { memberIds } from '../../raft/membership.js'
+import type { Replica } from '../../replica/replica.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import type { PeerStatus } from '../../transport/transport.js'
+import type { Machines } from '../control/keeper.js'
+
+/** What activations need from their node. */
+export interface ActivationPorts {
+  readonly machines: Machines | undefined
+  readonly replica: (partition: string) => Replica | undefined
+  /** Its name in `machines`; undefined for a partition that the program has opened itself. */
+  readonly kindOf: (partition: string) => string | undefined
+  readonly peers: () => readonly PeerStatus[]
+  readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
+  readonly accessTo: (partition: string) => MachineAccess
+  readonly onProblem: (error: ClustorError) => void
+}
+
+interface Tracked {
+  readonly replica: Replica
+  /** The term and the connections with which nothing was left to do. */
+  settledAt: string
+  notBeforeMs: number
+}
+
+const lookMs = 50
+const retryMs = 500
+
+/** Keeps each typed partition at the newest version, and with the commands, that all its replicas have. What a node has can change
+ *  only when it restarts, so a leader asks again only after a connection was made anew. */
+export class Activations {
+  readonly #ports: ActivationPorts
+  readonly #tracked = new Set<Tracked>()
+  /** By replica and kind; valid while the connection lasts. */
+  readonly #offers = new Map<string, { readonly connects: number; readonly offer: Offer }>()
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(ports: ActivationPorts) {
+    this.#ports = ports
+  }
+
+  opened(replica: Replica): void {
+    if (typedMachineOf(replica) === undefined) return
+    this.#tracked.add({ replica, settledAt: '', notBeforeMs: 0 })
+    this.#timer ??= setInterval(() => this.#look(), lookMs).unref()
+  }
+
+  /** Tells another node what this one can run. Null for any other call. */
+  answer({ call, partition, kind }: ControlMap): Promise<ControlMap> | null {
+    if (call !== 'machine-offer') return null
+    const open = typedMachineOf(this.#ports.replica(String(partition)))
+    const code = open?.code ?? codeOf(this.#ports.machines?.[String(kind)])
+    return Promise.resolve({ offer: code === undefined ? null : offerOf(code) })
+  }
+
+  /** Proposes the activation that the replicas have in common, if it is not the active one.
+   *  @returns false if it should be tried again. @throws as `Client.propose`, and as a read. */
+  async settle(replica: Replica): Promise<boolean> {
+    const machine = typedMachineOf(replica)
+    if (machine === undefined) return true
+    const from = await replica.read(() => machine.activation, { forward: true, readGate: 'quorum' })
+    const { configuration, replica: self } = replica.status()
+    const others = [...memberIds(configuration)].filter((id) => id !== self)
+    const answers = await Promise.all(others.map((id) => this.#offerOf(id, replica.name)))
+    // A silent replica keeps a partition as it is, but does not keep a new one from starting.
+    const silent = from.version === 0 ? [] : [[from]]
+    const offers = [
+      offerOf(machine.code),
+      ...answers.flatMap((offer) => (offer ? [offer] : silent)),
+    ]
+    if (2 * offers.length <= others.length + 1) return false
+    const to = commonActivation(from, offers)
+    if (!isSameActivation(from, to) && (await this.#canMigrate(replica, machine, from, to))) {
+      await this.#ports.accessTo(replica.name).propose(encodeActivation({ from, to }), {})
+      // Another node's proposal may have come first.
+      return false
+    }
+    return others.every((id, at) => answers[at] !== null || this.#peer(id)?.state !== 'connected')
+  }
+
+  close(): void {
+    clearInterval(this.#timer)
+    this.#tracked.clear()
+  }
+
+  #look(): void {
+    let connections: string | undefined
+    for (const tracked of this.#tracked) {
+      const { replica } = tracked
+      if (this.#ports.replica(replica.name) !== replica) this.#tracked.delete(tracked)
+      if (replica.leadingTerm === 0 || performance.now() < tracked.notBeforeMs) continue
+      connections ??= this.#ports
+        .peers()
+        .map(({ replica: id, connects, state }) =>
+          state === 'connected' ? `${id}:${connects}` : id,
+        )
+        .join()
+      const at = `${replica.leadingTerm} ${connections}`
+      if (tracked.settledAt === at) continue
+      tracked.notBeforeMs = Infinity
+      const end = (isSettled: boolean): void => {
+        tracked.settledAt = isSettled ? at : ''
+        tracked.notBeforeMs = isSettled ? 0 : performance.now() + retryMs
+      }
+      // Without a quorum, or while the partition is frozen, there is only waiting.
+      this.settle(replica).then(end, () => end(false))
+    }
+  }
+
+  /** A migration that throws in the log would stop every replica, so it runs on a copy first. */
+  async #canMigrate(
+    replica: Replica,
+    machine: TypedMachine,
+    from: Activation,
+    to: Activation,
+  ): Promise<boolean> {
+    if (from.version === 0 || from.version === to.version) return true
+    const failure = await rehearseMigration(machine, to, (take) => replica.betweenBatches(take))
+    if (failure === null) return true
+    const partition = replica.name
+    const message = `partition ${partition} stays at version ${from.version}, because its migration to version ${to.version} failed on a copy of the state: ${failure.message}`
+    const details = { cause: failure, fields: { partition } }
+    this.#ports.onProblem(new ClustorError('ERR_MIGRATION_FAILED', message, details))
+    return false
+  }
+
+  /** Null when the node does not answer, or does not have the machine. */
+  async #offerOf(id: ReplicaId, partition: string): Promise<Offer | null> {
+    const peer = this.#peer(id)
+    if (peer === undefined) return null
+    const { connects, address, state } = peer
+    const kind = this.#ports.kindOf(partition) ?? null
+    const key = `${id}/${kind ?? `/${partition}`}`
+    const known = this.#offers.get(key)
+    if (state === 'connected' && known?.connects === connects) return known.offer
+    const request = { call: 'machine-offer', partition, kind }
+    const { offer } = await this.#ports.call(address, request).catch(() => ({ offer: null }))
+    if (!Array.isArray(offer) || !offer.every(isActivation)) return null
+    this.#offers.set(key, { connects, offer })
+    return offer
+  }
+
+  #peer(id: ReplicaId): PeerStatus | undefined {
+    return this.#ports.peers().find(({ replica }) => replica === id)
+  }
+}
+
+function typedMachineOf(replica: Replica | undefined): TypedMachine | undefined {
+  const machine = replica?.readLocal((each) => each).value
+  return machine instanceof TypedMachine ? machine : undefined
+}

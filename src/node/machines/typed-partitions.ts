@@ -1,0 +1,229 @@
+import { setMaxListeners } from 'node:events'
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { ClustorError } from '../../base/errors.js'
+import { readPartitionName } from '../../config/settings.js'
+import { machineAccessOf } from '../../client/client.js'
+import { checkedCode } from '../../machine/definition.js'
+import { activationOf } from '../../machine/handle.js'
+import type { AnyDefinition, MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
+import { createReplicated, leadershipLost } from '../../machine/leader-job.js'
+import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
+import { TypedMachine } from '../../machine/typed-machine.js'
+import type { Replica } from '../../replica/replica.js'
+import type { CallOptions } from '../../transport/call-options.js'
+import type { ControlMap } from '../../transport/control-codec.js'
+import type { PeerTransport } from '../../transport/transport.js'
+import type { Machines } from '../control/keeper.js'
+import type { Forwarder } from '../forwarder.js'
+import type { Membership } from '../membership.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+import { Activations } from './activations.js'
+
+/** How to create or open a typed partition. Without `timeoutMs`, `replicate` waits for as long as the cluster has no quorum. */
+export interface ReplicateOptions extends CallOptions {
+  /** For a new partition, as in `cluster.createPartition`. Default: 3, or every node of a smaller cluster. */
+  readonly replicas?: number | undefined
+  /** The definition's name in `machines`. Needed only if that is ambiguous. */
+  readonly machine?: string | undefined
+}
+
+/** What typed partitions need from their node. */
+export interface TypedPartitionPorts {
+  readonly machines: Machines | undefined
+  readonly host: PartitionHost
+  readonly membership: Membership
+  readonly transport: PeerTransport
+  readonly forwarder: Forwarder
+  readonly onProblem: (error: ClustorError) => void
+}
+
+/** What is behind each handle, for a node in a thread of its own. */
+export const accessOfHandle = new WeakMap<object, MachineAccess & LeadershipAccess>()
+
+const retryMs = 20
+/** A partition that this node does not hold may be moved to it. */
+const absentMs = 100
+
+/** The partitions of a node that run definitions of `defineMachine`. */
+export class TypedPartitions {
+  readonly #ports: TypedPartitionPorts
+  readonly #activations: Activations
+  readonly #closing = new AbortController()
+
+  constructor(ports: TypedPartitionPorts) {
+    const { membership, transport, forwarder } = ports
+    this.#ports = ports
+    setMaxListeners(0, this.#closing.signal)
+    this.#activations = new Activations({
+      ...ports,
+      replica: (name) => this.#replica(name),
+      kindOf: (name) => membership.control?.partition(name)?.machine,
+      peers: () => transport.status(),
+      call: membership.call,
+      accessTo: (name) => machineAccessOf(forwarder.client, name),
+    })
+  }
+
+  opened(name: string): void {
+    const replica = this.#replica(name)
+    if (replica !== undefined && !this.#closing.signal.aborted) this.#activations.opened(replica)
+  }
+
+  answer(request: ControlMap): Promise<ControlMap> | null {
+    return this.#activations.answer(request)
+  }
+
+  /** See Node.replicate. */
+  async replicate<Definition extends AnyDefinition>(
+    name: string,
+    definition: Definition,
+    options: ReplicateOptions,
+  ): Promise<Replicated<Definition>> {
+    readPartitionName(name, 'replicate')
+    const code = checkedCode(definition)
+    const kinds = this.#kindsOf(definition, options.machine)
+    await untilDone(name, { ...options, closing: this.#closing.signal }, () =>
+      this.#open(name, kinds, options.replicas),
+    )
+    const access = { ...this.#machineAccess(name), ...this.#leadershipAccess(name) }
+    const handle = createReplicated<Definition>(code, access)
+    accessOfHandle.set(handle, access)
+    return handle
+  }
+
+  close(): void {
+    this.#closing.abort(new ClustorError('ERR_CLOSED', 'the node was closed'))
+    this.#activations.close()
+  }
+
+  #kindsOf(definition: unknown, wanted: string | undefined): readonly string[] {
+    const kinds = Object.entries(this.#ports.machines ?? {}).flatMap(([kind, factory]) =>
+      factory === definition && (wanted ?? kind) === kind ? kind : [],
+    )
+    if (kinds.length > 0) return kinds
+    const message = `replicate needs the definition to be registered: pass machines: { ${wanted ?? 'name'}: definition } to Node.open on every node`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  }
+
+  /** @returns whether the partition accepts commands. */
+  async #open(name: string, kinds: readonly string[], replicas?: number): Promise<boolean> {
+    const { membership, forwarder } = this.#ports
+    await membership.ready()
+    const known = membership.control?.partition(name)?.machine
+    if (known === undefined) {
+      const request = { partition: name, machine: kinds[0] ?? '' }
+      await membership.operations.createPartition({
+        ...request,
+        ...(replicas !== undefined && { replicas }),
+      })
+    } else if (!kinds.includes(known)) {
+      const message = `partition ${name} runs the state machine ${known}, not ${kinds.join(' or ')}`
+      throw new ClustorError('ERR_MACHINE_MISMATCH', message, { fields: { name, runs: known } })
+    }
+    const replica = this.#replica(name)
+    if (replica !== undefined) await this.#activations.settle(replica).catch(unlessFrozen)
+    return (await activationOf(machineAccessOf(forwarder.client, name), {})).version > 0
+  }
+
+  #machineAccess(name: string): MachineAccess {
+    const remote = machineAccessOf(this.#ports.forwarder.client, name)
+    const query = async (
+      request: Uint8Array,
+      options: MachineQueryOptions,
+    ): Promise<Uint8Array> => {
+      const replica = this.#replica(name)
+      const machine = replica?.readLocal((each) => each).value
+      if (replica === undefined || !(machine instanceof TypedMachine) || replica.isStopped) {
+        return remote.query(request, options)
+      }
+      const { consistency, timeoutMs, signal } = options
+      if (consistency === 'local') return machine.query(request)
+      try {
+        return await replica.read(() => machine.query(request), {
+          timeoutMs,
+          signal,
+          forward: true,
+        })
+      } catch (error) {
+        // The partition is being moved away or repaired here.
+        if (error instanceof ClustorError && error.code === 'ERR_CLOSED')
+          return remote.query(request, options)
+        throw error
+      }
+    }
+    return { propose: remote.propose, query }
+  }
+
+  #leadershipAccess(partition: string): LeadershipAccess {
+    const termNow = (): number => this.#replica(partition)?.leadingTerm ?? 0
+    return {
+      partition,
+      closing: this.#closing.signal,
+      onProblem: this.#ports.onProblem,
+      nextTerm: async (known, signal) => {
+        const ended = (): boolean => signal.aborted || this.#closing.signal.aborted
+        while (termNow() === known && !ended()) {
+          const replica = this.#replica(partition)
+          const isRunning = replica !== undefined && !replica.isStopped
+          await (isRunning ? replica.nextChange() : pause(absentMs))
+        }
+        this.#closing.signal.throwIfAborted()
+        return termNow()
+      },
+      confirm: async (term) => {
+        const confirmed = await this.#replica(partition)?.read(termNow, { readGate: 'quorum' })
+        if (confirmed !== term) throw leadershipLost(partition, term)
+      },
+    }
+  }
+
+  #replica(name: string): Replica | undefined {
+    // The host holds replicas; programs see part of them.
+    return this.#ports.host.get(name) as Replica | undefined
+  }
+}
+
+/** A frozen partition keeps its version, and can still be read. */
+function unlessFrozen(error: unknown): void {
+  if (!(error instanceof ClustorError) || error.code !== 'ERR_FROZEN') throw error
+}
+
+/** Repeats an attempt until it returns true, through failures that waiting can end. */
+async function untilDone(
+  partition: string,
+  { timeoutMs, signal, closing }: CallOptions & { readonly closing: AbortSignal },
+  attempt: () => Promise<boolean>,
+): Promise<void> {
+  let obstacle = 'its replicas are not running, or have no version of the machine in common'
+  let end: (error: unknown) => void = () => undefined
+  const ended = new Promise<never>((_resolve, reject) => (end = reject))
+  const listening = new AbortController()
+  const abort = (): void =>
+    end(
+      closing.aborted
+        ? closing.reason
+        : new ClustorError('ERR_ABORTED', 'the caller aborted replicate'),
+    )
+  for (const each of [closing, signal]) each?.addEventListener('abort', abort, listening)
+  if (closing.aborted || signal?.aborted === true) abort()
+  const timeOut = (): void =>
+    end(
+      new ClustorError(
+        'ERR_TIMEOUT',
+        `partition ${partition} is not ready after ${timeoutMs} ms: ${obstacle}`,
+      ),
+    )
+  const timer = timeoutMs === undefined ? undefined : setTimeout(timeOut, timeoutMs)
+  const failed = (error: unknown): false => {
+    if (!(error instanceof ClustorError) || !error.retryable) throw error
+    obstacle = error.message
+    return false
+  }
+  try {
+    while (!(await Promise.race([ended, attempt().catch(failed)]))) await pause(retryMs)
+  } finally {
+    clearTimeout(timer)
+    listening.abort()
+  }
+}
