@@ -16,7 +16,7 @@ import { formatReport } from './format.js'
 import { benchCluster } from './run.js'
 import { baselineNames } from './start-system.js'
 import type { LoadName } from './systems.js'
-import { loadNames } from './systems.js'
+import { isEmbedded, loadNames } from './systems.js'
 
 interface ClusterFlags extends BenchFlags, EncryptionFlags {
   readonly load: readonly LoadName[]
@@ -89,14 +89,14 @@ function listOption(flags: string, description: string, choices: readonly string
 }
 
 async function checkFlags({ against = [], load, ...flags }: ClusterFlags): Promise<void> {
-  if (flags.payload > valueBytesMax && load.some((name) => name !== 'propose')) {
+  if (flags.payload > valueBytesMax && !load.every(isEmbedded)) {
     throw invalid(`--payload ${flags.payload} exceeds the largest value, ${valueBytesMax} bytes`)
   }
   if (against.includes('plain') && (flags.tls ?? flags.aead ?? flags.keys) === undefined) {
     throw invalid('--against plain needs --tls, --aead or --keys; otherwise both systems are equal')
   }
   if (!against.includes('etcd')) return
-  if (load.every((name) => name === 'propose')) {
+  if (load.every(isEmbedded)) {
     throw invalid('--against etcd needs --load put or get; etcd has no in-process proposals')
   }
   const missing = await whatIsMissing()

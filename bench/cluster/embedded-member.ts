@@ -1,8 +1,8 @@
-/** One node of `clustor bench cluster --load propose`. It embeds the engine as an application does, and while it leads, it
+/** One node of `clustor bench cluster --load propose,command`. It embeds the engine as an application does, and while it leads, it
  *  runs the loads that its parent requests. */
 import { on } from 'node:events'
 import type { CommittedBatch, NodeOptions, StateMachine } from '../../src/index.js'
-import { Node } from '../../src/index.js'
+import { defineMachine, Node } from '../../src/index.js'
 import { measureLoad } from './measure-load.js'
 import type { LoadSample, LoadShape } from './systems.js'
 
@@ -37,17 +37,27 @@ class Counter implements StateMachine {
   }
 }
 
+/** The same machine in the typed layer. */
+const counter = defineMachine({
+  initial: () => ({ count: 0 }),
+  commands: { count: (state, _text: string) => (state.count += 1) },
+})
+
 process.on('disconnect', () => process.exit())
 const requests = on(process, 'message') as AsyncIterable<[MemberRequest]>
-const node = await Node.open(JSON.parse(process.argv[2] ?? '{}') as NodeOptions)
-const partition = await node.openPartition('default', { stateMachine: () => new Counter() })
+const options = JSON.parse(process.argv[2] ?? '{}') as NodeOptions
+const node = await Node.open({ ...options, machines: { raw: () => new Counter(), counter } })
+const raw = await node.whenOpen('default')
+const { commands } = await node.replicate('typed', counter)
 reply({ sample: null })
 for await (const [{ shape, pids }] of requests) {
   const payload = Buffer.alloc(shape.payloadBytes, 'x')
-  const propose = (): Promise<unknown> => partition.propose(payload)
-  const leads = partition.status().role === 'leader'
+  const text = payload.toString()
+  const isTyped = shape.load === 'command'
+  const call = isTyped ? () => commands.count(text) : () => raw.propose(payload)
+  const leads = node.partition(isTyped ? 'typed' : 'default')?.status().role === 'leader'
   const { signal } = new AbortController()
-  reply({ sample: leads ? await measureLoad(shape, propose, pids, signal) : null })
+  reply({ sample: leads ? await measureLoad(shape, call, pids, signal) : null })
 }
 
 function reply(message: MemberReply): void {

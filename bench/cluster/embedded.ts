@@ -22,7 +22,7 @@ export interface EmbeddedPlan {
   readonly options: Partial<NodeOptions>
 }
 
-/** Three processes that embed a node. The load is `partition.propose`, called in the leader's process. */
+/** Three processes that embed a node. The load is `partition.propose` or a typed command, called in the leader's process. */
 export class EmbeddedSystem implements LoadedSystem {
   readonly name: string
   readonly #directory: string
@@ -54,8 +54,8 @@ export class EmbeddedSystem implements LoadedSystem {
     return this.#children.flatMap(({ pid }) => pid ?? [])
   }
 
-  loaderOf(): string {
-    return 'partition.propose'
+  loaderOf({ load }: LoadShape): string {
+    return load === 'command' ? 'a typed command' : 'partition.propose'
   }
 
   async load(shape: LoadShape, signal: AbortSignal): Promise<LoadSample> {

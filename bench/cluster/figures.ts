@@ -63,13 +63,19 @@ export function summarize(samples: readonly Sample[]): {
   const firsts = samples.filter(({ round }) => round === 0)
   return {
     figures: firsts.map((first) => figuresOf(first, rounds(first.system, first.point))),
-    ratios: firsts
-      .filter(({ system }) => system !== 'clustor')
-      .map((first) =>
-        ratioOf(first, rounds('clustor', first.point), rounds(first.system, first.point)),
-      ),
+    ratios: firsts.flatMap(({ system, point }) => {
+      const own = rounds('clustor', point)
+      if (system !== 'clustor') return ratioOf({ system, point }, own, rounds(system, point))
+      const raw = firsts.find((other) => isRawTwin(point, other.point))
+      if (raw === undefined) return []
+      return ratioOf({ system: 'propose', point }, own, rounds('clustor', raw.point))
+    }),
   }
 }
+
+/** Typed commands are compared with raw proposals under the same load. */
+const isRawTwin = (typed: LoadPoint, { load, clients, rate }: LoadPoint): boolean =>
+  typed.load === 'command' && load === 'propose' && clients === typed.clients && rate === typed.rate
 
 function figuresOf({ system, loader, point }: Sample, samples: readonly Sample[]): ClusterFigures {
   const of = (figure: keyof LoadSample | 'otherCores'): Spread =>
@@ -92,7 +98,7 @@ function figuresOf({ system, loader, point }: Sample, samples: readonly Sample[]
 }
 
 function ratioOf(
-  { system, point }: Sample,
+  { system, point }: Pick<Sample, 'system' | 'point'>,
   own: readonly Sample[],
   other: readonly Sample[],
 ): ClusterRatio {

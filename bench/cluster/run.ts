@@ -10,6 +10,7 @@ import { describeMachine } from './machine.js'
 import type { NodeSettings, SystemName } from './start-system.js'
 import { flagsOf, startSystem } from './start-system.js'
 import type { LoadName } from './systems.js'
+import { isEmbedded } from './systems.js'
 
 /** What to measure. */
 export interface ClusterBench extends RunContext {
@@ -89,8 +90,8 @@ function stagesOf({ loads, clients, rates, against }: ClusterBench): Stage[] {
     ...[...new Set(rates)].map((rate) => ({ load, clients: null, rate })),
   ])
   const names: SystemName[] = ['clustor', ...against]
-  const remote = points.filter(({ load }) => load !== 'propose')
-  const local = points.filter(({ load }) => load === 'propose')
+  const remote = points.filter(({ load }) => !isEmbedded(load))
+  const local = points.filter(({ load }) => isEmbedded(load))
   return [
     ...names.map((name) => ({ name, embedded: false, points: remote })),
     ...names

@@ -1,8 +1,11 @@
-/** The operations that `--load` selects. `propose` runs inside the leader's process; the others go through a client. */
-export const loadNames = ['put', 'get', 'propose'] as const
+/** The operations that `--load` selects. `propose` and `command` run inside the leader's process; the others go through a client. */
+export const loadNames = ['put', 'get', 'propose', 'command'] as const
 
 /** One of `loadNames`. */
 export type LoadName = (typeof loadNames)[number]
+
+/** Whether a load runs inside the leader's process. */
+export const isEmbedded = (load: LoadName): boolean => load === 'propose' || load === 'command'
 
 /** What is asked of a system in one measurement. */
 export interface LoadShape {

@@ -40,9 +40,6 @@ export interface StateMachine {
    *  it, and its proposer hears the error. This is the place for what cannot be decoded, and for what depends on this process,
    *  such as its memory or its clock. What it lets through must not make `apply` throw, on no replica. */
   admit?(payload: Uint8Array, room: StateRoom): void
-  /** Overwrites bytes of a proposal as it enters the log, with what only the leader may decide, such as the time. Every replica
-   *  applies the changed bytes. It gets the log's own copy, may get a payload that `admit` has not seen, and must not throw. */
-  stamp?(payload: Uint8Array): void
   /** Applies a batch in order.
    *  @returns one result per entry, in order; it goes to the proposer. A remote client gets bytes
    *  as they are, undefined and null as no bytes, and anything else as its JSON text.
@@ -65,8 +62,18 @@ export interface StateMachine {
    *  applied again after a restart. 0 for nothing, and from the beginning of `restore` to its end. */
   durableIndex?(): LogIndex
   /** Releases the machine's resources. Called once, after the last `apply` has ended, when the partition is closed, moved away,
-   *  deleted or reopened, and when the node closes. A failure is reported to `onProblem`. */
-  close?(): unknown
+   *  deleted or reopened, and when the node closes. A failure is reported to `onProblem`. A `close` with parameters is not called. */
+  close?(...none: never[]): unknown
+}
+
+/** The key of `Stamping`. It is a symbol, since a program's machine may use any name for a method of its own. */
+export const stampProposal = Symbol('stamp proposal')
+
+/** A machine of clustor's own that writes into proposals. */
+export interface Stamping {
+  /** Overwrites bytes of a proposal as it enters the log, with what only the leader may decide, such as the time. Every replica
+   *  applies the changed bytes. It gets the log's own copy, may get a payload that `admit` has not seen, and must not throw. */
+  [stampProposal]?(payload: Uint8Array): void
 }
 
 /** What a machine is made with. */

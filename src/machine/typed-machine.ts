@@ -1,4 +1,5 @@
 import { isThenable } from '../apply/machine-output.js'
+import { stampProposal } from '../apply/state-machine.js'
 import type {
   CommittedBatch,
   CommittedEntry,
@@ -68,7 +69,7 @@ export class TypedMachine implements StateMachine {
     throw new ClustorError('ERR_COMMAND_UNKNOWN', message)
   }
 
-  stamp(payload: Uint8Array): void {
+  [stampProposal](payload: Uint8Array): void {
     stampEntry(payload, Date.now())
   }
 

@@ -3,7 +3,8 @@ import type { Applier } from '../apply/applier.js'
 import { encodeProposal, encodeRefused } from '../apply/command.js'
 import type { SessionStamp } from '../apply/command.js'
 import { frozen } from '../apply/fence.js'
-import type { StateMachine, StateRoom } from '../apply/state-machine.js'
+import { stampProposal } from '../apply/state-machine.js'
+import type { Stamping, StateMachine, StateRoom } from '../apply/state-machine.js'
 import { viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import { assertHistory } from '../base/history.js'
@@ -148,7 +149,8 @@ export class Proposer {
   /** Also on a follower, which may be elected before its queue is emptied. */
   #encode(payload: Uint8Array, stamp: SessionStamp | null): Uint8Array {
     const bytes = encodeProposal(payload, stamp)
-    this.#options.machine.stamp?.(viewOf(bytes, bytes.length - payload.length, bytes.length))
+    const machine = this.#options.machine as Stamping
+    machine[stampProposal]?.(viewOf(bytes, bytes.length - payload.length, bytes.length))
     return bytes
   }
 

@@ -3,15 +3,17 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import test from 'ava'
-import { freeAddresses } from '../../src/cli/dev/free-ports.js'
 import { packageRoot } from '../../src/cli/package-root.js'
+import { until } from '../../src/testing.js'
+import type { TestProcess } from '../../src/testing.js'
 import type { Ended } from '../cluster/command.js'
 import { DevCluster, clustor, ended, withDirectory } from '../cluster/command.js'
+import { startCounters } from '../support/readme-counter.js'
+import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const sourceRoot = fileURLToPath(new URL('../../src', import.meta.url))
 
 const entryPoints = new Map([
-  ['clustor', 'index.js'],
   ['clustor/client', 'client.js'],
   ['clustor/log', 'log.js'],
 ])
@@ -39,17 +41,41 @@ async function runExample(entry: string, addresses: readonly string[], word = ''
   })
 }
 
-test('the state machine of README.md runs', async (t) => {
-  const [addresses] = await freeAddresses(1)
-  if (addresses === undefined) throw new Error('no address is free')
+test('the first example of README.md counts on three processes while its leader is killed', async (t) => {
+  const file = join(packageRoot(), 'docs/examples/counter.mjs')
+  t.is(await exampleOf('clustor', 'defineMachine'), await readFile(file, 'utf8'))
+  const nodes = await startCounters(t, file, temporaryDirectory(t))
+  const numbers = ({ stdout }: TestProcess, pattern: RegExp): number[] =>
+    [...stdout.matchAll(pattern)].map(([, number]) => Number(number))
+  const sums = (node: TestProcess): number[] => numbers(node, /to make (\d+);/g)
+  const termOf = (node: TestProcess): number => Math.max(0, ...numbers(node, /in term (\d+)\n/g))
+  const patiently = { timeoutMs: 60_000 }
+  await until(() => nodes.every((node) => sums(node).length >= 3), patiently)
+  const leader = await until(
+    () => nodes.find((node) => /leader in term \d+\n(added.*\n)*$/.test(node.stdout)),
+    patiently,
+  )
+  const others = nodes.filter((node) => node !== leader)
 
-  const { code, stdout, stderr } = await runExample('clustor', [
-    addresses.listen,
-    addresses.clientListen,
-  ])
+  await leader.kill()
+  await leader.finish()
+  const counts = others.map((node) => sums(node).length)
+  await until(
+    () => others.every((node, at) => sums(node).length >= (counts[at] ?? 0) + 5),
+    patiently,
+  )
+  await until(() => others.some((node) => termOf(node) > termOf(leader)), patiently)
 
-  t.is(code, 0, stderr)
-  t.regex(stdout, /^entry \d+ made the total 5; read: 5\n$/)
+  // Up to here both survivors have printed every sum of theirs. Only the killed leader's last one may be missing.
+  const last = Math.min(...others.map((node) => sums(node).at(-1) ?? 0))
+  const all = nodes.flatMap(sums).filter((sum) => sum <= last)
+  t.is(new Set(all).size, all.length)
+  t.true(all.length >= last / 5 - 1, `${all.length} additions made ${last}`)
+  for (const node of others) {
+    const totals = numbers(node, /total is (\d+)\n/g)
+    t.true(totals.every((total, at) => total >= (sums(node)[at] ?? 0)))
+    t.is(node.stderr, '')
+  }
 })
 
 test('the client of README.md runs', async (t) => {

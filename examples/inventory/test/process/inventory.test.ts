@@ -18,8 +18,14 @@ async function start(name: string, directory: string): Promise<Running> {
   return { child, url }
 }
 
-async function move({ url }: Running, item: string, pieces: number): Promise<unknown> {
-  const response = await fetch(`${url}/${item}`, { method: 'POST', body: String(pieces) })
+async function move(
+  { url }: Running,
+  item: string,
+  pieces: number,
+  key?: string,
+): Promise<unknown> {
+  const headers = key === undefined ? {} : { 'idempotency-key': key }
+  const response = await fetch(`${url}/${item}`, { method: 'POST', headers, body: String(pieces) })
   return { status: response.status, ...((await response.json()) as object) }
 }
 
@@ -32,11 +38,12 @@ test('three processes sell each piece once, also when one of them is killed', as
     await rm(directory, { recursive: true, force: true, maxRetries: 5 })
   })
 
-  t.deepEqual(await move(first, 'apples', 10), { status: 200, done: true, pieces: 10 })
+  t.deepEqual(await move(first, 'apples', 10, 'a'), { status: 200, done: true, pieces: 10 })
   t.deepEqual(await move(second, 'apples', -4), { status: 200, done: true, pieces: 6 })
   t.deepEqual(await move(third, 'apples', -9), { status: 409, done: false, pieces: 6 })
   await first.child.kill()
 
+  t.deepEqual(await move(third, 'apples', 10, 'a'), { status: 200, done: true, pieces: 10 })
   t.deepEqual(await move(second, 'apples', -6), { status: 200, done: true, pieces: 0 })
   t.deepEqual(await (await fetch(third.url)).json(), { apples: 0 })
   t.is((await fetch(`${third.url}/%zz`)).status, 400)
