@@ -1,5 +1,6 @@
 import test from 'ava'
 
+import { Client } from '../../src/client.js'
 import type { CommittedBatch, StateMachine } from '../../src/index.js'
 import { TestCluster } from '../../src/testing.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
@@ -38,4 +39,19 @@ test('forwarded proposals apply once and in order through a leader change', asyn
   t.is(await (await on(other)).read(({ total }) => total, forward), 3_003)
   await cluster.stop(follower)
   await t.throwsAsync(partition.propose('1', forward), { code: 'ERR_CLOSED' })
+})
+
+test('a node that closes while clients are connected reports no problem', async (t) => {
+  const options = { parentDirectory: directoryOnDisk(), machines: { counter: () => new Counter() } }
+  const cluster = await TestCluster.start({ ...options, names: ['n1'] })
+  t.teardown(() => cluster.remove())
+  const { endpoints } = cluster
+  const [gone, staying] = [await Client.connect({ endpoints }), await Client.connect({ endpoints })]
+  t.teardown(() => staying.close())
+  await (await cluster.node('n1').whenOpen('default')).propose('1', forward)
+
+  await gone.close()
+  await cluster.stop('n1')
+
+  t.deepEqual(cluster.problems, [])
 })
