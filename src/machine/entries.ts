@@ -4,7 +4,6 @@
  *  The leader writes time and seed. A query is a list of tokens alone. */
 import { randomFillSync } from 'node:crypto'
 
-import { allocateBytes, placeBytes, viewOf } from '../base/bytes.js'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { isActivation } from './machine-code.js'
 import type { Activation } from './machine-code.js'
@@ -59,7 +58,7 @@ export const callBytes = (tokens: readonly Token[]): Buffer =>
 export function decodeEntry(payload: Uint8Array): Entry {
   if (payload[0] !== format) throw notTyped('it has an unknown format')
   try {
-    const tokens = unpackTokens(viewOf(payload, headerBytes, payload.length))
+    const tokens = unpackTokens(payload, headerBytes)
     const [name, key, fence] = tokens
     if (name === null) return readActivation(readValue(tokens, 1, payload.length))
     const isKey = key === null || typeof key === 'string'
@@ -135,11 +134,9 @@ function writeInput(tokens: Token[], name: string, input: unknown): Token[] {
 }
 
 function withHeader(tokens: readonly Token[]): Uint8Array {
-  const body = packTokens(tokens)
-  const payload = allocateBytes(headerBytes + body.length)
+  const payload = packTokens(tokens, headerBytes)
   payload[0] = format
   for (let at = timeOffset; at < headerBytes; at++) payload[at] = 0
-  placeBytes(payload, headerBytes, body)
   return payload
 }
 

@@ -2,7 +2,9 @@
  *
  *  MessagePack alone would change values silently: it has no -0, no Set and no shared references, and its decoders rename the key
  *  `__proto__`. A flat list also needs no recursion, and can be cut anywhere, which lets a snapshot yield to the event loop. */
+import { allocateBytes, isBuffer, viewOf } from '../base/bytes.js'
 import { decodePlain, encodePlain } from '../transport/control-codec.js'
+import { packShortList, unpackShortList } from './short-lists.js'
 
 /** A scalar that stands for itself, a piece of bytes, or a marker: `[tag]` or `[tag, argument]`. */
 export type Token =
@@ -39,14 +41,18 @@ export const tags = {
   arrayBuffer: 14,
 } as const
 
-export const packTokens = (tokens: readonly Token[]): Buffer => encodePlain(tokens)
+/** @param start bytes to leave free at the beginning, for a header. */
+export function packTokens(tokens: readonly Token[], start = 0): Buffer {
+  const short = packShortList(tokens, start)
+  if (short !== null) return short
+  const list = encodePlain(tokens)
+  return start === 0 ? list : Buffer.concat([allocateBytes(start), list])
+}
 
-/** @throws ERR_PROTOCOL or a TypeError when the bytes are not a list in plain MessagePack. */
-export function unpackTokens(bytes: Uint8Array): readonly Token[] {
-  const buffer = Buffer.isBuffer(bytes)
-    ? bytes
-    : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  const tokens = decodePlain(buffer, Infinity)
+/** @throws ERR_PROTOCOL or a TypeError when the bytes from `start` on are not a list in plain MessagePack. */
+export function unpackTokens(bytes: Uint8Array, start = 0): readonly Token[] {
+  const buffer = isBuffer(bytes) ? bytes : viewOf(bytes, 0, bytes.length)
+  const tokens = unpackShortList(buffer, start) ?? decodePlain(buffer.subarray(start), Infinity)
   if (Array.isArray(tokens)) return tokens as Token[]
   throw new TypeError('expected a list of tokens')
 }

@@ -10,6 +10,7 @@ import { decodeContents, encodeContents } from '../../src/machine/state-snapshot
 import { packTokens, unpackTokens } from '../../src/machine/tokens.js'
 import { readValue } from '../../src/machine/value-reader.js'
 import { writeValue } from '../../src/machine/value-writer.js'
+import { encodePlain } from '../../src/transport/control-codec.js'
 
 const encode = (value: unknown): Buffer => Buffer.from(packTokens(writeValue([], value, 'input')))
 const copy = <Value>(value: Value): Value =>
@@ -128,4 +129,17 @@ test('what cannot be encoded is refused with its place', (t) => {
     ),
   ]
   for (const [value, message] of refused) t.throws(() => encode(value), { message })
+})
+
+test('short lists have the bytes that msgpackr gives them', (t) => {
+  const numbers = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, -1, 0.5]
+  const lengths = [0, 1, 12, 13, 16, 17, 31, 32, 255, 256, 65_535, 65_536]
+  const texts = lengths.flatMap((length) => ['a'.repeat(length), `${'a'.repeat(length)}é`])
+
+  for (const item of [null, ...numbers, ...texts]) {
+    const list = ['name', item, 7]
+    t.true(packTokens(list, 3).subarray(3).equals(encodePlain(list)))
+    t.deepEqual(unpackTokens(encodePlain(list)), list)
+    t.throws(() => unpackTokens(encodePlain(['name', item]).subarray(0, -1)))
+  }
 })
