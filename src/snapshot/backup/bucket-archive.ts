@@ -6,7 +6,6 @@ import type * as AwsSdk from '@aws-sdk/client-s3'
 import type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3'
 
 import { ClustorError } from '../../base/errors.js'
-import type { Archive } from './archive.js'
 
 /** Pauses before a download that broke off is repeated. The SDK only retries until the response headers have arrived. */
 const downloadPausesMs = [100, 500, 2_000]
@@ -15,7 +14,7 @@ const downloadPausesMs = [100, 500, 2_000]
 const timeouts = { connectionTimeout: 10_000, socketTimeout: 30_000 }
 
 /** @throws ERR_INVALID_ARGUMENT, ERR_PACKAGE_MISSING */
-export async function openBucket(place: string): Promise<Archive> {
+export async function openBucket(place: string): Promise<BucketArchive> {
   const url = URL.parse(place)
   const { endpoint = null, region, ...unknown } = Object.fromEntries(url?.searchParams ?? [])
   const isUnderstood =
@@ -41,7 +40,8 @@ export async function openBucket(place: string): Promise<Archive> {
 
 type Sdk = typeof AwsSdk
 
-class BucketArchive implements Archive {
+/** An `Archive`. */
+class BucketArchive {
   readonly #sdk: Sdk
   readonly #client: S3Client
   readonly #bucket: string
