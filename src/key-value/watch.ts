@@ -57,7 +57,7 @@ export class Watch implements AsyncIterableIterator<KeyChange, undefined>, Watch
   #history: PartitionHistory | undefined
   /** Thrown once the buffer is empty. */
   #failure: { readonly error: unknown } | null = null
-  #wakers: (() => void)[] = []
+  readonly #wakers: (() => void)[] = []
 
   /** @throws ERR_INVALID_ARGUMENT; ERR_TOO_LARGE. */
   constructor(calls: PartitionCalls, target: string | KeyRange, options: WatchOptions) {

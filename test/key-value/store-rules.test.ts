@@ -1,7 +1,10 @@
+import { Readable } from 'node:stream'
+
 import test from 'ava'
 
 import { asIndex, asTerm } from '../../src/base/ids.js'
 import { integerBetween, SeededRandom } from '../../src/base/random.js'
+import { hasCode } from '../../src/key-value/calls.js'
 import { KeyValueClient } from '../../src/key-value/client.js'
 import { encodeExtendedCommand, leaseKeysMax } from '../../src/key-value/extended-commands.js'
 import type { ExtendedCommand } from '../../src/key-value/extended-commands.js'
@@ -19,10 +22,11 @@ class Bench {
   readonly log: Uint8Array[] = []
   readonly #host: KeyValueHost
   readonly store = new KeyValueClient({
-    propose: async (payload) => {
-      this.machine.admit(payload, this)
-      return { result: this.apply(payload) }
-    },
+    propose: (payload) =>
+      new Promise((resolve) => {
+        this.machine.admit(payload, this)
+        resolve({ result: this.apply(payload) })
+      }),
     query: async (request) => this.machine.query(request),
   })
 
@@ -51,7 +55,7 @@ class Bench {
   async restart(): Promise<void> {
     const bytes = await this.snapshot()
     const next = this.#fresh()
-    await next.restore(piecesOf(bytes), { index: this.index })
+    await next.restore(Readable.from(piecesOf(bytes)), { index: this.index })
     const old = this.machine
     this.machine = next
     old.close()
@@ -68,7 +72,7 @@ class Bench {
   }
 }
 
-async function* piecesOf(bytes: Buffer): AsyncGenerator<Uint8Array> {
+function* piecesOf(bytes: Buffer): Generator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += 997) yield bytes.subarray(at, at + 997)
 }
 
@@ -242,7 +246,7 @@ test('a full store refuses what grows it, and still renews and revokes', async (
 })
 
 test('behind a closed gate the new commands are refused, and snapshots keep the released layout', async (t) => {
-  const bench = new Bench({ gateRefusal: detachedHost.gateRefusal })
+  const bench = new Bench({ gateRefusal: () => detachedHost.gateRefusal() })
   const { store } = bench
   await store.put('a', '1')
 
@@ -403,8 +407,8 @@ test('a machine that restarts from snapshots ends as one that applied the whole 
     async () => ids.push((await store.lease(lasting)).id),
     () => store.renewLease(ids.at(-1)!),
     () => store.revokeLease(ids[pick(ids.length - 1)]!),
-    async () => bench.run({ kind: 'expire', leases: [[`k${pick(9)}`, bench.index - pick(2)]] }),
-    async () => {
+    () => bench.run({ kind: 'expire', leases: [[`k${pick(9)}`, bench.index - pick(2)]] }),
+    () => {
       const damaged = Buffer.from(bench.log[pick(bench.log.length - 1)]!)
       damaged[pick(damaged.length - 1)] = pick(255)
       bench.apply(damaged)
@@ -413,9 +417,11 @@ test('a machine that restarts from snapshots ends as one that applied the whole 
   await store.lease(lasting)
   await store.put('k0', 'first')
   for (let at = 1; at <= 3_000; at++) {
-    await steps[pick(steps.length - 1)]!().catch((error: { code?: string }) => {
-      if (error.code !== 'ERR_LEASE_EXPIRED') throw error
-    })
+    try {
+      await steps[pick(steps.length - 1)]!()
+    } catch (error) {
+      if (!hasCode(error, 'ERR_LEASE_EXPIRED')) throw error
+    }
     if (at % 300 === 0) await bench.restart()
   }
 
