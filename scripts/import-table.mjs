@@ -77,7 +77,7 @@ export const rooms = {
     imports: ['base', 'apply', 'transport'],
     packages: ['msgpackr', 'sorted-btree'],
   },
-  machine: { pure: false, imports: ['base', 'apply', 'transport'] },
+  machine: { pure: false, imports: ['base', 'apply', 'transport'], packages: ['msgpackr'] },
   'control-plane': {
     pure: true,
     imports: ['base'],

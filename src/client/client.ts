@@ -236,6 +236,7 @@ export class Client {
   status<Status = PlainNodeStatus>(
     options?: CallOptions & { readonly partition?: undefined },
   ): Promise<Status>
+  // eslint-disable-next-line @typescript-eslint/unified-signatures -- The default of the type parameter differs.
   status<Status = PlainNodeStatus | PlainPartitionStatus>(options?: StatusOptions): Promise<Status>
   async status({ partition, ...options }: StatusOptions = {}): Promise<unknown> {
     const of = partition === undefined ? 'node' : 'partition'

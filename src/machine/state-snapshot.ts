@@ -2,10 +2,12 @@
  *  the tokens are one `Contents`. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
+import { Packr, RESET_BUFFER_MODE } from 'msgpackr'
+
 import { ClustorError } from '../base/errors.js'
 import type { Activation } from './machine-code.js'
 import type { ObjectNumbers } from './object-numbers.js'
-import { packTokens, unpackTokens } from './tokens.js'
+import { unpackTokens } from './tokens.js'
 import type { Token } from './tokens.js'
 import { ValueReader } from './value-reader.js'
 import { UnsupportedValue, ValueWriter } from './value-writer.js'
@@ -22,6 +24,8 @@ const format = 1
 /** A list takes a few milliseconds to encode or decode. */
 const listBytes = 256 * 1024
 const countBytes = 4
+const slabBytesMax = 512 * 1024 * 1024
+const packr = new Packr({ useRecords: false })
 
 /** Encodes all contents into memory, yielding to the event loop between lists. They must not change meanwhile.
  *  @throws (by rejection) ERR_INVALID_RETURN_VALUE when the state cannot be encoded; the reason of the signal. */
@@ -32,11 +36,21 @@ export async function encodeContents(
 ): Promise<Uint8Array[]> {
   const writer = new ValueWriter(contents, { name: 'machine', numbers, depthMax: Infinity })
   const chunks: Uint8Array[] = [Uint8Array.of(format)]
+  let slab = Buffer.alloc(0)
+  let totalBytes = 0
   for (;;) {
     const tokens: Token[] = []
     const isComplete = writeList(writer, tokens)
-    const list = packTokens(tokens)
-    const chunk = Buffer.allocUnsafe(countBytes + list.length)
+    // V8 collects the whole heap each time that buffers have grown by 64 MiB. So the encoder reuses its buffer, and the lists go
+    // into a few slabs of doubling size, which take memory only as they are filled.
+    const list = packr.pack(tokens, RESET_BUFFER_MODE)
+    const chunkBytes = countBytes + list.length
+    totalBytes += chunkBytes
+    if (slab.length < chunkBytes) {
+      slab = Buffer.allocUnsafe(Math.max(chunkBytes, Math.min(totalBytes, slabBytesMax)))
+    }
+    const chunk = slab.subarray(0, chunkBytes)
+    slab = slab.subarray(chunkBytes)
     chunk.writeUInt32LE(list.length)
     chunk.set(list, countBytes)
     chunks.push(chunk)

@@ -204,7 +204,7 @@ export class Nodes {
   replicas(name: string): Promise<PartitionStatus[]> {
     return this.ask([name], async (client) => {
       const options = { timeoutMs: 3_000 }
-      const node = (await client.status(options)) as { partitions: PartitionStatus[] }
+      const node = await client.status<{ partitions: PartitionStatus[] }>(options)
       const control = await client.status({ ...options, partition: '_control' })
       const others = node.partitions.filter(({ partition }) => partition !== '_control')
       return [control as PartitionStatus, ...others]

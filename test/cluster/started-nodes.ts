@@ -96,7 +96,7 @@ export class StartedNodes extends Processes {
       const { repairs } = (await client.operate(null, { operation: 'repairs' })) as {
         repairs: LogRepair[]
       }
-      const { voters } = (await client.status({ partition })) as { voters: number[] }
+      const { voters } = await client.status<{ voters: number[] }>({ partition })
       const isDone = repairs.some((each) => each.partition === partition && each.state === 'done')
       return isDone && voters.length === 3
     }

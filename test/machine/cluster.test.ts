@@ -124,7 +124,7 @@ test('a job that throws is reported and restarted until it is stopped', async (t
 
 test('mistakes are named, and none stops the partition', async (t) => {
   const careless = defineMachine({
-    initial: () => ({ when: null as unknown }),
+    initial: (): { when: unknown } => ({ when: null }),
     commands: {
       spoil: (state) => void (state.when = /now/),
       repair: (state) => void (state.when = null),

@@ -16,7 +16,10 @@ const exactly =
     undefined
 
 /** Checked by the compiler. */
-export async function typesOfCalls(client: Client, orders: MachineHandle<typeof counter>) {
+export async function typesOfCalls(
+  client: Client,
+  orders: MachineHandle<typeof counter>,
+): Promise<NodeOptions['machines']> {
   exactly<number>()(await orders.commands.add(5, { idempotencyKey: 'a' }))
   exactly<{ now: number; random: number; uuid: string }>()(await orders.commands.draw('a'))
   exactly<number>()(await orders.queries.total())
@@ -33,7 +36,7 @@ export async function typesOfCalls(client: Client, orders: MachineHandle<typeof 
   await orders.queries.note('a', { idempotencyKey: 'a' })
   // @ts-expect-error There is no such command.
   exactly<unknown>()(orders.commands.remove)
-  return { counter } satisfies NodeOptions['machines']
+  return { counter }
 }
 
 test('a definition that cannot work is refused, by the compiler and at run time', (t) => {

@@ -291,7 +291,7 @@ const on = ({ directory }: SmallDisk, node: string) => ({
 async function consoleOf(endpoint: string): Promise<string | undefined> {
   const client = await Client.connect({ endpoints: [endpoint] })
   try {
-    const { adminListen } = (await client.status()) as { readonly adminListen: readonly string[] }
+    const { adminListen } = await client.status()
     return adminListen[0]
   } finally {
     await client.close()

@@ -85,7 +85,7 @@ async function holdsLease(client: Client): Promise<boolean> {
 }
 
 const statusOf = async (client: Client): Promise<SeenStatus> =>
-  (await client.status({ partition: 'default' })) as SeenStatus
+  await client.status<SeenStatus>({ partition: 'default' })
 
 async function valueOf(client: Client): Promise<string> {
   const row = await client.keyValue('default').get('key', patient)

@@ -135,7 +135,7 @@ test('a partition that is created while a node is away gets its third copy when 
   await nodes.ask(['n1', 'n2'], async (client) => {
     await client.cluster.createPartition({ partition: 'orders', machine: 'key-value' })
     await client.keyValue('orders').put('a', 'one')
-    const status = () => client.status({ partition: 'orders' }) as Promise<{ quiesced: boolean }>
+    const status = () => client.status({ partition: 'orders' })
     while (!(await status()).quiesced) await pause(50)
   })
 

@@ -54,7 +54,7 @@ test('M15: a majority is lost; the most advanced survivor is forced and serves w
     const row = await client.keyValue('default').get(`k${at}`)
     t.is(Buffer.from(row?.value ?? '').toString(), `v${at}`)
   }
-  const { term } = (await client.status({ partition: 'default' })) as { term: number }
+  const { term } = await client.status({ partition: 'default' })
 
   await members.startNode(old)
   await members.untilProblem(old, 'ERR_EPOCH_MISMATCH')

@@ -49,7 +49,7 @@ type Place = { readonly url: string } | Parameters<typeof proxyConsole>[0]
 async function findConsole(flags: ClientFlags, context: CommandContext): Promise<Place> {
   const { identity } = flags
   await using client = await connect(flags, context)
-  const status = (await client.status({ signal: context.signal })) as Listening
+  const status = await client.status<Listening>({ signal: context.signal })
   const { node, cluster, clientListen, adminListen } = status
   const rows = await knownNodes(client)
   const own = rows.find((row) => row.node === node)?.clientListen ?? clientListen
