@@ -8,8 +8,7 @@ import type { MachineCode } from '../../machine/machine-code.js'
 import type { CallOptions } from '../../transport/call-options.js'
 import type { Machines } from '../control/keeper.js'
 import { accessOfHandle } from '../machines/typed-partitions.js'
-import type { ReplicateOptions } from '../machines/typed-partitions.js'
-import type { Node } from '../node.js'
+import type { ReplicateOptions, TypedPartitions } from '../machines/typed-partitions.js'
 import type { ThreadCalls } from './thread-calls.js'
 
 /** The program's side: see Node.replicate. */
@@ -34,11 +33,11 @@ export async function replicateInThread<Definition extends AnyDefinition>(
 
 /** The thread's side. */
 export class ThreadMachines {
-  readonly #node: Node
+  readonly #node: Pick<TypedPartitions, 'replicate'>
   readonly #machines: Machines
   readonly #open = new Map<string, (MachineAccess & LeadershipAccess) | undefined>()
 
-  constructor(node: Node, machines: Machines = {}) {
+  constructor(node: Pick<TypedPartitions, 'replicate'>, machines: Machines = {}) {
     this.#node = node
     this.#machines = machines
   }
