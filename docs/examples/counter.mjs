@@ -1,5 +1,5 @@
 // Run in three terminals: node counter.mjs n1, node counter.mjs n2, node counter.mjs n3
-import { setInterval } from 'node:timers/promises'
+import { setTimeout } from 'node:timers/promises'
 import { defineMachine, Node } from 'clustor'
 
 const counter = defineMachine({
@@ -24,8 +24,9 @@ orders.whileLeader(({ signal, term }) => {
   signal.onabort = () => console.log('no longer leader')
 })
 
-for await (const _ of setInterval(200)) {
+while (true) {
   const after = await orders.commands.add(5) // on any node: forwarded, applied exactly once
   const total = await orders.queries.total() // on any node: linearizable
   console.log(`added 5 to make ${after}; the total is ${total}`)
+  await setTimeout(200)
 }
