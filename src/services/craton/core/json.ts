@@ -33,12 +33,19 @@ export function parseJson(text: string, limits?: JsonLimits): unknown {
   return value
 }
 
+/** Refuses a repeated key and excessive nesting, but no number. @param text valid JSON. @throws invalid_request. */
+export function checkStructure(text: string): void {
+  const problem = new Scanner(text, undefined, { checksNumbers: false }).scan()
+  if (problem !== null) throw invalid(problem)
+}
+
 /** One pass over text that may be invalid: syntax errors are left to `JSON.parse`. */
 class Scanner {
   readonly #text: string
   readonly #limits: JsonLimits | undefined
   /** The keys seen in each enclosing object; null for an array, or before the first key. */
   readonly #keys: (Set<string> | null)[] = []
+  readonly #checksNumbers: boolean
   #problem: string | null = null
   #bytes = 0
   #events = 0
@@ -46,7 +53,8 @@ class Scanner {
   #stringStart = 0
   #stringEnd = 0
 
-  constructor(text: string, limits: JsonLimits | undefined) {
+  constructor(text: string, limits: JsonLimits | undefined, { checksNumbers = true } = {}) {
+    this.#checksNumbers = checksNumbers
     this.#text = text
     this.#limits = limits
   }
@@ -60,10 +68,10 @@ class Scanner {
       this.#bytes += 1
       if (character === '"') at = this.#string(at)
       else if (character === ':') this.#key()
-      else if (character === ',') this.#checkSize()
       else if (character === '{' || character === '[') this.#open()
       else if (character === '}' || character === ']') this.#keys.pop()
       else if (character >= '0' && character <= '9') at = this.#number(at)
+      this.#checkSize()
     }
     return this.#problem
   }
@@ -103,6 +111,11 @@ class Scanner {
     const depth = this.#keys.length
     if (depth === 0 || this.#problem !== null) return
     const key = unescape(this.#text.slice(this.#stringStart, this.#stringEnd))
+    if (key === null) {
+      // Each failed attempt costs an exception, and JSON.parse will report this one.
+      this.#problem = 'a key has an invalid escape'
+      return
+    }
     // Invalid text may have many colons after one string.
     this.#stringStart = this.#stringEnd
     const keys = (this.#keys[depth - 1] ??= new Set())
@@ -115,7 +128,7 @@ class Scanner {
   #number(start: number): number {
     numberPattern.lastIndex = start
     const [digits = ''] = numberPattern.exec(this.#text) ?? []
-    if (this.#problem === null && !isExact(digits)) {
+    if (this.#checksNumbers && this.#problem === null && !isExact(digits)) {
       const sign = this.#text.charAt(start - 1) === '-' ? '-' : ''
       this.#problem = `the number ${sign}${shown(digits)} would be stored as ${Number(sign + digits)}; send it as a string`
     }
@@ -129,18 +142,18 @@ function isEscaped(text: string, quote: number): boolean {
   return (quote - before) % 2 === 0
 }
 
-function unescape(key: string): string {
+function unescape(key: string): string | null {
   if (!key.includes('\\')) return key
   try {
     return JSON.parse(`"${key}"`) as string
   } catch {
-    return key
+    return null
   }
 }
 
-/** Whether the shortest text of the nearest double has the same decimal value. A double keeps any 15 digits. */
+/** Whether the shortest text of the nearest double has the same decimal value. A double keeps any 15 digits, except near the ends of its range. */
 function isExact(digits: string): boolean {
-  if (digits.length <= 15 && !/e/i.test(digits)) return true
+  if (digits.length <= 15 && !/e[+-]?\d{3}/i.test(digits)) return true
   const number = Number(digits)
   if (!Number.isFinite(number)) return false
   const stored = String(number)

@@ -68,7 +68,7 @@ function readData(request: FastifyRequest, type: string, parse: () => unknown): 
   if (/^$|^[^;]*[/+]json\s*(;|$)/i.test(type)) return { data: parse() }
   if (!isUtf8(bytes)) return { data_base64: bytes.toString('base64') }
   const text = bytes.toString()
-  if (/^\s*[[{]/.test(text)) {
+  if (/^\s*[[{]/.test(text) && /[\]}]/.test(text.trimEnd().slice(-1))) {
     try {
       return { data: parse() }
     } catch (error) {

@@ -84,3 +84,23 @@ test('the client refuses values that JSON would change', (t) => {
     '{"b":"1970-01-01T00:00:00.000Z","c":null}',
   )
 })
+
+test('size is also refused in text without commas', (t) => {
+  const keys = Array.from({ length: 300 }, (_, order) => `"${order}":`).join('')
+  for (const text of ['1e1 '.repeat(300), keys])
+    t.throws(() => parseJson(`{"events":[{${text}`, limitsOf(200)), { message: 'event 1' })
+})
+
+test.serial('the scan stops decoding keys at the first invalid escape', (t) => {
+  const { parse } = JSON
+  let calls = 0
+  JSON.parse = (text: string): unknown => {
+    calls += 1
+    return parse(text)
+  }
+  t.teardown(() => (JSON.parse = parse))
+  const members = Array.from({ length: 100 }, (_, order) => `"\\x${order}":1`)
+
+  t.throws(() => parseJson(`{${members.join(',')}}`), { message: /invalid JSON/ })
+  t.is(calls, 2)
+})

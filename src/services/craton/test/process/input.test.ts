@@ -45,6 +45,10 @@ test('a request is stored as it was sent, or refused', async (t) => {
     { data_base64: 'YWJj' },
   ])
 
+  const log = '[info] \u001b[32mready\n'.repeat(200)
+  await binary('text/plain', log, 'log')
+  t.like(await client.read({ stream: 'log' }), [{ data: log }])
+
   t.regex(await call('?streem=own'), /^400 .*streem.*use stream, after/)
   t.regex(await call('?stream=own&stream=binary'), /^400 .*more than once/)
   await client.erase('own')
