@@ -303,6 +303,16 @@ test('craton refuses a record whose id belongs to a different event, and takes i
   t.like(await eventsOf('J'), [{ data: { state: 'open' } }, { data: { state: 'paid' } }])
 })
 
+test('craton refuses a repeated key, and keeps the nanoseconds of a time', async (t) => {
+  const input = `{"id":"k1","a":{"b":1,"b":2}}
+{"id":"k2","time":"2024-03-05T11:00:00.123456789+01:00","a":0.10000000000000001}`
+  const load = 'craton-admin load - --type K --stream-name k --on-error continue'
+
+  t.regex((await run(load, input)).stderr, /-:1: the key "b" occurs twice/)
+  t.is((await run(load, input)).stdout, '0 events, 1 were there already, 1 skipped\n')
+  t.like(await eventsOf('K'), [{ time: '2024-03-05T10:00:00.123456789Z', data: { a: 0.1 } }])
+})
+
 test('craton resumes at the line that it names, in the given date order and zone', async (t) => {
   const input = ndjson({ time: '2024-03-01' }, { time: '05.03.2024 10:00' })
   const load = 'craton-admin load - --type I --stream-name i'

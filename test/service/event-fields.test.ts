@@ -20,6 +20,23 @@ async function identities(
 const ten = '2024-03-05T10:00:00Z'
 const tenMs = Date.parse(ten)
 
+test('the digits after the milliseconds are kept in every notation', async (t) => {
+  const finer = async (time: unknown, options: EventOptions = {}) =>
+    (await identities([{ time }], options)).read.map((read) => [read.timeMs, read.finerDigits])
+
+  for (const time of [
+    '2024-03-05T11:00:00.000045+01:00',
+    '2024-03-05 10:00:00,000045000',
+    '20240305T100000.000045Z',
+    tenMs * 1000 + 45,
+    `${tenMs}045000`,
+  ])
+    t.deepEqual(await finer(time), [[tenMs, '045']], String(time))
+  t.deepEqual(await finer(`${tenMs / 1000}.000045`, { timeUnit: 's' }), [[tenMs, '045']])
+  for (const time of [ten, tenMs, tenMs * 1000, '2024-03-05T10:00:00.000000Z'])
+    t.deepEqual(await finer(time), [[tenMs, undefined]], String(time))
+})
+
 const times: [given: unknown, expected: string, options?: EventOptions][] = [
   [ten, ten],
   ['2024-03-05t11:00:00.123456+01:00', '2024-03-05T10:00:00.123Z'],
@@ -56,7 +73,7 @@ test('the usual ways to write a time are read, in UTC unless a zone is given', a
   for (const [time, expected, options] of times) {
     const found = await identities([{ id: 1, time }], options)
 
-    t.deepEqual(
+    t.like(
       found,
       { read: [{ id: '1', timeMs: Date.parse(expected) }], notes: '' },
       String(time),

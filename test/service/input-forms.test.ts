@@ -211,3 +211,25 @@ test('a whole text is decoded, bounded, and refused by line', async (t) => {
   await t.throwsAsync(text('f', Buffer.from('a\r\nKöln', 'latin1')), { message: /^f:2: not valid/ })
   await t.throwsAsync(text('f', 'abcde', { recordBytesMax: 4 }), { code: 'ERR_TOO_LARGE' })
 })
+
+test('a column cannot change its decimal mark', async (t) => {
+  const assumed = await objects('a.tsv', 'a\tb\n1.234\tx\n1,50\ty\n1.234\tz\n')
+  const shown = await objects('a.csv', 'a;b\n1,5;x\n1.5;y\n2,500;z\n')
+
+  t.like(assumed.records, [{ a: 1.234 }, { a: 1.234 }])
+  t.regex(assumed.notes.join(), /a\.tsv:3: .*earlier values .* decimal point.*--decimal/)
+  t.like(shown.records, [{ a: 1.5 }, { a: 2.5 }])
+  t.regex(shown.notes.join(), /a\.csv:3: .*earlier values .* decimal comma/)
+})
+
+test('a first row of data is not taken for the header in silence', async (t) => {
+  for (const row of ['1,Ann', 'Ann,19.90', 'Ann,2024-03-05 10:00'])
+    t.regex((await objects('a.csv', `${row}\nx,y\n`)).notes.join(), /header looks like data/, row)
+  t.deepEqual((await objects('a.csv', 'country,2023,2024\nPeru,1,2\n')).notes, [])
+})
+
+test('a string with millions of escapes does not end the read', async (t) => {
+  const { records } = await objects('a.json', JSON.stringify([{ a: '\n'.repeat(1e7) }, { b: 1 }]))
+
+  t.deepEqual(records.at(-1), { b: 1 })
+})

@@ -25,6 +25,8 @@ export class Column {
   readonly #settings: ColumnSettings
   /** The decimal mark that the values so far have shown. */
   #mark: Mark | undefined
+  /** A value such as `1.234` was read as a fraction before any had shown the mark. */
+  #hasAssumedPoint = false
   #numberCount = 0
   #textCount = 0
   #firstText = ''
@@ -79,6 +81,7 @@ export class Column {
     if (!/[.,]/.test(cell)) return /^-?\d+e/i.test(cell) ? 'point' : null
     if (fits.byPoint && fits.byComma) {
       const mark = this.#mark ?? (delimiter !== ';' && cell.includes('.') ? 'point' : undefined)
+      this.#hasAssumedPoint ||= mark === 'point'
       if (mark !== undefined) return mark
       throw new RecordError(
         `${quote(cell)} in column ${quote(this.name)} could have decimals or thousands; pass --decimal point or --decimal comma`,
@@ -88,6 +91,11 @@ export class Column {
     const hasDecimals = cell.includes(mark === 'point' ? '.' : ',')
     const isList = delimiter === ',' && /^\d+,\d+$/.test(cell)
     if (mark !== this.#mark && (!hasDecimals || isList)) return null
+    const earlier = this.#hasAssumedPoint ? 'point' : (this.#mark ?? mark)
+    if (mark !== earlier)
+      throw new RecordError(
+        `${quote(cell)} in column ${quote(this.name)} has a decimal ${mark}, but earlier values were read with a decimal ${earlier}; check them, and pass --decimal point or --decimal comma`,
+      )
     return (this.#mark = mark)
   }
 }

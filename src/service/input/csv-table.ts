@@ -13,6 +13,11 @@ export interface TableSettings extends NumberPolicy {
   readonly nameFields: readonly string[]
 }
 
+/** Columns may be named after years or days, but hardly the first one, and hardly after a fraction or a time of day. */
+const looksLikeData = (cells: readonly string[]): boolean =>
+  /^\d[\d./-]*$/.test(cells[0] ?? '') ||
+  cells.some((cell) => /^-?\d+[.,]\d+$|^[\d./-]+[T ]\d\d:\d\d/.test(cell))
+
 export class CsvTable {
   readonly #settings: TableSettings
   #delimiter = ','
@@ -47,6 +52,8 @@ export class CsvTable {
     if (cells.every((cell) => cell === '')) return null
     if (this.#columns.length === 0) {
       this.#readHeader(cells)
+      if (looksLikeData(cells))
+        this.#settings.warn(row, 'the header looks like data', 'add a header if the file has none')
       return null
     }
     if (cells.length !== this.#columns.length)

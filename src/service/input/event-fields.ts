@@ -1,14 +1,17 @@
+import { shellWord } from '../../base/shell-word.js'
 import { missingAdvice, similarField } from './field-check.js'
 import type { EventOptions } from './options.js'
 import type { ObjectRecord } from './record-parser.js'
 import type { Warn } from './records.js'
 import { FileError, RecordError, quote } from './records.js'
-import { TimeReader } from './times.js'
+import { TimeReader, finerDigitsOf } from './times.js'
 
 /** The id and the time of a record; null where it has none. */
 export interface EventIdentity {
   readonly id: string | null
   readonly timeMs: number | null
+  /** The digits of the time after its milliseconds, unless they are all zero. */
+  readonly finerDigits?: string
 }
 
 /** What a command does about a record without an id or a time, in the words of its summary. */
@@ -43,8 +46,8 @@ export class EventFields {
 
   /** @throws RecordError for a time that is not understood, and for a missing field that an option names; FileError by `needsTime`. */
   read(record: ObjectRecord): EventIdentity {
-    const timeMs = this.#readTime(record)
-    return { id: this.#readId(record), timeMs }
+    const time = this.#readTime(record) ?? { timeMs: null }
+    return { id: this.#readId(record), ...time }
   }
 
   #readId(record: ObjectRecord): string | null {
@@ -56,11 +59,15 @@ export class EventFields {
     if (this.#options.id !== undefined)
       throw new RecordError(`${finding} (--id)${missingAdvice(record.fields, name, '; ')}`)
     const similar = similarField(record.fields, name) ?? 'FIELD'
-    this.#warn(record, finding, `${this.#fallbacks.id}, unless you pass --id ${shellWord(similar)}`)
+    this.#warn(
+      record,
+      finding,
+      `${this.#fallbacks.id}, unless you pass --id ${shellWord(similar.slice(0, 100))}`,
+    )
     return null
   }
 
-  #readTime(record: ObjectRecord): number | null {
+  #readTime(record: ObjectRecord): Omit<EventIdentity, 'id'> | null {
     const { time: name = 'time' } = this.#options
     if (name === false) return null
     const value = valueOf(record, name)
@@ -68,13 +75,15 @@ export class EventFields {
       this.#hasSeenTime = true
       // A small number in CSV is more likely a spreadsheet's day count than milliseconds, and text gets the stricter check.
       const isCell = record.original === null && typeof value === 'number'
-      return this.#times.read(isCell ? String(value) : value, record)
+      const timeMs = this.#times.read(isCell ? String(value) : value, record)
+      const finerDigits = finerDigitsOf(value as string | number, timeMs)
+      return finerDigits === '' ? { timeMs } : { timeMs, finerDigits }
     }
     const finding = `field ${quote(name)} is missing`
     if (this.#options.time !== undefined)
       throw new RecordError(`${finding} (--time)${missingAdvice(record.fields, name, '; ')}`)
     const similar = Object.keys(record.fields).find((key) => key !== name && timeNames.test(key))
-    const option = `--time ${shellWord(similar ?? 'FIELD')}`
+    const option = `--time ${shellWord(similar?.slice(0, 100) ?? 'FIELD')}`
     if (this.#fallbacks.needsTime === true && similar !== undefined && !this.#hasSeenTime)
       throw new FileError(`${finding}; pass ${option}, or --no-time if the events have none`)
     this.#warn(record, finding, `${this.#fallbacks.time}, unless you pass ${option}`)
@@ -89,6 +98,3 @@ function valueOf({ fields, original }: ObjectRecord, name: string): unknown {
   const key = Object.hasOwn(fields, name) ? name : Object.keys(fields).find(isColumn)
   return key === undefined || fields[key] === '' ? null : fields[key]
 }
-
-const shellWord = (text: string): string =>
-  /^[\w@.-]+$/.test(text) ? text : `'${text.slice(0, 100).replaceAll("'", "'\\''")}'`

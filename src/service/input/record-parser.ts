@@ -90,6 +90,8 @@ function jsonOf<Parsed>(
     return { json: format === 'json' ? compactJson(json) : json, parsed }
   } catch (error) {
     if (error instanceof SyntaxError) throw new RecordError(`not JSON: ${error.message}`)
+    // Millions of escapes in one string exhaust the stack of a regular expression.
+    if (error instanceof RangeError) throw new RecordError('a string is too long; split it')
     throw error
   }
 }

@@ -115,6 +115,17 @@ export class TimeReader {
   }
 }
 
+/** The digits that `TimeReader` cut from a time, down to nanoseconds and without trailing zeros. @param ms what it returned. */
+export function finerDigitsOf(value: string | number, ms: number): string {
+  const text = String(value).trim()
+  const digits = /^[1-9]\d*(\.\d+)?$/.test(text) ? text.replace('.', '') : ''
+  const finer =
+    ms > 0 && digits.startsWith(String(ms))
+      ? digits.slice(String(ms).length)
+      : (/(?::\d\d|T\d{6})[.,]\d{3}(\d+)/.exec(text)?.[1] ?? '')
+  return finer.slice(0, 6).replace(/0+$/, '')
+}
+
 /** Rewrites `20240305T100000`, `Tue, 5 Mar 2024`, `March 5, 2024` and `Tue Mar 5 10:00:00 UTC 2024` to start with `2024-3-5`. */
 function withYearFirst(text: string): string {
   const date = (year: string, name: string, day: string): string =>

@@ -14,6 +14,7 @@ import type { Command } from 'commander'
 import { Option } from 'commander'
 import type { CratonClient, NewEvent } from '../../client/client.js'
 import { CratonError } from '../../core/errors.js'
+import { checkStructure } from '../../core/json.js'
 import { common, connect, print } from '../run.js'
 
 const batchEventsMax = 250
@@ -62,14 +63,17 @@ async function load(file: string, options: LoadOptions, command: Command): Promi
   const streams = new StreamField(stream ?? '', input)
   const writer = new BatchWriter(connect(common(command)), input, options.fromLine)
   const lines = input.objects((record): Line => {
+    checkKeys(record)
     const subject = streamName ?? streams.read(record)
-    const { id, timeMs } = identities.read(record)
+    const { id, timeMs, finerDigits = '' } = identities.read(record)
     const event = {
       type,
       subject: subject ?? stream ?? '',
       data: record.fields,
       ...(id === null ? {} : { id }),
-      ...(timeMs === null ? {} : { time: new Date(timeMs).toISOString() }),
+      ...(timeMs === null
+        ? {}
+        : { time: new Date(timeMs).toISOString().replace('Z', `${finerDigits}Z`) }),
     }
     const { lineNumber, position, text } = record
     return { lineNumber, position, event, characters: text.length, hasStream: subject !== null }
@@ -89,6 +93,15 @@ async function load(file: string, options: LoadOptions, command: Command): Promi
   const left = skipped > 0 ? `, ${skipped} skipped` : ''
   print(common(command), { events, repeated, skipped }, () => `${events} events${known}${left}`)
   if (skipped > 0) process.exitCode = 1
+}
+
+/** Parsing has kept only the last of repeated keys, so the server would not see them. */
+function checkKeys({ original }: ObjectRecord): void {
+  try {
+    if (original !== null) checkStructure(original)
+  } catch (error) {
+    throw error instanceof CratonError ? new RecordError(error.message) : error
+  }
 }
 
 function note(message: string): void {
