@@ -43,7 +43,8 @@ export class Outages {
     const durationMs = stampMs - state.stampMs
     state.stampMs = stampMs
     if (durationMs < outageMsMin || nowMs === -Infinity) return
-    const { start, end } = state.open ?? { start: nowMs, end: nowMs }
+    const fromMs = this.#pastGaps(nowMs)
+    const { start, end } = state.open ?? { start: fromMs, end: fromMs }
     state.open = { start, end: end + durationMs }
   }
 
@@ -57,7 +58,8 @@ export class Outages {
     if (timeMs < start + Math.min(marginMs, 2 * outageMsMin)) return
     state.open = null
     // The clock went on after the outage, so the event time that it lacks begins where it is now.
-    const gap = { start: nowMs, end: Math.min(timeMs, nowMs + end - start) }
+    const fromMs = this.#pastGaps(nowMs)
+    const gap = { start: fromMs, end: Math.min(timeMs, fromMs + end - start) }
     if (gap.end - gap.start >= end - start - marginMs) {
       state.gaps = [...state.gaps.slice(1 - gapsMax), gap]
     }
@@ -74,5 +76,10 @@ export class Outages {
 
   reset(): void {
     this.state = { stampMs: this.state.stampMs, open: null, gaps: [] }
+  }
+
+  /** One event ends a gap, but the clock crosses it only at the second. The next outage may come between the two. */
+  #pastGaps(nowMs: number): number {
+    return Math.max(nowMs, this.state.gaps.at(-1)?.end ?? nowMs)
   }
 }
