@@ -61,13 +61,14 @@ export class EventClock implements BundleClock {
 
   /** Notes an event. @returns false when it is behind the watermark. */
   observe(timeMs: number, leaderMs: number): boolean {
+    const idleMs = this.#idleMs ?? 0
     this.#idleMs = null
     if (this.#fallback !== null) this.#confirmOrRewind(timeMs, this.#fallback)
     if (timeMs < this.watermark) return false
     if (timeMs > this.newest) this.newest = timeMs
     if (timeMs < this.oldest) this.oldest = timeMs
     const stepMs = Math.max(this.#latenessMs, 1_000)
-    if (this.ahead !== null) this.#reach(Math.min(this.ahead, timeMs))
+    if (this.ahead !== null) this.#reach(Math.min(this.ahead + idleMs, timeMs))
     this.ahead = timeMs > this.reached + stepMs ? timeMs : null
     if (timeMs >= this.reached) this.#lead = timeMs - leaderMs
     if (this.ahead === null) this.#reach(timeMs)
@@ -85,7 +86,7 @@ export class EventClock implements BundleClock {
     this.#reach(this.reached + elapsedMs)
     const { ahead } = this
     if (ahead === null || elapsedMs === 0) return
-    if (ahead > this.reached) {
+    if (ahead + this.#idleMs > this.reached) {
       if (hasTimers && this.#idleMs < patienceMs) return
       this.#fallback = this.reached
       this.#reach(ahead + this.#idleMs)

@@ -179,6 +179,53 @@ for (const rule of ['absent: 10s', 'when: "true", unless: {within: 10s, when: "t
   }
 }
 
+for (const upSeconds of [15, 40, 70, 130]) {
+  test(`outages ${upSeconds} s apart do not count as silence of a slow heartbeat`, (t) => {
+    const engine = new LiveEngine(bundleOf(['name: r, by: [host], absent: 5m']))
+    const pass = (seconds: number): void => {
+      for (let second = 0; second < seconds; second++, engine.leaderMs += 1_000) {
+        if (second % 60 === 10) engine.send([{ id: `${engine.leaderMs}`, host: 'a' }])
+        engine.apply('tick', second === 0 ? '0' : '1000')
+      }
+    }
+    pass(200)
+
+    for (const downMs of [900_000, 600_000, 400_000]) {
+      engine.leaderMs += downMs
+      pass(upSeconds)
+    }
+    pass(200)
+
+    t.deepEqual(timeline(engine.said), [])
+    engine.idle(310)
+    t.like(engine.said, [{ status: 'firing' }])
+  })
+}
+
+test('a clock that trails a slow heartbeat catches up before the host counts as silent', (t) => {
+  const engine = new LiveEngine(bundleOf(['name: r, by: [host], absent: 5m']))
+  for (let minute = 0; minute < 10; minute++) {
+    engine.idle(55)
+    engine.send([at(60 * minute, { host: 'a' })])
+  }
+
+  engine.idle(299)
+  t.deepEqual(timeline(engine.said), [])
+  engine.idle(4)
+  t.deepEqual(timeline(engine.said), ['firing 840'])
+})
+
+test('the second event after a jump brings the clock to the present', (t) => {
+  const engine = new LiveEngine(bundleOf(['name: r, by: [host], absent: 5m']))
+  engine.send([at(0, { host: 'dead' }), at(0, { host: 'dead' })])
+  engine.send([at(260, { host: 'a' })])
+  engine.idle(50)
+
+  engine.send([at(310, { host: 'a' })])
+
+  t.deepEqual(timeline(engine.said), ['firing 300'])
+})
+
 test('a pause of the ticks after the last one is no outage', (t) => {
   const engine = new LiveEngine(bundleOf(['name: r, by: [host], absent: 10s']))
   engine.send([at(0, { host: 'a' }), at(0, { host: 'a' })])
