@@ -138,7 +138,7 @@ export class CratonClient {
     return this.#json(
       'POST',
       this.#tenant('/sql'),
-      { sql, params },
+      { sql, params: params.map((value) => value ?? null) },
       this.#options.timeoutMs ?? longMs,
     )
   }
