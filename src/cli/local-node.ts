@@ -67,7 +67,10 @@ async function configuredDirectory(environment: NodeJS.ProcessEnv): Promise<stri
 
 async function askForWay(socket: string, signal: AbortSignal): Promise<WayIn> {
   await using client = await Client.connect({ endpoints: [socket], signal })
-  const [status, nodes] = await Promise.all([client.status<unknown>({ signal }), knownNodes(client)])
+  const [status, nodes] = await Promise.all([
+    client.status<unknown>({ signal }),
+    knownNodes(client),
+  ])
   const { node: own, tls } = status as { readonly node: string; readonly tls: TlsSettings | null }
   const endpoints = nodes
     .toSorted((a, b) => a.node.localeCompare(b.node))

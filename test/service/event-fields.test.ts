@@ -73,11 +73,7 @@ test('the usual ways to write a time are read, in UTC unless a zone is given', a
   for (const [time, expected, options] of times) {
     const found = await identities([{ id: 1, time }], options)
 
-    t.like(
-      found,
-      { read: [{ id: '1', timeMs: Date.parse(expected) }], notes: '' },
-      String(time),
-    )
+    t.like(found, { read: [{ id: '1', timeMs: Date.parse(expected) }], notes: '' }, String(time))
   }
 })
 

@@ -115,7 +115,9 @@ class BucketArchive {
 }
 
 /** A bucket with Object Lock refuses uploads without a checksum. Every server knows MD5, but FIPS mode lacks it. */
-const checksumOf = (bytes: Uint8Array): Pick<AwsSdk.PutObjectRequest, 'ChecksumAlgorithm' | 'ContentMD5'> =>
+const checksumOf = (
+  bytes: Uint8Array,
+): Pick<AwsSdk.PutObjectRequest, 'ChecksumAlgorithm' | 'ContentMD5'> =>
   getFips() === 1
     ? { ChecksumAlgorithm: 'SHA256' }
     : { ContentMD5: createHash('md5').update(bytes).digest('base64') }
