@@ -62,7 +62,8 @@ export interface StateMachine {
    *  applied again after a restart. 0 for nothing, and from the beginning of `restore` to its end. */
   durableIndex?(): LogIndex
   /** Releases the machine's resources. Called once, after the last `apply` has ended, when the partition is closed, moved away,
-   *  deleted or reopened, and when the node closes. A failure is reported to `onProblem`. A `close` with parameters is not called. */
+   *  deleted or reopened, and when the node closes. It is awaited for at most `shutdownTimeoutMs`, and a failure is reported to
+   *  `onProblem`. It is not called if it has parameters, or if the program has called it since the partition opened. */
   close?(...none: never[]): unknown
 }
 

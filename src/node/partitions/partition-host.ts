@@ -17,7 +17,7 @@ import type { ReplicaLog } from '../../wal/replica-log.js'
 import type { AnchorRow } from '../members/anchors.js'
 import { anchorOf } from './anchor-of.js'
 import { ReplicaService } from './client-service.js'
-import { closeMachine } from './close-machine.js'
+import { closeMachine, trackClose } from './close-machine.js'
 import { createReplica } from './create-replica.js'
 import type { PartitionIdentity, PartitionParts } from './create-replica.js'
 import type { PartitionHostPorts } from './host-ports.js'
@@ -402,6 +402,7 @@ export class PartitionHost {
     try {
       const directory = await machineDirectory(this.#directoryOf(name))
       machine = await options.stateMachine({ partition: name, directory })
+      trackClose(machine)
       const restored = await restoreNewest(machine, storage)
       // A rotation passes over logs that are still being opened.
       if (this.#keys !== keys && this.#keys !== undefined) await log.rotateKeys(this.#keys)
