@@ -316,9 +316,9 @@ export class TcpPeerTransport implements PeerTransport {
   }
 
   #noteProblem(socket: FramedSocket, error: ClustorError): void {
-    // A node that looks for its cluster, or for a leader, asks them all, again and again.
-    const isSearch = error.code === 'ERR_UNAVAILABLE' || error.code === 'ERR_NOT_LEADER'
-    if (this.#closed !== null || isSearch) return
+    // The caller repeats these: it looks for its cluster or for a leader, or waits until a new leader may hand over.
+    const retried = ['ERR_UNAVAILABLE', 'ERR_NOT_LEADER', 'ERR_TRANSFER_TOO_SOON']
+    if (this.#closed !== null || retried.includes(error.code)) return
     if (this.#formerPeers.has(Number(error.fields['unknownReplica']))) return
     if (this.#grace.hides(error)) return
     const from = socket.remoteAddress
