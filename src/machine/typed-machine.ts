@@ -180,7 +180,7 @@ export class TypedMachine implements StateMachine {
     const before = this.#activation.version
     if (isSameActivation(from, this.#activation) && to.version >= Math.max(1, before)) {
       this.#use(to)
-      if (before === 0) this.#state = ownCopy(checkedState(this.#running?.initial(), 'initial'))
+      if (before === 0) this.#state = initialState(this.#running)
       else this.#migrate(before, to.version)
     }
     return encodeResult(this.#activation)
@@ -233,7 +233,18 @@ function checkedState(state: unknown, source: string): unknown {
 }
 
 /** Partitions must not share a constant that `initial` returns. */
-const ownCopy = (state: unknown): unknown => readValue(writeValue([], state, 'state'), 0, Infinity)
+const initialState = (version: MachineVersion | null): unknown =>
+  readValue(writeValue([], checkedState(version?.initial(), 'initial'), 'state'), 0, Infinity)
+
+/** In the log, an `initial` that fails stops every replica. @throws ERR_INVALID_ARGUMENT */
+export function assertInitialState({ newest }: MachineCode): void {
+  try {
+    initialState(newest)
+  } catch (cause) {
+    const message = `the definition's initial state is invalid: ${messageOf(cause)}`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
+  }
+}
 
 const isExhaustion = (error: unknown): boolean =>
   isError(error) &&

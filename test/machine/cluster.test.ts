@@ -98,6 +98,18 @@ test('whileLeader follows the leadership, and its term fences commands', async (
   await closed
 })
 
+test('a transfer that waits for a new leader is not reported as a problem', async (t) => {
+  const cluster = await start(t)
+  await onAll(cluster)
+
+  // Each is asked for by a follower, right after the election of the leader before it.
+  for (const to of cluster.names) {
+    await cluster.node(to).cluster.transferLeadership({ partition: 'orders', to })
+  }
+
+  t.false(cluster.problems.some(({ code }) => code === 'ERR_TRANSFER_TOO_SOON'))
+})
+
 test('a job that throws is reported and restarted until it is stopped', async (t) => {
   const cluster = await start(t, { names: ['n1'] })
   const orders = await on(cluster, 'n1')
@@ -157,6 +169,17 @@ test('mistakes are named, and none stops the partition', async (t) => {
     cluster.problems.map(({ code }) => code),
     ['ERR_INVALID_RETURN_VALUE'],
   )
+})
+
+test('replicate refuses an initial state that cannot be encoded, and creates nothing', async (t) => {
+  const broken = defineMachine({ initial: () => ({ pattern: /a/ }), commands: {} })
+  const node = (await start(t, { names: ['n1'], machines: { counter, broken } })).node('n1')
+
+  await t.throwsAsync(node.replicate('orders', broken), {
+    code: 'ERR_INVALID_ARGUMENT',
+    message: /state\.pattern is an instance of RegExp/,
+  })
+  t.is(await (await node.replicate('orders', counter)).commands.add(1), 1)
 })
 
 test('replicate waits for a quorum, until its deadline or the end of the node', async (t) => {

@@ -9,7 +9,7 @@ import { activationOf } from '../../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
 import { createReplicated, leadershipLost } from '../../machine/leader-job.js'
 import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
-import { TypedMachine } from '../../machine/typed-machine.js'
+import { assertInitialState, TypedMachine } from '../../machine/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type { CallOptions } from '../../transport/call-options.js'
 import type { ControlMap } from '../../transport/control-codec.js'
@@ -83,6 +83,7 @@ export class TypedPartitions {
     readPartitionName(name, 'replicate')
     const code = checkedCode(definition)
     const kinds = this.#kindsOf(definition, options.machine)
+    assertInitialState(code)
     await untilDone(name, { ...options, closing: this.#closing.signal }, () =>
       this.#open(name, kinds, options.replicas),
     )
