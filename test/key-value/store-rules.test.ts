@@ -399,7 +399,7 @@ test('a machine that restarts from snapshots ends as one that applied the whole 
   const bench = new Bench()
   const { store } = bench
   const ids = [1]
-  const steps = [
+  const steps: (() => unknown)[] = [
     () => store.put(`k${pick(9)}`, `v${pick(99)}`),
     () => store.put(`k${pick(9)}`, 'own', lasting),
     () => store.put(`k${pick(9)}`, 'shared', { lease: ids.at(-1 - (pick(ids.length - 1) % 3))! }),
