@@ -1,6 +1,6 @@
 import { checkedPosition, payloadBytes } from '../base/values.js'
 import type { ProposalOptions, QueryOptions } from '../transport/call-options.js'
-import { checkedLeaseId, checkedTtl, hasCode, runCommand } from './calls.js'
+import { assertProperties, checkedLeaseId, checkedTtl, hasCode, runCommand } from './calls.js'
 import type { PartitionCalls } from './calls.js'
 import { assertKey, decodeAnswer, decodeResult, encodeCommand, encodeQuery } from './codec.js'
 import type { KeyRange, KeyValueCommand, KeyValueResult, KeyValueRow } from './codec.js'
@@ -114,6 +114,7 @@ export class KeyValueClient {
   /** Grants a lease for keys to share, and keeps it alive. @throws (by rejection) ERR_GATE_CLOSED until the cluster is upgraded. */
   async lease(options: LeaseOptions): Promise<Lease> {
     const ttlMs = checkedTtl((options as Partial<LeaseOptions> | undefined)?.ttlMs)
+    assertProperties(options, 'options', ['ttlMs', 'keepAlive', 'timeoutMs', 'signal'])
     return Lease.grant(this.#calls, { kind: 'grant', ttlMs }, options)
   }
 

@@ -1,3 +1,4 @@
+import { hasCode } from './calls.js'
 import { encodeExtendedCommand, leaseKeysMax } from './extended-commands.js'
 import type { DueLease, ExtendedCommand, LeaseName } from './extended-commands.js'
 import type { LeaseInfo } from './extended-queries.js'
@@ -29,6 +30,8 @@ export class LeaseExpiry {
   /** Where the sweep goes on. */
   #cursor: { readonly leases: Leases; readonly records: Iterator<LeaseRecord> } | null = null
   #proposed: Uint8Array | null = null
+  /** Leases per expiry. It shrinks until an expiry fits the node's `proposalBytesMax`. */
+  #dueMax = leaseKeysMax
 
   constructor(store: Store, host: () => KeyValueHost) {
     this.#store = store
@@ -77,7 +80,9 @@ export class LeaseExpiry {
       this.schedule()
       return
     }
-    const isFull = command.kind === 'expire' && command.leases.length === leaseKeysMax
+    const due = command.kind === 'expire' ? command.leases : []
+    const keyCount = due.reduce((sum, [name]) => sum + this.#store.leases.keyCount(name), 0)
+    const isFull = due.length === this.#dueMax || keyCount > leaseKeysMax
     const resume = (delayMs: number): void => {
       this.#proposed = null
       this.schedule(delayMs)
@@ -88,7 +93,11 @@ export class LeaseExpiry {
       .propose(this.#proposed)
       .then(
         () => resume(isFull ? 0 : sweepMs),
-        () => resume(retryMs),
+        (error: unknown) => {
+          const canSplit = hasCode(error, 'ERR_TOO_LARGE') && due.length > 1
+          if (canSplit) this.#dueMax = Math.floor(due.length / 2)
+          resume(canSplit ? 0 : retryMs)
+        },
       )
   }
 
@@ -98,7 +107,7 @@ export class LeaseExpiry {
     const { records } = this.#cursor
     const isCheckpointDue = nowMs - leases.checkpointAtMs >= checkpointMs
     const due: DueLease[] = []
-    for (let swept = 0; swept < sweptLeasesMax && due.length < leaseKeysMax; swept++) {
+    for (let swept = 0; swept < sweptLeasesMax && due.length < this.#dueMax; swept++) {
       const next = records.next()
       if (next.done === true) {
         this.#cursor = null

@@ -81,6 +81,10 @@ export class KeyValueMachine implements StateMachine {
   apply(batch: CommittedBatch): readonly Uint8Array[] {
     const store = this.#store
     const before = store.version
+    if (store.isStartUnknown && batch[0] !== undefined) {
+      this.#watchers.releaseAll()
+      store.startAt(batch[0].index)
+    }
     store.changes.trim(this.#host.changeBytesMax())
     const results = batch.map(({ index, payload }) => {
       store.version = index
@@ -142,7 +146,7 @@ export class KeyValueMachine implements StateMachine {
     this.#views.clear()
     this.#watchers.releaseAll()
     const store = this.#store
-    store.reset(at?.index ?? 0)
+    store.reset(at?.index)
     await readSnapshot(chunks, store.rows, (record) => store.addRecord(record))
     store.isRestoring = false
     this.#expiry.schedule()

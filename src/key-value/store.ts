@@ -26,6 +26,8 @@ export class Store {
   isExtended = false
   /** From `reset` until a snapshot has been read whole. */
   isRestoring = false
+  /** After a snapshot that came without its index and without changes: only the next entry tells what `changes` lacks. */
+  isStartUnknown = false
 
   run(command: KeyValueCommand): KeyValueResult {
     const previous = this.rows.find(command.key)
@@ -57,13 +59,21 @@ export class Store {
   }
 
   /** Empties the store for the snapshot at an index. */
-  reset(index: number): void {
+  reset(knownIndex: number | undefined): void {
+    const index = knownIndex ?? 0
+    this.isStartUnknown = knownIndex === undefined
     this.rows = new Rows()
     this.leases = new Leases()
     this.changes = new ChangeLog(index)
     this.version = index
     this.isExtended = false
     this.isRestoring = true
+  }
+
+  /** Declares the changes before this entry compacted, so that a watch fails instead of missing them. */
+  startAt(index: number): void {
+    this.changes = new ChangeLog(index - 1)
+    this.isStartUnknown = false
   }
 
   /** Everything but the rows, as it is at the time of the call. */
@@ -91,6 +101,7 @@ export class Store {
       case recordTags.head:
         if (!isPosition(checkpoints) || !isPosition(compactedVersion)) return false
         this.isExtended = first === true
+        this.isStartUnknown = false
         this.leases.noteCheckpoints(checkpoints)
         this.changes = new ChangeLog(compactedVersion)
         return true

@@ -252,3 +252,12 @@ test.serial('a node in a thread of its own has the same store', async (t) => {
   await node.close()
   await t.throwsAsync(watch.next(), { code: 'ERR_CLOSED' })
 })
+
+test.serial('keys expire when their names together exceed proposalBytesMax', async (t) => {
+  const { store } = await start(t, { machines, proposalBytesMax: 1024 }, ['n1'])
+  const keys = Array.from({ length: 60 }, (_, at) => String(at).padEnd(300, 'k'))
+
+  await Promise.all(keys.map((key) => store.put(key, '', { ttlMs: 200 })))
+
+  await t.notThrowsAsync(until(async () => (await store.count()) === 0))
+})

@@ -431,3 +431,21 @@ test('a machine that restarts from snapshots ends as one that applied the whole 
   t.true((await replayed.snapshot()).equals(await bench.snapshot()))
   t.is(replayed.machine.stateBytes, bench.machine.stateBytes)
 })
+
+test('a watch fails instead of skipping changes when a wrapper restores a snapshot without its index', async (t) => {
+  const bench = new Bench({ gateRefusal: detachedHost.gateRefusal })
+  const { version } = await bench.store.put('a', '1')
+  await bench.store.delete('a')
+  await bench.machine.restore(Readable.from([await bench.snapshot()]))
+  await bench.store.put('b', '2')
+
+  using watch = bench.store.watch({}, { after: version })
+
+  await t.throwsAsync(watch.next(), { code: 'ERR_INDEX_COMPACTED' })
+})
+
+test('a misspelt option of a lease is refused', async (t) => {
+  const options = { ttlMs: 1_000, keepalive: false }
+
+  await t.throwsAsync(new Bench().store.lease(options), { message: /unknown property "keepalive"/ })
+})
