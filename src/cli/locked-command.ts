@@ -1,15 +1,14 @@
 /** Runs a user's command so that none of its processes outlives the lock that it runs under. */
 import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
-import { once } from 'node:events'
-import { constants } from 'node:os'
 
 import { messageOf } from '../base/errors.js'
 import { ClustorError } from '../client.js'
 import type { Lock } from '../client.js'
 import type { CommandContext } from './context.js'
+import { startGroup } from './process-group.js'
+import type { ProcessGroup, UserCommand } from './process-group.js'
 
-/** The command has a process group of its own, so the terminal's signals reach it only through this process. */
+/** The command has a process group of its own, so a signal to this process does not reach it by itself. */
 const forwardedSignals = [
   'SIGINT',
   'SIGTERM',
@@ -23,14 +22,14 @@ const forwardedSignals = [
 /** The share of the lease's remaining time between SIGTERM and SIGKILL. */
 const graceShare = 0.8
 
-/** Kills a process group when its standard input closes, which also happens when this process is killed. */
-const watchdogScript = 'read -r _; kill -s KILL -- "-$1"'
+/** Kills its arguments when its standard input closes, which also happens when this process is killed. */
+const watchdogScript = 'read -r _; kill -s KILL -- "$@"'
 
 /** @returns the command's exit code as a shell reports it: 128 + N after signal N, 127 if it is not found, 126 if it cannot run.
  *  @throws ERR_LOCK_LOST when the command was stopped because the lock was lost. */
 export async function runLocked(
   lock: Lock,
-  { file, args }: { readonly file: string; readonly args: readonly string[] },
+  command: UserCommand,
   context: CommandContext,
 ): Promise<number> {
   context.signal.throwIfAborted()
@@ -40,13 +39,16 @@ export async function runLocked(
     CLUSTOR_LOCK_KEY: lock.key,
     CLUSTOR_LOCK_TOKEN: String(lock.token),
   }
-  const child = spawn(file, args, { env, stdio: 'inherit', detached: true })
-  if (child.pid === undefined) {
-    const [error] = (await once(child, 'error')) as [NodeJS.ErrnoException]
-    context.output.note(`clustor: cannot run ${file}: ${error.code ?? error.message}`)
-    return error.code === 'ENOENT' ? 127 : 126
+  const { file } = command
+  let group: ProcessGroup
+  try {
+    group = await startGroup(command, env)
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    context.output.note(`clustor: cannot run ${file}: ${code ?? messageOf(error)}`)
+    return code === 'ENOENT' ? 127 : 126
   }
-  const code = await supervise(child, child.pid, lock, context)
+  const code = await supervise(group, lock, context)
   const { signal } = lock
   if (!signal.aborted) return code
   const message = `the lock was lost while ${file} ran, and the command was stopped: ${messageOf(signal.reason)}`
@@ -54,13 +56,13 @@ export async function runLocked(
 }
 
 async function supervise(
-  child: ChildProcess,
-  group: number,
+  group: ProcessGroup,
   lock: Lock,
   context: CommandContext,
 ): Promise<number> {
-  const send = (signal: NodeJS.Signals): void => signalGroup(group, signal)
-  const watchdog = spawn('/bin/sh', ['-c', watchdogScript, 'clustor-lock', String(group)], {
+  const send = (signal: NodeJS.Signals): void => signalGroup(group.id, signal)
+  const targets = group.killTargets.map(String)
+  const watchdog = spawn('/bin/sh', ['-c', watchdogScript, 'clustor-lock', ...targets], {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,
   }).on('error', () => context.output.note('clustor: no /bin/sh; the command survives a SIGKILL'))
@@ -75,10 +77,12 @@ async function supervise(
   using _ = context.ignoreSignals()
   for (const signal of forwardedSignals) process.on(signal, send)
   process.on('SIGTSTP', ignore)
+  const isUnwanted = lock.signal.aborted || context.signal.aborted
   lock.signal.addEventListener('abort', stop)
   try {
-    const [code, signal] = (await once(child, 'exit')) as [number, null] | [null, NodeJS.Signals]
-    return signal === null ? code : 128 + constants.signals[signal]
+    if (isUnwanted) stop()
+    else group.begin()
+    return await group.exited
   } finally {
     lock.signal.removeEventListener('abort', stop)
     for (const signal of forwardedSignals) process.off(signal, send)

@@ -1,6 +1,15 @@
 import { once } from 'node:events'
 import type { WriteStream } from 'node:tty'
 
+const tab = Buffer.from('\t')
+const newline = Buffer.from('\n')
+
+const escapeControls = (text: string): string =>
+  text.replace(
+    /(?![\t\n])\p{Cc}/gu,
+    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+
 /** The two streams of a command. Results go to standard output, everything else to standard error. */
 export class Output {
   readonly #out: WriteStream
@@ -46,6 +55,17 @@ export class Output {
   async write(chunk: string | Uint8Array): Promise<void> {
     if (this.#readerIsGone || this.#out.write(chunk)) return
     await once(this.#out, 'drain')
+  }
+
+  /** Prints stored keys and values as one line, separated by tabs. A pipe or file gets the exact bytes. A terminal gets control
+   *  characters as `\uXXXX`, which is also valid in JSON, because it would execute them. */
+  record(...fields: readonly (string | Uint8Array)[]): Promise<void> {
+    const parts = fields.flatMap((field) => [
+      tab,
+      typeof field === 'string' ? Buffer.from(field) : field,
+    ])
+    const bytes = Buffer.concat([...parts.slice(1), newline])
+    return this.write(this.#out.isTTY ? escapeControls(bytes.toString()) : bytes)
   }
 
   /** Prints a remark that is no result: progress, hints, warnings. */

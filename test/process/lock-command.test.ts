@@ -1,5 +1,7 @@
+import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
+import { fileURLToPath } from 'node:url'
 
 import test from 'ava'
 
@@ -100,4 +102,67 @@ test('clustor watch shows a transaction and an expiry', async (t) => {
       { type: 'delete', key: 'w/b' },
     ],
   )
+})
+
+const hasScript = spawnSync('script', ['--version']).status === 0
+const terminalTest = hasScript ? test : test.skip
+const needs = hasScript ? '' : ' (needs script from util-linux)'
+
+/** Runs a shell script on a pseudo-terminal. */
+function inTerminal(script: string): TestProcess {
+  const env = {
+    ...process.env,
+    SHELL: '/bin/sh',
+    NODE: process.execPath,
+    MAIN: fileURLToPath(new URL('../../src/cli/main.js', import.meta.url)),
+    CLUSTOR_ENDPOINTS: cluster.endpoints[1],
+  }
+  const command = `clustor() { "$NODE" "$MAIN" "$@"; }; ${script}`
+  return new TestProcess(spawn('script', ['-qec', command, '/dev/null'], { env }))
+}
+
+terminalTest(`a locked command can use the terminal, and gives it back${needs}`, async (t) => {
+  const command = 'echo ask; read a </dev/tty; kill -STOP $$; echo "got $a" >&2; exec sleep 600'
+  const terminal = inTerminal(
+    `clustor lock tty -- sh -c '${command}'; echo "code $?"; read b; echo "then $b"
+     clustor lock tty --try -- no-such-program; echo "missing $?"`,
+  )
+
+  await terminal.printed(/ask/)
+  terminal.child.stdin!.write('secret\n')
+  await terminal.printed(/got secret/)
+  terminal.child.stdin!.write('\x1a\x03')
+  await terminal.printed(/code \d+/)
+  terminal.child.stdin!.write('more\n')
+  await terminal.printed(/missing \d+/)
+
+  t.regex((await terminal.finish()).stdout, /code 130.*then more.*missing 127/s)
+})
+
+terminalTest(`a command on a terminal is killed when its lock is lost${needs}`, async (t) => {
+  const command = 'trap "" TERM HUP; sleep 600 & echo "$CLUSTOR_LOCK_TOKEN $!"; wait'
+  const terminal = inTerminal(`clustor lock tty-lost -- sh -c '${command}'; echo "code $?"`)
+  const [, token = '', pid = ''] = await terminal.printed(/(\d+) (\d+)/)
+
+  await cluster.run(['lease', 'revoke', token])
+
+  await terminal.printed(/code \d+/)
+  t.regex((await terminal.finish()).stdout, /ERR_LOCK_LOST.*code 1\s/s)
+  await until(() => !isRunning(pid))
+})
+
+terminalTest(`stored control characters reach a pipe, but not a terminal${needs}`, async (t) => {
+  const [key, value] = ['esc/\x1b[2J', '\x1b]0;title\x07\u009b\ré']
+  await cluster.run(['put', key, value])
+
+  const terminal = inTerminal(
+    `clustor scan esc/; clustor watch esc/ --after 0 --limit 1 --json
+     clustor get "$(clustor scan esc/ --keys)"; echo end`,
+  )
+  await terminal.printed(/end/)
+
+  const { stdout } = await terminal.finish()
+  t.notRegex(stdout.replaceAll('\r\n', ''), /(?!\t)\p{Cc}/u)
+  t.is(stdout.split('\\u001b]0;title\\u0007\\u009b').length - 1, 3)
+  t.is((await cluster.run(['scan', 'esc/'])).stdout, `${key}\t${value}\n`)
 })

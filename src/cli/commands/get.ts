@@ -34,9 +34,8 @@ async function get(key: string, flags: GetFlags, context: CommandContext): Promi
     if (flags.json) output.json({ key, version: 0 })
     else output.note(`clustor: there is no key ${key}`)
   } else if (flags.json) {
-    output.json({ key, version: row.version, ...valueFields(row.value) })
+    await output.record(JSON.stringify({ key, version: row.version, ...valueFields(row.value) }))
   } else {
-    await output.write(row.value)
-    if (!flags.raw) output.line()
+    await (flags.raw ? output.write(row.value) : output.record(row.value))
   }
 }

@@ -97,7 +97,7 @@ const renew: Action<number> = async (store, id, flags, { signal, output }) => {
 const show: Action<number> = async (store, id, flags, context) => {
   const info = await store.leaseInfo(id, { signal: context.signal })
   print(info, `there is no lease ${id}`, flags, context)
-  if (!flags.json) for (const key of info?.keys ?? []) context.output.line(key)
+  if (!flags.json) for (const key of info?.keys ?? []) await context.output.record(key)
 }
 
 const revoke: Action<number> = async (store, id, flags, { signal, output }) => {

@@ -77,7 +77,7 @@ export function addLeader(program: Command, context: CommandContext): void {
     const leader = await election.leader({ signal: context.signal })
     if (leader === null) context.exitCode = exitCodes.failed
     if (leader === null && !flags.json) context.output.note(`clustor: nobody leads ${name}`)
-    else context.output.line(formatLeader(leader, flags))
+    else await context.output.record(formatLeader(leader, flags))
   })
 }
 
@@ -123,14 +123,14 @@ async function observe(
 ): Promise<void> {
   try {
     for await (const leader of election.observe({ signal, timeoutMs: flags.timeout })) {
-      await output.write(`${formatLeader(leader, flags)}\n`)
+      await output.record(formatLeader(leader, flags))
     }
   } catch (error) {
     if (!signal.aborted) throw error
   }
 }
 
-function formatLeader(leader: Leader | null, { json }: ClientFlags): string {
+function formatLeader(leader: Leader | null, { json }: ClientFlags): string | Uint8Array {
   if (json) return JSON.stringify(leader && { token: leader.token, ...valueFields(leader.value) })
-  return leader === null ? '' : Buffer.from(leader.value).toString()
+  return leader === null ? '' : leader.value
 }

@@ -60,7 +60,7 @@ export function addScan(program: Command, context: CommandContext): void {
       consistent: flags.consistent,
     })
     for await (const row of rows) {
-      await context.output.write(`${formatRow(row, flags)}\n`)
+      await context.output.record(...fieldsOf(row, flags))
       printed += 1
     }
     if (printed === 0) context.output.note('no keys')
@@ -68,9 +68,8 @@ export function addScan(program: Command, context: CommandContext): void {
   })
 }
 
-function formatRow({ key, value, version }: Row, flags: ScanFlags): string {
-  if (flags.json) return JSON.stringify({ key, version, ...valueFields(value) })
-  if (flags.keys) return key
-  const text = Buffer.from(value).toString()
-  return flags.values ? text : `${key}\t${text}`
+function fieldsOf({ key, value, version }: Row, flags: ScanFlags): (string | Uint8Array)[] {
+  if (flags.json) return [JSON.stringify({ key, version, ...valueFields(value) })]
+  if (flags.keys) return [key]
+  return flags.values ? [value] : [key, value]
 }

@@ -29,11 +29,11 @@ export function addTransaction(program: Command, context: CommandContext): void 
         ...row,
         ...(value && valueFields(value)),
       }))
-      output.json({ succeeded, version, results: rows })
+      await output.record(JSON.stringify({ succeeded, version, results: rows }))
       return
     }
     output.line(`${succeeded ? 'succeeded' : 'a condition failed'} at version ${version}`)
-    for (const result of results) output.line(describeResult(result))
+    for (const result of results) await output.record(...fieldsOf(result))
   })
 }
 
@@ -56,8 +56,13 @@ function decodeBase64(_: string, item: unknown): unknown {
   throw new Error('valueBase64 must be padded base64, and replaces value')
 }
 
-function describeResult({ key, value, version, previousVersion }: OperationResult): string {
-  if (value !== null) return `${key}\t${Buffer.from(value).toString()}`
-  if (version > 0) return `${key} has version ${version}`
-  return `${key} ${previousVersion === 0 ? 'does not exist' : 'is deleted'}`
+function fieldsOf({
+  key,
+  value,
+  version,
+  previousVersion,
+}: OperationResult): (string | Uint8Array)[] {
+  if (value !== null) return [key, value]
+  if (version > 0) return [`${key} has version ${version}`]
+  return [`${key} ${previousVersion === 0 ? 'does not exist' : 'is deleted'}`]
 }

@@ -49,7 +49,7 @@ async function watch(
   if (after === undefined) output.note(`watching after version ${changes.version ?? 0}`)
   let printed = 0
   for await (const change of changes) {
-    await output.write(formatChange(change, flags))
+    await output.record(...fieldsOf(change, flags))
     printed += 1
     if (printed === flags.limit) break
   }
@@ -62,15 +62,16 @@ async function printRows(
   { signal, output }: CommandContext,
 ): Promise<WatchPosition> {
   const listing = await store.list(range, { signal })
-  for (const row of listing.rows) await output.write(formatChange({ type: 'put', ...row }, flags))
+  for (const row of listing.rows) {
+    await output.record(...fieldsOf({ type: 'put', ...row }, flags))
+  }
   return listing
 }
 
-function formatChange(
+function fieldsOf(
   { type, key, value, version }: Omit<KeyChange, 'isLast'>,
   { json }: WatchFlags,
-): string {
-  if (json) return `${JSON.stringify({ type, key, version, ...(value && valueFields(value)) })}\n`
-  const text = value === null ? [] : [Buffer.from(value).toString()]
-  return `${[version, type, key, ...text].join('\t')}\n`
+): (string | Uint8Array)[] {
+  if (json) return [JSON.stringify({ type, key, version, ...(value && valueFields(value)) })]
+  return [String(version), type, key, ...(value === null ? [] : [value])]
 }
