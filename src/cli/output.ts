@@ -58,7 +58,7 @@ export class Output {
   }
 
   /** Prints stored keys and values as one line, separated by tabs. A pipe or file gets the exact bytes. A terminal gets control
-   *  characters as `\uXXXX`, which is also valid in JSON, because it would execute them. */
+   *  characters as JSON escapes such as `\u001b`, because it would execute them. */
   record(...fields: readonly (string | Uint8Array)[]): Promise<void> {
     const parts = fields.flatMap((field) => [
       tab,

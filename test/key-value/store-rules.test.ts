@@ -433,7 +433,7 @@ test('a machine that restarts from snapshots ends as one that applied the whole 
 })
 
 test('a watch fails instead of skipping changes when a wrapper restores a snapshot without its index', async (t) => {
-  const bench = new Bench({ gateRefusal: detachedHost.gateRefusal })
+  const bench = new Bench(detachedHost)
   const { version } = await bench.store.put('a', '1')
   await bench.store.delete('a')
   await bench.machine.restore(Readable.from([await bench.snapshot()]))
