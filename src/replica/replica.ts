@@ -344,6 +344,12 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return this.#loop.role === 'leader' && !this.isStopped ? this.#loop.term : 0
   }
 
+  /** The refusal of a call that only the leader serves. It names the leader, so that the caller can go there. */
+  notLeader(): ClustorError {
+    const { leader, term } = this.#loop.coreStatus()
+    return notLeader(this.#options.addressOf(leader), term)
+  }
+
   get isStopped(): boolean {
     return this.#loop.stopError !== null
   }

@@ -261,3 +261,16 @@ test.serial('keys expire when their names together exceed proposalBytesMax', asy
 
   await t.notThrowsAsync(until(async () => (await store.count()) === 0))
 })
+
+test.serial(
+  'a client that knows only a follower finds the leader for its first listing',
+  async (t) => {
+    const { cluster, store } = await start(t, { machines })
+    await store.put('a', '1')
+
+    for (const endpoint of cluster.endpoints) {
+      await using client = await Client.connect({ endpoints: [endpoint], requestTimeoutMs: 30_000 })
+      t.is((await client.keyValue('default').list()).rows.length, 1)
+    }
+  },
+)

@@ -2,7 +2,6 @@ import { ClustorError } from '../../base/errors.js'
 import { areDifferentHistories, historyMismatch } from '../../base/history.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex } from '../../base/ids.js'
-import { notLeader } from '../../replica/not-leader.js'
 import type { Replica } from '../../replica/replica.js'
 import type {
   Consistency,
@@ -110,7 +109,7 @@ export class ReplicaService implements PartitionService {
 
   status(replica: 'any' | 'leader' = 'any'): unknown {
     const status = this.#replica.status()
-    if (replica === 'leader' && status.role !== 'leader') throw notLeader(null, status.term)
+    if (replica === 'leader' && status.role !== 'leader') throw this.#replica.notLeader()
     return plainStatus(status)
   }
 
