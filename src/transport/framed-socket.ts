@@ -12,6 +12,9 @@ import type { Timer, Timers } from '../base/timers.js'
 const lingerMs = 1_000
 /** A quarter of the silence that a client bears. */
 const lifeSignMs = 150
+/** The most that Node.js reads from a socket at once. */
+const readBytesMax = 64 * 1024
+const gatheredChunksMax = 4
 /** A silent connection is looked at this many times before it counts as lost; from half of them on it is asked. */
 export const silentChecksMax = 4
 
@@ -34,6 +37,7 @@ export class FramedSocket {
   readonly #timers: Timers
   readonly #reader: FrameReader
   #user: FramedSocketUser
+  #gathered: Buffer[] = []
   #lifeSign: Timer | null = null
   #closed = false
   #heard = false
@@ -48,7 +52,9 @@ export class FramedSocket {
     this.writer = new FrameWriter(socket)
     this.#reader = new FrameReader(controlBytesMax, (body) => this.#dispatch(body))
     socket.on('data', (chunk: Buffer) => this.#receive(chunk))
+    socket.on('end', () => this.#deliver())
     socket.on('error', (error) => {
+      this.#deliver()
       // The connection counts as lost whatever the cause, so that the next node is tried.
       const cause = untrustedNode(socket, error) ?? error
       this.close(connectionLost(cause.message, cause))
@@ -153,7 +159,19 @@ export class FramedSocket {
   #receive(chunk: Buffer): void {
     this.#heard = true
     this.#receivedBytes += chunk.length
-    this.#read(() => this.#reader.push(chunk))
+    const count = this.#gathered.push(chunk)
+    if (chunk.length < readBytesMax || count >= gatheredChunksMax) this.#deliver()
+    else if (count === 1) setImmediate(() => this.#deliver())
+  }
+
+  /** More usually follows a full read. Handed on separately, proposals that were sent together would become two batches. */
+  #deliver(): void {
+    const chunks = this.#gathered
+    if (chunks.length === 0) return
+    this.#gathered = []
+    this.#read(() => {
+      for (const chunk of chunks) this.#reader.push(chunk)
+    })
   }
 
   #read(deliverBodies: () => void): void {
