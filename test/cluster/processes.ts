@@ -71,7 +71,7 @@ export abstract class Processes extends Layout {
 
   async status(name: string): Promise<PartitionView> {
     const status = await this.ask([name], (client) => client.status({ partition: 'default' }))
-    return status as PartitionView
+    return status
   }
 
   /** The name of a node that leads, as soon as one does. */
