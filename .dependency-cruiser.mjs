@@ -1,4 +1,4 @@
-import { bench, publicEntries, rooms } from './scripts/import-table.mjs'
+import { bench, folders, publicEntries, rooms } from './scripts/import-table.mjs'
 
 const publicPattern = `^(${publicEntries.map(escapeDots).join('|')})$`
 
@@ -77,6 +77,7 @@ export default {
       to: { path: '^(src|bench)/', pathNot: fullPatterns(bench) },
     },
     ...Object.entries(rooms).flatMap(([name, room]) => rulesOf(name, room)),
+    ...Object.entries(folders).flatMap(([parent, table]) => folderRules(parent, table)),
   ],
   options: {
     doNotFollow: { path: 'node_modules' },
@@ -123,6 +124,18 @@ function rulesOf(name, room) {
         ]),
     ...(room.pure ? [rule('is-pure', { dependencyTypes: ['core'] })] : []),
   ]
+}
+
+/** A folder imports only the sibling folders that its row lists. */
+function folderRules(parent, table) {
+  const pattern = (folder) => (folder === '.' ? `^${parent}/[^/]+$` : `^${parent}/${folder}/`)
+  return Object.entries(table).map(([folder, allowed]) => ({
+    name: `${parent}/${folder}-imports`,
+    severity: 'error',
+    comment: 'See scripts/import-table.mjs.',
+    from: { path: pattern(folder) },
+    to: { path: `^${parent}/`, pathNot: [folder, ...allowed].map(pattern) },
+  }))
 }
 
 function fullPatterns({ imports, importsFiles = [] }) {

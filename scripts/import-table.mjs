@@ -16,27 +16,28 @@ export const rooms = {
   config: { pure: true, imports: ['base'], packages: ['smol-toml'] },
   raft: { pure: true, imports: ['base'] },
   flow: { pure: true, imports: ['base'] },
+  os: { pure: false, imports: ['base'] },
   native: { pure: false, imports: ['base'], packages: ['node-gyp-build'] },
   wal: {
     pure: false,
-    imports: ['base', 'config', 'native'],
+    imports: ['base', 'config', 'os', 'native'],
     importsTypes: ['raft'],
     importsFiles: ['src/raft/entry-range.ts'],
   },
   snapshot: {
     pure: false,
-    imports: ['base', 'config', 'wal'],
+    imports: ['base', 'config', 'os', 'wal'],
     packages: ['canonicalize', '@aws-sdk/client-s3'],
   },
   security: {
     pure: false,
-    imports: ['base', 'config'],
-    importsFiles: ['src/telemetry/optional-package.ts', 'src/wal/replace-file.ts'],
+    imports: ['base', 'config', 'os'],
+    importsFiles: ['src/telemetry/optional-package.ts'],
     packages: ['@peculiar/x509', 'reflect-metadata'],
   },
   transport: {
     pure: false,
-    imports: ['base', 'config', 'security'],
+    imports: ['base', 'config', 'os', 'security'],
     importsTypes: ['raft'],
     // A snapshot message holds a configuration, whose bytes are those of the codec of the room that it belongs to.
     importsFiles: ['src/raft/entry-range.ts', 'src/raft/membership-codec.ts'],
@@ -85,7 +86,7 @@ export const rooms = {
   },
   client: {
     pure: false,
-    imports: ['base', 'config', 'flow', 'security', 'transport', 'key-value', 'machine'],
+    imports: ['base', 'config', 'flow', 'os', 'security', 'transport', 'key-value', 'machine'],
     importsTypes: ['control-plane', 'node'],
     packages: ['msgpackr'],
   },
@@ -96,6 +97,7 @@ export const rooms = {
       'config',
       'raft',
       'flow',
+      'os',
       'native',
       'wal',
       'snapshot',
@@ -126,10 +128,23 @@ export const rooms = {
       'bench/command.ts',
       'src/key-value/codec.ts',
       'src/key-value/extended-commands.ts',
-      'src/transport/catalog.ts',
+      'src/transport/wire/catalog.ts',
       'src/transport/socket-file.ts',
     ],
     packages: ['commander', 'cli-progress', 'string-width'],
+  },
+}
+
+/**
+ * Folders inside a module, and the folders of that module that each may import. `.` stands for the files directly in it.
+ * @type {Record<string, Record<string, string[]>>}
+ */
+export const folders = {
+  'src/transport': {
+    wire: [],
+    '.': ['wire'],
+    peer: ['.', 'wire'],
+    server: ['.', 'wire'],
   },
 }
 

@@ -36,5 +36,5 @@ export type {
   PartitionRow,
   UpgradeReport,
 } from './control-plane/administration.js'
-export type { CallOptions, ProposalOptions, QueryOptions } from './transport/call-options.js'
-export type { Consistency, Operation, SubscriptionEntry } from './transport/client-service.js'
+export type { CallOptions, ProposalOptions, QueryOptions } from './transport/wire/call-options.js'
+export type { Consistency, Operation, SubscriptionEntry } from './transport/wire/client-service.js'

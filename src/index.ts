@@ -35,7 +35,7 @@ export {
   type RestoredPartition,
 } from './node/recovery/restore-backup.js'
 export { listBackup, verifyBackup, type BackupContents } from './snapshot/backup/inspect-backup.js'
-export type { ChannelListener, NodeChannel } from './transport/datagrams.js'
+export type { ChannelListener, NodeChannel } from './transport/peer/datagrams.js'
 export { defineMachine } from './machine/definition.js'
 export type { Commands, MachineDefinition, MachineOptions, Queries } from './machine/definition.js'
 export type { CommandContext } from './machine/command-context.js'
@@ -47,7 +47,7 @@ export type { MemberAddresses, NodeOptions, ThreadNodeOptions } from './node/nod
 export type { ThreadNode } from './node/thread/thread-node.js'
 export type { ThreadPartition } from './node/thread/thread-partition.js'
 export type { DamagedFiles, LogRepair } from './node/recovery/log-repairs.js'
-export type { NodeRepairs } from './node/operate-repairs.js'
+export type { NodeRepairs } from './node/serve/operate-repairs.js'
 export { setAside } from './node/recovery/set-aside.js'
 export type { NodeStatus } from './node/node-status.js'
 export {
@@ -74,8 +74,8 @@ export { Session } from './replica/session.js'
 export type { Change } from './replica/subscription.js'
 export { KeyRing, type KeyRingOptions } from './wal/key-ring.js'
 export type { KeyRingKeys } from './wal/keys.js'
-export type { CallOptions } from './transport/call-options.js'
-export type { PeerStatus } from './transport/transport.js'
+export type { CallOptions } from './transport/wire/call-options.js'
+export type { PeerStatus } from './transport/peer/transport.js'
 export type { SnapshotStatus } from './replica/snapshots/snapshots.js'
 export type { Progress } from './snapshot/progress.js'
 export {

@@ -3,7 +3,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import type { Socket } from 'node:net'
 import { ClustorError } from '../base/errors.js'
 import type { ConnectionLimit } from '../transport/connection-limit.js'
-import { TurnQueue } from '../transport/time-slice.js'
+import { TurnQueue } from '../transport/server/time-slice.js'
 import { probePath } from './entrance.js'
 import { httpErrorOf } from './http-error.js'
 import type { AdminHandler } from './http.js'

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { messageOf } from '../base/errors.js'
 import { ClustorError, KeyValueMachine, Node } from '../index.js'
 import { createKeyFile, DurableLog, KeyRing, verifyDirectory } from '../log.js'
-import { wireCatalog } from '../transport/catalog.js'
+import { wireCatalog } from '../transport/wire/catalog.js'
 import { packageRoot } from './package-root.js'
 
 /** What one check found. */

@@ -19,7 +19,7 @@ import { typedKind } from '../machine/entries.js'
 import { createHandle, untilActive } from '../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineHandle } from '../machine/handle.js'
 import type { PlainNodeStatus, PlainPartitionStatus } from '../node/node-status.js'
-import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/call-options.js'
+import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
 import { followIdentity } from '../security/credentials.js'
 import {
   epochTarget,
@@ -31,12 +31,12 @@ import {
   writeOperate,
   writeQuery,
   writeStatus,
-} from '../transport/client-codec.js'
-import type { Operation, SubscriptionEntry } from '../transport/client-service.js'
-import { decodePlain } from '../transport/control-codec.js'
-import { bodyBytesMax } from '../transport/frame-types.js'
+} from '../transport/wire/client-codec.js'
+import type { Operation, SubscriptionEntry } from '../transport/wire/client-service.js'
+import { decodePlain } from '../transport/wire/control-codec.js'
+import { bodyBytesMax } from '../transport/wire/frame-types.js'
 import { parsePlace } from '../transport/sockets.js'
-import { systemTimers } from '../transport/timers.js'
+import { systemTimers } from '../os/timers.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
 import { ClusterClient } from './cluster-client.js'
 import { ClusterIdentity } from './cluster-identity.js'

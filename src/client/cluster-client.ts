@@ -11,7 +11,7 @@ import type {
   RoleTable,
   UpgradeReport,
 } from '../control-plane/administration.js'
-import type { Operation } from '../transport/client-service.js'
+import type { Operation } from '../transport/wire/client-service.js'
 
 type Request<Call extends AdministrationCall> = Parameters<ClusterAdministration[Call]>[0]
 type Send = (operation: Operation, timeoutMs: number) => Promise<unknown>

@@ -2,13 +2,13 @@ import { ClustorError, effects } from '../base/errors.js'
 import { asIndex } from '../base/ids.js'
 import type { LogIndex } from '../base/ids.js'
 import { Backoff } from '../transport/backoff.js'
-import type { CallOptions } from '../transport/call-options.js'
+import type { CallOptions } from '../transport/wire/call-options.js'
 import {
   decodeHistory,
   historyTarget,
   writeOpenSession,
   writePropose,
-} from '../transport/client-codec.js'
+} from '../transport/wire/client-codec.js'
 import type { Timer } from '../base/timers.js'
 import {
   aborted,

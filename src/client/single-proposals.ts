@@ -1,5 +1,5 @@
-import type { CallOptions } from '../transport/call-options.js'
-import { writePropose } from '../transport/client-codec.js'
+import type { CallOptions } from '../transport/wire/call-options.js'
+import { writePropose } from '../transport/wire/client-codec.js'
 import type { ClientContext } from './context.js'
 import type { Proposed } from './proposal.js'
 import type { RepeatableRequest, RequestQueue } from './request-queue.js'

@@ -11,9 +11,9 @@ import {
   writeCancel,
   writeCredit,
   writeSubscribe,
-} from '../transport/client-codec.js'
-import type { RequestTag } from '../transport/client-codec.js'
-import type { SubscriptionEntry } from '../transport/client-service.js'
+} from '../transport/wire/client-codec.js'
+import type { RequestTag } from '../transport/wire/client-codec.js'
+import type { SubscriptionEntry } from '../transport/wire/client-service.js'
 import { aborted, clientClosed } from './context.js'
 import type { ClientContext } from './context.js'
 import type { NodeConnection, PendingRequest } from './node-connection.js'

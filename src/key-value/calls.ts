@@ -1,7 +1,7 @@
 import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
 import { invalidArgument, isPosition } from '../base/values.js'
-import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/call-options.js'
+import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
 import {
   decodeOutcome,
   encodeExtendedCommand,

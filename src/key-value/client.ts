@@ -1,5 +1,5 @@
 import { checkedPosition, payloadBytes } from '../base/values.js'
-import type { ProposalOptions, QueryOptions } from '../transport/call-options.js'
+import type { ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
 import { assertProperties, checkedLeaseId, checkedTtl, hasCode, runCommand } from './calls.js'
 import type { PartitionCalls } from './calls.js'
 import { assertKey, decodeAnswer, decodeResult, encodeCommand, encodeQuery } from './codec.js'

@@ -1,4 +1,4 @@
-import type { CallOptions } from '../transport/call-options.js'
+import type { CallOptions } from '../transport/wire/call-options.js'
 import { hasCode } from './calls.js'
 import type { PartitionCalls } from './calls.js'
 import { acquire, queuePrefix } from './lock.js'

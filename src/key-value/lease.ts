@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
-import type { CallOptions } from '../transport/call-options.js'
+import type { CallOptions } from '../transport/wire/call-options.js'
 import { abortedBy, hasCode, historyOf, onAbort, runCommand } from './calls.js'
 import type { PartitionCalls } from './calls.js'
 import type { ExtendedCommand } from './extended-commands.js'

@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
 import { invalidArgument } from '../base/values.js'
-import type { CallOptions } from '../transport/call-options.js'
+import type { CallOptions } from '../transport/wire/call-options.js'
 import { abortedBy, assertProperties, checkedTtl, hasCode, onAbort, runCommand } from './calls.js'
 import type { PartitionCalls } from './calls.js'
 import { assertKey } from './codec.js'

@@ -1,6 +1,6 @@
 import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
-import type { QueryOptions } from '../transport/call-options.js'
+import type { QueryOptions } from '../transport/wire/call-options.js'
 import { hasCode, historyOf } from './calls.js'
 import type { PartitionCalls } from './calls.js'
 import { decodeAnswer, encodeQuery, scanRowsMax } from './codec.js'

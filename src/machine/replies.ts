@@ -2,7 +2,7 @@
  *  `Failure`. */
 import { ClustorError, errorCodes, isError } from '../base/errors.js'
 import type { ErrorCode } from '../base/errors.js'
-import { bodyBytesMax } from '../transport/frame-types.js'
+import { bodyBytesMax } from '../transport/wire/frame-types.js'
 import { packTokens, unpackTokens } from './tokens.js'
 import { readValue } from './value-reader.js'
 import { writeValue } from './value-writer.js'

@@ -1,6 +1,6 @@
 import type { ReplicaId } from '../base/ids.js'
 import type { ClustorError } from '../base/errors.js'
-import type { PeerStatus } from '../transport/transport.js'
+import type { PeerStatus } from '../transport/peer/transport.js'
 import type { PartitionStatus } from '../replica/partition-status.js'
 
 /** A node, for people and metrics. */

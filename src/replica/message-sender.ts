@@ -2,7 +2,7 @@ import type { ReplicaId, Term } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
 import type { EntryRange } from '../raft/entry-range.js'
 import type { AppendEntries, Message } from '../raft/messages.js'
-import type { PeerMessage } from '../transport/transport.js'
+import type { PeerMessage } from '../transport/wire/message-codec.js'
 import type { FrameBatch } from '../wal/replica-log.js'
 import type { FrameSource } from './frame-source.js'
 

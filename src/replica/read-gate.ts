@@ -1,5 +1,5 @@
 import type { LogIndex } from '../base/ids.js'
-import type { CallOptions } from '../transport/call-options.js'
+import type { CallOptions } from '../transport/wire/call-options.js'
 
 export interface ReadOptions extends CallOptions {
   /** Whether a follower or learner may answer, having asked its leader; false by default. */

@@ -2,7 +2,7 @@
 import type { SessionOwner, SessionStamp } from '../apply/command.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
-import type { CallOptions } from '../transport/call-options.js'
+import type { CallOptions } from '../transport/wire/call-options.js'
 
 /** A call that rests on an index or version that was read earlier. */
 export interface HistoryOptions extends CallOptions {

@@ -7,7 +7,7 @@ import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { ClustorError, messageOf } from '../base/errors.js'
-import { replaceFile } from '../wal/replace-file.js'
+import { replaceFile } from '../os/replace-file.js'
 import type { BreakGlass } from './break-glass.js'
 import type { CallerRole } from './identity.js'
 

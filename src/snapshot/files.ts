@@ -3,7 +3,7 @@
 import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
-import { renameWhenFree, replaceFile, syncDirectory } from '../wal/replace-file.js'
+import { renameWhenFree, replaceFile, syncDirectory } from '../os/replace-file.js'
 
 export interface Files {
   /** Null when there is no such file. */

@@ -5,7 +5,7 @@ import { ClustorError } from '../base/errors.js'
 import { anyNode } from '../security/admission.js'
 import type { Admitted } from '../security/admission.js'
 import type { Credentials } from '../security/credentials.js'
-import type { FramedSocket } from './framed-socket.js'
+import type { FramedSocket } from './wire/framed-socket.js'
 import type { Timer, Timers } from '../base/timers.js'
 import { speaksNoTls } from './plain-connections.js'
 

@@ -17,7 +17,7 @@ import { dirname } from 'node:path'
 import { ClustorError, isError } from '../base/errors.js'
 import { shellWord } from '../base/shell-word.js'
 import { HeldKeys, keyBytes, type KeyKind, type KeyRingKeys } from './keys.js'
-import { syncOpenFlags } from './replace-file.js'
+import { syncOpenFlags } from '../os/replace-file.js'
 
 const fileVersion = 1
 const fileBytesMax = 1024 * 1024

@@ -1,6 +1,6 @@
 import type { Timers } from '../base/timers.js'
 import { loadAddon, type NativeAddon } from '../native/addon.js'
-import { backgroundTimers } from './timers.js'
+import { backgroundTimers } from '../os/timers.js'
 
 /** What a log runs on: who opens it, and whose time it lives in. Simulations bring their own. */
 export interface LogHost extends Pick<NativeAddon, 'openLog' | 'openProgress'> {

@@ -1,5 +1,5 @@
 import type { ClustorError } from '../../src/base/errors.js'
-import type { SubscriptionEntry } from '../../src/transport/client-service.js'
+import type { SubscriptionEntry } from '../../src/transport/wire/client-service.js'
 
 /** Consumes a subscription in the background. */
 export class Follower {

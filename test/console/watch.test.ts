@@ -1,10 +1,10 @@
 import test from 'ava'
 import type { NodeFacts } from '../../src/console/facts.js'
-import { DiskSpace } from '../../src/node/disk-space.js'
+import { DiskSpace } from '../../src/node/observe/disk-space.js'
 import { ClusterWatch } from '../../src/node/observe/cluster-watch.js'
 import type { ClusterWatchPorts } from '../../src/node/observe/cluster-watch.js'
 import type { Reason } from '../../src/telemetry/explanations.js'
-import type { ChannelListener } from '../../src/transport/datagrams.js'
+import type { ChannelListener } from '../../src/transport/peer/datagrams.js'
 import { poll } from '../support/told.js'
 
 type Changes = Partial<ClusterWatchPorts>

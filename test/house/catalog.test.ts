@@ -1,5 +1,5 @@
 import test from 'ava'
-import { wireCatalog } from '../../src/transport/catalog.js'
+import { wireCatalog } from '../../src/transport/wire/catalog.js'
 import { readProjectFile } from './project.js'
 
 test('docs/catalog describes the wire of the code: `npm run fix` writes it', async (t) => {

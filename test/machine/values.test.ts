@@ -10,7 +10,7 @@ import { decodeContents, encodeContents } from '../../src/machine/state-snapshot
 import { packTokens, unpackTokens } from '../../src/machine/tokens.js'
 import { readValue } from '../../src/machine/value-reader.js'
 import { writeValue } from '../../src/machine/value-writer.js'
-import { encodePlain } from '../../src/transport/control-codec.js'
+import { encodePlain } from '../../src/transport/wire/control-codec.js'
 
 const encode = (value: unknown): Buffer => Buffer.from(packTokens(writeValue([], value, 'input')))
 const copy = <Value>(value: Value): Value =>

@@ -10,8 +10,8 @@ import {
   writeOpenChannel,
   writeQuery,
   writeSubscribe,
-} from '../../src/transport/client-codec.js'
-import { frameTypes } from '../../src/transport/frame-types.js'
+} from '../../src/transport/wire/client-codec.js'
+import { frameTypes } from '../../src/transport/wire/frame-types.js'
 import { RawClient } from '../support/raw-client.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
 

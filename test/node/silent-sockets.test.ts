@@ -4,7 +4,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { clientTls } from '../../src/security.js'
-import { frameTypes } from '../../src/transport/frame-types.js'
+import { frameTypes } from '../../src/transport/wire/frame-types.js'
 import { parseAddress } from '../../src/transport/sockets.js'
 import { ask } from '../admin/admin-client.js'
 import { shop } from '../cluster/certified-shop.js'

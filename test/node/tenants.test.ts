@@ -3,8 +3,8 @@ import test from 'ava'
 import { Client } from '../../src/client.js'
 import type { ClustorError } from '../../src/client.js'
 import { KeyValueMachine, Node } from '../../src/index.js'
-import { restrictTo } from '../../src/transport/restricted-service.js'
-import type { ClientService, Proposer } from '../../src/transport/client-service.js'
+import { restrictTo } from '../../src/transport/server/restricted-service.js'
+import type { ClientService, Proposer } from '../../src/transport/wire/client-service.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 test('a tenant has its rate, and the others do not notice', async (t) => {

@@ -2,7 +2,7 @@ import type { SessionStamp } from '../../src/apply/command.js'
 import type { ClustorError } from '../../src/base/errors.js'
 import type { LogIndex } from '../../src/base/ids.js'
 import type { ReadOptions } from '../../src/replica/read-gate.js'
-import type { CallOptions } from '../../src/transport/call-options.js'
+import type { CallOptions } from '../../src/transport/wire/call-options.js'
 import type { Attempt, RecordingMachine, SimulatedCluster } from '../cluster/simulated-cluster.js'
 
 /** Where a proposal stands in a session of which nothing is acknowledged. */

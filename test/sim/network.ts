@@ -1,6 +1,6 @@
 import { integerBetween } from '../../src/base/random.js'
 import type { Random } from '../../src/base/random.js'
-import type { PeerMessage } from '../../src/transport/transport.js'
+import type { PeerMessage } from '../../src/transport/wire/message-codec.js'
 import type { FaultCounts } from './faults.js'
 import type { Trace } from './trace.js'
 

@@ -1,4 +1,4 @@
-import type { ByteSink } from '../../src/transport/frame-writer.js'
+import type { ByteSink } from '../../src/transport/wire/frame-writer.js'
 
 /** A socket's sending side in memory: keeps what is written, and counts the system calls a socket would make. */
 export class MemorySink implements ByteSink {

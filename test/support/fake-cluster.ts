@@ -3,7 +3,7 @@ import { ClustorError } from '../../src/base/errors.js'
 import { asIndex, asTerm } from '../../src/base/ids.js'
 import type { LogIndex } from '../../src/base/ids.js'
 import type { OptionsOf } from '../../src/config/options.js'
-import { ClientServer } from '../../src/transport/client-server.js'
+import { ClientServer } from '../../src/transport/server/client-server.js'
 import type {
   ClientService,
   Consistency,
@@ -13,7 +13,7 @@ import type {
   Reply,
   RequestStamp,
   SubscriptionEntry,
-} from '../../src/transport/client-service.js'
+} from '../../src/transport/wire/client-service.js'
 import { eventually } from './eventually.js'
 
 /** A proposal as a leader saw it. */

@@ -1,14 +1,14 @@
 import { asReplica } from '../../src/base/ids.js'
 import { SeededRandom } from '../../src/base/random.js'
 import type { ClustorError } from '../../src/base/errors.js'
-import { TcpPeerTransport } from '../../src/transport/peer-transport.js'
-import type { PeerTransportOptions } from '../../src/transport/peer-transport.js'
+import { TcpPeerTransport } from '../../src/transport/peer/peer-transport.js'
+import type { PeerTransportOptions } from '../../src/transport/peer/peer-transport.js'
+import type { PeerMessage } from '../../src/transport/wire/message-codec.js'
 import type {
   PartitionKey,
   PartitionLink,
   PeerAdmission,
-  PeerMessage,
-} from '../../src/transport/transport.js'
+} from '../../src/transport/peer/transport.js'
 import { decodeFrames } from './frame-codec.js'
 
 /** A node with a transport on a port of loopback, and what it heard. */

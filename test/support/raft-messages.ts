@@ -3,7 +3,7 @@ import type { Random } from '../../src/base/random.js'
 import { integerBetween } from '../../src/base/random.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
 import type { Message, MessageKind } from '../../src/raft/messages.js'
-import type { PeerMessage } from '../../src/transport/transport.js'
+import type { PeerMessage } from '../../src/transport/wire/message-codec.js'
 import { encodeFrames } from './frame-codec.js'
 
 const envelope = { from: asReplica(1), to: asReplica(2), term: asTerm(7) }

@@ -3,11 +3,11 @@ import net from 'node:net'
 import tls from 'node:tls'
 
 import type { ClustorError } from '../../src/base/errors.js'
-import { decodeError } from '../../src/transport/control-codec.js'
-import { FrameReader } from '../../src/transport/frame-reader.js'
-import { FrameWriter } from '../../src/transport/frame-writer.js'
-import { frameTypes } from '../../src/transport/frame-types.js'
-import { encodeGreeting } from '../../src/transport/handshake.js'
+import { decodeError } from '../../src/transport/wire/control-codec.js'
+import { FrameReader } from '../../src/transport/wire/frame-reader.js'
+import { FrameWriter } from '../../src/transport/wire/frame-writer.js'
+import { frameTypes } from '../../src/transport/wire/frame-types.js'
+import { encodeGreeting } from '../../src/transport/wire/handshake.js'
 
 /** A client that sends what the test says, right or wrong. */
 export class RawClient {

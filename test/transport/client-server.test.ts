@@ -10,11 +10,11 @@ import {
   writeQuery,
   writeStatus,
   writeSubscribe,
-} from '../../src/transport/client-codec.js'
-import type { Replies } from '../../src/transport/client-service.js'
-import { decodeError, decodePlain } from '../../src/transport/control-codec.js'
-import { frameTypes } from '../../src/transport/frame-types.js'
-import { nextBatchLimit } from '../../src/transport/request-batch.js'
+} from '../../src/transport/wire/client-codec.js'
+import type { Replies } from '../../src/transport/wire/client-service.js'
+import { decodeError, decodePlain } from '../../src/transport/wire/control-codec.js'
+import { frameTypes } from '../../src/transport/wire/frame-types.js'
+import { nextBatchLimit } from '../../src/transport/server/request-batch.js'
 import { eventually } from '../support/eventually.js'
 import { FakeCluster } from '../support/fake-cluster.js'
 import type { FakeNode } from '../support/fake-cluster.js'

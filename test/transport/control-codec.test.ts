@@ -10,7 +10,7 @@ import {
   encodePlain,
   readInteger,
   readText,
-} from '../../src/transport/control-codec.js'
+} from '../../src/transport/wire/control-codec.js'
 import { randomBytes } from '../support/raft-messages.js'
 
 const plainValues = [

@@ -1,8 +1,8 @@
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
-import { Datagrams } from '../../src/transport/datagrams.js'
-import { encodeGreeting, takesDatagrams } from '../../src/transport/handshake.js'
+import { Datagrams } from '../../src/transport/peer/datagrams.js'
+import { encodeGreeting, takesDatagrams } from '../../src/transport/wire/handshake.js'
 import { eventually } from '../support/eventually.js'
 import { isConnected, join, startNode } from '../support/peer-network.js'
 import type { TestNode } from '../support/peer-network.js'

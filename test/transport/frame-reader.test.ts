@@ -2,7 +2,7 @@ import test from 'ava'
 
 import { ClustorError } from '../../src/base/errors.js'
 import { integerBetween, SeededRandom } from '../../src/base/random.js'
-import { FrameReader } from '../../src/transport/frame-reader.js'
+import { FrameReader } from '../../src/transport/wire/frame-reader.js'
 import { randomBytes } from '../support/raft-messages.js'
 
 const bodyBytesMax = 4 * 1024 * 1024

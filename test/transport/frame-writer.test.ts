@@ -1,7 +1,7 @@
 import test from 'ava'
 
-import { FrameReader } from '../../src/transport/frame-reader.js'
-import { FrameWriter } from '../../src/transport/frame-writer.js'
+import { FrameReader } from '../../src/transport/wire/frame-reader.js'
+import { FrameWriter } from '../../src/transport/wire/frame-writer.js'
 import { MemorySink } from '../support/byte-sink.js'
 
 const endOfTurn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))

@@ -3,8 +3,8 @@ import { PassThrough } from 'node:stream'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 
-import { frameTypes } from '../../src/transport/frame-types.js'
-import { FramedSocket } from '../../src/transport/framed-socket.js'
+import { frameTypes } from '../../src/transport/wire/frame-types.js'
+import { FramedSocket } from '../../src/transport/wire/framed-socket.js'
 import { ManualTimers } from '../support/manual-timers.js'
 
 const frame = Buffer.of(1, 0, 0, 0, frameTypes.status)

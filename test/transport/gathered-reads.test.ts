@@ -4,8 +4,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import test from 'ava'
 
-import { FramedSocket } from '../../src/transport/framed-socket.js'
-import { systemTimers } from '../../src/transport/timers.js'
+import { FramedSocket } from '../../src/transport/wire/framed-socket.js'
+import { systemTimers } from '../../src/os/timers.js'
 
 /** A socket that records how many bodies each read delivers. */
 function recorded() {

@@ -3,10 +3,14 @@ import test from 'ava'
 import { ClustorError } from '../../src/base/errors.js'
 import { asReplica } from '../../src/base/ids.js'
 import { integerBetween, SeededRandom } from '../../src/base/random.js'
-import { FrameWriter } from '../../src/transport/frame-writer.js'
-import type { DecodeFrames } from '../../src/transport/message-codec.js'
-import { messageBodyBytes, readMessage, writeMessage } from '../../src/transport/message-codec.js'
-import type { PeerMessage } from '../../src/transport/transport.js'
+import { FrameWriter } from '../../src/transport/wire/frame-writer.js'
+import type { DecodeFrames } from '../../src/transport/wire/message-codec.js'
+import {
+  messageBodyBytes,
+  readMessage,
+  writeMessage,
+} from '../../src/transport/wire/message-codec.js'
+import type { PeerMessage } from '../../src/transport/wire/message-codec.js'
 import { MemorySink } from '../support/byte-sink.js'
 import { decodeFrames } from '../support/frame-codec.js'
 import { appendOf, randomBytes, sampleMessages } from '../support/raft-messages.js'

@@ -1,8 +1,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
-import type { ControlMap } from '../../transport/control-codec.js'
-import type { PeerConfig } from '../../transport/handshake.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { ReleaseOptions } from '../recovery/log-repairs.js'
 import type { Partition } from '../../replica/replica.js'

@@ -10,7 +10,7 @@ import { asReplica } from '../../base/ids.js'
 import { memberIds } from '../../raft/membership.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
-import type { ControlMap } from '../../transport/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { LeaderHandler } from './leader-calls.js'
 import { leaderView } from '../members/membership-steward.js'
 

@@ -12,7 +12,7 @@ import type {
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import { gateClosedText } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
-import type { ControlMap } from '../../transport/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterKeys } from '../keys/cluster-keys.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { ControlPlane } from './control-plane.js'

@@ -1,9 +1,9 @@
 /** What nodes tell each other so that somebody can say where a partition goes, and where each one is. */
 import { readList, readRecord, readWord, readCount } from '../../control-plane/known-member.js'
 import type { NodeView } from '../../control-plane/placement.js'
-import type { ControlMap } from '../../transport/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
-import { DiskSpace } from '../disk-space.js'
+import { DiskSpace } from '../observe/disk-space.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 
 /** A partition as its leader tells it. */

@@ -7,7 +7,7 @@ import type {
 } from '../../control-plane/administration.js'
 import type { ControlNode } from '../../control-plane/control-state.js'
 import { votersMax } from '../../control-plane/wanted-members.js'
-import type { ControlMap } from '../../transport/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { controlPartition } from './control-plane.js'
 import type { ControlPlane } from './control-plane.js'
 import { longTimeoutMs, until } from './partition-operations.js'

@@ -9,7 +9,7 @@ import type {
 import { readList } from '../../control-plane/known-member.js'
 import { newestOf, planUpgrade } from '../../control-plane/upgrade-plan.js'
 import type { UpgradeNode, UpgradePartition } from '../../control-plane/upgrade-plan.js'
-import type { ControlMap } from '../../transport/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { ControlPlane } from './control-plane.js'
 import type { LeaderCalls } from './leader-calls.js'

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 
 import type { NodeConfig } from '../../config/node-config.js'
 import type { KeyRow } from '../../control-plane/administration.js'
-import { asClustorError } from '../../transport/control-codec.js'
+import { asClustorError } from '../../transport/wire/control-codec.js'
 import { keyEpochsOf } from '../../wal/key-epochs.js'
 import type { KeyEpochs } from '../../wal/key-epochs.js'
 import { KeyRing } from '../../wal/key-ring.js'

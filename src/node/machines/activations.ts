@@ -14,8 +14,8 @@ import { rehearseMigration } from '../../machine/rehearsal.js'
 import { TypedMachine } from '../../machine/typed-machine.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
-import type { ControlMap } from '../../transport/control-codec.js'
-import type { PeerStatus } from '../../transport/transport.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { PeerStatus } from '../../transport/peer/transport.js'
 import type { Machines } from '../control/keeper.js'
 
 /** What activations need from their node. */

@@ -6,7 +6,7 @@ import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { readCount, readRecord, readReplica, readWord } from '../../control-plane/known-member.js'
 import type { RecoveredEntries } from '../../raft/core-options.js'
-import { replaceFile } from '../../wal/replace-file.js'
+import { replaceFile } from '../../os/replace-file.js'
 
 /** An entry that a log held, committed and durable. No log loses such an entry, so one that lacks it is an older copy. */
 export interface Anchor {

@@ -6,7 +6,7 @@ import type { ClusterRules, ControlState } from '../../control-plane/control-sta
 import { assertGatesKnown } from '../../control-plane/gates.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { NodeAddress } from '../../replica/replica-options.js'
-import type { PeerConfig } from '../../transport/handshake.js'
+import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import type { Belonging, HeldPartitions, NodeRecord } from './node-file.js'
 import { holdsPartitions, newRecord, readNodeFile, writeNodeFile } from './node-file.js'

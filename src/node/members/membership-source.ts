@@ -1,7 +1,7 @@
 import type { ReplicaId } from '../../base/ids.js'
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
-import type { ControlMap } from '../../transport/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { Belonging } from './node-file.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'

@@ -5,7 +5,7 @@ import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import { replaceFile } from '../../wal/replace-file.js'
+import { replaceFile } from '../../os/replace-file.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import {
   readCount,

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { asIndex, asReplica } from '../../base/ids.js'
-import { replaceFile } from '../../wal/replace-file.js'
+import { replaceFile } from '../../os/replace-file.js'
 
 /** The log under which a peer is known. */
 export interface KnownPeer {

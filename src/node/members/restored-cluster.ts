@@ -15,7 +15,7 @@ import {
   readWords,
 } from '../../control-plane/known-member.js'
 import { diskFiles } from '../../snapshot/files.js'
-import { replaceFile } from '../../wal/replace-file.js'
+import { replaceFile } from '../../os/replace-file.js'
 
 /** A partition whose files were restored. */
 export interface RestoredPartitionEntry {

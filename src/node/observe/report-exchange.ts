@@ -1,6 +1,6 @@
 import type { Gate } from '../../control-plane/gates.js'
-import type { ControlMap } from '../../transport/control-codec.js'
-import type { ChannelListener, NodeChannel } from '../../transport/datagrams.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { ChannelListener, NodeChannel } from '../../transport/peer/datagrams.js'
 
 export interface ReportPorts {
   call(address: string, request: ControlMap): Promise<ControlMap>

@@ -13,7 +13,7 @@ import type {
   RequestStamp,
   Subscriber,
   SubscriptionEntry,
-} from '../../transport/client-service.js'
+} from '../../transport/wire/client-service.js'
 import { plainStatus } from '../node-status.js'
 import { CursorCheck } from './cursor-check.js'
 import { answer, RemoteReads, RemoteWaiter } from './remote-calls.js'

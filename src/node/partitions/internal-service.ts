@@ -1,5 +1,5 @@
 import { ClustorError } from '../../base/errors.js'
-import type { PartitionService } from '../../transport/client-service.js'
+import type { PartitionService } from '../../transport/wire/client-service.js'
 
 /** A partition of the nodes' own, such as `_control`, as clients get it: to be looked at and operated, not to be written. */
 export const internalService = (service: PartitionService): PartitionService => ({

@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { ReplicaDisk } from '../../replica/replica-options.js'
 import { reserveFileIn, shrinkReserve } from '../data-directory.js'
-import { DiskSpace } from '../disk-space.js'
+import { DiskSpace } from '../observe/disk-space.js'
 import { directoriesOf } from './volumes.js'
 
 const stepBytes = 2 ** 20

@@ -11,7 +11,7 @@ import type { ForwardedResult, ForwardOptions, ProposeOptions } from '../../repl
 import type { LocalRead, ReadOptions } from '../../replica/read-gate.js'
 import type { Partition, SubscribeOptions } from '../../replica/replica.js'
 import type { Change } from '../../replica/subscription.js'
-import type { CallOptions } from '../../transport/call-options.js'
+import type { CallOptions } from '../../transport/wire/call-options.js'
 import { pendingStatus } from './pending-status.js'
 
 type Arguments<Name extends keyof Partition> = Partition[Name] extends (

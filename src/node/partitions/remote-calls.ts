@@ -7,7 +7,7 @@ import type { LogIndex } from '../../base/ids.js'
 import type { ProposalWaiter, ProposeResult } from '../../replica/proposals.js'
 import type { LocalRead } from '../../replica/read-gate.js'
 import type { ReadBatch } from '../../replica/reader.js'
-import type { Replies } from '../../transport/client-service.js'
+import type { Replies } from '../../transport/wire/client-service.js'
 
 const noBytes = new Uint8Array(0)
 

@@ -1,6 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import type { Replica } from '../../replica/replica.js'
-import type { RequestStamp } from '../../transport/client-service.js'
+import type { RequestStamp } from '../../transport/wire/client-service.js'
 
 /** A proposal of somebody who says that a session is his. */
 export interface SessionProposal {

@@ -5,8 +5,8 @@ import { readList } from '../../control-plane/known-member.js'
 import { readProof } from '../../control-plane/proofs.js'
 import type { ReadGate } from '../../replica/read-gate.js'
 import type { ProofFacts } from '../../telemetry/facts.js'
-import type { CallOptions } from '../../transport/call-options.js'
-import { asClustorError } from '../../transport/control-codec.js'
+import type { CallOptions } from '../../transport/wire/call-options.js'
+import { asClustorError } from '../../transport/wire/control-codec.js'
 import type { PartitionProof } from './partition-proof.js'
 
 /** What the coordinator needs from its node. */

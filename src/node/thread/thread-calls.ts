@@ -2,7 +2,7 @@ import { Worker } from 'node:worker_threads'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { fileBesideBundle } from '../../native/package-files.js'
-import type { CallOptions } from '../../transport/call-options.js'
+import type { CallOptions } from '../../transport/wire/call-options.js'
 import { clustorErrorOf, errorOf, Outbox, packed } from './thread-messages.js'
 import type { Callee, Reply, Request } from './thread-messages.js'
 

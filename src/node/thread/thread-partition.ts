@@ -11,7 +11,7 @@ import type { ForwardedResult, ForwardOptions, HistoryOptions } from '../../repl
 import { Session } from '../../replica/session.js'
 import type { Compaction, SnapshotStatus } from '../../replica/snapshots/snapshots.js'
 import type { Change } from '../../replica/subscription.js'
-import type { CallOptions } from '../../transport/call-options.js'
+import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { plainStatus } from '../node-status.js'
 import type { ThreadCalls } from './thread-calls.js'
 

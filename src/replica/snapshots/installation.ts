@@ -7,7 +7,7 @@ import type { IncomingSnapshot } from '../../snapshot/incoming-snapshot.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
 import { parseManifest } from '../../snapshot/stored-snapshot.js'
 import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
-import type { PieceSource } from '../../transport/pull.js'
+import type { PieceSource } from '../../transport/peer/pull.js'
 import { decodeReplicaState } from './replica-state.js'
 import { asClustorError } from '../stop-errors.js'
 

@@ -4,7 +4,7 @@ import { readdir, rm, rmdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
-import { makeDirectories } from '../../wal/replace-file.js'
+import { makeDirectories } from '../../os/replace-file.js'
 import { diskFiles } from '../files.js'
 import { bucketRemedy, openBucket } from './bucket-archive.js'
 

@@ -1,0 +1,321 @@
+import { AdminListener } from '../../admin/listener.js'
+import type { AdminOptions } from '../../admin/listener.js'
+import { ConsolePages } from '../../admin/pages.js'
+import type { AdminSubject } from '../../admin/subject.js'
+import { auditFileIn } from '../../security/audit-log.js'
+import type { CallGuard } from '../../security/call-guard.js'
+import type { Credentials } from '../../security/credentials.js'
+import type { ReplicaId } from '../../base/ids.js'
+import type { Options } from '../../config/options.js'
+import type { TimeCount } from '../../native/log-stats.js'
+import type { ClusterAdministration } from '../../control-plane/administration.js'
+import type { FeedViews } from '../../control-plane/feeds.js'
+import type { Partition } from '../../replica/replica.js'
+import type { Logger } from '../../telemetry/logger.js'
+import type { Samples } from '../../telemetry/metrics.js'
+import { Explanations } from '../../telemetry/explanations.js'
+import type { Reason } from '../../telemetry/explanations.js'
+import type { Facts, StandingFacts } from '../../telemetry/facts.js'
+import { HealthChecks } from '../../telemetry/health.js'
+import { packageVersion } from '../../telemetry/package-version.js'
+import { checkNames } from '../../telemetry/reason-row.js'
+import { explain } from '../../telemetry/reasons.js'
+import { RunningWork } from '../../telemetry/running-work.js'
+import { createRegistry, registerMetrics } from '../../telemetry/registry.js'
+import type { MetricsRegistry } from '../../telemetry/registry.js'
+import { controlPartition } from '../control/control-plane.js'
+import type { ClusterMembers } from '../members/cluster-members.js'
+import { ClusterWatch } from './cluster-watch.js'
+import type { ClusterWatchPorts } from './cluster-watch.js'
+import { diagnose } from './diagnostics.js'
+import { DiskSpace } from './disk-space.js'
+import { EventLoopLag } from './event-loop-lag.js'
+import { factsOf } from './facts.js'
+import type { NodeRepairs } from '../serve/operate-repairs.js'
+import { replicaOperations } from '../partitions/client-service.js'
+import { BusiestPartitions, nodeSamples } from './node-metrics.js'
+import { findUnsafeMounts } from './mounts.js'
+import { partitionMoves } from './partition-moves.js'
+import { PeerChecks } from './peer-checks.js'
+import { partitionWork } from './partition-work.js'
+import { plainPeers, plainStatus } from '../node-status.js'
+import type { NodeStatus } from '../node-status.js'
+import { checkHealth } from './readiness.js'
+import { WriteTelemetry } from './write-telemetry.js'
+
+/** What the node shows of itself. */
+export interface NodeView extends Pick<
+  ClusterWatchPorts,
+  'cluster' | 'call' | 'channel' | 'mayUse' | 'wanted'
+> {
+  readonly node: string
+  readonly dataDir: string
+  /** That one, and those on other volumes. */
+  readonly directories: readonly string[]
+  readonly members: Pick<ClusterMembers, 'peers' | 'knownGates' | 'addressOf'>
+  /** Whether it listens beyond this machine without certificates. */
+  readonly isInsecure: boolean
+  readonly options: Options
+  readonly logger: Logger | undefined
+  status(): NodeStatus
+  standing(): StandingFacts
+  partition(name: string): Partition | undefined
+  /** Why the members of a partition that this node leads are not as wanted yet; null when they are. */
+  whyNotSettled(partition: string): string | null
+  administration(): ClusterAdministration
+  readonly feeds: FeedViews
+  /** Who may change what. */
+  readonly guard: CallGuard
+  /** Partitions whose logs are being recovered. */
+  opening(): readonly string[]
+  /** Partitions whose data come back from the others. */
+  repairs(): NodeRepairs
+  /** How long the syncs of each open log took. */
+  syncTimes(): Iterable<readonly TimeCount[]>
+}
+
+/** By these an acknowledged write can be lost. */
+const riskyOptions = ['answerBeforeSync', 'unsafeFileSystem'] as const
+
+/** For how long a slow write is worth telling. */
+const slowWritesMs = 60_000
+
+/** How people, probes and programs see and steer a node. */
+export class Administration {
+  readonly health = new HealthChecks()
+  readonly why = new Explanations()
+  readonly operations = new RunningWork()
+  readonly pages = new ConsolePages()
+  readonly writes: WriteTelemetry
+  readonly watch: ClusterWatch
+  readonly #view: NodeView
+  readonly #busiest: BusiestPartitions
+  readonly #eventLoop = new EventLoopLag()
+  readonly #disk: DiskSpace
+  readonly #unsafeMounts: Facts['unsafeMounts']
+  #credentials: Credentials | undefined
+  #isStopping = false
+  #present: Facts | null = null
+  #presentStatus: NodeStatus | null = null
+  #registry: MetricsRegistry | null = null
+  #unregister: () => void = () => undefined
+  #listener: AdminListener | null = null
+
+  constructor(view: NodeView) {
+    this.#view = view
+    const { node, options, logger } = view
+    const nameOf = (replica: ReplicaId): string | null =>
+      view.members.addressOf(replica)?.node ?? null
+    this.#disk = new DiskSpace(...view.directories)
+    this.#unsafeMounts = findUnsafeMounts(view.directories)
+    this.#busiest = new BusiestPartitions(options.metricsPartitionsMax)
+    this.writes = new WriteTelemetry({
+      node,
+      slowMs: options.slowMs,
+      logger,
+      nameOf,
+    })
+    this.watch = new ClusterWatch({
+      cluster: view.cluster,
+      node,
+      disk: this.#disk,
+      knownGates: view.members.knownGates,
+      partitions: () => this.#status().partitions,
+      recentOf: (partition) => this.writes.recentOf(partition),
+      reasons: () => this.why.reasons(),
+      work: () => this.operations.list(),
+      wanted: () => view.wanted(),
+      peers: () => view.members.peers,
+      call: (address, request) => view.call(address, request),
+      channel: (name, listener) => view.channel(name, listener),
+      mayUse: (gate) => view.mayUse(gate),
+    })
+    for (const check of checkNames) {
+      this.health.add(check, () => checkHealth(check, this.#facts()))
+    }
+    const peers = new PeerChecks(view)
+    this.why.add('clustor', async () => explain(await peers.complete(this.#facts())))
+    this.operations.add('clustor', () => {
+      const { partitions } = this.#status()
+      return [
+        ...partitions.flatMap((each) => partitionWork(node, each, nameOf)),
+        ...partitionMoves(partitions, view.wanted(), (name) => view.whyNotSettled(name)),
+      ]
+    })
+  }
+
+  get listener(): AdminListener | null {
+    return this.#listener
+  }
+
+  get registry(): MetricsRegistry | null {
+    return this.#registry
+  }
+
+  /** Opens what was asked for: metrics in a registry, and the listener.
+   *  @throws as AdminListener.open. */
+  async open(
+    admin: AdminOptions | undefined,
+    registry: MetricsRegistry | undefined,
+    credentials: Credentials | undefined,
+  ): Promise<void> {
+    this.#credentials = credentials
+    if (admin === undefined && registry === undefined) return
+    this.#registry = registry ?? (await createRegistry())
+    this.#unregister = registerMetrics(this.#registry, () => this.#samples())
+    if (admin !== undefined) {
+      this.#listener = await AdminListener.open(admin, this.#subject(this.#registry), credentials)
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#unregister()
+    this.#eventLoop.close()
+    await this.#listener?.close()
+  }
+
+  /** Everything that is not as it should be, as far as the node itself knows. */
+  reasons(): readonly Reason[] {
+    return explain(this.#facts())
+  }
+
+  /** What helps somebody who looks at the node from outside. */
+  diagnostics(): Promise<Readonly<Record<string, unknown>>> {
+    return diagnose({
+      options: this.#view.options,
+      registry: this.#registry,
+      status: () => this.#view.status(),
+      reasons: () => this.why.reasons(),
+      health: () => this.health.report(),
+    })
+  }
+
+  /** From here on the node tells everybody to send traffic elsewhere. */
+  stopping(): void {
+    this.#isStopping = true
+  }
+
+  /** The checks of a report run in one turn, and look at the same facts. */
+  #facts(): Facts {
+    const status = this.#status()
+    this.#present ??= this.#look(status)
+    return this.#present
+  }
+
+  /** Many partitions take a while to say how they are: in one turn they are asked once. */
+  #status(): NodeStatus {
+    if (this.#presentStatus === null) {
+      this.#presentStatus = this.#view.status()
+      setImmediate(() => {
+        this.#presentStatus = null
+        this.#present = null
+      })
+    }
+    return this.#presentStatus
+  }
+
+  #look(status: NodeStatus): Facts {
+    const { node, isInsecure } = this.#view
+    const repairing = this.#view
+      .repairs()
+      .list()
+      .filter(({ state }) => state !== 'done')
+    const standing = this.#view.standing()
+    // The others refuse a node that has left, and nothing is wrong with them.
+    const peers = status.peers.filter(
+      ({ lastError }) => standing.state !== 'leaving' || lastError?.code !== 'ERR_REPLICA_MISMATCH',
+    )
+    return {
+      node,
+      isInsecure,
+      isStopping: this.#isStopping,
+      opening: this.#view
+        .opening()
+        .filter((name) => !repairing.some((each) => each.partition === name)),
+      repairing,
+      ...factsOf({ ...status, peers }, (name) => this.#view.whyNotSettled(name)),
+      ...standing,
+      readGate: this.#view.options.readGate,
+      unsafeMounts: this.#unsafeMounts,
+      slowWrites: this.writes.slowWrites(slowWritesMs),
+      refusedWrites: this.writes.refusedWrites(slowWritesMs),
+      controlAgeMs: this.#controlAgeMs(),
+      riskyOptions: riskyOptions.filter((name) => this.#view.options[name]),
+      eventLoopLagMs: this.#eventLoop.lagMs,
+      disk: this.#disk.space,
+      certificateMs: this.#certificateMs(),
+    }
+  }
+
+  /** Every node holds a copy of the control plane, which is as old as its last word from the leader. */
+  #controlAgeMs(): number {
+    return this.#view.partition(controlPartition)?.status().leaderlessMs ?? 0
+  }
+
+  #certificateMs(): number | null {
+    return this.#credentials === undefined ? null : this.#credentials.expiresAtMs - Date.now()
+  }
+
+  async #samples(): Promise<Samples> {
+    const status = this.#status()
+    const { proofs } = this.#facts()
+    const health = await this.health.report()
+    const gauges = nodeSamples({
+      status,
+      diskFreeBytes: (await this.#disk.recent())?.freeBytes ?? null,
+      isReady: health.status !== 'unhealthy',
+      eventLoopLagMs: this.#eventLoop.lagMs,
+      controlAgeMs: this.#controlAgeMs(),
+      certificateMs: this.#certificateMs(),
+      isInStrictFallback: proofs.some(({ state }) => state === 'LocalOnly'),
+      syncTimes: this.#view.syncTimes(),
+      shown: this.#busiest.of(status.partitions),
+    })
+    return { ...gauges, ...this.writes.samples() }
+  }
+
+  #subject(registry: MetricsRegistry): AdminSubject {
+    const { health, why, pages } = this
+    return {
+      health,
+      why,
+      pages,
+      registry,
+      requestsMax: this.#view.options.adminRequestsMax,
+      metricsRole: this.#view.options.metricsPlain ? 'none' : 'observer',
+      status: () => {
+        const { partitions, peers, ...status } = this.#view.status()
+        return {
+          ...status,
+          version: packageVersion,
+          uptimeSeconds: Math.round(process.uptime()),
+          partitionCount: partitions.length,
+          leadingCount: partitions.filter(({ role }) => role === 'leader').length,
+          peers: plainPeers(peers),
+        }
+      },
+      partitions: () => this.#view.status().partitions.map(plainStatus),
+      proofOf: (name) => this.#view.standing().proofs.find(({ partition }) => partition === name),
+      routingEpochOf: (partition) =>
+        this.#view.wanted().partitions.find(({ name }) => name === partition)?.routingEpoch ?? 0,
+      controlAgeMs: () => this.#controlAgeMs(),
+      cluster: async () => ({ ...(await this.watch.facts()), pages: pages.links }),
+      past: () => this.watch.past,
+      administration: this.#view.administration(),
+      feeds: this.#view.feeds,
+      signed: (document) => this.#credentials?.signed(document) ?? { ...document, signature: '' },
+      guard: this.#view.guard,
+      durability: this.#view.options.durability,
+      auditFile: auditFileIn(this.#view.dataDir),
+      diagnostics: () => this.diagnostics(),
+      pauseSnapshots: (partition, why) => {
+        this.#view.partition(partition)?.snapshots.pause(why)
+      },
+      work: async (kind, name) => {
+        const partition = this.#view.partition(name)
+        return partition && (await replicaOperations[kind]?.(partition))
+      },
+      repairs: () => this.#view.repairs(),
+    }
+  }
+}

@@ -1,0 +1,60 @@
+import { statfs } from 'node:fs/promises'
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { singleFlight } from '../../base/single-flight.js'
+
+interface Space {
+  readonly freeBytes: number
+  readonly totalBytes: number
+}
+
+const lookMs = 10_000
+/** Well below the second after which a node that does not report counts as silent. */
+const waitMsMax = 250
+
+/** Free space where the data are: of several volumes, on the fullest. A disk that hangs must not hold the event loop, so callers get what the last look found. */
+export class DiskSpace {
+  readonly #directories: readonly string[]
+  #space: Space | null = null
+  #lookedMs = -Infinity
+
+  constructor(...directories: readonly string[]) {
+    this.#directories = directories
+  }
+
+  /** What the last look found; null before the first one. It begins another one when that is old. */
+  get space(): Space | null {
+    if (performance.now() - this.#lookedMs > lookMs) {
+      // A directory that cannot be looked at has troubles that its logs tell.
+      this.look().catch(() => undefined)
+    }
+    return this.#space
+  }
+
+  /** Whether less than a fifth is free, as far as is known. */
+  get isShort(): boolean {
+    const { space } = this
+    return space !== null && space.freeBytes < space.totalBytes / 5
+  }
+
+  /** What a look finds, or what the last one found if the disk fails or hangs: metrics matter most then. */
+  async recent(): Promise<Space | null> {
+    await Promise.race([this.look().catch(() => null), pause(waitMsMax, null, { ref: false })])
+    return this.#space
+  }
+
+  /** One at a time, since each look at a disk that hangs blocks a thread of the pool. */
+  readonly look = singleFlight(async (): Promise<Space> => {
+    this.#lookedMs = performance.now()
+    const spaces = await Promise.all(this.#directories.map(spaceOf))
+    this.#space = spaces.reduce((a, b) => (freeShareOf(b) < freeShareOf(a) ? b : a))
+    return this.#space
+  })
+}
+
+async function spaceOf(directory: string): Promise<Space> {
+  const { bavail, blocks, bsize } = await statfs(directory)
+  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize }
+}
+
+export const freeShareOf = ({ freeBytes, totalBytes }: Space): number => freeBytes / totalBytes

@@ -1,0 +1,46 @@
+import type { ClustorError } from '../../base/errors.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import type { Credentials } from '../../security/credentials.js'
+import type { ClientService } from '../../transport/wire/client-service.js'
+import { ClientServer } from '../../transport/server/client-server.js'
+import { listenLocally } from './local-listener.js'
+import { groupOptions } from '../option-groups.js'
+
+/** The ways by which clients reach a node: the network's, and that of its own machine. */
+export class ClientListeners {
+  readonly #servers: readonly ClientServer[]
+  readonly #closing: AbortController
+  readonly address: string
+
+  /** @throws ERR_IO when the address cannot be had. */
+  static async open(
+    { clientListen, dataDir, tls, options }: NodeConfig,
+    service: ClientService,
+    credentials: Credentials | undefined,
+    onProblem: (error: ClustorError) => void,
+  ): Promise<ClientListeners> {
+    const closing = new AbortController()
+    // A connection that the node's own end cuts is not a problem.
+    const report = (error: ClustorError): void => {
+      if (!closing.signal.aborted) onProblem(error)
+    }
+    const common = { options: groupOptions(options, 'transport'), onProblem: report }
+    const listen = clientListen
+    const server = await ClientServer.listen({ ...common, listen, service, credentials })
+    // By these files its owner reaches the other nodes, too.
+    const status = (): unknown => ({ ...(service.status() as object), tls })
+    const local = await listenLocally({ ...common, dataDir, service: { ...service, status } })
+    return new ClientListeners(server.address, local === null ? [server] : [server, local], closing)
+  }
+
+  private constructor(address: string, servers: readonly ClientServer[], closing: AbortController) {
+    this.#closing = closing
+    this.address = address
+    this.#servers = servers
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort()
+    await Promise.all(this.#servers.map((server) => server.close()))
+  }
+}

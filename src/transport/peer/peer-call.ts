@@ -1,0 +1,93 @@
+/** One question from a node to another, and its answer, on a connection of their own: docs/reference/peer-protocol.md, "Calls". */
+import type tls from 'node:tls'
+
+import { ClustorError } from '../../base/errors.js'
+import type { Timers } from '../../base/timers.js'
+import { asClustorError } from '../wire/control-codec.js'
+import type { ControlMap } from '../wire/control-codec.js'
+import { FramedSocket } from '../wire/framed-socket.js'
+import {
+  assertCluster,
+  chosenVersion,
+  encodeGreeting,
+  protocolVersions,
+  purposeOf,
+  readHello,
+  readWelcome,
+} from '../wire/handshake.js'
+import { dialSocket, parseAddress } from '../sockets.js'
+
+/** Answers the calls of other nodes. What it throws reaches the caller with its code and fields. */
+export type CallHandler = (request: ControlMap) => Promise<ControlMap>
+
+/** How to call. */
+export interface CallPeerOptions {
+  readonly cluster: string
+  readonly timers: Timers
+  readonly timeoutMs: number
+  readonly secure?: tls.ConnectionOptions | undefined
+}
+
+/** Asks the node that listens for its peers at an address. Request and answer have at most 60 KiB.
+ *  @throws ERR_CONNECTION_LOST when it cannot be reached; ERR_TIMEOUT; ERR_CLUSTER_MISMATCH; what the other node throws. */
+export function callPeer(
+  address: string,
+  request: ControlMap,
+  { cluster, timers, timeoutMs, secure }: CallPeerOptions,
+): Promise<ControlMap> {
+  return new Promise((resolve, reject) => {
+    const raw = dialSocket(parseAddress(address), secure, () => {
+      const hello = { ...protocolVersions, purpose: 'call', cluster, request }
+      socket.writer.frame(encodeGreeting('hello', hello))
+    })
+    const socket = new FramedSocket(raw, timers, {
+      onBody: (body) => {
+        resolve(readMap(readWelcome(body), 'answer'))
+        socket.close(new ClustorError('ERR_CLOSED', 'the call is over'))
+      },
+      onClose: (error) => {
+        deadline.cancel()
+        reject(error)
+      },
+    })
+    const deadline = timers.after(timeoutMs, () => {
+      const message = `${address} did not answer within ${timeoutMs} ms`
+      socket.close(new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown' }))
+    })
+  })
+}
+
+/** Answers a call, and leaves the end of the connection to the caller. */
+export function answerCall(
+  socket: FramedSocket,
+  body: Buffer,
+  { cluster, node, handler }: { cluster: string; node: string; handler: CallHandler },
+): void {
+  handler(readRequest(body, 'call', cluster)).then(
+    (answer) => {
+      if (!socket.closed) startAnswer(socket, body, { cluster, node, answer })
+    },
+    (error: unknown) => socket.refuse(asClustorError(error)),
+  )
+}
+
+/** What a node asks for that comes without being a peer. @throws as readHello, ERR_CLUSTER_MISMATCH */
+export function readRequest(body: Buffer, purpose: 'call' | 'pull', cluster: string): ControlMap {
+  const hello = readHello(body, purpose)
+  assertCluster(cluster, hello.cluster)
+  return readMap(hello.map, 'request')
+}
+
+/** Welcomes such a node. */
+export function startAnswer(socket: FramedSocket, body: Buffer, welcome: ControlMap): void {
+  const protocol = chosenVersion(readHello(body, purposeOf(body) === 'pull' ? 'pull' : 'call'))
+  socket.writer.frame(encodeGreeting('welcome', { protocol, ...welcome }))
+}
+
+function readMap(map: ControlMap, key: string): ControlMap {
+  const value = map[key]
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) {
+    return value as ControlMap
+  }
+  throw new ClustorError('ERR_PROTOCOL', `key ${key} of a call is no map`, { fields: { key } })
+}

@@ -1,0 +1,69 @@
+import type { Caller } from '../../security/identity.js'
+import { mayDo, parseIdentity, sessionOwnerOf } from '../../security/identity.js'
+import { forbidden } from '../../security/call-guard.js'
+import { trusted } from '../admit.js'
+import type { ClientService, Operation, PartitionService } from '../wire/client-service.js'
+
+/** A service that knows who calls. */
+export type RestrictedService = Omit<ClientService, 'guard' | 'operate'> &
+  Pick<PartitionService, 'operate'>
+
+/** A service as a caller may use it: observers read, clients propose, operators do all that this port offers. What he proposes in a
+ *  session must be in one of his own. */
+export function restrictTo(caller: Caller, service: ClientService): RestrictedService {
+  const restricted = new WeakMap<PartitionService, PartitionService>()
+  return {
+    cluster: service.cluster,
+    node: service.node,
+    proposalBytesMax: service.proposalBytesMax,
+    status: () => service.status(),
+    isDeleted: (partition, history) => service.isDeleted?.(partition, history) ?? false,
+    routingEpochOf: (partition) => service.routingEpochOf?.(partition) ?? null,
+    holderOf: (partition) => service.holderOf?.(partition) ?? null,
+    operate: (operation) => service.operate(operation, caller),
+    partition: (name) => {
+      const partition = service.partition(name)
+      if (partition === null) return null
+      const operate = async ({ operation, ...others }: Operation): Promise<unknown> => {
+        const needed = operation === 'snapshots' ? 'observer' : 'operator'
+        const given = { ...others, partition: name }
+        await service.guard.pass(caller, { call: operation, needed, arguments: given })
+        return partition.operate({ operation, ...others })
+      }
+      const found = restricted.get(partition) ?? restrictPartition(caller, partition, operate)
+      restricted.set(partition, found)
+      return found
+    },
+  }
+}
+
+function restrictPartition(
+  caller: Caller,
+  partition: PartitionService,
+  operate: PartitionService['operate'],
+): PartitionService {
+  const owner = caller === trusted ? null : sessionOwnerOf(caller.name)
+  const refusal = mayDo(caller.role, 'client')
+    ? null
+    : forbidden(caller, { call: 'a proposal', needed: 'client' })
+  const tenant = parseIdentity(caller.name)?.tenant ?? null
+  return {
+    machine: partition.machine,
+    history: () => partition.history?.() ?? null,
+    historyRefusal: (expected) => partition.historyRefusal?.(expected) ?? null,
+    propose: (payloads, stamp, replies, from) => {
+      // Who has a certificate for one tenant cannot call itself another.
+      const proposer = { owner, tenant: tenant ?? from.tenant }
+      if (refusal === null) partition.propose(payloads, stamp, replies, proposer)
+      else replies.failAll(refusal)
+    },
+    openSession: (reply) => {
+      if (refusal === null) partition.openSession(reply, owner)
+      else reply.fail(refusal)
+    },
+    query: (requests, consistency, replies) => partition.query(requests, consistency, replies),
+    subscribe: (...start) => partition.subscribe(...start),
+    status: (replica) => partition.status(replica),
+    operate,
+  }
+}

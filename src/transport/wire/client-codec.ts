@@ -1,0 +1,321 @@
+/** Requests of clients and their answers: docs/reference/client-protocol.md. */
+import { viewOf } from '../../base/bytes.js'
+import { ClustorError } from '../../base/errors.js'
+import { checkedHistory } from '../../base/history.js'
+import type { PartitionHistory } from '../../base/history.js'
+import type { LogIndex, Term } from '../../base/ids.js'
+import { readUint64, writeUint32, writeUint64 } from '../../base/integers.js'
+import type { Consistency, Operation, RequestStamp, SubscriptionEntry } from './client-service.js'
+import { decodeControl, decodePlain, encodeError, encodePlain, readText } from './control-codec.js'
+import type { FrameWriter } from './frame-writer.js'
+import { frameHeadBytes, frameTypes } from './frame-types.js'
+import { assertBodyBytes, assertBodyBytesMin, readPosition } from './integers.js'
+
+/** Type, flags, channel and request id. */
+export const requestHeadBytes = 8
+const stampBytes = 24
+/** What a proposal adds to its payload at most. */
+export const proposalHeadBytesMax = requestHeadBytes + stampBytes
+/** What an answer adds to its payload. */
+export const answerHeadBytes = 16
+const entryHeadBytes = 24
+const sessionFlag = 1
+const localFlag = 1
+const statusFlags = { partition: 0, node: 1, leader: 2 } as const
+/** What an entry takes off a subscription's credit besides its payload. */
+export const entryCreditBytes = entryHeadBytes
+
+/** Names a request on its connection. */
+export interface RequestTag {
+  readonly channel: number
+  readonly request: number
+}
+
+function beginRequest(
+  writer: FrameWriter,
+  { type, flags, tag }: { type: number; flags: number; tag: RequestTag },
+  headBytes: number,
+  blockBytes = 0,
+): number {
+  const offset = writer.begin(headBytes, headBytes + blockBytes)
+  const bytes = writer.buffer
+  bytes[offset] = type
+  bytes[offset + 1] = flags
+  bytes.writeUInt16LE(tag.channel, offset + 2)
+  writeUint32(bytes, offset + 4, tag.request)
+  return offset + requestHeadBytes
+}
+
+/** What a channel leads to: the name of a partition; behind a slash the kind of machine that it must run, if that matters; behind another
+ *  one the tenant whose proposals go there, if any. */
+export type ChannelTarget = string
+
+/** The target of somebody who speaks the language of one kind of machine. */
+export const machineTarget = (partition: string, machine: string): ChannelTarget =>
+  `${partition}/${machine}`
+
+/** The same target for the proposals of a tenant. */
+export const tenantTarget = (target: ChannelTarget, tenant: string): ChannelTarget =>
+  target.includes('/') ? `${target}/${tenant}` : `${target}//${tenant}`
+
+/** The same target for requests of somebody who knows where the partition was at a routing epoch. */
+export function epochTarget(target: ChannelTarget, routingEpoch: number): ChannelTarget {
+  const [name = '', machine = '', tenant = ''] = target.split('/')
+  return [name, machine, tenant, routingEpoch].join('/')
+}
+
+/** The same target for requests that are valid in one history only. Apply it last. */
+export function historyTarget(target: ChannelTarget, history: PartitionHistory): ChannelTarget {
+  const [name = '', machine = '', tenant = '', routingEpoch = ''] = target.split('/')
+  const text = encodeURIComponent(JSON.stringify(history))
+  return [name, machine, tenant, routingEpoch, text].join('/')
+}
+
+/** A history as the payload of a response. */
+export const encodeHistory = (history: PartitionHistory): Buffer => encodePlain(history)
+
+/** @returns null for an empty payload: the node does not tell. @throws ERR_PROTOCOL */
+export const decodeHistory = (payload: Uint8Array): PartitionHistory | null =>
+  payload.length === 0 ? null : readHistory(decodePlain(Buffer.from(payload)))
+
+/** A history in a control map. @throws ERR_PROTOCOL */
+export function readHistory(value: unknown): PartitionHistory {
+  try {
+    return Object.freeze(checkedHistory(value))
+  } catch (cause) {
+    throw new ClustorError('ERR_PROTOCOL', 'a history lacks clusterId, created or epoch', { cause })
+  }
+}
+
+export function writeOpenChannel(
+  writer: FrameWriter,
+  channel: number,
+  target: ChannelTarget,
+): void {
+  const [name, machine = '', tenant = '', routingEpoch = '', history = ''] = target.split('/')
+  const map = encodePlain({
+    name,
+    ...(machine === '' ? {} : { machine }),
+    ...(tenant === '' ? {} : { tenant }),
+    ...(routingEpoch === '' ? {} : { routingEpoch: Number(routingEpoch) }),
+    ...(history === '' ? {} : { history: JSON.parse(decodeURIComponent(history)) as unknown }),
+  })
+  const offset = writer.begin(frameHeadBytes, frameHeadBytes + map.length)
+  writer.buffer.writeUInt16LE(frameTypes.openChannel, offset)
+  writer.buffer.writeUInt16LE(channel, offset + 2)
+  writer.block(map)
+}
+
+/** The payload must not change until it is sent. */
+export function writePropose(
+  writer: FrameWriter,
+  tag: RequestTag,
+  stamp: RequestStamp | null,
+  payload: Uint8Array,
+): void {
+  const type = frameTypes.propose
+  if (stamp === null) {
+    beginRequest(writer, { type, flags: 0, tag }, requestHeadBytes, payload.length)
+  } else {
+    const head = { type, flags: sessionFlag, tag }
+    const offset = beginRequest(writer, head, proposalHeadBytesMax, payload.length)
+    writeUint64(writer.buffer, offset, stamp.session)
+    writeUint64(writer.buffer, offset + 8, stamp.sequence)
+    writeUint64(writer.buffer, offset + 16, stamp.acknowledgedSequence)
+  }
+  writer.block(payload)
+}
+
+export function writeQuery(
+  writer: FrameWriter,
+  tag: RequestTag,
+  consistency: Consistency,
+  request: Uint8Array,
+): void {
+  const flags = consistency === 'local' ? localFlag : 0
+  const type = frameTypes.query
+  beginRequest(writer, { type, flags, tag }, requestHeadBytes, request.length)
+  writer.block(request)
+}
+
+export function writeOpenSession(writer: FrameWriter, tag: RequestTag): void {
+  beginRequest(writer, { type: frameTypes.openSession, flags: 0, tag }, requestHeadBytes)
+}
+
+export function writeSubscribe(
+  writer: FrameWriter,
+  tag: RequestTag,
+  { fromIndex, creditBytes }: { fromIndex: LogIndex; creditBytes: number },
+): void {
+  const head = { type: frameTypes.subscribe, flags: 0, tag }
+  const offset = beginRequest(writer, head, requestHeadBytes + 12)
+  writeUint64(writer.buffer, offset, fromIndex)
+  writer.buffer.writeUInt32LE(creditBytes, offset + 8)
+}
+
+export function writeCredit(writer: FrameWriter, tag: RequestTag, creditBytes: number): void {
+  const head = { type: frameTypes.credit, flags: 0, tag }
+  const offset = beginRequest(writer, head, requestHeadBytes + 4)
+  writer.buffer.writeUInt32LE(creditBytes, offset)
+}
+
+export function writeCancel(writer: FrameWriter, tag: RequestTag): void {
+  beginRequest(writer, { type: frameTypes.cancel, flags: 0, tag }, requestHeadBytes)
+}
+
+/** Asks for the status of the node, or of the channel's partition: on this node, or on its leader only. */
+export function writeStatus(
+  writer: FrameWriter,
+  tag: RequestTag,
+  of: keyof typeof statusFlags,
+): void {
+  const flags = statusFlags[of]
+  beginRequest(writer, { type: frameTypes.status, flags, tag }, requestHeadBytes)
+}
+
+/** Asks the node to do something with the channel's partition, here and for itself, or with the cluster. */
+export function writeOperate(
+  writer: FrameWriter,
+  tag: RequestTag,
+  operation: Operation,
+  on: 'cluster' | 'partition' = 'partition',
+): void {
+  const map = encodePlain(operation)
+  const flags = on === 'cluster' ? 1 : 0
+  beginRequest(writer, { type: frameTypes.operate, flags, tag }, requestHeadBytes, map.length)
+  writer.block(map)
+}
+
+/** @throws ERR_PROTOCOL */
+export function readOperate(body: Buffer): Operation {
+  const map = decodeControl(body, requestHeadBytes)
+  return { ...map, operation: readText(map, 'operation') }
+}
+
+/** What every request and every answer names. @throws ERR_PROTOCOL for a body that is too short for it. */
+export function readTag(body: Buffer): RequestTag {
+  assertBodyBytesMin(body, requestHeadBytes)
+  return { channel: body.readUInt16LE(2), request: body.readUInt32LE(4) }
+}
+
+/** The stamp of a proposal; null outside a session. @throws ERR_PROTOCOL */
+export function readStamp(body: Buffer): RequestStamp | null {
+  if (body[1] !== sessionFlag) return null
+  assertBodyBytesMin(body, proposalHeadBytesMax)
+  return {
+    session: readPosition(body, 8) as LogIndex,
+    sequence: readPosition(body, 16),
+    acknowledgedSequence: readPosition(body, 24),
+  }
+}
+
+/** Whether a proposal of a session has the stamp that comes `count` sequence numbers after `first`. */
+export const hasStamp = (body: Buffer, first: RequestStamp, count: number): boolean =>
+  readUint64(body, 8) === first.session &&
+  readUint64(body, 16) === first.sequence + count &&
+  readUint64(body, 24) === first.acknowledgedSequence &&
+  first.sequence + count <= Number.MAX_SAFE_INTEGER
+
+export const readConsistency = (body: Buffer): Consistency =>
+  body[1] === localFlag ? 'local' : 'linearizable'
+
+/** @throws ERR_PROTOCOL */
+export function readSubscribe(body: Buffer): { fromIndex: LogIndex; creditBytes: number } {
+  assertBodyBytes(body, requestHeadBytes + 12)
+  return { fromIndex: readPosition(body, 8) as LogIndex, creditBytes: body.readUInt32LE(16) }
+}
+
+/** @throws ERR_PROTOCOL */
+export function readCredit(body: Buffer): number {
+  assertBodyBytes(body, requestHeadBytes + 4)
+  return body.readUInt32LE(requestHeadBytes)
+}
+
+/** Whether a request for status or an operation is about the node, not about a partition. */
+export const isAboutNode = (body: Buffer): boolean => body[1] === 1
+
+/** Whether a request for status is for the leader of the partition only. */
+export const isForLeader = (body: Buffer): boolean => body[1] === statusFlags.leader
+
+function beginAnswer(
+  writer: FrameWriter,
+  { type, request }: { type: number; request: number },
+  headBytes: number,
+  blockBytes: number,
+): number {
+  const offset = writer.begin(headBytes, headBytes + blockBytes)
+  const bytes = writer.buffer
+  writeUint32(bytes, offset, type)
+  writeUint32(bytes, offset + 4, request)
+  return offset + requestHeadBytes
+}
+
+export function writeAnswer(
+  writer: FrameWriter,
+  request: number,
+  index: LogIndex,
+  payload: Uint8Array,
+): void {
+  const head = { type: frameTypes.answer, request }
+  const offset = beginAnswer(writer, head, answerHeadBytes, payload.length)
+  writeUint64(writer.buffer, offset, index)
+  writer.block(payload)
+}
+
+/** Refusals for overload come by the thousand, and share their error. */
+let lastError: { readonly error: unknown; readonly map: Buffer } | null = null
+
+export function writeError(writer: FrameWriter, request: number, error: unknown): void {
+  if (lastError === null || lastError.error !== error)
+    lastError = { error, map: encodeError(error) }
+  const { map } = lastError
+  beginAnswer(writer, { type: frameTypes.error, request }, requestHeadBytes, map.length)
+  writer.block(map)
+}
+
+export function writeEntry(
+  writer: FrameWriter,
+  request: number,
+  { index, term, payload }: SubscriptionEntry,
+): void {
+  const head = { type: frameTypes.entry, request }
+  const offset = beginAnswer(writer, head, entryHeadBytes, payload.length)
+  writeUint64(writer.buffer, offset, index)
+  writeUint64(writer.buffer, offset + 8, term)
+  writer.block(payload)
+}
+
+/** The index of an entry frame that holds the history of the entries after it. No entry has this index. */
+export const historyNoticeIndex = 0 as LogIndex
+
+/** Only for clients that have announced `histories`. */
+export function writeHistoryNotice(
+  writer: FrameWriter,
+  request: number,
+  history: PartitionHistory,
+): void {
+  writeEntry(writer, request, {
+    index: historyNoticeIndex,
+    term: 0 as Term,
+    payload: encodeHistory(history),
+  })
+}
+
+/** @throws ERR_PROTOCOL */
+export function readAnswer(body: Buffer): { index: LogIndex; payload: Buffer } {
+  assertBodyBytesMin(body, answerHeadBytes)
+  return {
+    index: readPosition(body, requestHeadBytes) as LogIndex,
+    payload: viewOf(body, answerHeadBytes, body.length),
+  }
+}
+
+/** @throws ERR_PROTOCOL */
+export function readEntry(body: Buffer): SubscriptionEntry {
+  assertBodyBytesMin(body, entryHeadBytes)
+  return {
+    index: readPosition(body, 8) as LogIndex,
+    term: readPosition(body, 16) as Term,
+    payload: body.subarray(entryHeadBytes),
+  }
+}

@@ -1,0 +1,127 @@
+/** What a node offers to remote clients; `ClientServer` carries it over the network. */
+import type { ClustorError } from '../../base/errors.js'
+import type { PartitionHistory } from '../../base/history.js'
+import type { LogIndex, Term } from '../../base/ids.js'
+import type { CallGuard } from '../../security/call-guard.js'
+import type { Caller } from '../../security/identity.js'
+
+/** Where a proposal stands in its session (src/apply/command.ts). */
+export interface RequestStamp {
+  readonly session: LogIndex
+  readonly sequence: number
+  readonly acknowledgedSequence: number
+}
+
+/** How fresh an answer must be: `local` may be stale. */
+export type Consistency = 'linearizable' | 'local'
+
+/** Takes the answer of one request. Exactly one of the two is called, once, at any time; what comes later is ignored. */
+export interface Reply {
+  /** @param index the session id for open-session. */
+  answer(index: LogIndex, payload: Uint8Array): void
+  /** The code, message, outcome and plain fields (leaderHint: the client address of the leader) of a ClustorError travel to the client;
+   *  anything else becomes ERR_INTERNAL. */
+  fail(error: unknown): void
+}
+
+/** Takes the answers of a batch of requests, by their position in it. For each position it is a `Reply`. */
+export interface Replies {
+  /** Whether the client is gone or far behind with reading: a read is better refused than answered then. */
+  readonly isClogged?: boolean
+  /** @param index the entry's index for a proposal, the applied index for a query. */
+  answer(position: number, index: LogIndex, payload: Uint8Array): void
+  fail(position: number, error: unknown): void
+  failAll(error: unknown): void
+}
+
+/** A proposal that was applied. */
+export interface SubscriptionEntry {
+  readonly index: LogIndex
+  readonly term: Term
+  readonly payload: Uint8Array
+  /** The history that `index` belongs to: store it with a cursor, and pass both to `subscribe`. Nodes of earlier releases send none. */
+  readonly history?: PartitionHistory
+}
+
+/** What a subscriber knows about histories. */
+export interface Subscriber {
+  /** False for a client of an earlier release. */
+  readonly knowsHistories: boolean
+  /** The history of its cursor, if it has named one. */
+  readonly history: PartitionHistory | null
+}
+
+/** Something that an operator asks of one node: its name, and what else it needs. */
+export interface Operation {
+  readonly operation: string
+  readonly [argument: string]: unknown
+}
+
+/** Who proposes. */
+export interface Proposer {
+  /** As sessions know him; null on a port that asks nobody for a certificate. */
+  readonly owner: string | null
+  /** Whose share of a busy partition it is; null: nobody's. */
+  readonly tenant: string | null
+}
+
+/** One partition as clients see it. Calls come in the order in which a client sent them. Payloads are views of receive buffers;
+ *  they stay valid for as long as they are held. Calls report failures to the reply and do not throw. */
+export interface PartitionService {
+  /** The kind of its state machine; null when that does not tell. */
+  readonly machine: string | null
+  /** Null where there is only ever one. */
+  history?(): PartitionHistory | null
+  /** Why a request that names a history is not served here; null if it is. */
+  historyRefusal?(expected: PartitionHistory): ClustorError | null
+  /** @param stamp of the first payload; each later one has the next sequence number. */
+  propose(
+    payloads: readonly Uint8Array[],
+    stamp: RequestStamp | null,
+    replies: Replies,
+    from: Proposer,
+  ): void
+  query(requests: readonly Uint8Array[], consistency: Consistency, replies: Replies): void
+  /** @param owner who alone may use it. */
+  openSession(reply: Reply, owner?: string | null): void
+  /** Applied proposals from an index on, in order, page by page, without end; `signal` aborts when the client has gone.
+   *  The next page is asked for when this one is on its way to the client.
+   *  @param pace is awaited before work on a page.
+   *  @throws (by rejection) ERR_INDEX_COMPACTED when entries from there on are gone; ERR_HISTORY_CHANGED; ERR_NO_LEADER. */
+  subscribe(
+    fromIndex: LogIndex,
+    signal: AbortSignal,
+    pace: () => Promise<void>,
+    subscriber: Subscriber,
+  ): AsyncIterable<readonly SubscriptionEntry[]>
+  /** Plain data (no bigint, no class): what `client.status` returns. @throws ERR_NOT_LEADER if only the leader is asked. */
+  status(replica?: 'any' | 'leader'): unknown
+  /** Does what an operator asks. @returns plain data. @throws (by rejection) ERR_INVALID_ARGUMENT for an unknown operation. */
+  operate(operation: Operation): Promise<unknown>
+}
+
+/** A node as clients see it. */
+export interface ClientService {
+  readonly cluster: string
+  /** Null while the cluster has no id. */
+  clusterId?(): string | null
+  /** Whether the cluster has deleted the partition of that name and history. */
+  isDeleted?(partition: string, history: PartitionHistory): boolean
+  /** The node's name. */
+  readonly node: string
+  /** Largest payload of a proposal; told to clients, so that they refuse larger ones themselves. */
+  readonly proposalBytesMax: number
+  /** Decides who may operate a partition. */
+  readonly guard: Pick<CallGuard, 'pass'>
+  /** Null when this node does not hold the partition. */
+  partition(name: string): PartitionService | null
+  /** The routing epoch of a partition as far as this node knows; null without one. */
+  routingEpochOf?(partition: string): number | null
+  /** Where clients reach a node that holds a partition that this one does not; null when none is known. */
+  holderOf?(partition: string): string | null
+  /** Plain data about the node as a whole. */
+  status(): unknown
+  /** Does what is asked of the node or the cluster.
+   *  @returns plain data. @throws (by rejection) ERR_INVALID_ARGUMENT for an unknown operation; ERR_FORBIDDEN. */
+  operate(operation: Operation, caller: Caller): Promise<unknown>
+}
