@@ -13,6 +13,7 @@ import { trustsLoopback } from '../config/config.js'
 import type { Config } from '../config/config.js'
 import { segmentFetcher } from './fetch-segment.js'
 import type { Logger } from '../telemetry/log.js'
+import { cratonGates } from './gates.js'
 import type { Members } from './members.js'
 import type { Metrics } from '../telemetry/metrics.js'
 import type { Peers } from './peers.js'
@@ -45,7 +46,7 @@ export interface ProposeOptions {
 /** This node's replica of the event log. */
 export class Replica {
   readonly log: EventLog
-  readonly #node: Node
+  readonly node: Node
   readonly #partition: Partition<EventLog>
   readonly #metrics: Metrics
   readonly #endAnnouncing: () => void
@@ -72,6 +73,7 @@ export class Replica {
       logKeepBytes: 0,
       answerBeforeSync: storage.sync_mode === 'async',
       ...nodeTls(config),
+      gates: cratonGates,
       logger,
       registry: metrics.registry,
       // For the console, and on this machine only.
@@ -106,26 +108,31 @@ export class Replica {
   ) {
     this.#endAnnouncing = endAnnouncing
     this.#metrics = metrics
-    this.#node = node
+    this.node = node
     this.#partition = partition
     this.log = log
   }
 
   /** Where the console answers, `host:port`. */
   get consoleAddress(): string {
-    return this.#node.admin?.addresses[0] ?? ''
+    return this.node.admin?.addresses[0] ?? ''
   }
 
   get why(): Explanations {
-    return this.#node.why
+    return this.node.why
   }
 
   get pages(): ConsolePages {
-    return this.#node.pages
+    return this.node.pages
   }
 
   get health(): HealthChecks {
-    return this.#node.health
+    return this.node.health
+  }
+
+  /** Whether every node can read the entries behind one of `cratonGates`. */
+  usesGate(gate: string): boolean {
+    return this.node.usesGate(gate)
   }
 
   status(): PartitionStatus {
@@ -168,7 +175,7 @@ export class Replica {
 
   /** Lets another node lead before this one stops, so that writes go on without an election. */
   handOver(): Promise<void> {
-    return this.#node.drain()
+    return this.node.drain()
   }
 
   /** Replicates a command. @throws ERR_NOT_LEADER and what else the engine says. */
@@ -210,7 +217,7 @@ export class Replica {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#endAnnouncing()
-    await this.#node.close()
+    await this.node.close()
     await this.log.close()
   }
 }
