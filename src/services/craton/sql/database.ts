@@ -1,97 +1,54 @@
-import { createHash, randomBytes } from 'node:crypto'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
-import path from 'node:path'
-import { fileURLToPath } from 'node:url'
-import type { Transaction } from '@electric-sql/pglite'
-import { PGlite, messages } from '@electric-sql/pglite'
 import { CratonError } from '../core/errors.js'
-import { decrypt, encrypt } from '../keys/cipher.js'
-import { EncryptedFiles } from './encrypted-files.js'
-import { becomeReader, setupSql } from './setup.js'
-import { syncTree } from '../store/durable.js'
 
-/** Settings of PostgreSQL for a database of one session that can be made again from the log. What a killed process had not
- *  written yet is taken from there again, since the position is written with it. */
-const settings = [
-  'shared_buffers=32MB',
-  'fsync=off',
-  'full_page_writes=off',
-  'synchronous_commit=off',
-  'timezone=UTC',
-  'wal_level=minimal',
-  'max_wal_senders=0',
-  'max_wal_size=96MB',
-  'default_statistics_target=10',
-]
-
-/** Opens a tenant's database, and makes it when it is missing. PostgreSQL runs inside this process, as WebAssembly, and its files are
- *  encrypted with a key of their own, which the tenant's key wraps. */
-export async function openDatabase(directory: string, tenantKey: Buffer): Promise<PGlite> {
-  const files = path.join(directory, 'data')
-  if (!survived(directory)) rmSync(files, { recursive: true, force: true })
-  const key = openKey(path.join(directory, 'key'), tenantKey)
-  if (!existsSync(files)) await copyTemplate(files, key)
-  const fs = new EncryptedFiles(files, key)
-  const database = await PGlite.create({ fs, startParams: startParams() })
-  await database.exec(becomeReader)
-  return database
+export interface Rows<Row = object> {
+  readonly rows: Row[]
+  readonly affectedRows?: number
 }
 
-/** Ends a database so that the next start trusts its files. */
-export async function closeDatabase(database: PGlite, directory: string): Promise<void> {
-  await database.close()
-  await syncTree(directory)
-  writeFileSync(path.join(directory, 'state'), `${setupHash} closed`)
+/** Runs statements as the owner of a tenant's database. */
+export interface Runner {
+  query<Row>(sql: string, params?: unknown[], options?: { rowMode: 'array' }): Promise<Rows<Row>>
+  /** Runs several statements without parameters, and returns a result for each. */
+  exec(sql: string): Promise<Rows[]>
 }
 
-/** What a transaction of the owner runs its statements with. */
-export type Runner = Pick<Transaction, 'query' | 'exec'>
+/** The owner's session with a tenant's database, in PGlite or on a PostgreSQL server. */
+export interface Engine extends Runner {
+  /** Runs statements of which the first is a `COPY … FROM STDIN`, in one transaction. */
+  copy(statements: string, lines: string): Promise<unknown>
+  /** Writes to the node's log. */
+  warn(message: string): void
+}
 
-/** Runs as the owner of everything, in one transaction. Callers of SQL are readers. */
-export function asOwner<Value>(
-  database: PGlite,
+/** Runs in one transaction. */
+export async function asOwner<Value>(
+  database: Engine,
   work: (runner: Runner) => Promise<Value>,
 ): Promise<Value> {
-  return database.transaction(async (transaction) => {
-    await transaction.exec('SET TRANSACTION READ WRITE; SET LOCAL ROLE postgres')
-    return work(transaction)
-  })
-}
-
-/** The same for statements without parameters, all in one message: a message costs as much as several events.
- *  @param blob what COPY reads as /dev/blob. @returns the value that they select, if any. */
-export async function execAsOwner(
-  database: PGlite,
-  statements: string,
-  blob?: Blob,
-): Promise<unknown> {
+  await database.exec('BEGIN')
   try {
-    const results = await database.exec(
-      `BEGIN READ WRITE; SET LOCAL ROLE postgres; ${statements}; COMMIT`,
-      blob === undefined ? {} : { blob },
-    )
-    return results.flatMap(({ rows }) => Object.values<unknown>(rows[0] ?? {}))[0]
+    const value = await work(database)
+    await database.exec('COMMIT')
+    return value
   } catch (error) {
     await database.exec('ROLLBACK')
     throw error
   }
 }
 
-/** Runs as the owner, and takes everything back. */
+/** The same for statements without parameters, all in one message: a message costs as much as several events.
+ *  @returns the value that they select, if any. */
+export async function execAsOwner(database: Engine, statements: string): Promise<unknown> {
+  const results = await database.exec(statements)
+  return results.flatMap(({ rows }): unknown[] => Object.values(rows[0] ?? {}))[0]
+}
+
+/** Runs in one transaction, and rolls it back. */
 export async function rehearse(
-  database: PGlite,
+  database: Engine,
   work: (runner: Runner) => Promise<void>,
 ): Promise<void> {
-  await database.exec('BEGIN READ WRITE; SET LOCAL ROLE postgres')
+  await database.exec('BEGIN')
   try {
     await work(database)
   } finally {
@@ -105,95 +62,30 @@ export async function selectValue<Value>(runner: Runner, selection: string): Pro
   return rows[0]?.[0] as Value
 }
 
+/** An error that PostgreSQL reported, as both PGlite and `pg` throw it. */
+export const isSqlError = (error: unknown): error is Error & { code: string; hint?: string } =>
+  error instanceof Error && 'severity' in error && 'code' in error
+
+/** SQLSTATEs that depend on the machine or on other sessions, not on the statement. */
+const localFault = /^(08|40|53|55P03|57|58|XX)/
+
 /** Why statements were refused; null when they were not.
- *  @throws what is the fault of this machine (SQLSTATE classes 53, 58 and XX), since other nodes would come to another result. */
+ *  @throws what is the fault of this machine, since other nodes would come to another result. */
 export async function errorOf(work: Promise<unknown>): Promise<string | null> {
   try {
     await work
     return null
   } catch (error) {
     if (error instanceof CratonError) return error.message
-    if (error instanceof messages.DatabaseError && !/^(53|58|XX)/.test(error.code ?? ''))
-      return error.message
+    if (isSqlError(error) && !localFault.test(error.code)) return error.message
     throw error
   }
 }
 
-/** Files are synced only at the end, so they outlive a killed process, but not a machine that went down with them open. The boot id of Linux
- *  tells the two apart; what did not survive is made again from the log, and so is what a version with another layout made. */
-function survived(directory: string): boolean {
-  const file = path.join(directory, 'state')
-  const bootId = readBootId()
-  const before = existsSync(file) ? readFileSync(file, 'utf8') : 'none'
-  mkdirSync(directory, { recursive: true })
-  writeFileSync(file, `${setupHash} ${bootId}`, { flush: true })
-  return before === `${setupHash} closed` || before === `${setupHash} ${bootId}`
+/** PostgreSQL's error with its SQLSTATE. */
+export function toSqlFailure(error: Error): CratonError {
+  if (error instanceof CratonError) return error
+  const { code = 'XX000', hint } = isSqlError(error) ? error : {}
+  const fields = { sqlstate: code, ...(hint === undefined ? {} : { hint }) }
+  return new CratonError('sql_failed', error.message, fields)
 }
-
-/** Where the system has no boot id, each process counts as a boot: a database that was not closed is made again. */
-function readBootId(): string {
-  try {
-    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
-  } catch {
-    return randomBytes(16).toString('hex')
-  }
-}
-
-function openKey(file: string, tenantKey: Buffer): Buffer {
-  if (existsSync(file)) return decrypt(tenantKey, readFileSync(file))
-  const key = randomBytes(32)
-  writeFileSync(file, encrypt(tenantKey, key), { mode: 0o600 })
-  return key
-}
-
-/** Making a database takes seconds, copying one does not. So the first one of an installation is kept beside the code, where
- *  that is allowed. It holds no event. */
-async function copyTemplate(files: string, key: Buffer): Promise<void> {
-  const template = fileURLToPath(new URL(`../template-${setupHash}`, import.meta.url))
-  const plain = existsSync(template) ? template : `${files}.template`
-  if (plain !== template) {
-    rmSync(plain, { recursive: true, force: true })
-    await createDatabase(plain)
-    keepTemplate(plain, template)
-  }
-  const building = `${files}.building`
-  rmSync(building, { recursive: true, force: true })
-  mkdirSync(building)
-  encryptFolder(plain, '/', new EncryptedFiles(building, key))
-  if (plain !== template) rmSync(plain, { recursive: true, force: true })
-  renameSync(building, files)
-}
-
-function encryptFolder(source: string, folder: string, target: EncryptedFiles): void {
-  for (const entry of readdirSync(path.join(source, folder), { withFileTypes: true })) {
-    const name = path.join(folder, entry.name)
-    if (entry.isDirectory()) {
-      target.mkdir(name, { mode: 0o700 })
-      encryptFolder(source, name, target)
-    } else target.writeFile(name, readFileSync(path.join(source, name)), { mode: 0o600 })
-  }
-}
-
-const setupHash = createHash('sha256').update(setupSql).digest('hex').slice(0, 12)
-
-async function createDatabase(directory: string): Promise<void> {
-  const database = await PGlite.create(directory, { startParams: startParams() })
-  await database.exec(setupSql)
-  await database.close()
-}
-
-function keepTemplate(database: string, template: string): void {
-  const copy = `${template}.${process.pid}`
-  try {
-    cpSync(database, copy, { recursive: true })
-    renameSync(copy, template)
-  } catch {
-    // Another process was faster, or the installation is read-only: the next database takes seconds again.
-    rmSync(copy, { recursive: true, force: true })
-  }
-}
-
-const startParams = (): string[] => [
-  ...PGlite.defaultStartParams,
-  ...settings.flatMap((setting) => ['-c', setting]),
-]

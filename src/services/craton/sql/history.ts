@@ -54,7 +54,11 @@ export async function retainHistories(runner: Runner, tables: readonly Table[]):
 
 /** Takes triggers and views out of the way of a migration. */
 export async function suspendHistories(runner: Runner, tables: readonly Table[]): Promise<void> {
-  await runner.exec('DROP SCHEMA IF EXISTS as_of CASCADE')
+  const eras = await selectValue<string[]>(
+    runner,
+    `array(SELECT nspname::text FROM pg_namespace WHERE nspname ~ '^as_of(_\\d+)?$')`,
+  )
+  if (eras.length > 0) await runner.exec(`DROP SCHEMA ${quoteAll(eras)} CASCADE`)
   for (const { name } of tables)
     await runner.exec(`DROP TRIGGER "$history" ON public.${quote(name)}`)
 }

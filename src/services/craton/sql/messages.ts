@@ -48,7 +48,17 @@ export interface Progress {
   readonly position: number
   /** Tables whose rules are stopped. */
   readonly failed: readonly string[]
+  readonly warnings: readonly TableWarning[]
 }
+
+/** Sent with the result of every statement that names one of the relations. */
+export interface TableWarning {
+  readonly relations: readonly string[]
+  readonly message: string
+}
+
+/** The requests that `TenantDatabase` answers. */
+export type OwnerRequest = Exclude<Request, { kind: 'open' | 'close' | Query['kind'] }>
 
 export interface Answers {
   readonly open: Progress

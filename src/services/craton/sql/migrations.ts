@@ -1,15 +1,14 @@
 import { hash } from 'node:crypto'
-import type { PGlite } from '@electric-sql/pglite'
 import { CratonError } from '../core/errors.js'
 import type { Rule, Table } from './catalog.js'
 import { allTargets, readRules, readSchema, readTables } from './catalog.js'
-import type { Runner } from './database.js'
+import type { Engine, Runner } from './database.js'
 import { asOwner, errorOf, rehearse, selectValue } from './database.js'
 import { beginHistory, resumeHistory, retainHistories, suspendHistories } from './history.js'
 import type { Migration } from './messages.js'
 import { migrationStream } from './messages.js'
 import { armRules, disarmRules, project, withCompany } from './projections.js'
-import { becomeReader, quote, quoteAll } from './setup.js'
+import { quote, quoteAll } from './setup.js'
 import { migrationBody, unsupported } from './statements.js'
 
 /** New rules are tried on so many events. A later one that they cannot take stops their table, as one that is still to come would. */
@@ -17,7 +16,7 @@ const eventsTried = 2000
 
 /** Runs a migration and takes it back. @throws what PostgreSQL says about it; already_exists for a known name with other contents. */
 export async function checkMigration(
-  database: PGlite,
+  database: Engine,
   migration: Migration,
   position: number,
 ): Promise<{ readonly known: boolean }> {
@@ -31,7 +30,7 @@ export async function checkMigration(
 
 /** Applies the newest stored event if it is a migration, and backfills the tables of its rules. What a killed process left undone is
  *  finished by calling this again. */
-export async function finishMigration(database: PGlite): Promise<void> {
+export async function finishMigration(database: Engine): Promise<void> {
   const { rows } = await database.query<{ position: number; data: Migration }>(
     `SELECT position, data FROM events WHERE position = (SELECT stored FROM craton.progress) AND stream = $1
      AND position NOT IN (SELECT position FROM craton.migrations)`,
@@ -56,7 +55,7 @@ async function isApplied(runner: Runner, { name, sql }: Migration): Promise<bool
 }
 
 /** A migration was checked before it was written, but other events may have come between: the same migration, for one. */
-async function apply(database: PGlite, migration: Migration, position: number): Promise<void> {
+async function apply(database: Engine, migration: Migration, position: number): Promise<void> {
   const note = (runner: Runner, error: string | null): Promise<unknown> =>
     runner.query(
       'INSERT INTO craton.migrations SELECT position, $2, $3, time, $4 FROM events WHERE position = $1',
@@ -69,11 +68,12 @@ async function apply(database: PGlite, migration: Migration, position: number): 
       await note(runner, null)
     }),
   )
-  await database.exec(becomeReader)
   if (error !== null) await asOwner(database, (runner) => note(runner, error))
 }
 
 async function migrate(runner: Runner, sql: string, position: number): Promise<void> {
+  // Every reader's transaction holds a lock on `events`, so none sees half of a migration.
+  await runner.exec('LOCK events')
   const rulesBefore = await readRules(runner)
   const tablesBefore = await readTables(runner)
   const digests = await Promise.all(tablesBefore.map((table) => digestOf(runner, table)))
@@ -121,7 +121,7 @@ async function runGuarded(runner: Runner, statements: string): Promise<void> {
   const before = await selectValue(runner, shapeOfEvents)
   await runner.exec(statements)
   await runner.exec(
-    'SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED; RESET ALL; SET LOCAL ROLE postgres',
+    'SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED; RESET ALL; RESET ROLE',
   )
   if ((await selectValue(runner, shapeOfEvents)) !== before) {
     throw unsupported(

@@ -1,8 +1,10 @@
 // The process that holds one tenant's tables: PostgreSQL as WebAssembly, fed and asked by the server. It is a process of its own, so
 // that a query without end can be ended, and never holds up the log.
 import { serialize } from 'node:v8'
-import { messages } from '@electric-sql/pglite'
-import { CratonError } from '../core/errors.js'
+import type { PGlite } from '@electric-sql/pglite'
+import { toSqlFailure } from './database.js'
+import { closeDatabase, engineOf, openDatabase } from './embedded.js'
+import { EmbeddedReader } from './embedded-reader.js'
 import type { Failure, Reply, Request } from './messages.js'
 import { TenantDatabase } from './tenant-database.js'
 
@@ -10,7 +12,7 @@ import { TenantDatabase } from './tenant-database.js'
 const replyBytesMax = 64 * 1024 * 1024
 
 const [directory = ''] = process.argv.slice(2)
-let database: TenantDatabase | undefined
+let opened: { pglite: PGlite; tables: TenantDatabase; reader: EmbeddedReader } | undefined
 
 process.on('message', (request: Request) => {
   answer(request)
@@ -30,9 +32,17 @@ process.on('SIGINT', () => undefined)
 process.on('SIGTERM', () => undefined)
 
 async function answer(request: Request): Promise<unknown> {
-  if (request.kind !== 'open') return database?.answer(request)
-  database = await TenantDatabase.open(directory, request.key)
-  return database.progress
+  if (request.kind === 'open') {
+    const pglite = await openDatabase(directory, request.key)
+    const tables = await TenantDatabase.open(engineOf(pglite), request.key)
+    opened = { pglite, tables, reader: new EmbeddedReader(pglite) }
+    return tables.progress
+  }
+  if (opened === undefined) return null
+  if (request.kind === 'close') return closeDatabase(opened.pglite, directory)
+  return request.kind === 'query' || request.kind === 'simple' || request.kind === 'extended'
+    ? opened.reader.answer(request)
+    : opened.tables.answer(request)
 }
 
 function encode(reply: Reply): Buffer {
@@ -44,10 +54,7 @@ function encode(reply: Reply): Buffer {
 
 /** What PostgreSQL says, with its SQLSTATE. @throws what broke the WebAssembly instance, which is of no use after it. */
 function toFailure(error: unknown): Failure {
-  if (error instanceof CratonError)
-    return { code: error.code, message: error.message, fields: error.fields }
   if (!(error instanceof Error) || ['RuntimeError', 'RangeError'].includes(error.name)) throw error
-  const { code = 'XX000', hint } = error instanceof messages.DatabaseError ? error : {}
-  const fields = { sqlstate: code, ...(hint === undefined ? {} : { hint }) }
-  return { code: 'sql_failed', message: error.message, fields }
+  const { code, message, fields } = toSqlFailure(error)
+  return { code, message, fields }
 }

@@ -1,26 +1,24 @@
 // Events are copied into `events` in bulk, which fires no rule. A copy of each rule stands on a view of the schema `feed`, and is shown
 // one event after the other. There `events` ends at that event, so a rule that reads it gets the same rows however the log was cut into batches.
-import type { PGlite } from '@electric-sql/pglite'
 import type { Rule } from './catalog.js'
 import { readFailed, readRules, readTables } from './catalog.js'
-import type { Runner } from './database.js'
+import type { Engine, Runner } from './database.js'
 import { asOwner, errorOf, execAsOwner, rehearse, selectValue } from './database.js'
-import { becomeReader, eventsSoFar, projectorSql, quote, quoteAll } from './setup.js'
+import { eventsSoFar, projectorSql, quote, quoteAll } from './setup.js'
 
 /** Events of one transaction. Each update of a row passes all versions that its transaction made before, so this stays small. */
 const projectedAtOnce = 250
 
 /** Stores rows of `events`, given as lines of COPY, and that the log was read up to a position. */
 export async function storeEvents(
-  database: PGlite,
+  database: Engine,
   lines: readonly string[],
   upTo: number,
 ): Promise<void> {
   const store = (): Promise<unknown> =>
-    execAsOwner(
-      database,
-      `COPY events FROM '/dev/blob'; UPDATE craton.progress SET stored = ${upTo}`,
-      new Blob([lines.join('')]),
+    database.copy(
+      `COPY events FROM STDIN; UPDATE craton.progress SET stored = ${upTo}`,
+      lines.join(''),
     )
   if ((await errorOf(store())) === null) return
   await dropAddedIndexes(database)
@@ -28,7 +26,7 @@ export async function storeEvents(
 }
 
 /** Runs the rules over the stored events that they have not seen. A rule that fails stops its own tables only. */
-export async function project(database: PGlite): Promise<{ readonly hasStopped: boolean }> {
+export async function project(database: Engine): Promise<{ readonly hasStopped: boolean }> {
   let hasStopped = false
   for (let count = projectedAtOnce; ;) {
     const step = execAsOwner(database, `SELECT craton.project(${count})`)
@@ -52,15 +50,10 @@ export const disarmRules = (runner: Runner): Promise<unknown> =>
   runner.exec('DROP SCHEMA IF EXISTS feed CASCADE')
 
 /** Does what autovacuum would: PostgreSQL has no background processes here. Rows of `events` never change. */
-export async function vacuum(database: PGlite): Promise<void> {
+export async function vacuum(database: Engine): Promise<void> {
   const tables = (await readTables(database)).map(({ name }) => name)
-  await database.exec('SET ROLE postgres')
-  try {
-    await database.exec('ANALYZE events')
-    if (tables.length > 0) await database.exec(`VACUUM (ANALYZE) ${quoteAll(tables)}`)
-  } finally {
-    await database.exec(becomeReader)
-  }
+  await database.exec('ANALYZE events')
+  if (tables.length > 0) await database.exec(`VACUUM (ANALYZE) ${quoteAll(tables)}`)
 }
 
 async function readDueRules(runner: Runner): Promise<Rule[]> {
@@ -104,7 +97,7 @@ function guardOf({ definition }: Rule): string {
 }
 
 /** Finds the rule that cannot take the next event. Each is tried with those before it, whose rows it may need. */
-async function stopFailingRule(database: PGlite): Promise<void> {
+async function stopFailingRule(database: Engine): Promise<void> {
   const rules = await readDueRules(database)
   for (const [order, rule] of rules.entries()) {
     const error = await errorOf(
@@ -127,7 +120,7 @@ async function stopFailingRule(database: PGlite): Promise<void> {
   }
 }
 
-function stop(database: PGlite, tables: readonly string[], error: string): Promise<void> {
+function stop(database: Engine, tables: readonly string[], error: string): Promise<void> {
   return asOwner(database, async (runner) => {
     await runner.query(
       `INSERT INTO craton.failures SELECT name::regclass, (SELECT min(position) FROM events WHERE position > projected), $2
@@ -151,7 +144,7 @@ export function withCompany(
 }
 
 /** An index that a migration put on `events` may fail for an event, by a cast for example. Without it every answer is the same. */
-function dropAddedIndexes(database: PGlite): Promise<void> {
+function dropAddedIndexes(database: Engine): Promise<void> {
   return asOwner(database, async (runner) => {
     const names = await selectValue<string[]>(
       runner,
@@ -160,6 +153,6 @@ function dropAddedIndexes(database: PGlite): Promise<void> {
     )
     if (names.length === 0) return
     await runner.exec(`DROP INDEX ${names.join(', ')}`)
-    console.error(`An index cannot take an event, so these were dropped: ${names.join(', ')}`)
+    database.warn(`An index cannot take an event, so these were dropped: ${names.join(', ')}`)
   })
 }

@@ -38,14 +38,7 @@ CREATE FUNCTION craton.guard() RETURNS trigger LANGUAGE plpgsql
   AS $$ BEGIN PERFORM craton.refuse('a migration may not write to events; append them'); END $$;
 
 ${projectorSql([])};
-
-CREATE ROLE reader;
-GRANT pg_read_all_data TO reader;
-REVOKE EXECUTE ON FUNCTION set_config(text, text, boolean) FROM PUBLIC;
 `
-
-/** What callers are from then on. `asOwner` is the way back, for one transaction. */
-export const becomeReader = 'SET default_transaction_read_only = on; SET ROLE reader'
 
 /** The events up to the position that a rule is at, or that a query asks for. */
 export const eventsSoFar = 'SELECT * FROM public.events WHERE position <= craton.position()'

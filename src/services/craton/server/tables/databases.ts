@@ -8,6 +8,7 @@ import type { Tenants } from '../events/tenants.js'
 import type { Logger } from '../telemetry/log.js'
 import type { Database, Limits } from './database.js'
 import { DatabaseEnded } from './database.js'
+import { EmbeddedStore } from './embedded-store.js'
 import { TenantTables } from './tenant-tables.js'
 
 /** About what an open database takes of `projections.cache_size`. */
@@ -121,11 +122,15 @@ export class Databases {
     const { config, tenants, log, logger } = this.#parts
     const tables =
       this.#tables.get(tenant) ??
-      new TenantTables(path.join(config.storage.data_dir, 'projections'), {
+      new TenantTables({
         tenant,
         log,
-        logger,
-        key: () => tenants.rawKey(tenant),
+        store: new EmbeddedStore(path.join(config.storage.data_dir, 'projections'), {
+          tenant,
+          log,
+          logger,
+          key: () => tenants.rawKey(tenant),
+        }),
       })
     this.#tables.set(tenant, tables)
     return tables

@@ -1,22 +1,17 @@
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
-import path from 'node:path'
 import { erasureKey } from '../../core/state.js'
-import type { DatabaseParts } from './database.js'
-import { Database } from './database.js'
+import type { EventLog } from '../../store/event-log.js'
 import { Turns } from '../../store/turns.js'
+import type { Database } from './database.js'
+import type { Slot, TableStore } from './table-store.js'
 
-/** The file in which a directory notes the last erasure that it was made after. */
-const erasureMark = 'last-erasure'
-
-interface TablesParts extends DatabaseParts {
-  readonly key: () => Promise<Buffer>
+interface TablesParts {
+  readonly tenant: number
+  readonly log: EventLog
+  readonly store: TableStore
 }
 
-/** The directory of a tenant's tables, and the one process at a time that has it open. */
+/** A tenant's live database, and its successor during a rebuild. Each is marked with the last erasure that it was made after. */
 export class TenantTables {
-  readonly #directory: string
-  /** Where a rebuild makes the successor. */
-  readonly #nextDirectory: string
   readonly #parts: TablesParts
   readonly #turns = new Turns()
   readonly #rebuilds = new Turns()
@@ -25,9 +20,7 @@ export class TenantTables {
   /** The last erasure whose rows are known to be gone. */
   #erased: string | null = null
 
-  constructor(projections: string, parts: TablesParts) {
-    this.#directory = path.join(projections, `tenant_${String(parts.tenant).padStart(3, '0')}`)
-    this.#nextDirectory = `${this.#directory}.rebuilding`
+  constructor(parts: TablesParts) {
     this.#parts = parts
   }
 
@@ -41,8 +34,8 @@ export class TenantTables {
       await this.#dropErased()
       if (this.#current?.isOpen === true) return this.#current
       await this.#current?.close()
-      if (this.#current?.isBroken === true) await remove(this.#directory)
-      this.#current = await this.#start(this.#directory)
+      if (this.#current?.isBroken === true) await this.#parts.store.drop('live')
+      this.#current = await this.#start('live')
       return this.#current
     })
   }
@@ -53,7 +46,7 @@ export class TenantTables {
     return this.#rebuilds.take(async () => {
       const next = await this.#turns.take(async () => {
         await this.#dropErased()
-        this.#next = await this.#start(this.#nextDirectory)
+        this.#next = await this.#start('next')
         return this.#next
       })
       try {
@@ -76,28 +69,25 @@ export class TenantTables {
     await this.#turns.take(() => Promise.all([this.#current?.close(), this.#next?.close()]))
   }
 
-  async #start(directory: string): Promise<Database> {
-    await mkdir(directory, { recursive: true })
-    await writeFile(path.join(directory, erasureMark), this.#erased ?? '')
-    return new Database(directory, await this.#parts.key(), this.#parts)
+  #start(slot: Slot): Promise<Database> {
+    return this.#parts.store.open(slot, this.#erased ?? '')
   }
 
   async #swap(): Promise<void> {
     if (this.#next === null) return
     await this.#current?.close()
     this.#current = null
-    await remove(this.#directory)
-    await rename(this.#nextDirectory, this.#directory)
+    await this.#parts.store.swap()
   }
 
   async #dropErased(): Promise<void> {
     const last = this.#parts.log.state.get(erasureKey(this.#parts.tenant)) ?? 'none'
     if (last === this.#erased) return
     await this.#dropNext()
-    const noted = await readFile(path.join(this.#directory, erasureMark), 'utf8').catch(() => null)
+    const noted = await this.#parts.store.readMark('live')
     if (noted !== last) {
       await this.#current?.close()
-      await remove(this.#directory)
+      await this.#parts.store.drop('live')
     }
     this.#erased = last
   }
@@ -105,12 +95,6 @@ export class TenantTables {
   async #dropNext(): Promise<void> {
     await this.#next?.close()
     this.#next = null
-    await remove(this.#nextDirectory)
+    await this.#parts.store.drop('next')
   }
-}
-
-/** The mark goes first, so that what a crash leaves of the rest is not opened. */
-async function remove(directory: string): Promise<void> {
-  await rm(path.join(directory, erasureMark), { force: true })
-  await rm(directory, { recursive: true, force: true })
 }

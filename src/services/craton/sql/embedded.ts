@@ -1,0 +1,149 @@
+import { createHash, randomBytes } from 'node:crypto'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import path from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { PGlite } from '@electric-sql/pglite'
+import { decrypt, encrypt } from '../keys/cipher.js'
+import type { Engine, Rows } from './database.js'
+import { EncryptedFiles } from './encrypted-files.js'
+import { setupSql } from './setup.js'
+import { syncTree } from '../store/durable.js'
+
+/** Settings of PostgreSQL for a database of one session that can be made again from the log. What a killed process had not
+ *  written yet is taken from there again, since the position is written with it. */
+const settings = [
+  'shared_buffers=32MB',
+  'fsync=off',
+  'full_page_writes=off',
+  'synchronous_commit=off',
+  'timezone=UTC',
+  'wal_level=minimal',
+  'max_wal_senders=0',
+  'max_wal_size=96MB',
+  'default_statistics_target=10',
+]
+
+/** Opens a tenant's database, and makes it when it is missing. PostgreSQL runs inside this process, as WebAssembly, and its files are
+ *  encrypted with a key of their own, which the tenant's key wraps. */
+export async function openDatabase(directory: string, tenantKey: Buffer): Promise<PGlite> {
+  const files = path.join(directory, 'data')
+  if (!survived(directory)) rmSync(files, { recursive: true, force: true })
+  const key = openKey(path.join(directory, 'key'), tenantKey)
+  if (!existsSync(files)) await copyTemplate(files, key)
+  const fs = new EncryptedFiles(files, key)
+  return PGlite.create({ fs, startParams: startParams() })
+}
+
+/** Ends a database so that the next start trusts its files. */
+export async function closeDatabase(database: PGlite, directory: string): Promise<void> {
+  await database.close()
+  await syncTree(directory)
+  writeFileSync(path.join(directory, 'state'), `${setupHash} closed`)
+}
+
+/** PGlite behind the interface that both back ends share. */
+export function engineOf(database: PGlite): Engine {
+  const exec = async (sql: string, options = {}): Promise<Rows[]> => database.exec(sql, options)
+  return {
+    query: (sql, params, options) => database.query(sql, params, options),
+    exec,
+    copy: (statements, lines) =>
+      exec(statements.replace('FROM STDIN', `FROM '/dev/blob'`), { blob: new Blob([lines]) }),
+    warn: (message) => {
+      console.error(message)
+    },
+  }
+}
+
+/** Files are synced only at the end, so they outlive a killed process, but not a machine that went down with them open. The boot id of Linux
+ *  tells the two apart; what did not survive is made again from the log, and so is what a version with another layout made. */
+function survived(directory: string): boolean {
+  const file = path.join(directory, 'state')
+  const bootId = readBootId()
+  const before = existsSync(file) ? readFileSync(file, 'utf8') : 'none'
+  mkdirSync(directory, { recursive: true })
+  writeFileSync(file, `${setupHash} ${bootId}`, { flush: true })
+  return before === `${setupHash} closed` || before === `${setupHash} ${bootId}`
+}
+
+/** Where the system has no boot id, each process counts as a boot: a database that was not closed is made again. */
+function readBootId(): string {
+  try {
+    return readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
+  } catch {
+    return randomBytes(16).toString('hex')
+  }
+}
+
+function openKey(file: string, tenantKey: Buffer): Buffer {
+  if (existsSync(file)) return decrypt(tenantKey, readFileSync(file))
+  const key = randomBytes(32)
+  writeFileSync(file, encrypt(tenantKey, key), { mode: 0o600 })
+  return key
+}
+
+/** Making a database takes seconds, copying one does not. So the first one of an installation is kept beside the code, where
+ *  that is allowed. It holds no event. */
+async function copyTemplate(files: string, key: Buffer): Promise<void> {
+  const template = fileURLToPath(new URL(`../template-${setupHash}`, import.meta.url))
+  const plain = existsSync(template) ? template : `${files}.template`
+  if (plain !== template) {
+    rmSync(plain, { recursive: true, force: true })
+    await createDatabase(plain)
+    keepTemplate(plain, template)
+  }
+  const building = `${files}.building`
+  rmSync(building, { recursive: true, force: true })
+  mkdirSync(building)
+  encryptFolder(plain, '/', new EncryptedFiles(building, key))
+  if (plain !== template) rmSync(plain, { recursive: true, force: true })
+  renameSync(building, files)
+}
+
+function encryptFolder(source: string, folder: string, target: EncryptedFiles): void {
+  for (const entry of readdirSync(path.join(source, folder), { withFileTypes: true })) {
+    const name = path.join(folder, entry.name)
+    if (entry.isDirectory()) {
+      target.mkdir(name, { mode: 0o700 })
+      encryptFolder(source, name, target)
+    } else target.writeFile(name, readFileSync(path.join(source, name)), { mode: 0o600 })
+  }
+}
+
+const embeddedSetupSql = `${setupSql}
+CREATE ROLE reader;
+GRANT pg_read_all_data TO reader;
+REVOKE EXECUTE ON FUNCTION set_config(text, text, boolean) FROM PUBLIC;`
+
+const setupHash = createHash('sha256').update(embeddedSetupSql).digest('hex').slice(0, 12)
+
+async function createDatabase(directory: string): Promise<void> {
+  const database = await PGlite.create(directory, { startParams: startParams() })
+  await database.exec(embeddedSetupSql)
+  await database.close()
+}
+
+function keepTemplate(database: string, template: string): void {
+  const copy = `${template}.${process.pid}`
+  try {
+    cpSync(database, copy, { recursive: true })
+    renameSync(copy, template)
+  } catch {
+    // Another process was faster, or the installation is read-only: the next database takes seconds again.
+    rmSync(copy, { recursive: true, force: true })
+  }
+}
+
+const startParams = (): string[] => [
+  ...PGlite.defaultStartParams,
+  ...settings.flatMap((setting) => ['-c', setting]),
+]
