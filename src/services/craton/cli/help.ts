@@ -36,6 +36,7 @@ export const examples: readonly string[] = [
   'craton-admin diagnostics export --output craton-diag.tar.gz',
   'craton-admin keys create master.key',
   'craton-admin keys api --file api-keys --name till --access write --tenants 7',
+  'craton-admin keys rewrap',
   'craton-backup snapshot --data-dir data/c --output monday.tar.gz',
   'craton-backup stream --source data/c/log --destination backups --once',
   'craton-admin erase cart-7 --yes',

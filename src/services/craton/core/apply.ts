@@ -54,6 +54,7 @@ export function applyCommand(command: Command, state: State, log: Log): Outcome 
 
   found(command, state, log.size)
   recover(command, state, log.size)
+  rewrap(command, state)
   keepKeys(command, state)
   const versions = storeAll({ command, state, log, time })
   if (command.cursor !== undefined) {
@@ -147,6 +148,16 @@ function recover({ recovery }: Command, state: State, size: number): void {
   }
   state.put(keys.founding, JSON.stringify({ ...readFounding(state), origin: recovery.origin }))
   state.remove(restoredKey)
+}
+
+function rewrap({ rewrap: wrapped }: Command, state: State): void {
+  if (wrapped === undefined) return
+  const { signingKey, tenants } = wrapped
+  state.put(keys.founding, JSON.stringify({ ...readFounding(state), signingKey }))
+  for (const [id, key] of Object.entries(tenants)) {
+    const tenant = readTenant(state, Number(id))
+    if (tenant !== null) state.put(keys.tenant(tenant.id), JSON.stringify({ ...tenant, key }))
+  }
 }
 
 /** A stream has one key, or several when a new leader did not know yet of the one that its predecessor had made. */

@@ -39,6 +39,11 @@ export interface Command {
   readonly newTenant?: { readonly id: number; readonly name: string; readonly key: string }
   /** The log goes on from a backup of so many records, under another origin. */
   readonly recovery?: { readonly origin: string; readonly size: number }
+  /** The same keys, wrapped by the current master key. Tenants are keyed by id. */
+  readonly rewrap?: {
+    readonly signingKey: string
+    readonly tenants: Readonly<Record<string, string>>
+  }
   readonly erase?: { readonly stream: string }
   /** What was erased before is covered by so much that came later that the entries which brought its keys can go. */
   readonly forget?: true

@@ -21,6 +21,7 @@ import { readTls } from './config/tls.js'
 import { Writer } from './events/writer.js'
 import { RateLimit } from './api/rate-limit.js'
 import { observe } from './telemetry/observe.js'
+import { reportOutsideServices } from './telemetry/outside-services.js'
 import { awaitPeer } from './cluster/ping.js'
 
 /** Opens the replica, and makes everything that stands on it.
@@ -40,18 +41,19 @@ export async function createServices(
   const gate = new Gate(config, metrics)
   const tls = readTls(config)
   const peers = new Peers(config)
-  const tracer = new Tracer(config, logger)
+  const tracer = await Tracer.open(config, logger)
   for (const member of members.others)
     awaitPeer(member, logger).catch((error: unknown) => {
       logger.error({ peer: member.id }, String(error))
     })
   if (!hasRecovered) await rejoinRecovered(config, { members, peers, logger })
   const replica = await Replica.open({ config, members, peers, metrics, logger })
+  const usesGate = (gate: string): boolean => replica.usesGate(gate)
   try {
     const { founding, master } = await agreeOnFounding(replica, {
       cluster: config.server.cluster_name,
       hasRecovered,
-      openMaster: (known) => openMasterKey(config, { members, peers }, known),
+      openMaster: (known) => openMasterKey(config, { members, peers, usesGate }, known),
     })
     const signingKey = await master.unwrap(founding.signingKey)
     peers.token = gate.trustNodes(signingKey)
@@ -64,6 +66,7 @@ export async function createServices(
       peers,
       replica,
       tenants,
+      master,
       notary,
       writer: new Writer({ config, replica, tenants, notary, master }),
       reader: new Reader(replica.log, tenants),
@@ -80,6 +83,7 @@ export async function createServices(
       tls,
     }
     observe(services)
+    reportOutsideServices(services)
     addConsolePage(replica.pages, services)
     const connections = async (): Promise<number> =>
       (await metrics.connectionsActive.get()).values[0]?.value ?? 0

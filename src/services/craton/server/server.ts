@@ -75,7 +75,7 @@ async function serve(
     await services.databases.close()
     await identity?.stop()
     await services.replica.close()
-    await services.tracer.flush().catch(() => undefined)
+    await services.tracer.close()
   }
   try {
     const address = await listen(api.server, 'server.bind_address', config.server.bind_address)

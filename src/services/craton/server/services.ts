@@ -1,4 +1,5 @@
 import type { HealthChecks } from 'clustor/admin'
+import type { MasterKeys } from '../keys/master-keys.js'
 import type { Config } from './config/config.js'
 import type { Databases } from './tables/databases.js'
 import type { Eraser } from './events/eraser.js'
@@ -23,6 +24,7 @@ export interface Services {
   readonly peers: Peers
   readonly replica: Replica
   readonly tenants: Tenants
+  readonly master: MasterKeys
   readonly notary: Notary
   readonly writer: Writer
   readonly reader: Reader

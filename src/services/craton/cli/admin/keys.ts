@@ -5,6 +5,8 @@ import { CratonError } from '../../core/errors.js'
 import { createMasterKeyFile } from '../../keys/master-key.js'
 import type { Access, ApiKey } from '../../server/api/gate.js'
 import { accessLevels } from '../../server/api/gate.js'
+import type { CommonOptions } from '../run.js'
+import { common, connect, print } from '../run.js'
 
 interface ApiKeyOptions {
   readonly file: string
@@ -13,9 +15,14 @@ interface ApiKeyOptions {
   readonly tenants?: string
 }
 
-/** Commands that make keys. They write files of this machine, and ask no server. */
+/** With 1,000 tenants the key service is called 3,000 times. */
+const rewrapMs = 10 * 60_000
+
+/** Commands about keys. `create` and `api` write files of this machine, and ask no server. */
 export function addKeyCommands(program: Command): void {
-  const keys = program.command('keys').description('create master keys and API keys')
+  const keys = program
+    .command('keys')
+    .description('create master keys and API keys, and change the master key')
   keys
     .command('create')
     .description('create a master key, for encryption.kms_key_id on all nodes')
@@ -36,6 +43,26 @@ export function addKeyCommands(program: Command): void {
     .option('--access <LEVEL>', 'read, write or admin', 'write')
     .option('--tenants <NUMBERS>', 'only these tenants, such as 1,2')
     .action(createApiKey)
+  keys
+    .command('rewrap')
+    .description('wrap all stored keys with the current master key, after a rotation')
+    .action((_options, command: Command) => rewrap(common(command)))
+}
+
+async function rewrap(options: CommonOptions): Promise<void> {
+  const response = await connect(options).request(
+    'POST',
+    '/v1/keys/rewrap',
+    {},
+    { timeoutMs: rewrapMs },
+  )
+  const answer = JSON.parse(await response.text()) as { readonly tenants: number }
+  print(
+    options,
+    answer,
+    () =>
+      `Rewrapped the signing key and the keys of ${answer.tenants} tenants. Earlier backups still need the earlier master key.`,
+  )
 }
 
 function createApiKey({ file, name, access, tenants }: ApiKeyOptions): void {

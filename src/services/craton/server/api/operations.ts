@@ -175,6 +175,10 @@ export const operations: Readonly<Record<string, Operation>> = {
     query: { from: 'first byte', to: 'the byte after the last' },
     answerType: 'application/octet-stream',
   },
+  'POST /v1/keys/rewrap': {
+    summary: 'Wraps the signing key and the keys of all tenants with the current master key.',
+    answer: object({ tenants: whole, position }),
+  },
   'POST /v1/log/seal': {
     summary: 'Ends the current segment, so that a backup can have it.',
     answer: object({ segments: whole }),

@@ -5,6 +5,7 @@ import { canonicalText } from '../../core/event.js'
 import { textHash } from '../../core/record.js'
 import { readFounding, readTenant, restoredKey } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
+import type { MasterKeys } from '../../keys/master-keys.js'
 import { TenantKeys, withSalt } from '../../keys/tenant-keys.js'
 import type { Replica } from './replica.js'
 
@@ -16,7 +17,7 @@ export interface FoundingParts {
   /** This node has just left its cluster to go on alone. */
   readonly hasRecovered: boolean
   /** Gets null when this node is to found the log. */
-  readonly openMaster: (founding: Founding | null) => Promise<MasterKey>
+  readonly openMaster: (founding: Founding | null) => Promise<MasterKeys>
 }
 
 /** What the log was founded with, and the key that opens it. The leader of an empty log founds it, with a first tenant. That of a log that
@@ -24,7 +25,7 @@ export interface FoundingParts {
 export async function agreeOnFounding(
   replica: Replica,
   { cluster, hasRecovered, openMaster }: FoundingParts,
-): Promise<{ readonly founding: Founding; readonly master: MasterKey }> {
+): Promise<{ readonly founding: Founding; readonly master: MasterKeys }> {
   const { state } = replica.log
   let isForced = hasRecovered
   for (;;) {

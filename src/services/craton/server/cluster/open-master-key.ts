@@ -3,20 +3,23 @@ import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { Founding } from '../../core/command.js'
 import { CratonError } from '../../core/errors.js'
-import {
-  AwsMasterKey,
-  AzureMasterKey,
-  GoogleMasterKey,
-  azureAddresses,
-  googleAddresses,
-} from '../../keys/cloud-keys.js'
+import { AzureMasterKey } from '../../keys/azure-key.js'
+import { AwsMasterKey, GoogleMasterKey } from '../../keys/cloud-keys.js'
+import { MasterKeys } from '../../keys/master-keys.js'
 import type { MasterKey } from '../../keys/master-key.js'
 import { LocalMasterKey, noMasterKey } from '../../keys/master-key.js'
 import type { Config } from '../config/config.js'
+import { keyVersionsGate } from './gates.js'
 import type { Members } from './members.js'
 import type { Peers } from './peers.js'
 import { renameDurably, writeDurably } from '../../store/durable.js'
 import { ConfigError } from '../config/config-keys.js'
+
+interface KeyParts {
+  readonly members: Members
+  readonly peers: Peers
+  readonly usesGate: (gate: string) => boolean
+}
 
 const askMs = 2000
 const attemptsMax = 40
@@ -31,17 +34,30 @@ export const ownKeyFile = ({ storage }: Config): string =>
  *  @throws unavailable naming the file to copy. */
 export async function openMasterKey(
   config: Config,
-  { members, peers }: { readonly members: Members; readonly peers: Peers },
+  parts: KeyParts,
+  founding: Founding | null,
+): Promise<MasterKeys> {
+  const { enabled, previous_kms_key_id: previous } = config.encryption
+  return new MasterKeys(
+    await openCurrent(config, parts, founding),
+    enabled && previous !== '' ? configuredKey(config, previous, parts) : null,
+  )
+}
+
+async function openCurrent(
+  config: Config,
+  parts: KeyParts,
   founding: Founding | null,
 ): Promise<MasterKey> {
-  const { enabled, kms_provider: provider, kms_key_id: keyId } = config.encryption
+  const { members, peers } = parts
+  const { enabled, kms_key_id: keyId } = config.encryption
   if (founding?.signingKey.startsWith('plain:') === enabled) {
     throw new ConfigError([
       `this log was founded with encryption.enabled = ${!enabled}, which cannot be changed`,
     ])
   }
   if (!enabled) return noMasterKey
-  if (keyId !== '') return configuredKey(provider, keyId)
+  if (keyId !== '') return configuredKey(config, keyId, parts)
   const file = ownKeyFile(config)
   const candidate = `${file}.candidate`
   if (founding === null) return LocalMasterKey.openOrCreate(existsSync(file) ? file : candidate)
@@ -52,16 +68,16 @@ export async function openMasterKey(
   return new LocalMasterKey(file)
 }
 
-function configuredKey(provider: Config['encryption']['kms_provider'], keyId: string): MasterKey {
-  switch (provider) {
+function configuredKey({ encryption }: Config, keyId: string, { usesGate }: KeyParts): MasterKey {
+  switch (encryption.kms_provider) {
     case 'local':
       return new LocalMasterKey(keyId)
     case 'aws-kms':
       return new AwsMasterKey(keyId)
     case 'gcp-kms':
-      return new GoogleMasterKey(keyId, googleAddresses(process.env))
+      return new GoogleMasterKey(keyId, process.env)
     case 'azure-keyvault':
-      return new AzureMasterKey(keyId, azureAddresses(process.env))
+      return new AzureMasterKey(keyId, process.env, () => usesGate(keyVersionsGate))
   }
 }
 

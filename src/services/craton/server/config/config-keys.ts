@@ -193,6 +193,7 @@ export const configKeys = {
       'Who holds the master key.',
     ),
     kms_key_id: text('', 'The master key there; with local, a file (by default meta/master.key).'),
+    previous_kms_key_id: text('', 'An earlier master key, needed until `keys rewrap` has run.'),
   },
   limits: {
     max_tenants: integer(1000, 1, 1_000_000, 'Tenants of the cluster.'),

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
 import { CratonError } from '../../core/errors.js'
 import { refuseForeignTenant, residenceOf } from '../config/directory.js'
+import { rewrapKeys } from '../events/rewrap.js'
 import type { Services } from '../services.js'
 import { readBody } from './request-body.js'
 
@@ -32,6 +33,7 @@ export function tenantRoutes(services: Services): (app: FastifyInstance) => Prom
       const { position } = await writer.createTenant(Number(id), name, randomBytes(32))
       return reply.status(201).send({ id, name, position })
     })
+    app.post('/v1/keys/rewrap', { config: { leader: true } }, () => rewrapKeys(services))
     app.get<{ Params: { tenant: string } }>(
       '/v1/directory/tenants/:tenant',
       { config: { access: 'public' } },

@@ -148,10 +148,14 @@ test('a certificate says what its owner may do, and who has none gets probes onl
 test('a write is a span with two children in the trace of its caller, through any node [44 45 78-81]', async (t) => {
   const post = `curl --unix-socket /var/lib/craton/admin.sock http://127.0.0.1/v1/tenants/shop`
   const event = '-H ce-specversion:1.0 -H ce-type:Added -H ce-subject:a -d 1'
+  interface Export {
+    resourceSpans: { scopeSpans: { spans: Record<string, string>[] }[] }[]
+  }
   const spansOf = (id: number): Record<string, string>[] =>
-    (site.traces.join().match(new RegExp(`\\{"traceId":"${id}{32}".*?\\}`, 'g')) ?? []).map(
-      (span) => JSON.parse(span) as Record<string, string>,
-    )
+    site.traces
+      .flatMap((body) => (JSON.parse(body) as Export).resourceSpans)
+      .flatMap(({ scopeSpans }) => scopeSpans.flatMap(({ spans }) => spans))
+      .filter(({ traceId }) => traceId === String(id).repeat(32))
   const parent = (id: number): string =>
     `-H traceparent:00-${String(id).repeat(32)}-${'a'.repeat(16)}-01`
   for (const id of nodeIds) await site.shell(id, `${post}/events ${event} ${parent(id)}`)

@@ -1,0 +1,87 @@
+import { ROOT_CONTEXT, SpanKind, defaultTextMapGetter, trace } from '@opentelemetry/api'
+import type { Tracer } from '@opentelemetry/api'
+import { W3CTraceContextPropagator } from '@opentelemetry/core'
+import type { ExportResult } from '@opentelemetry/core'
+import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
+import { detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources'
+import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import type { SpanExporter } from '@opentelemetry/sdk-trace-base'
+import { version } from '../../core/version.js'
+import type { Logger } from './log.js'
+
+/** A span that has begun. Times are those of `performance.now()`. */
+export interface OpenSpan {
+  addChild(name: string, startMs: number, endMs: number): void
+  end(): void
+}
+
+const batching = { scheduledDelayMillis: 2_000, maxQueueSize: 10_000 }
+/** A collector that is down must not hold up a shutdown. */
+const closeMs = 2_000
+
+/** Sends spans over OTLP/HTTP. The standard `OTEL_*` variables set headers, sampling, compression and resource attributes. */
+export class OtlpTracer {
+  /** Why the last export failed; null if it succeeded. */
+  problem: string | null = null
+  readonly #provider: BasicTracerProvider
+  readonly #tracer: Tracer
+  readonly #propagator = new W3CTraceContextPropagator()
+  readonly #logger: Logger
+
+  /** @param endpoint empty: `OTEL_EXPORTER_OTLP_ENDPOINT`, or the local collector. */
+  constructor(endpoint: string, logger: Logger) {
+    this.#logger = logger
+    const otlp = new OTLPTraceExporter(endpoint === '' ? {} : { url: tracesUrl(endpoint) })
+    const exporter: SpanExporter = {
+      export: (spans, done) => {
+        otlp.export(spans, (result) => {
+          this.#note(result)
+          done(result)
+        })
+      },
+      shutdown: () => otlp.shutdown(),
+    }
+    const own = resourceFromAttributes({ 'service.name': 'craton', 'service.version': version })
+    this.#provider = new BasicTracerProvider({
+      resource: own.merge(detectResources({ detectors: [envDetector] })),
+      spanProcessors: [new BatchSpanProcessor(exporter, batching)],
+    })
+    this.#tracer = this.#provider.getTracer('craton', version)
+  }
+
+  start(name: string, traceparent: unknown): OpenSpan {
+    const parent = this.#propagator.extract(ROOT_CONTEXT, { traceparent }, defaultTextMapGetter)
+    const span = this.#tracer.startSpan(name, { kind: SpanKind.SERVER }, parent)
+    const inside = trace.setSpan(parent, span)
+    return {
+      addChild: (child, startTime, endTime) => {
+        this.#tracer.startSpan(child, { startTime }, inside).end(endTime)
+      },
+      end: () => {
+        span.end()
+      },
+    }
+  }
+
+  async close(): Promise<void> {
+    const late = new Promise((resolve) => setTimeout(resolve, closeMs).unref())
+    await Promise.race([this.#provider.shutdown().catch(() => undefined), late])
+  }
+
+  #note({ error }: ExportResult): void {
+    // An AggregateError of failed connections has only a code.
+    const problem = error && (error.message || String((error as NodeJS.ErrnoException).code))
+    if (problem !== undefined && problem !== this.problem)
+      this.#logger.warn({}, `spans were lost: ${problem}`)
+    this.problem = problem ?? null
+  }
+}
+
+/** A base URL gets the standard path. Jaeger's Thrift address is replaced by its OTLP one. */
+export function tracesUrl(endpoint: string): string {
+  const url = new URL(endpoint)
+  if (url.port === '14268') url.port = '4318'
+  const base = url.pathname.replace(/(\/(api|v1)\/traces)?\/?$/, '')
+  url.pathname = `${base}/v1/traces`
+  return url.href
+}
