@@ -12,6 +12,7 @@ import { backupRoutes } from './backups.js'
 import { clusterRoutes } from './cluster.js'
 import { controlRoutes } from './controls.js'
 import { mcpRoutes } from '../mcp/routes.js'
+import { parseJsonBodies } from './json-body.js'
 import { messageRoutes } from './messages.js'
 import { observeRoutes } from './observe.js'
 import { operationRoutes } from './operations.js'
@@ -39,6 +40,7 @@ export const apiRoutes =
   async (instance) => {
     const app = instance as FastifyInstance
     answerErrors(app)
+    parseJsonBodies(app)
     app.addHook('onRoute', (route) => {
       route.bodyLimit = bodyLimitOf(route.url)
     })

@@ -5,8 +5,17 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { decrypt, encrypt } from '../../keys/cipher.js'
 
+interface Vault {
+  readonly key: string
+  readonly environment: Record<string, string>
+  mayList: boolean
+  /** Versions count from 1. */
+  readonly disabled: Set<number>
+  readonly rotate: () => void
+}
+
 /** A mock of Azure Key Vault with one key. It lists one version a page. */
-export async function startVault(owner: { teardown(end: () => void): void }) {
+export async function startVault(owner: { teardown(end: () => void): void }): Promise<Vault> {
   const versions = [randomBytes(32)]
   const disabled = new Set<number>()
   const answer = (url: URL, body: string): [number, object] => {
