@@ -3,6 +3,7 @@ export {
   type Append,
   type Appended,
   type ClientOptions,
+  type EventPage,
   type NewEvent,
   type ReadOptions,
   type StoredEvent,

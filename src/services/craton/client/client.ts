@@ -49,9 +49,27 @@ export interface ClientOptions {
 
 export interface ReadOptions {
   readonly stream?: string
+  /** Streams whose name begins with this. */
+  readonly streamPrefix?: string
+  readonly type?: string
+  /** With `stream`: this version and later ones. */
+  readonly fromVersion?: number
+  /** Positions above this one. */
   readonly after?: number
+  /** Positions below this one. */
+  readonly before?: number
+  /** `backward` begins with the newest event. */
+  readonly direction?: 'forward' | 'backward'
   readonly limit?: number
   readonly consistency?: 'linearizable' | 'local' | `after:${number}`
+}
+
+export interface EventPage {
+  readonly events: readonly StoredEvent[]
+  /** Pass it as `after` to read on, or as `before` when reading backward. */
+  readonly next: string
+  /** With `stream`: its current version. */
+  readonly version?: number
 }
 
 const timeoutMsDefault = 30_000
@@ -89,11 +107,12 @@ export class CratonClient {
   }
 
   async read(options: ReadOptions = {}): Promise<readonly StoredEvent[]> {
-    const { events } = await this.#json<{ events: StoredEvent[] }>(
-      'GET',
-      this.#tenant(`/events?${query(options)}`),
-    )
-    return events
+    return (await this.readPage(options)).events
+  }
+
+  /** Like `read`, and also tells where to go on. */
+  readPage(options: ReadOptions = {}): Promise<EventPage> {
+    return this.#json('GET', this.#tenant(`/events?${query(options)}`))
   }
 
   /** Events from a position on, then those to come, until the signal or the loop ends. When the node that sends them is gone, the next one
@@ -345,8 +364,11 @@ function unreachable(endpoint: string, error: unknown): CratonError {
   )
 }
 
-function query({ stream, after, limit, consistency }: ReadOptions): string {
-  const given = Object.entries({ stream, after, limit, consistency })
+function query(options: ReadOptions): string {
+  const { stream, type, after, before, direction, limit, consistency } = options
+  const renamed = { stream_prefix: options.streamPrefix, from_version: options.fromVersion }
+  const all = { stream, type, after, before, direction, limit, consistency, ...renamed }
+  const given = Object.entries(all)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => [name, String(value)])
   return new URLSearchParams(Object.fromEntries(given) as Record<string, string>).toString()

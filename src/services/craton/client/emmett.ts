@@ -70,17 +70,14 @@ class CratonEventStore {
     stream: string,
     { from = 1n, to, maxCount, expectedStreamVersion, schema }: ReadOptions = {},
   ): Promise<ReadStreamResult<EventType, ReadEventMetadataWithGlobalPosition>> {
-    const all = await this.#readAll(stream)
-    const currentStreamVersion = BigInt(all.at(-1)?.version ?? 0)
+    const last = to ?? (maxCount === undefined ? Infinity : from + maxCount - 1n)
+    const { events, version } = await this.#readRange(stream, Number(from), Number(last))
+    const currentStreamVersion = BigInt(version)
     assertExpectedVersionMatchesCurrent(currentStreamVersion, expectedStreamVersion, 0n)
-    const last = to ?? (maxCount === undefined ? BigInt(all.length) : from + maxCount - 1n)
-    const events = all
-      .filter(({ version }) => BigInt(version) >= from && BigInt(version) <= last)
-      .map((event) => cast(toRead<EventType>(event), schema?.versioning?.upcast))
     return {
       currentStreamVersion,
-      events,
-      streamExists: all.length > 0,
+      events: events.map((event) => cast(toRead<EventType>(event), schema?.versioning?.upcast)),
+      streamExists: version > 0,
     }
   }
 
@@ -113,13 +110,25 @@ class CratonEventStore {
     }
   }
 
-  async #readAll(stream: string): Promise<StoredEvent[]> {
+  /** A server of release 0.1 ignores `fromVersion` and tells no version; it is read to the end of the stream. */
+  async #readRange(
+    stream: string,
+    first: number,
+    last: number,
+  ): Promise<{ readonly events: StoredEvent[]; readonly version: number }> {
     const events: StoredEvent[] = []
+    const fromVersion = Math.min(Math.max(first, 1), Number.MAX_SAFE_INTEGER)
+    let seen: StoredEvent | undefined
     for (;;) {
-      const after = Number(events.at(-1)?.position ?? -1)
-      const page = await this.#client.read({ stream, after, limit: pageEvents })
-      events.push(...page)
-      if (page.length < pageEvents) return events
+      const left = last - (seen?.version ?? fromVersion - 1)
+      const limit = Math.min(pageEvents, Math.max(left, 1))
+      const after = Number(seen?.position ?? -1)
+      const page = await this.#client.readPage({ stream, fromVersion, after, limit })
+      events.push(...page.events.filter(({ version }) => version >= first && version <= last))
+      seen = page.events.at(-1) ?? seen
+      const version = page.version ?? seen?.version ?? 0
+      const isCovered = page.version !== undefined && left <= limit
+      if (isCovered || page.events.length < limit) return { events, version }
     }
   }
 }

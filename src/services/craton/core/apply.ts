@@ -87,14 +87,14 @@ function findKnown({ events, tenant }: Command, state: State, time: string): Out
   const first = known.find((event) => event !== null)
   if (first === undefined) return null
   const versions: Record<string, number> = {}
-  let position = -1
+  const positions: number[] = []
   for (const [order, event] of events.entries()) {
     const place = known[order] ?? null
     if (place === null) return { kind: 'id-conflict', position: first.position }
     versions[event.stream] = place.version
-    position = Math.max(position, place.position)
+    positions.push(place.position)
   }
-  return { kind: 'stored', position, versions, duplicate: true }
+  return { kind: 'stored', position: Math.max(...positions), versions, duplicate: true, positions }
 }
 
 function findEvent(state: State, tenant: number, id: string, time: string): KnownEvent | null {

@@ -82,6 +82,8 @@ export interface Stored {
   readonly versions: Readonly<Record<string, number>>
   /** Every event was there before, by its source and id. */
   readonly duplicate: boolean
+  /** For a duplicate: where each of its events is. */
+  readonly positions?: readonly number[]
 }
 
 export type Outcome = Stored | Refusal

@@ -4,6 +4,7 @@ import type { Command } from 'commander'
 import { CratonError } from '../../core/errors.js'
 import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
 import type { NodeStatus } from '../../server/cluster/status.js'
+import { readDuration } from '../../server/config/config-keys.js'
 import type { CommonOptions } from '../run.js'
 import { common, connect, print, table } from '../run.js'
 import { reach } from '../../server/cluster/ping.js'
@@ -31,7 +32,7 @@ export function addClusterCommands(program: Command): void {
   cluster
     .command('wait-healthy')
     .description('wait until every node is reachable and has caught up')
-    .option('--timeout <SECONDS>', 'how long to wait', '300')
+    .option('--timeout <DURATION>', 'how long to wait: seconds, or such as 5min', '300')
     .action(waitHealthy)
   cluster
     .command('ping')
@@ -88,9 +89,14 @@ async function waitHealthy(
   command: Command,
 ): Promise<void> {
   const options = common(command)
-  const deadline = performance.now() + Number(timeout) * 1000
-  let problem = 'it was not asked yet'
-  while (performance.now() < deadline) {
+  const timeoutMs = Number.isNaN(Number(timeout)) ? readDuration(timeout) : Number(timeout) * 1000
+  if (timeoutMs === undefined) {
+    const message = `--timeout is ${JSON.stringify(timeout)}; give seconds, or a duration such as 5min`
+    throw new CratonError('invalid_request', message)
+  }
+  const deadline = performance.now() + timeoutMs
+  let problem: string
+  do {
     try {
       const answer = await connect(options).call<ClusterStatus>('GET', '/v1/cluster')
       if (answer.health === 'healthy') {
@@ -106,8 +112,8 @@ async function waitHealthy(
       problem = (error as Error).message
     }
     await setTimeout(500)
-  }
-  throw new CratonError('unavailable', `not healthy after ${timeout} s: ${problem}`)
+  } while (performance.now() < deadline)
+  throw new CratonError('unavailable', `not healthy after ${timeoutMs / 1000} s: ${problem}`)
 }
 
 async function ping({ peers }: { readonly peers: string }, command: Command): Promise<void> {

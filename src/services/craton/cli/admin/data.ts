@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
 import type { Command } from 'commander'
+import type { ReadOptions } from '../../client/client.js'
 import { parseJson } from '../../core/json.js'
 import { common, connect, print, table } from '../run.js'
 import { addLoadCommand } from './load.js'
@@ -22,6 +23,10 @@ export function addDataCommands(program: Command): void {
     .description('print events as JSON lines')
     .argument('[STREAM]', 'default: all streams')
     .option('--after <POSITION>', 'only events after this position', '-1')
+    .option('--before <POSITION>', 'only events before this position')
+    .option('--type <TYPE>', 'only events of this type')
+    .option('--stream-prefix <PREFIX>', 'only streams whose name begins with this')
+    .option('--backward', 'newest event first')
     .option('--limit <COUNT>', 'maximum number of events', '100')
     .option('--follow', 'keep printing new events')
     .action(read)
@@ -59,14 +64,26 @@ async function append(
   })
 }
 
+interface ReadFlags extends Pick<ReadOptions, 'type' | 'streamPrefix'> {
+  readonly after: string
+  readonly before?: string
+  readonly limit: string
+  readonly backward?: true
+  readonly follow?: true
+}
+
 async function read(
   stream: string | undefined,
-  options: { readonly after: string; readonly limit: string; readonly follow?: true },
+  options: ReadFlags,
   command: Command,
 ): Promise<void> {
   const client = connect(common(command))
-  const wanted = {
+  const wanted: ReadOptions = {
     ...(stream === undefined ? {} : { stream }),
+    ...(options.type === undefined ? {} : { type: options.type }),
+    ...(options.streamPrefix === undefined ? {} : { streamPrefix: options.streamPrefix }),
+    ...(options.before === undefined ? {} : { before: Number(options.before) }),
+    ...(options.backward === true ? { direction: 'backward' } : {}),
     after: Number(options.after),
     limit: Number(options.limit),
   }

@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from 'node:util'
 import type { EventOptions, InputOptions, ObjectRecord, Place } from 'clustor/service'
 import {
   EventFields,
@@ -191,46 +190,26 @@ class BatchWriter {
     if (last === undefined) return
     try {
       const events = batch.map(({ event }) => event)
-      const { duplicate, position } = await this.#client.append({ events })
-      if (duplicate === true) await this.#assertRepeated(events, Number(position))
+      const { duplicate } = await this.#client.append({ events })
       if (duplicate === true) this.repeated += batch.length
       else this.events += batch.length
       this.nextLine = last.position + 1
     } catch (error) {
       if (!isCausedByEvents(error)) throw error
-      if (batch.length === 1)
-        this.#input.skip(last, error.message.replace(/^event 1 /, 'the event '))
+      if (batch.length === 1) this.#input.skip(last, describe(error, last.event))
       else {
         await this.#write(batch.slice(0, batch.length >> 1))
         await this.#write(batch.slice(batch.length >> 1))
       }
     }
   }
-
-  /** The server recognises an event by its id alone. Two tables may both have a row 1, and one row may change twice. */
-  async #assertRepeated(events: readonly NewEvent[], lastPosition: number): Promise<void> {
-    const range = { after: lastPosition - events.length, limit: events.length }
-    const stored = await this.#client.read(range).catch((error: unknown) => {
-      // A key that may only write cannot compare.
-      if (error instanceof CratonError && error.code === 'forbidden') return null
-      throw error
-    })
-    if (stored === null || events.every((event, order) => isSame(event, stored[order]))) return
-    // An erased event cannot be read.
-    if (events.length === 1 && stored[0]?.id !== events[0]?.id) return
-    throw new CratonError(
-      'id_conflict',
-      `a different event at position ${lastPosition} has the id ${quote(events[0]?.id)}; name a unique field with --id, or pass --no-id`,
-    )
-  }
 }
 
-const isSame = ({ id, type, subject, data }: NewEvent, stored: NewEvent | undefined): boolean =>
-  stored?.id === id &&
-  stored?.type === type &&
-  stored.subject === subject &&
-  // JSON turns -0 into 0.
-  isDeepStrictEqual(stored.data, JSON.parse(JSON.stringify(data)))
+/** Two tables may both have a row 1, and one row may change twice. */
+function describe({ code, message, fields }: CratonError, { id }: NewEvent): string {
+  if (code !== 'id_conflict') return message.replace(/^event 1 /, 'the event ')
+  return `a different event at position ${String(fields['position'])} has the id ${quote(id)}; name a unique field with --id, or pass --no-id`
+}
 
 /** Halving the batch gets the other events through: those of a file that has grown since it was loaded, or that has a bad line. */
 const isCausedByEvents = (error: unknown): error is CratonError =>

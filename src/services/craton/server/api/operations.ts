@@ -75,12 +75,18 @@ export const operations: Readonly<Record<string, Operation>> = {
     query: {
       stream: 'one stream; all when absent',
       after: 'positions above this one',
+      before: 'positions below this one',
+      stream_prefix: 'streams whose name begins with this',
+      type: 'events of this type',
+      from_version: 'with stream: this version and later ones',
+      direction: 'forward (the default), or backward from the newest event',
       limit: 'at most so many; 100 when absent',
       consistency,
     },
     answer: object({
       events: list(object({ ...event, position, version: whole })),
       next: position,
+      'version?': whole,
     }),
   },
   'GET /v1/tenants/:tenant/receipts/:position': {

@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises'
 import { CratonError } from '../../core/errors.js'
 import type { CloudEvent } from '../../core/event.js'
-import type { RecordHead } from '../../core/record.js'
 import { parseHead } from '../../core/record.js'
+import type { State } from '../../core/state.js'
 import { erasedMark, keys, readHead } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { EventLog } from '../../store/event-log.js'
@@ -18,17 +18,34 @@ export interface ReadEvent extends CloudEvent {
 export interface EventQuery {
   /** All streams when absent. */
   readonly stream?: string | undefined
+  readonly streamPrefix?: string | undefined
+  readonly type?: string | undefined
+  /** With `stream`: this version and later ones. */
+  readonly fromVersion?: number | undefined
   /** Positions above this one. */
   readonly after: number
+  /** Positions below this one. */
+  readonly before?: number | undefined
+  /** `backward` begins with the newest event. */
+  readonly direction?: 'forward' | 'backward' | undefined
   readonly limit: number
   /** A page ends early once its events take so much. */
   readonly bytesMax?: number
 }
 
-/** Events, and the position up to which everything was looked at. */
 export interface Page {
   readonly events: readonly ReadEvent[]
+  /** The last position that was looked at: `after` of the next page, or its `before` when reading backward. */
   readonly next: number
+  /** The range has no more records. */
+  readonly isLast: boolean
+}
+
+/** The positions from `first` to `last`. */
+interface Range {
+  readonly first: number
+  readonly last: number
+  readonly isBackward: boolean
 }
 
 const scanRecords = 1000
@@ -46,9 +63,38 @@ export class Reader {
 
   async events(tenant: number, query: EventQuery): Promise<Page> {
     const tenantKeys = await this.#tenants.keys(tenant)
-    return query.stream === undefined
-      ? this.#all(tenant, tenantKeys, query)
-      : this.#stream(tenant, tenantKeys, tenantKeys.streamId(query.stream), query)
+    const { stream, after, before = Infinity, limit, bytesMax = Infinity } = query
+    const isBackward = query.direction === 'backward'
+    const range = { first: after + 1, last: Math.min(before, this.#log.size) - 1, isBackward }
+    const records =
+      stream === undefined
+        ? this.#scan(range, Math.min(limit, scanRecords))
+        : this.#ofStream(tenant, tenantKeys.streamId(stream), range, query.fromVersion ?? 1)
+    const events: ReadEvent[] = []
+    let bytes = 0
+    let work = 0
+    for (const record of records) {
+      const { position, stored } = record
+      const opened = openRecord(this.#log.state, record, tenant, tenantKeys)
+      if (opened !== null && matches(opened.event, query)) {
+        events.push({ ...opened.event, position: String(position), version: opened.version })
+        bytes += stored.length
+        if (events.length === limit || bytes >= bytesMax)
+          return { events, next: position, isLast: false }
+      }
+      work += stored.length
+      if (work < scanBytes) continue
+      // The wanted events may be far apart, and Raft shares this thread.
+      await setImmediate()
+      work = 0
+    }
+    return { events, next: isBackward ? range.first : Math.max(range.last, after), isLast: true }
+  }
+
+  /** The number of events that a stream has. */
+  async version(tenant: number, stream: string): Promise<number> {
+    const id = (await this.#tenants.keys(tenant)).streamId(stream)
+    return readHead(this.#log.state, tenant, id)?.version ?? 0
   }
 
   /** @throws erased. */
@@ -58,71 +104,62 @@ export class Reader {
       throw new CratonError('erased', `stream ${stream} was erased`)
   }
 
-  async #all(
-    tenant: number,
-    tenantKeys: TenantKeys,
-    { after, limit, bytesMax = Infinity }: EventQuery,
-  ): Promise<Page> {
-    const events: ReadEvent[] = []
-    let next = after + 1
-    let bytes = 0
-    for (
-      let count = Math.min(limit, scanRecords);
-      events.length < limit && bytes < bytesMax;
-      count = scanRecords
-    ) {
-      const records = this.#log.read(next, count, scanBytes)
-      if (records.length === 0) break
-      for (const record of records) {
-        if (events.length === limit) break
-        const event = this.#open(record, tenant, tenantKeys)
-        next += 1
-        if (event === null) continue
-        events.push(event)
-        bytes += record.stored.length
-      }
-      // A small tenant's events may be far apart, and Raft shares this thread.
-      await setImmediate()
+  /** @param countFirst records of the first read, which is often the only one. */
+  *#scan({ first, last, isBackward }: Range, countFirst: number): Generator<RawRecord> {
+    for (let wanted = countFirst; first <= last; wanted = scanRecords) {
+      const count = Math.min(wanted, last - first + 1)
+      const records = isBackward
+        ? this.#readBackward(last, count)
+        : this.#log.read(first, count, scanBytes)
+      if (records.length === 0) return
+      yield* records
+      if (isBackward) last -= records.length
+      else first += records.length
     }
-    return { events, next: next - 1 }
+  }
+
+  /** One read of the log ends at a segment's end or after some megabytes, and this one must reach `last`. */
+  #readBackward(last: number, wanted: number): RawRecord[] {
+    let count = wanted
+    while (this.#log.pageAt(last - count + 1, count).count < count) count = Math.ceil(count / 2)
+    return this.#log.read(last - count + 1, count).reverse()
   }
 
   /** A stream's versions lead to its positions, so nothing else is read. */
-  #stream(
+  *#ofStream(
     tenant: number,
-    tenantKeys: TenantKeys,
     stream: string,
-    { after, limit, bytesMax = Infinity }: EventQuery,
-  ): Page {
-    const last = readHead(this.#log.state, tenant, stream)?.version ?? 0
+    { first, last, isBackward }: Range,
+    fromVersion: number,
+  ): Generator<RawRecord> {
+    const head = readHead(this.#log.state, tenant, stream)
+    if (head === null) return
     const positionOf = (version: number): number =>
       Number(this.#log.state.get(keys.version(tenant, stream, version)))
-    let version = firstAbove(after, last, positionOf)
-    const events: ReadEvent[] = []
-    for (
-      let bytes = 0;
-      version <= last && events.length < limit && bytes < bytesMax;
-      version += 1
-    ) {
-      const [record] = this.#log.read(positionOf(version), 1)
-      const event = record === undefined ? null : this.#open(record, tenant, tenantKeys)
-      if (event !== null) events.push(event)
-      bytes += record?.stored.length ?? 0
-    }
-    const next = version > last ? this.#log.size - 1 : positionOf(version - 1)
-    return { events, next: Math.max(next, after) }
-  }
-
-  #open(record: RawRecord, tenant: number, tenantKeys: TenantKeys): ReadEvent | null {
-    const head: RecordHead = parseHead(record.head)
-    if (head.tenant !== tenant) return null
-    const streamKeys = this.#log.state.get(keys.streamKeys(tenant, head.stream))
-    const opened = tenantKeys.open(streamKeys, record.stored)
-    if (opened === null) return null
-    const event = JSON.parse(opened.text) as CloudEvent
-    return { ...event, position: String(record.position), version: head.version }
+    const low = Math.max(fromVersion, firstAbove(first - 1, head.version, positionOf))
+    const high =
+      head.position <= last ? head.version : firstAbove(last, head.version, positionOf) - 1
+    for (let step = 0; step <= high - low; step += 1)
+      yield* this.#log.read(positionOf(isBackward ? high - step : low + step), 1)
   }
 }
+
+/** The event in a record; null when it is another tenant's, or erased. */
+export function openRecord(
+  state: State,
+  record: RawRecord,
+  tenant: number,
+  tenantKeys: TenantKeys,
+): { readonly event: CloudEvent; readonly version: number } | null {
+  const head = parseHead(record.head)
+  if (head.tenant !== tenant) return null
+  const opened = tenantKeys.open(state.get(keys.streamKeys(tenant, head.stream)), record.stored)
+  if (opened === null) return null
+  return { event: JSON.parse(opened.text) as CloudEvent, version: head.version }
+}
+
+const matches = (event: CloudEvent, { type, streamPrefix = '' }: EventQuery): boolean =>
+  (type === undefined || event.type === type) && event.subject.startsWith(streamPrefix)
 
 /** The first version whose position is above `after`, by halving. */
 function firstAbove(after: number, last: number, positionOf: (version: number) => number): number {

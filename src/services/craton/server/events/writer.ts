@@ -16,6 +16,7 @@ import type { MasterKey } from '../../keys/master-key.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import { saltOf, withSalt } from '../../keys/tenant-keys.js'
 import type { Config } from '../config/config.js'
+import { assertSameAppend } from './duplicates.js'
 import type { Notary } from './notary.js'
 import type { ProposeOptions, Replica } from '../cluster/replica.js'
 import type { Tenants } from './tenants.js'
@@ -87,10 +88,9 @@ export class Writer {
     const events = given.map((event, order) =>
       completeEvent(event, order, { id: randomUUID(), source: `/tenants/${tenant}`, time }),
     )
-    const hasId = given.map((event) => typeof (event as CloudEvent).id === 'string')
     return this.#write(tenant, events, {
       time,
-      hasId,
+      sent: given as readonly Partial<CloudEvent>[],
       expect: readExpect(request.expect),
       cursor: readCursorMove(request.cursor),
       proposal: { isRefusable: true, span },
@@ -181,14 +181,14 @@ export class Writer {
     events: readonly CloudEvent[],
     options: {
       readonly time: string
-      readonly hasId?: readonly boolean[]
+      readonly sent?: readonly Partial<CloudEvent>[]
       readonly expect?: Readonly<Record<string, Expected>>
       readonly cursor?: CursorMove | undefined
       readonly command?: Partial<Command>
       readonly proposal?: ProposeOptions
     },
   ): Promise<AppendAnswer> {
-    const { time, hasId = [], expect = {}, cursor, command = {}, proposal } = options
+    const { time, sent = [], expect = {}, cursor, command = {}, proposal } = options
     const tenantKeys = await this.#tenants.keys(tenant)
     const names = new Map<string, string>()
     const idOf = (name: string): string => {
@@ -196,6 +196,7 @@ export class Writer {
       names.set(id, name)
       return id
     }
+    const hasId = sent.map(({ id }) => id !== undefined)
     const sealed = this.#seal(tenant, events, { tenantKeys, hasId, idOf })
     const expected = Object.entries(expect).map(([name, version]) => [idOf(name), version] as const)
     const outcome = await this.#propose(
@@ -212,6 +213,10 @@ export class Writer {
       },
       proposal,
     )
+    if (outcome.kind === 'stored' && outcome.positions !== undefined) {
+      const { positions } = outcome
+      assertSameAppend(this.#replica.log, { tenant, tenantKeys, sent, positions, cursor })
+    }
     return this.#answer(tenant, outcome, { names, sealed })
   }
 

@@ -17,7 +17,12 @@ const bytesMax = 256 * 1024
 
 interface EventsQuery extends ReadQuery {
   readonly stream?: string
+  readonly stream_prefix?: string
+  readonly type?: string
+  readonly from_version?: string
+  readonly direction?: string
   readonly after?: string
+  readonly before?: string
   readonly limit?: string
 }
 
@@ -88,38 +93,55 @@ async function readEvents(
   request: FastifyRequest<{ Params: TenantParameters; Querystring: EventsQuery }>,
   reply: FastifyReply,
 ): Promise<unknown> {
-  const { stream, after: given = '-1', limit: wanted } = request.query
   const tenant = tenantOf(services, request.params)
-  const lastId = request.headers['last-event-id']
-  const after = readNumber('after', typeof lastId === 'string' ? lastId : given, -1)
-  const limit = readNumber('limit', wanted ?? String(limitDefault), 1)
+  const query = readQuery(request.query, request.headers['last-event-id'])
+  await eventually(services, request.query)
+  if (query.stream !== undefined) await services.reader.assertNotErased(tenant, query.stream)
+  if (request.headers.accept?.includes('text/event-stream') !== true)
+    return reply.type('application/json; charset=utf-8').send(await list(services, tenant, query))
+  if (query.direction === 'backward' || query.before !== undefined)
+    throw invalid('a feed goes forward without end; remove direction and before')
+  reply.hijack()
+  feeds.add(reply.raw)
+  await follow(services, reply.raw, tenant, query)
+  return reply
+}
+
+function readQuery(given: EventsQuery, lastId: unknown): EventQuery {
+  const { stream, stream_prefix: streamPrefix, type, direction = 'forward' } = given
+  const optional = (name: 'before' | 'from_version'): number | undefined =>
+    given[name] === undefined ? undefined : readNumber(name, given[name], 0)
+  const after = readNumber('after', typeof lastId === 'string' ? lastId : (given.after ?? '-1'), -1)
+  const limit = readNumber('limit', given.limit ?? String(limitDefault), 1)
   if (limit > limitMax) {
     throw new CratonError('limit_exceeded', `limit is ${limit}; at most ${limitMax} events at once`)
   }
-  await eventually(services, request.query)
-  if (stream !== undefined) await services.reader.assertNotErased(tenant, stream)
-  if (request.headers.accept?.includes('text/event-stream') !== true) {
-    return reply
-      .type('application/json; charset=utf-8')
-      .send(await list(services, tenant, { stream, after, limit, bytesMax }))
-  }
-  reply.hijack()
-  feeds.add(reply.raw)
-  await follow(services, reply.raw, { tenant, stream, after })
-  return reply
+  if (direction !== 'forward' && direction !== 'backward')
+    throw invalid(`direction is ${JSON.stringify(direction)}; it must be forward or backward`)
+  if (stream !== undefined && streamPrefix !== undefined)
+    throw invalid('stream and stream_prefix exclude each other; give one of them')
+  if (stream === undefined && given.from_version !== undefined)
+    throw invalid('from_version counts within one stream; give stream too')
+  const [before, fromVersion] = [optional('before'), optional('from_version')]
+  return { stream, streamPrefix, type, fromVersion, direction, after, before, limit, bytesMax }
 }
 
 /** The JSON of up to `limit` events. A large answer is streamed rather than cut, since clients take a short one for the end. */
 async function list(
   { reader, replica }: Services,
   tenant: number,
-  query: EventQuery,
+  given: EventQuery,
 ): Promise<string | Readable> {
-  const last = replica.log.size - 1
+  const { stream } = given
+  // Both describe the same moment: what is appended during the read is left out.
+  const version = stream === undefined ? undefined : await reader.version(tenant, stream)
+  const query = { ...given, before: Math.min(given.before ?? Infinity, replica.log.size) }
+  const bound = query.direction === 'backward' ? 'before' : 'after'
   let page = await reader.events(tenant, query)
   let limit = query.limit - page.events.length
-  const isComplete = (): boolean => limit === 0 || page.next >= last
-  if (isComplete()) return JSON.stringify({ events: page.events, next: String(page.next) })
+  const isComplete = (): boolean => limit === 0 || page.isLast
+  const end = (): object => ({ next: String(page.next), version })
+  if (isComplete()) return JSON.stringify({ events: page.events, ...end() })
 
   async function* parts(): AsyncGenerator<string> {
     yield '{"events":['
@@ -130,10 +152,10 @@ async function list(
       }
       if (isComplete()) break
       await setImmediate()
-      page = await reader.events(tenant, { ...query, after: page.next, limit })
+      page = await reader.events(tenant, { ...query, [bound]: page.next, limit })
       limit -= page.events.length
     }
-    yield `],"next":"${page.next}"}`
+    yield `],${JSON.stringify(end()).slice(1)}`
   }
   return Readable.from(parts(), { objectMode: false })
 }
@@ -159,18 +181,14 @@ class Feeds {
 async function follow(
   { reader, replica }: Services,
   response: ServerResponse,
-  { tenant, stream, after }: { tenant: number; stream: string | undefined; after: number },
+  tenant: number,
+  query: EventQuery,
 ): Promise<void> {
   response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
   response.write(': following\n\n')
-  let position = after
+  let position = query.after
   while (!response.closed) {
-    const page = await reader.events(tenant, {
-      stream,
-      after: position,
-      limit: limitDefault,
-      bytesMax,
-    })
+    const page = await reader.events(tenant, { ...query, after: position, limit: limitDefault })
     for (const event of page.events) {
       response.write(`id: ${event.position}\ndata: ${JSON.stringify(event)}\n\n`)
     }
@@ -202,3 +220,5 @@ function readNumber(name: string, text: string, min: number): number {
   }
   return value
 }
+
+const invalid = (message: string): CratonError => new CratonError('invalid_request', message)

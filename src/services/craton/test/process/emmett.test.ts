@@ -38,6 +38,15 @@ test('Emmett appends, aggregates, and hears of a conflict', async (t) => {
     read: { to: 1n },
   })
   t.like(partial, { state: 2, currentStreamVersion: 1n })
+  for (const [range, pieces] of [
+    [{ from: 2n }, [3]],
+    [{ from: 1n, maxCount: 1n }, [2]],
+    [{ from: 3n }, []],
+    [{ to: 0n }, []],
+  ] as const) {
+    const { events, currentStreamVersion } = await store.readStream<Added>('cart-1', range)
+    t.deepEqual([events.map(({ data }) => data.pieces), currentStreamVersion], [pieces, 2n])
+  }
   const stale = store.readStream('cart-1', { expectedStreamVersion: 5n })
   await t.throwsAsync(stale, { instanceOf: ExpectedVersionConflictError })
 
