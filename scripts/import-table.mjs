@@ -32,6 +32,7 @@ export const rooms = {
   security: {
     pure: false,
     imports: ['base', 'config', 'os'],
+    importsTypes: ['telemetry'],
     importsFiles: ['src/telemetry/optional-package.ts'],
     packages: ['@peculiar/x509', 'reflect-metadata'],
   },
@@ -116,7 +117,8 @@ export const rooms = {
   },
   service: {
     pure: false,
-    imports: ['base', 'config'],
+    imports: ['base', 'config', 'security'],
+    importsFiles: ['src/transport/plain-connections.ts'],
     packages: ['commander', 'csv-parse', 'iconv-lite'],
   },
   testing: { pure: false, imports: ['base', 'config', 'machine', 'node'] },

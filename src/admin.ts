@@ -10,7 +10,7 @@ export type {
   AdminRouteOptions,
   AdminRoutes,
 } from './admin/http.js'
-export type { Authenticate } from './admin/gate.js'
+export type { Authenticate } from './admin/entrance.js'
 export {
   adminListenDefault,
   missingAdminPackage,

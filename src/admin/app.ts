@@ -1,12 +1,11 @@
 import type { RequestListener } from 'node:http'
 import type { fastify } from 'fastify'
 import { ClustorError } from '../base/errors.js'
-import type { Credentials } from '../security/credentials.js'
+import type { Gate } from '../security/gate.js'
 import { loadOptional } from '../telemetry/optional-package.js'
 import { ConnectionLimit } from '../transport/connection-limit.js'
 import { Entrance } from './entrance.js'
-import type { RouteConfig, Serve } from './entrance.js'
-import type { Trust } from './gate.js'
+import type { Authenticate, RouteConfig, Serve } from './entrance.js'
 import { httpErrorOf } from './http-error.js'
 import type { HttpError } from './http-error.js'
 import type { AdminApp, AdminRequest, AdminRoutes } from './http.js'
@@ -26,8 +25,8 @@ export interface App {
 
 export interface AppOptions {
   readonly routes: readonly AdminRoutes[]
-  readonly trust: Trust
-  readonly credentials: Credentials | undefined
+  readonly authenticate: Authenticate
+  readonly gate: Gate
 }
 
 /** Room for probes and refusals while adminRequestsMax are in progress. */

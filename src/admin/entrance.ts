@@ -1,14 +1,14 @@
-import type { Socket } from 'node:net'
-import { TLSSocket } from 'node:tls'
 import { ClustorError } from '../base/errors.js'
 import type { CallGuard, GuardedCall } from '../security/call-guard.js'
-import type { Credentials } from '../security/credentials.js'
+import { anybody } from '../security/gate.js'
+import type { Gate } from '../security/gate.js'
 import type { Caller } from '../security/identity.js'
-import { isLoopback } from '../transport/sockets.js'
-import { anybody, assertRole, callerOf } from './gate.js'
-import type { Door, Trust } from './gate.js'
+import { mayDo } from '../security/identity.js'
 import type { AdminRequest, AdminRole } from './http.js'
 import { bodyOf, idempotencyKeyOf } from './request-body.js'
+
+/** Says who calls, for example by an API key; null leaves it to the connection. */
+export type Authenticate = (request: AdminRequest) => Caller | null | Promise<Caller | null>
 
 /** What an address serves: everything, nothing that administers the node, or probes and metrics alone. */
 export const serveKinds = ['all', 'product', 'probes'] as const
@@ -21,13 +21,15 @@ export interface RouteConfig {
   readonly role?: AdminRole
   /** Calls with a name are decided about when their body is known, since it is written down with them. */
   readonly call?: string
+  /** False: the audit log gets only the path's parameters, since the body is large or secret. */
+  readonly auditsBody?: boolean
   /** Whether it is clustor's, not the product's. */
   readonly isOwn?: boolean
 }
 
 export interface EntranceOptions {
-  readonly trust: Trust
-  readonly credentials: Credentials | undefined
+  readonly authenticate: Authenticate
+  readonly gate: Gate
   readonly guard: CallGuard
 }
 
@@ -48,26 +50,28 @@ export class Entrance {
 
   /** Before the body is read. @throws ERR_FORBIDDEN, ERR_CERTIFICATE; ERR_NOT_FOUND for what the address does not serve */
   async arrive(request: AdminRequest, config: RouteConfig): Promise<void> {
-    const { role = 'admin', call } = config
+    const { role = 'admin', call, auditsBody = true } = config
     if (!isServed(this.#narrow.get(request.raw) ?? 'all', request, config)) throw unserved(request)
     if (role === 'none') return
-    const { trust, credentials, guard } = this.#options
-    const caller = await callerOf(request, doorOf(request.raw.socket, credentials), trust)
+    const { authenticate, gate, guard } = this.#options
+    const caller = (await authenticate(request)) ?? gate.identify(request.raw)
     // Operators need the status of a node that cannot join.
-    if (config.isOwn !== true || role !== 'observer') guard.assertVerified(caller)
-    if (call !== undefined && caller !== anybody) {
+    if (config.isOwn === true && role === 'observer' && mayDo(caller.role, role)) return
+    if (call === undefined) {
+      gate.authorize(caller, { call: routeOf(request), needed: role, arguments: {} })
+    } else if (caller === anybody || !auditsBody) {
+      await gate.authorizeAudited(caller, guarded(request, call, role))
+    } else {
+      guard.assertVerified(caller)
       this.#callers.set(request.raw, caller)
-      return
     }
-    if (call !== undefined) await guard.refused(caller, guarded(request, call, role))
-    assertRole(caller, role, request)
   }
 
   /** Behind it. @throws ERR_FORBIDDEN */
   async pass(request: AdminRequest, { role = 'admin', call }: RouteConfig): Promise<void> {
     const caller = this.#callers.get(request.raw)
     if (caller === undefined || call === undefined) return
-    await this.#options.guard.pass(caller, guarded(request, call, role))
+    await this.#options.gate.authorizeAudited(caller, guarded(request, call, role))
   }
 }
 
@@ -91,8 +95,8 @@ function guarded(request: AdminRequest, call: string, needed: AdminRole): Guarde
   return { call, needed, arguments: { ...body, ...(request.params as object), ...key } }
 }
 
-const doorOf = (socket: Socket, credentials: Credentials | undefined): Door => ({
-  local: isLoopback(socket.localAddress ?? ''),
-  certified: () =>
-    socket instanceof TLSSocket && credentials !== undefined ? credentials.admit(socket) : null,
-})
+/** The route's pattern: a path or query may hold personal data, which does not belong in the audit log. */
+function routeOf(request: AdminRequest): string {
+  const { routeOptions } = request as { readonly routeOptions?: { readonly url?: string } }
+  return `${request.method} ${routeOptions?.url ?? request.url}`
+}

@@ -37,6 +37,10 @@ export interface AdminRouteOptions {
   readonly config?: {
     /** Who may call it; `admin` unless said. `none`: everybody, without a certificate. */
     readonly role?: AdminRole
+    /** Its name in the audit log; without one, only refusals are recorded. */
+    readonly call?: string
+    /** False: the audit log gets only the path's parameters, since the body is large or secret. */
+    readonly auditsBody?: boolean
     /** The body of a refusal, where it is another than that of all routes; null for one that is not. */
     readonly refusal?: Refusal | undefined
   }

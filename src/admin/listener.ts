@@ -6,11 +6,12 @@ import { ClustorError } from '../base/errors.js'
 import { isLoopback, listeningAddress, parseAddress, startListening } from '../transport/sockets.js'
 import { createRegistry } from '../telemetry/registry.js'
 import type { Credentials } from '../security/credentials.js'
+import { Gate } from '../security/gate.js'
+import type { LegacyAccess } from '../security/legacy-access.js'
 import { createApp, loadFastify } from './app.js'
 import type { App } from './app.js'
 import { serveKinds } from './entrance.js'
-import type { Serve } from './entrance.js'
-import type { Authenticate } from './gate.js'
+import type { Authenticate, Serve } from './entrance.js'
 import type { AdminRole, AdminRoutes } from './http.js'
 import type { AdminSubject } from './subject.js'
 import { divertPlain } from '../transport/plain-connections.js'
@@ -26,6 +27,8 @@ export interface AdminOptions {
   readonly authenticate?: Authenticate
   /** The role of whoever calls a plain loopback address; `admin` by default. */
   readonly localRole?: AdminRole
+  /** The access rules of the program's earlier releases, for clusters that still use them. */
+  readonly legacy?: LegacyAccess
 }
 
 /** The error that an admin listener would be refused with for want of a package; null when all are here. */
@@ -57,10 +60,8 @@ export class AdminListener {
     credentials?: Credentials,
   ): Promise<AdminListener> {
     const { listen, routes = [], authenticate = () => null, localRole = 'admin' } = options
-    const app = await createApp(
-      { routes, trust: { authenticate, localRole }, credentials },
-      subject,
-    )
+    const gate = new Gate({ credentials, guard: subject.guard, localRole, legacy: options.legacy })
+    const app = await createApp({ routes, authenticate, gate }, subject)
     const servers: Server[] = []
     const listener = new AdminListener(app, servers)
     try {
@@ -135,8 +136,7 @@ function listenOn(
 
 function secureServer(app: App, serve: Serve, credentials: Credentials): Server {
   const server = createSecureServer(credentials.listenOptions(), app.handle(serve))
-  credentials.follow(server)
-  server.on('secureConnection', (socket) => credentials.watch(socket))
+  credentials.serve(server)
   divertPlain(server, plainProbes(app))
   return server
 }

@@ -3,6 +3,7 @@ import type { ClustorError } from '../base/errors.js'
 import type { Options, RetiredOptions } from '../config/options.js'
 import type { TenantInput } from '../config/tenants.js'
 import type { TlsSettings } from '../config/tls-settings.js'
+import type { Credentials } from '../security/credentials.js'
 import type { Logger } from '../telemetry/logger.js'
 import type { MetricsRegistry } from '../telemetry/registry.js'
 import type { KeyRing } from '../wal/key-ring.js'
@@ -57,6 +58,9 @@ export interface NodeOptions extends Partial<Options>, RetiredOptions {
   readonly tls?: TlsSettings
   /** The same by directory, as `clustor security issue` makes it. */
   readonly identity?: string
+  /** Instead of `tls`: certificates that the program has opened for listeners of its own. The node applies the cluster's roles and
+   *  revocations to them. */
+  readonly credentials?: Credentials
   /** Listens without certificates on addresses that other machines reach: whoever reaches them may do everything. */
   readonly insecure?: boolean
   /** Where to listen for the other nodes; by default this node's member address. */
@@ -77,7 +81,7 @@ export interface NodeOptions extends Partial<Options>, RetiredOptions {
  *  no option here: the machines are in a module, and keys in `keysFile`. */
 export interface ThreadNodeOptions extends Omit<
   NodeOptions,
-  'machines' | 'keys' | 'registry' | 'admin'
+  'machines' | 'keys' | 'credentials' | 'registry' | 'admin'
 > {
   /** The module of the state machines: a URL, or a path from the working directory. It exports `machines`, as the option of that name, or
    *  functions that make a machine: `stateMachine`, or others by name. */

@@ -114,7 +114,9 @@ export class Node {
     const onCall = (request: ControlMap): Promise<ControlMap> => node.#answer(request)
     const onPull: PullHandler = (request) => node.#partitions.serveSnapshot(request)
     const { tls, cluster } = config
-    const credentials = tls === null ? undefined : await Credentials.open(tls, cluster, onProblem)
+    const credentials =
+      rest.credentials?.retain() ??
+      (tls ? await Credentials.open(tls, cluster, onProblem) : undefined)
     credentials?.obey(members.rules)
     const transport = await listenForPeers(config, members, {
       onCall,
@@ -281,6 +283,16 @@ export class Node {
   /** The admin listener; null without option `admin`. */
   get admin(): AdminListener | null {
     return this.#administration.listener
+  }
+
+  /** The certificates, with the cluster's roles and revocations, for a program's own connections; undefined without TLS. */
+  get credentials(): Credentials | undefined {
+    return this.#credentials
+  }
+
+  /** The audit log, for the `Gate` of a program's own listener. */
+  get guard(): CallGuard {
+    return this.#guard
   }
 
   /** Where the metrics are; null without options `registry` and `admin`. */

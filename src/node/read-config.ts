@@ -11,7 +11,8 @@ type ConfigInput = Omit<
 >
 
 /** The options of `Node.open`, over those of the environment. @throws ERR_INVALID_ARGUMENT naming the option. */
-export function readConfig(given: ConfigInput): NodeConfig {
+export function readConfig({ credentials, ...options }: ConfigInput): NodeConfig {
+  const given = credentials === undefined ? options : { ...options, tls: credentials.files }
   const known = new Set<string>(settingNames)
   const entries = Object.entries(flattenTls({ ...given }, 'Node.open'))
   for (const warning of retiredWarnings({ source: 'Node.open', values: given })) {

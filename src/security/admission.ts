@@ -20,6 +20,12 @@ export interface AdmissionRules {
   readonly nodes: ReadonlySet<string>
   /** The role of a name that is none of ours, `DNS:…` or `URI:…`; null when nobody gave it one. */
   roleOf(name: string): CallerRole | 'node' | null
+  readonly legacy?: LegacyRules | undefined
+}
+
+/** Decides about certificates without an assigned role in place of the engine's rules; see LegacyAccess. */
+export interface LegacyRules {
+  admitCertificate(certificate: X509Certificate, strict: Admitted | null): Admitted
 }
 
 /** A certificate from elsewhere may be the same for all nodes. No node has such a name. */
@@ -52,6 +58,8 @@ export function admitSocket(socket: tls.TLSSocket, rules: AdmissionRules): Admit
     })
   }
   if (!socket.authorized) return refuse(untrusted(certificate, String(socket.authorizationError)))
+  // An HTTP connection may outlive the certificate of its handshake.
+  if (Date.parse(certificate.validTo) < Date.now()) return refuse(untrusted(certificate, 'EXPIRED'))
   if (rules.isRevoked(plainSerial(certificate.serialNumber))) {
     const message = `certificate ${certificate.serialNumber} was revoked`
     return refuse({ check: 'revoked', certificate, message })
@@ -65,7 +73,9 @@ function callerOf(certificate: X509Certificate, rules: AdmissionRules): Admitted
   if (identity?.cluster === rules.cluster) {
     const node = identity.kind === 'node' ? identity.name : null
     const name = formatIdentity(identity)
-    return { name, role: identityKinds[identity.kind], node, validUntilMs }
+    const tenant = identity.tenant === null ? {} : { tenant: identity.tenant }
+    const caller = { name, role: identityKinds[identity.kind], node, validUntilMs, ...tenant }
+    return rules.legacy?.admitCertificate(certificate, caller) ?? caller
   }
   const breakGlass = breakGlassOf(certificate)
   if (breakGlass?.cluster === rules.cluster) {
@@ -77,7 +87,7 @@ function callerOf(certificate: X509Certificate, rules: AdmissionRules): Admitted
     if (role === 'node') return { name, role: 'admin', node: anyNode, validUntilMs }
     if (role !== null) return { name, role, node: null, validUntilMs }
   }
-  return null
+  return rules.legacy?.admitCertificate(certificate, null) ?? null
 }
 
 function untrusted(certificate: X509Certificate, reason: string): CertificateProblem {

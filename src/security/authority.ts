@@ -4,7 +4,7 @@ import { appendFile, readFile, rm, writeFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import path from 'node:path'
 import type * as X509 from '@peculiar/x509'
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import { loadOptional } from '../telemetry/optional-package.js'
 import { makeDirectories, replaceFile, syncDirectory } from '../os/replace-file.js'
 import { breakGlassMsMax, breakGlassSkewMs, formatBreakGlass } from './break-glass.js'
@@ -115,23 +115,89 @@ interface CertificateContent extends Period {
   readonly names: readonly AlternativeName[]
 }
 
+/** A certificate and its private key, as PEM. */
+export interface KeyedCertificate {
+  readonly certificate: string
+  readonly key: string
+}
+
+/** Makes an authority without storing it. @throws ERR_PACKAGE_MISSING */
+export async function generateAuthority(cluster: string, days: number): Promise<KeyedCertificate> {
+  const { certificate, key } = await newAuthority(cluster, days)
+  return { certificate, key }
+}
+
+/** Makes a private key and a PKCS #10 signing request for it, both as PEM. @throws ERR_PACKAGE_MISSING */
+export async function createSigningRequest(
+  name: string,
+): Promise<{ readonly request: string; readonly key: string }> {
+  const x509 = await loadX509()
+  const keys = await newKeys()
+  const request = await x509.Pkcs10CertificateRequestGenerator.create({
+    name: [{ CN: [name] }],
+    keys,
+    signingAlgorithm: algorithm,
+  })
+  return { request: request.toString('pem'), key: privatePem(keys.privateKey) }
+}
+
+/** Issues a certificate for the key of a signing request. The names come from `wanted`, never from the request.
+ *  @returns the certificate as PEM. @throws ERR_INVALID_ARGUMENT for a request that its key did not sign; ERR_PACKAGE_MISSING. */
+export async function signRequest(
+  authority: KeyedCertificate,
+  signingRequest: string,
+  wanted: CertificateRequest,
+): Promise<string> {
+  const publicKey = await keyOfRequest(signingRequest)
+  const { cluster, name } = wanted.identity
+  const content = { cluster, name, names: namesFor(wanted), ...period(wanted.validMs) }
+  return sign(await issuerOf(authority), publicKey, content)
+}
+
+async function keyOfRequest(pem: string): Promise<X509.PublicKey> {
+  const x509 = await loadX509()
+  try {
+    const request = new x509.Pkcs10CertificateRequest(pem)
+    if (await request.verify()) return request.publicKey
+    throw new Error('its signature does not match its key')
+  } catch (cause) {
+    const message = `the signing request is invalid: ${messageOf(cause)}`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
+  }
+}
+
 async function issue(
   authority: string,
   directory: string,
-  { cluster, name, names, ...life }: CertificateContent,
+  content: CertificateContent,
 ): Promise<IssuedCertificate> {
-  const x509 = await loadX509()
   const trusted = await readFileOf(authority, 'ca.pem')
-  const { issuer, signingKey } = await readIssuer(authority)
+  const issuer = await readIssuer(authority)
   const vouched = await readFile(path.join(authority, vouchedFile), 'utf8').catch(() => '')
   const keys = await newKeys()
+  const text = `${await sign(issuer, keys.publicKey, content)}${vouched}`
+  const files = filesIn(directory)
+  await makeDirectories(directory)
+  // A node that reads between two of these finds a key that does not fit, keeps what it has, and looks again.
+  await replaceFile(files.keyFile, privatePem(keys.privateKey))
+  await replaceFile(files.caFile, trusted, publicMode)
+  await replaceFile(files.certFile, text, publicMode)
+  return summaryOf(directory, text)
+}
+
+async function sign(
+  { issuer, signingKey }: Issuer,
+  publicKey: webcrypto.CryptoKey | X509.PublicKey,
+  { cluster, name, names, ...life }: CertificateContent,
+): Promise<string> {
+  const x509 = await loadX509()
   const certificate = await x509.X509CertificateGenerator.create({
     ...life,
     serialNumber: newSerial(),
     subject: `O=${cluster}, CN=${name}`,
     issuer: issuer.subject,
     signingAlgorithm: algorithm,
-    publicKey: keys.publicKey,
+    publicKey,
     signingKey,
     extensions: [
       new x509.SubjectAlternativeNameExtension([...names]),
@@ -139,14 +205,7 @@ async function issue(
       await x509.AuthorityKeyIdentifierExtension.create(issuer),
     ],
   })
-  const files = filesIn(directory)
-  await makeDirectories(directory)
-  const text = `${certificate.toString('pem')}\n${vouched}`
-  // A node that reads between two of these finds a key that does not fit, keeps what it has, and looks again.
-  await replaceFile(files.keyFile, privatePem(keys.privateKey))
-  await replaceFile(files.caFile, trusted, publicMode)
-  await replaceFile(files.certFile, text, publicMode)
-  return summaryOf(directory, text)
+  return `${certificate.toString('pem')}\n`
 }
 
 /** Adds a serial number to the authority's list, which nodes read as `revokedFile`. */
@@ -174,9 +233,16 @@ interface Issuer {
 }
 
 async function readIssuer(authority: string): Promise<Issuer> {
+  const certificate = await readFileOf(authority, 'ca.pem')
+  return issuerOf({ certificate, key: await readFileOf(authority, 'ca.key') })
+}
+
+async function issuerOf({ certificate, key }: KeyedCertificate): Promise<Issuer> {
   const x509 = await loadX509()
-  const issuer = new x509.X509Certificate(firstOf(await readFileOf(authority, 'ca.pem')))
-  return { issuer, signingKey: await importKey(await readFileOf(authority, 'ca.key')) }
+  return {
+    issuer: new x509.X509Certificate(firstOf(certificate)),
+    signingKey: await importKey(key),
+  }
 }
 
 /** The certificate of one authority, made by another. */

@@ -4,10 +4,11 @@ import path from 'node:path'
 import tls from 'node:tls'
 import { ClustorError, messageOf } from '../base/errors.js'
 import type { TlsSettings } from '../config/tls-settings.js'
-import type { Admitted, AdmissionRules } from './admission.js'
+import type { Admitted, AdmissionRules, LegacyRules } from './admission.js'
 import { admitSocket } from './admission.js'
 import { certificateName, identityOf, namesOf, plainSerial } from './certificate.js'
 import type { CallerRole, Identity } from './identity.js'
+import { certificatesIn, withTrustAnchors } from './trust-anchors.js'
 
 /** The files in a directory that `clustor security issue` made. */
 export const filesIn = (directory: string): TlsSettings => ({
@@ -16,17 +17,24 @@ export const filesIn = (directory: string): TlsSettings => ({
   caFile: path.join(directory, 'ca.pem'),
 })
 
+/** A server that asks for no client certificates has no CA file; its own requests trust the system's CAs. */
+export type CredentialFiles = Omit<TlsSettings, 'caFile'> & { readonly caFile?: string }
+
+/** Where a program's listener differs from the engine's, which require TLS 1.3 and finish every handshake. */
+export type ListenerTls = Pick<tls.TlsOptions, 'minVersion' | 'rejectUnauthorized'>
+
 /** How often the files are looked at. */
 const lookMs = 10_000
 /** A handshake that stalls takes a connection's place and delays closing; Node.js would allow it two minutes. */
 const handshakeMsMax = 10_000
+const timerMsMax = 2 ** 31 - 1
 
 interface Material {
   /** Shared by all that a node dials: an open console makes it call every peer once a second. */
   readonly secureContext: tls.SecureContext
   readonly cert: Buffer
   readonly key: Buffer
-  readonly ca: Buffer
+  readonly ca: Buffer | undefined
   readonly revoked: ReadonlySet<string>
   readonly certificate: X509Certificate
 }
@@ -42,8 +50,9 @@ interface WatchedConnection {
 /** A node's certificate, key and trusted authorities, read again when their files change: what listens and what dials takes the
  *  newest, without a restart. */
 export class Credentials {
+  static readonly #open = new Set<Credentials>()
   readonly cluster: string
-  readonly #files: TlsSettings
+  readonly files: CredentialFiles
   readonly #onProblem: (error: ClustorError) => void
   readonly #renewed = new Set<() => void>()
   readonly #watched = new Set<WatchedConnection>()
@@ -51,6 +60,7 @@ export class Credentials {
   readonly #nodes: Set<string>
   readonly #timer: NodeJS.Timeout
   #material: Material
+  #owners = 1
   /** Roles of names that are no SPIFFE names of the cluster. */
   #roles: ReadonlyMap<string, CallerRole | 'node'> = new Map()
   /** Serial numbers that the cluster revoked, beside those of the file. */
@@ -58,21 +68,34 @@ export class Credentials {
 
   /** @throws ERR_CERTIFICATE_FILES when a file cannot be read or the three do not belong together. */
   static async open(
-    files: TlsSettings,
+    files: CredentialFiles,
     cluster: string,
     onProblem: (error: ClustorError) => void = () => undefined,
   ): Promise<Credentials> {
-    const material = await Promise.resolve(files).then(readMaterial)
-    return new Credentials(files, cluster, onProblem, material)
+    return Credentials.openSync(await Promise.resolve(files), cluster, onProblem)
+  }
+
+  /** @throws as `open` */
+  static openSync(
+    files: CredentialFiles,
+    cluster: string,
+    onProblem: (error: ClustorError) => void,
+  ): Credentials {
+    return new Credentials(files, cluster, onProblem, readMaterial(files))
+  }
+
+  /** Reads the files of all open credentials of this process again. */
+  static refreshAll(): void {
+    for (const credentials of Credentials.#open) credentials.refresh()
   }
 
   private constructor(
-    files: TlsSettings,
+    files: CredentialFiles,
     cluster: string,
     onProblem: (error: ClustorError) => void,
     material: Material,
   ) {
-    this.#files = files
+    this.files = files
     this.#nodes = nodeNames(files)
     this.cluster = cluster
     this.#onProblem = onProblem
@@ -81,10 +104,16 @@ export class Credentials {
       this.refresh()
     }, lookMs)
     this.#timer.unref()
+    Credentials.#open.add(this)
   }
 
   get certificate(): X509Certificate {
     return this.#material.certificate
+  }
+
+  /** The certificates of the CA file. */
+  get authorities(): readonly X509Certificate[] {
+    return certificatesIn(this.#material.ca ?? '')
   }
 
   /** Who this is; null when the certificate has no SPIFFE name of clustor's form. */
@@ -163,21 +192,37 @@ export class Credentials {
   }
 
   /** Options of a listener. Everybody's handshake is finished, so that who is refused hears why from the gate. */
-  listenOptions(): tls.TlsOptions {
+  listenOptions(overrides: ListenerTls = {}): tls.TlsOptions {
     const { cert, key, ca } = this.#material
     const callers = {
-      requestCert: true,
+      requestCert: ca !== undefined,
       rejectUnauthorized: false,
       handshakeTimeout: handshakeMsMax,
     }
-    return { cert, key, ca, minVersion: 'TLSv1.3', ...callers }
+    return { cert, key, ca, minVersion: 'TLSv1.3', ...callers, ...overrides }
   }
 
   /** Keeps a listener's certificate the newest, for as long as it listens. */
-  follow(server: tls.Server): void {
-    const renew = (): void => server.setSecureContext(this.listenOptions())
+  follow(server: tls.Server, overrides?: ListenerTls): void {
+    const renew = (): void => server.setSecureContext(this.listenOptions(overrides))
     this.#renewed.add(renew)
     server.once('close', () => this.#renewed.delete(renew))
+  }
+
+  /** As `follow`, and closes each connection of the listener when its client certificate is revoked or expires. */
+  serve(server: tls.Server, overrides?: ListenerTls): void {
+    this.follow(server, overrides)
+    server.on('secureConnection', (socket) => {
+      this.watch(socket)
+      const leftMs = Date.parse(socket.getPeerX509Certificate()?.validTo ?? '') - Date.now()
+      if (leftMs > 0) closeAfter(socket, leftMs)
+    })
+  }
+
+  /** Options of a connection to a server that is checked by its host name. */
+  clientOptions(): tls.ConnectionOptions {
+    const { cert, key, ca } = this.#material
+    return { cert, key, ca }
   }
 
   /** Options of a connection to another node: names decide there, not host names.
@@ -195,25 +240,35 @@ export class Credentials {
   }
 
   /** Says who is at the other end of an accepted connection. @throws ERR_CERTIFICATE */
-  admit(socket: tls.TLSSocket): Admitted {
+  admit(socket: tls.TLSSocket, legacy?: LegacyRules): Admitted {
     const rules: AdmissionRules = {
       cluster: this.cluster,
       own: this.certificate,
       nodes: this.#nodes,
       isRevoked: (serial) => this.#isRevoked(serial),
       roleOf: (name) => this.#roles.get(name) ?? null,
+      legacy,
     }
     return admitSocket(socket, rules)
   }
 
+  /** Adds an owner. The files are watched until every owner has called `close`. */
+  retain(): this {
+    this.#owners += 1
+    return this
+  }
+
   close(): void {
+    this.#owners -= 1
+    if (this.#owners > 0) return
     clearInterval(this.#timer)
     this.#renewed.clear()
+    Credentials.#open.delete(this)
   }
 
   #read(): Material {
     try {
-      return readMaterial(this.#files)
+      return readMaterial(this.files)
     } catch (error) {
       if (!(error instanceof ClustorError)) throw error
       this.#onProblem(error)
@@ -230,7 +285,19 @@ export class Credentials {
   }
 }
 
-const nodeNames = ({ nodes = [] }: TlsSettings): Set<string> => new Set(nodes.map(certificateName))
+function closeAfter(socket: tls.TLSSocket, leftMs: number): void {
+  const next = (): void => {
+    socket.off('close', cancel)
+    if (leftMs > timerMsMax) closeAfter(socket, leftMs - timerMsMax)
+    else socket.destroy()
+  }
+  const timer = setTimeout(next, Math.min(leftMs, timerMsMax)).unref()
+  const cancel = (): void => clearTimeout(timer)
+  socket.once('close', cancel)
+}
+
+const nodeNames = ({ nodes = [] }: CredentialFiles): Set<string> =>
+  new Set(nodes.map(certificateName))
 
 /** Whose certificate a connection to a node accepts. */
 interface WantedNode {
@@ -299,11 +366,12 @@ export async function followIdentity(
 }
 
 /** They are small, and read seldom: nobody waits for that. */
-function readMaterial(files: TlsSettings): Material {
-  const [cert, key, ca] = [files.certFile, files.keyFile, files.caFile].map(readPem)
+function readMaterial(files: CredentialFiles): Material {
+  const [cert, key] = [readPem(files.certFile), readPem(files.keyFile)]
+  const ca = files.caFile === undefined ? undefined : readPem(files.caFile)
   const revoked = files.revokedFile === undefined ? '' : String(readPem(files.revokedFile))
   try {
-    const material = { cert, key, ca } as { cert: Buffer; key: Buffer; ca: Buffer }
+    const material = { cert, key, ca: ca && withTrustAnchors(ca) }
     // Refuses a key that is not the certificate's, here instead of at the first handshake.
     const secureContext = tls.createSecureContext({ ...material, minVersion: 'TLSv1.3' })
     return {
@@ -314,7 +382,10 @@ function readMaterial(files: TlsSettings): Material {
     }
   } catch (cause) {
     const reason = messageOf(cause)
-    const message = `${files.certFile}, ${files.keyFile} and ${files.caFile} are not a usable certificate, key and CA: ${reason}`
+    const message =
+      files.caFile === undefined
+        ? `${files.certFile} and ${files.keyFile} are not a usable certificate and key: ${reason}`
+        : `${files.certFile}, ${files.keyFile} and ${files.caFile} are not a usable certificate, key and CA: ${reason}`
     throw new ClustorError('ERR_CERTIFICATE_FILES', message, { cause, fields: { ...files } })
   }
 }
@@ -332,5 +403,5 @@ function readPem(file: string): Buffer {
 const isSame = (left: Material, right: Material): boolean =>
   left.cert.equals(right.cert) &&
   left.key.equals(right.key) &&
-  left.ca.equals(right.ca) &&
+  String(left.ca) === String(right.ca) &&
   [...left.revoked].join() === [...right.revoked].join()

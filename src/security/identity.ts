@@ -13,6 +13,10 @@ export interface Caller {
   readonly role: CallerRole
   /** What he may do besides, once. */
   readonly breakGlass?: BreakGlass
+  /** The one tenant that its certificate is for. */
+  readonly tenant?: string
+  /** Only legacy access rules admit it; the engine's rules would refuse it. */
+  readonly isForeign?: true
 }
 
 /** How a session knows whom it belongs to: 16 bytes in hex. By the name and not by the certificate, which is replaced. */

@@ -13,8 +13,8 @@ export function divertPlain(server: tls.Server, onPlain: (socket: net.Socket) =>
   const handshakes = server.listeners('connection')
   server.removeAllListeners('connection')
   server.on('connection', (socket: net.Socket) => {
-    peek(socket, (head) => {
-      if (head.equals(tlsHead.subarray(0, head.length))) {
+    peek(socket, silentMsMax, (head) => {
+      if (isTlsHandshake(head)) {
         for (const handshake of handshakes) Reflect.apply(handshake, server, [socket])
       } else {
         onPlain(socket)
@@ -32,8 +32,12 @@ export const speaksNoTls = (): ClustorError =>
     { fields: { check: 'missing' } },
   )
 
-function peek(socket: net.Socket, onHead: (head: Buffer) => void): void {
-  const silence = setTimeout(() => socket.destroy(), silentMsMax)
+export const isTlsHandshake = (head: Buffer): boolean =>
+  head.equals(tlsHead.subarray(0, head.length))
+
+/** Passes on the first one or two bytes of a connection, and leaves it paused with all its data unread. */
+export function peek(socket: net.Socket, timeoutMs: number, onHead: (head: Buffer) => void): void {
+  const silence = setTimeout(() => socket.destroy(), timeoutMs)
   socket.on('error', () => socket.destroy())
   socket.once('close', () => clearTimeout(silence))
   socket.once('data', (chunk: Buffer) => {

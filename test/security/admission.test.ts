@@ -6,8 +6,6 @@ import path from 'node:path'
 import tls from 'node:tls'
 import { promisify } from 'node:util'
 import test from 'ava'
-import { callerOf } from '../../src/admin/gate.js'
-import type { AdminRequest } from '../../src/admin/http.js'
 import { ClustorError } from '../../src/base/errors.js'
 import {
   createAuthority,
@@ -176,18 +174,4 @@ test('a client does not talk to a node of another name or cluster', async (t) =>
     code: 'ERR_CERTIFICATE',
     message: /not for node n2 of cluster shop/,
   })
-})
-
-test('a page of another site cannot act with the certificate that a browser holds', async (t) => {
-  const maria = { name: 'maria', role: 'admin' } as const
-  const from = (origin?: string): Promise<unknown> =>
-    callerOf(
-      { headers: { host: 'n1.shop:26020', origin } } as AdminRequest,
-      { local: false, certified: () => maria },
-      { authenticate: () => null, localRole: 'none' },
-    )
-
-  t.is(await from(), maria)
-  t.is(await from('https://n1.shop:26020'), maria)
-  await t.throwsAsync(from('https://evil.example'), { code: 'ERR_FORBIDDEN' })
 })

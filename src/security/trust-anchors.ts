@@ -1,0 +1,29 @@
+import { X509Certificate } from 'node:crypto'
+
+/** OpenSSL's trust settings (X509_CERT_AUX) in DER: trusted for serverAuth and clientAuth. */
+const trustedForTls = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')
+
+/** The certificates of a PEM file, in order. */
+export const certificatesIn = (pem: Buffer | string): X509Certificate[] =>
+  (pem.toString().match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).map(
+    (block) => new X509Certificate(block),
+  )
+
+/** Makes every CA of a file a trust anchor, also an intermediate whose root is missing. OpenSSL ends a chain only at a self-signed
+ *  certificate or at one with trust settings, and a Node.js 20 server ignores `allowPartialTrustChain`. */
+export function withTrustAnchors(pem: Buffer): Buffer {
+  const all = certificatesIn(pem)
+  const intermediates = all.filter(
+    (each) => each.ca && !all.some((issuer) => each.checkIssued(issuer)),
+  )
+  if (intermediates.length === 0) return pem
+  // The store keeps the first of two equal certificates.
+  return Buffer.concat([Buffer.from(intermediates.map(trustedPem).join('')), pem])
+}
+
+function trustedPem({ raw }: X509Certificate): string {
+  const lines = Buffer.concat([raw, trustedForTls])
+    .toString('base64')
+    .replace(/.{1,64}/g, '$&\n')
+  return `-----BEGIN TRUSTED CERTIFICATE-----\n${lines}-----END TRUSTED CERTIFICATE-----\n`
+}

@@ -1,0 +1,135 @@
+/** The HTTP client of programs built on clustor. Unlike `fetch`, it presents client certificates and reaches Unix sockets. */
+import http from 'node:http'
+import https from 'node:https'
+import type { ConnectionOptions } from 'node:tls'
+
+/** One request. */
+export interface HttpRequest {
+  /** GET by default. */
+  readonly method?: string
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body?: string | Buffer | undefined
+  /** Connects to this Unix socket instead of the URL's host. */
+  readonly socketPath?: string | undefined
+  /** For https; replaces the client's own. */
+  readonly tls?: ConnectionOptions | undefined
+  readonly signal?: AbortSignal | undefined
+  /** How long the server may be silent. */
+  readonly timeoutMs?: number | undefined
+  /** How long the whole exchange may take, including the response body. */
+  readonly deadlineMs?: number | undefined
+  /** Sends the request again if a reused connection is reset before any response, as when the server closes it as idle. The server
+   *  may then receive the request twice. */
+  readonly retryStale?: boolean
+}
+
+/** A response whose body must be read once, or destroyed. */
+export interface HttpResponse {
+  readonly status: number
+  readonly headers: http.IncomingHttpHeaders
+  readonly body: http.IncomingMessage
+  /** @param bytesMax stops reading once this many bytes have arrived. */
+  text(bytesMax?: number): Promise<string>
+  json(): Promise<unknown>
+}
+
+/** Idle connections close after this time, or sooner if the server announces a shorter one. */
+const agentOptions = { keepAlive: true, timeout: 30_000 }
+
+/** Sends requests over connections that stay open. Idle connections do not keep the process alive. */
+export class HttpClient {
+  readonly #plain = new http.Agent(agentOptions)
+  readonly #secure = new https.Agent(agentOptions)
+  readonly #tls: () => ConnectionOptions | undefined
+
+  /** @param tls certificates for https. A function is called for each request, so that a renewed certificate is used at once. */
+  constructor(tls?: ConnectionOptions | (() => ConnectionOptions | undefined)) {
+    this.#tls = typeof tls === 'function' ? tls : () => tls
+  }
+
+  /** Resolves when the response's headers have arrived, whatever its status.
+   *  @throws the connection's error, with its `code`; ETIMEDOUT after a timeout or the deadline. */
+  async request(url: string | URL, request: HttpRequest = {}): Promise<HttpResponse> {
+    const target = new URL(url)
+    const endMs = performance.now() + (request.deadlineMs ?? Infinity)
+    for (;;) {
+      const outgoing = this.#open(target, request)
+      try {
+        return responseOf(await exchange(outgoing, request, endMs), target)
+      } catch (error) {
+        const isReset = (error as NodeJS.ErrnoException).code === 'ECONNRESET'
+        if (request.retryStale !== true || !outgoing.reusedSocket || !isReset) throw error
+      }
+    }
+  }
+
+  /** Closes all connections, also those in use. */
+  close(): void {
+    this.#plain.destroy()
+    this.#secure.destroy()
+  }
+
+  #open(url: URL, request: HttpRequest): http.ClientRequest {
+    const { method = 'GET', headers = {}, body, socketPath, signal } = request
+    const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }
+    const options = { method, headers: { ...headers, ...length }, socketPath, signal }
+    return url.protocol === 'https:'
+      ? https.request(url, { ...(request.tls ?? this.#tls()), ...options, agent: this.#secure })
+      : http.request(url, { ...options, agent: this.#plain })
+  }
+}
+
+function exchange(
+  outgoing: http.ClientRequest,
+  { body, timeoutMs = 0, deadlineMs }: HttpRequest,
+  endMs: number,
+): Promise<http.IncomingMessage> {
+  return new Promise((resolve, reject) => {
+    let incoming: http.IncomingMessage | undefined
+    const expire = (message: string): void => {
+      // Destroying only the request would tell the reader of the body "aborted".
+      const stream = incoming ?? outgoing
+      stream.destroy(Object.assign(new Error(message), { code: 'ETIMEDOUT' }))
+    }
+    if (timeoutMs > 0) {
+      // `outgoing.setTimeout` would start only when the connection is established.
+      outgoing.once('socket', (socket) => socket.setTimeout(timeoutMs))
+      outgoing.once('timeout', () => expire(`no answer within ${timeoutMs / 1000} s`))
+    } else outgoing.setTimeout(0)
+    if (deadlineMs !== undefined) {
+      const message = `no complete response within ${deadlineMs} ms`
+      const timer = setTimeout(expire, Math.max(0, endMs - performance.now()), message)
+      outgoing.once('close', () => clearTimeout(timer))
+    }
+    outgoing.on('error', reject)
+    outgoing.once('response', (response) => {
+      incoming = response
+      resolve(response)
+    })
+    outgoing.end(body)
+  })
+}
+
+function responseOf(body: http.IncomingMessage, { origin }: URL): HttpResponse {
+  const { statusCode: status = 0, headers } = body
+  const json = async (): Promise<unknown> => {
+    const text = await readText(body)
+    try {
+      return JSON.parse(text)
+    } catch (cause) {
+      throw new SyntaxError(`invalid JSON response from ${origin} (HTTP ${status})`, { cause })
+    }
+  }
+  return { status, headers, body, text: (bytesMax) => readText(body, bytesMax), json }
+}
+
+async function readText(body: http.IncomingMessage, bytesMax = Infinity): Promise<string> {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  for await (const chunk of body as AsyncIterable<Buffer>) {
+    chunks.push(chunk)
+    bytes += chunk.length
+    if (bytes >= bytesMax) break
+  }
+  return Buffer.concat(chunks).toString()
+}
