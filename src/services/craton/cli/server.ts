@@ -1,12 +1,13 @@
 import path from 'node:path'
+import { reloadCertificatesOnHangUp } from 'clustor/service'
 import { Command, Option } from 'commander'
 import { version } from '../core/version.js'
 import { ConfigError, configKeys } from '../server/config/config-keys.js'
 import type { Config } from '../server/config/config.js'
 import { loadConfig } from '../server/config/config.js'
-import { checkAccess } from '../server/api/gate.js'
+import { checkAccess } from '../server/api/api-keys.js'
 import { Members } from '../server/cluster/members.js'
-import { readTls } from '../server/config/tls.js'
+import { credentialsOf } from '../server/config/credentials.js'
 import { Logger } from '../server/telemetry/log.js'
 import { finishHelp } from './help.js'
 
@@ -64,7 +65,7 @@ async function run(flags: Flags): Promise<void> {
 }
 
 function validate(config: Config): void {
-  readTls(config)
+  credentialsOf(config)
   checkAccess(config)
   const { self, all } = new Members(config)
   console.log(`The configuration is valid: node ${self.id} of ${all.length}.`)
@@ -83,6 +84,7 @@ function refuse(error: unknown): number {
 }
 
 async function serve(config: Config, isForced: boolean): Promise<void> {
+  reloadCertificatesOnHangUp()
   // Every line of the log is JSON, also what a library warns of.
   const logger = new Logger('craton_server', config.telemetry.log_level)
   process.removeAllListeners('warning').on('warning', ({ name, message }) => {
@@ -101,7 +103,7 @@ async function serve(config: Config, isForced: boolean): Promise<void> {
     server.services.replica.log.size === 0 && api === configKeys.server.bind_address.default
   const [host = '', port = ''] = front.split(':')
   console.log(`craton ${version} serves ${config.storage.data_dir}
-  API      ${server.services.tls === null ? 'http' : 'https'}://${api}
+  API      ${config.security.tls_cert === '' ? 'http' : 'https'}://${api}
   SQL      psql -h ${host} -p ${port} default
   health   http://${front}/ready
   metrics  http://${metrics}/metrics

@@ -1,13 +1,15 @@
 import { randomUUID } from 'node:crypto'
 import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
+import { HttpClient } from 'clustor/service'
+import type { HttpResponse } from 'clustor/service'
 import type { ErrorCode } from '../core/errors.js'
 import { CratonError, errorTable } from '../core/errors.js'
 import type { CloudEvent } from '../core/event.js'
 import type { Answers, Projection, Schema } from '../sql/messages.js'
 import { exactJson } from './exact-json.js'
-import type { Answer, TlsOptions } from './transport.js'
-import { Transport } from './transport.js'
+import type { TlsOptions } from './transport.js'
+import { requestFrom } from './transport.js'
 
 /** An event to be written. What is absent the server fills in; with an `id` of its own an event is written once, however often
  *  it is sent within a day. */
@@ -82,7 +84,7 @@ const longMs = 600_000
 /** The HTTP API with types. Every method throws CratonError with the code that the server answered. */
 export class CratonClient {
   readonly #options: ClientOptions
-  readonly #transport: Transport
+  readonly #transport: HttpClient
   #endpoint = 0
   /** Those of the region that the tenant lives in, once that is known. */
   #endpoints: readonly string[]
@@ -90,7 +92,7 @@ export class CratonClient {
   constructor(options: ClientOptions) {
     this.#options = options
     this.#endpoints = options.endpoints
-    this.#transport = new Transport(options.tls)
+    this.#transport = new HttpClient(options.tls)
   }
 
   /** Appends events, all or none. They get their ids here, so that an answer that is lost on the way is asked for again: each is written
@@ -223,7 +225,7 @@ export class CratonClient {
       readonly signal?: AbortSignal | undefined
       readonly timeoutMs?: number | undefined
     } = {},
-  ): Promise<Answer> {
+  ): Promise<HttpResponse> {
     const { apiKey, timeoutMs = timeoutMsDefault } = this.#options
     const call = {
       method,
@@ -240,7 +242,7 @@ export class CratonClient {
       const endpoints = this.#endpoints
       const endpoint = endpoints[this.#endpoint % endpoints.length] ?? ''
       try {
-        const answer = await this.#transport.call(endpoint + path, call)
+        const answer = await requestFrom(this.#transport, endpoint, path, call)
         if (answer.status < 400) return answer
         throw await toError(answer)
       } catch (error) {
@@ -256,13 +258,19 @@ export class CratonClient {
     }
   }
 
-  async #openFeed(read: ReadOptions, signal: AbortSignal | undefined): Promise<Answer['body']> {
+  async #openFeed(
+    read: ReadOptions,
+    signal: AbortSignal | undefined,
+  ): Promise<HttpResponse['body']> {
     const path = this.#tenant(`/events?${query(read)}`)
     return (await this.request('GET', path, undefined, { follow: true, signal })).body
   }
 
   /** Asks one node after the other, for as long as an append is tried again. */
-  async #reopenFeed(read: ReadOptions, signal: AbortSignal | undefined): Promise<Answer['body']> {
+  async #reopenFeed(
+    read: ReadOptions,
+    signal: AbortSignal | undefined,
+  ): Promise<HttpResponse['body']> {
     const deadline = Date.now() + retryMs
     for (;;) {
       await setTimeout(pauseMs, undefined, { signal })
@@ -322,7 +330,7 @@ const pauseOf = (error: unknown): number =>
 /** What a server that is being stopped answers, or a proxy in front of one. */
 const isGone = (status: number): boolean => [502, 503, 504].includes(status)
 
-async function toError(response: Answer): Promise<CratonError> {
+async function toError(response: HttpResponse): Promise<CratonError> {
   const { status } = response
   const text = await response.text()
   try {

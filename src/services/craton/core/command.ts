@@ -24,6 +24,8 @@ export interface Founding {
   /** `craton/CLUSTER/NUMBER`: no other log has it, also not one that is founded under the same name later. */
   readonly origin: string
   readonly signingKey: string
+  /** Absent in a log that an earlier release founded, whose cluster keeps the legacy rules; see `auth.rules`. */
+  readonly accessRules?: 'strict'
 }
 
 /** The one entry of the log. All of it takes effect, or nothing. */

@@ -3,7 +3,8 @@ import { addConsolePage } from './console/page.js'
 import { Databases } from './tables/databases.js'
 import { Eraser } from './events/eraser.js'
 import { agreeOnFounding } from './cluster/founding.js'
-import { Gate } from './api/gate.js'
+import { checkAccess } from './api/api-keys.js'
+import { Callers } from './api/callers.js'
 import { healthChecks } from './telemetry/health.js'
 import type { Logger } from './telemetry/log.js'
 import { Members } from './cluster/members.js'
@@ -17,7 +18,6 @@ import { Replica } from './cluster/replica.js'
 import type { Services } from './services.js'
 import { Tenants } from './events/tenants.js'
 import { Tracer } from './telemetry/tracer.js'
-import { readTls } from './config/tls.js'
 import { Writer } from './events/writer.js'
 import { RateLimit } from './api/rate-limit.js'
 import { observe } from './telemetry/observe.js'
@@ -38,8 +38,7 @@ export async function createServices(
   }
   const members = new Members(config)
   const metrics = new Metrics()
-  const gate = new Gate(config, metrics)
-  const tls = readTls(config)
+  const keys = checkAccess(config)
   const peers = new Peers(config)
   const tracer = await Tracer.open(config, logger)
   for (const member of members.others)
@@ -56,6 +55,7 @@ export async function createServices(
       openMaster: (known) => openMasterKey(config, { members, peers, usesGate }, known),
     })
     const signingKey = await master.unwrap(founding.signingKey)
+    const gate = new Callers({ config, keys, metrics, node: replica.node, founding })
     peers.token = gate.trustNodes(signingKey)
     const tenants = new Tenants(replica.log.state, master)
     const notary = new Notary(replica.log, signingKey, tenants)
@@ -80,7 +80,6 @@ export async function createServices(
       rateLimit: new RateLimit(config.server.rate_limit_rps, () => {
         metrics.rateLimited.inc()
       }),
-      tls,
     }
     observe(services)
     reportOutsideServices(services)

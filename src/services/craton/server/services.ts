@@ -3,7 +3,7 @@ import type { MasterKeys } from '../keys/master-keys.js'
 import type { Config } from './config/config.js'
 import type { Databases } from './tables/databases.js'
 import type { Eraser } from './events/eraser.js'
-import type { Gate } from './api/gate.js'
+import type { Callers } from './api/callers.js'
 import type { Logger } from './telemetry/log.js'
 import type { Members } from './cluster/members.js'
 import type { Metrics } from './telemetry/metrics.js'
@@ -13,7 +13,6 @@ import type { Reader } from './events/reader.js'
 import type { Replica } from './cluster/replica.js'
 import type { Tenants } from './events/tenants.js'
 import type { Tracer } from './telemetry/tracer.js'
-import type { ServerTls } from './config/tls.js'
 import type { Writer } from './events/writer.js'
 import type { RateLimit } from './api/rate-limit.js'
 
@@ -34,8 +33,6 @@ export interface Services {
   readonly health: HealthChecks
   readonly logger: Logger
   readonly tracer: Tracer
-  readonly gate: Gate
+  readonly gate: Callers
   readonly rateLimit: RateLimit
-  /** Null: plain connections. */
-  readonly tls: ServerTls | null
 }

@@ -1,20 +1,22 @@
 import { CratonError } from '../../core/errors.js'
 import { refuseForeignTenant } from '../config/directory.js'
 import type { Services } from '../services.js'
-import type { Access, Caller } from './gate.js'
-import { admit } from './gate.js'
+import type { Caller, RouteAccess } from './callers.js'
 
 /** Lets a caller at a tenant, which it names by number or name. Only who may see a tenant learns whether it is there.
+ *  @param call names a refusal in the audit log.
  *  @returns its number. @throws unauthenticated, forbidden, wrong_region, not_found. */
 export function admitToTenant(
-  { config, tenants }: Services,
+  services: Services,
   caller: Caller,
-  needed: Access,
+  needed: RouteAccess,
   name: string,
+  call = 'a PostgreSQL connection',
 ): number {
-  admit(caller, needed)
+  const { config, tenants, gate } = services
+  gate.authorize(caller, needed, call)
   refuseForeignTenant(config, name)
-  if (caller.tenants?.includes(tenants.lookUp(name)?.id ?? 0) === false) {
+  if (!mayUseTenant(services, caller, name)) {
     throw new CratonError('forbidden', `${caller.name} has nothing to do with tenant ${name}`)
   }
   const tenant = tenants.find(name)
@@ -23,10 +25,34 @@ export function admitToTenant(
   return tenant.id
 }
 
+function mayUseTenant({ tenants }: Services, { key, tenant }: Caller, name: string): boolean {
+  const id = tenants.lookUp(name)?.id ?? 0
+  if (tenant !== undefined) return tenant === name || tenants.lookUp(tenant)?.id === id
+  return key?.tenants?.includes(id) ?? true
+}
+
 /** Lets a caller at what all tenants share, such as their keys. @throws unauthenticated, forbidden. */
-export function admitToCluster(caller: Caller, needed: Access): void {
-  admit(caller, needed)
-  if (caller.tenants === null) return
-  const message = `${caller.name} is limited to tenants ${caller.tenants.join(', ')}; this needs a key that was made without --tenants`
+export function admitToCluster(
+  { gate }: Services,
+  caller: Caller,
+  needed: RouteAccess,
+  call: string,
+): void {
+  gate.authorize(caller, needed, call)
+  const { name, tenant, key } = caller
+  if (tenant !== undefined) {
+    const message = `${name} is limited to tenant ${tenant}; this needs a certificate that was issued without --tenant`
+    throw new CratonError('forbidden', message)
+  }
+  const tenants = key?.tenants ?? null
+  if (tenants === null) return
+  const message = `${name} is limited to tenants ${tenants.join(', ')}; this needs a key that was made without --tenants`
+  throw new CratonError('forbidden', message)
+}
+
+/** Clusters may share a CA but not their keys, so legacy access rules do not extend to the master key. @throws forbidden. */
+export function refuseForeignCaller({ name, isForeign }: Caller): void {
+  if (isForeign !== true) return
+  const message = `${name} is admitted only by the legacy access rules; the master key needs an admin certificate of this cluster, an API key or the node's admin.sock`
   throw new CratonError('forbidden', message)
 }

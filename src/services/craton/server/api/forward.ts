@@ -1,5 +1,5 @@
+import type { HttpResponse } from 'clustor/service'
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import type { Answer } from '../../client/transport.js'
 import { CratonError } from '../../core/errors.js'
 import type { Member } from '../cluster/members.js'
 import type { Peers } from '../cluster/peers.js'
@@ -51,7 +51,7 @@ async function forward(
 ): Promise<void> {
   const { method, url, headers, body } = reply.request
   const kept = Object.entries(headers).filter(([name]) => handedOn.test(name))
-  let answer: Answer
+  let answer: HttpResponse
   try {
     answer = await peers.call(leader, url, {
       method,

@@ -1,3 +1,4 @@
+import { Server as TlsServer } from 'node:tls'
 import { limitBodies } from 'clustor/admin'
 import type {
   FastifyError,
@@ -9,7 +10,9 @@ import type {
 import { fastify } from 'fastify'
 import { CratonError, errorTable } from '../../core/errors.js'
 import { toLeader } from './forward.js'
-import type { Access } from './gate.js'
+import { credentialsOf, listenerTls } from '../config/credentials.js'
+import type { RouteAccess } from './callers.js'
+import { roleOfAccess } from './callers.js'
 import { admitToCluster, admitToTenant } from './admission.js'
 import { checkQuery } from './check-query.js'
 import { openApi } from './open-api.js'
@@ -27,7 +30,9 @@ declare module 'fastify' {
     /** Answered by the leader; other nodes hand the request on. */
     leader?: boolean
     /** What the caller must be allowed to do; `admin` when absent. */
-    access?: Access
+    access?: RouteAccess
+    /** A read that the audit log records, as it does every administrative change. */
+    isAudited?: boolean
   }
 }
 
@@ -39,14 +44,17 @@ const uploadMsMax = 300_000
 /** The HTTP API. */
 export async function createApi(services: Services): Promise<FastifyInstance> {
   const { limits } = services.config
+  const credentials = credentialsOf(services.config)
+  const tls = listenerTls(services.config)
   const app = fastify({
     bodyLimit: limits.max_batch_size * bodyFactor + 65_536,
     forceCloseConnections: true,
     requestTimeout: uploadMsMax,
     // The name of a stream has up to 1024 bytes, three characters each in a path.
     routerOptions: { maxParamLength: 3072 },
-    ...(services.tls === null ? {} : { https: services.tls }),
+    ...(credentials === undefined ? {} : { https: credentials.listenOptions(tls) }),
   }) as unknown as FastifyInstance
+  if (app.server instanceof TlsServer) credentials?.serve(app.server, tls)
   limitBodies(app)
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => {
@@ -56,9 +64,10 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
     count(services, request, reply)
     // Such a request needs no key, so its body must not be read.
     if (request.is404) refuseUnknown(request)
-    guard(services, request)
+    const audit = guard(services, request)
     checkQuery(request)
-    done()
+    if (audit === null) done()
+    else audit().then(() => done(), done)
   })
   const routes: RouteOptions[] = []
   app.addHook('onRoute', (route) => {
@@ -91,19 +100,25 @@ function refuseUnknown({ method, url }: FastifyRequest): never {
   throw new CratonError('not_found', message)
 }
 
-/** Lets a request pass that its caller may make, now. */
+/** Lets a request pass that its caller may make, now. @returns for an administrative request, what writes it to the audit log. */
 function guard(
   services: Services,
-  { raw, headers, params, ip, routeOptions }: FastifyRequest,
-): void {
-  const { access = 'admin' } = routeOptions.config
-  if (access === 'public') return
+  { raw, method, headers, params, ip, routeOptions }: FastifyRequest,
+): (() => Promise<void>) | null {
+  const { access = 'admin', isAudited = false } = routeOptions.config
+  if (access === 'public') return null
   const caller = services.gate.callerOf(raw.socket, headers)
+  // The route's pattern, since a path may name a person's stream and no erasure reaches the audit log.
+  const call = `${method} ${routeOptions.url ?? ''}`
   const { tenant } = params as { readonly tenant?: string }
-  if (tenant === undefined) admitToCluster(caller, access)
-  else admitToTenant(services, caller, access, tenant)
-  // What a node hands on was counted there, for the client that sent it.
+  if (tenant === undefined) admitToCluster(services, caller, access, call)
+  else admitToTenant(services, caller, access, tenant, call)
+  // What a node hands on was counted and audited there, for the client that sent it.
   if (caller.isNode !== true) services.rateLimit.take(`${caller.name} ${ip}`, Date.now())
+  const isChange = (access === 'admin' || access === 'operate') && !/^(GET|HEAD)$/.test(method)
+  if (!isAudited && (!isChange || caller.isNode === true)) return null
+  const given = tenant === undefined ? {} : { tenant }
+  return () => services.gate.audit(caller, { call, needed: roleOfAccess[access], arguments: given })
 }
 
 /** A request ends when its answer is sent, or its client gone. */

@@ -1,9 +1,9 @@
-import type { Server } from 'node:net'
+import type { Server, Socket } from 'node:net'
+import { SharedPort } from 'clustor/service'
 import type { FastifyInstance } from 'fastify'
 import type { Config } from '../config/config.js'
-import { readTls } from '../config/tls.js'
+import { credentialsOf, listenerTls } from '../config/credentials.js'
 import type { Services } from '../services.js'
-import { createFront } from './front.js'
 import { createProbes } from './http.js'
 import { listen } from './listen.js'
 import { PostgresClients } from './postgres.js'
@@ -18,12 +18,17 @@ export class ProbePorts {
   #services: Services | null = null
 
   constructor(config: Config) {
-    const tls = readTls(config)
     const services = (): Services | null => this.#services
     this.#config = config
     this.#http = createProbes(services)
-    this.front = createFront(tls, this.#http.server, new PostgresClients(services))
-    this.#metrics = createFront(tls, this.#http.server, null)
+    const postgres = new PostgresClients(services)
+    const port = {
+      credentials: credentialsOf(config),
+      tls: listenerTls(config),
+      onHttp: (socket: Socket) => this.#http.server.emit('connection', socket),
+    }
+    this.front = new SharedPort({ ...port, onPostgres: postgres.accept.bind(postgres) }).server
+    this.#metrics = new SharedPort(port).server
   }
 
   async listen(): Promise<{ readonly front: string; readonly metrics: string }> {

@@ -77,7 +77,7 @@ async function found(cluster: string, master: MasterKey): Promise<Command> {
     time: new Date().toISOString(),
     tenant: 1,
     events: [],
-    founding: { origin, signingKey },
+    founding: { origin, signingKey, accessRules: 'strict' },
     newTenant: { id: 1, name: 'default', key },
   }
 }

@@ -11,6 +11,7 @@ import { CratonError } from '../../core/errors.js'
 import { EventLog } from '../../store/event-log.js'
 import { trustsLoopback } from '../config/config.js'
 import type { Config } from '../config/config.js'
+import { credentialsOf } from '../config/credentials.js'
 import { segmentFetcher } from './fetch-segment.js'
 import type { Logger } from '../telemetry/log.js'
 import { cratonGates } from './gates.js'
@@ -223,15 +224,17 @@ export class Replica {
 }
 
 /** The certificates of this node, for the other nodes too. */
-function nodeTls({ security }: Config): Pick<NodeOptions, 'tls'> {
-  const { tls_cert: certFile, tls_key: keyFile, tls_ca: caFile } = security
-  return certFile === '' || caFile === '' ? {} : { tls: { certFile, keyFile, caFile } }
+function nodeTls(config: Config): Pick<NodeOptions, 'credentials'> {
+  const credentials = credentialsOf(config)
+  return credentials?.files.caFile === undefined ? {} : { credentials }
 }
 
 /** Refusals of the engine that are more than a cluster that cannot answer. */
 const codes: Readonly<Record<string, ErrorCode>> = {
   ERR_DISK_FULL: 'disk_full',
   ERR_BUSY: 'rate_limited',
+  ERR_CERTIFICATE: 'unauthenticated',
+  ERR_FORBIDDEN: 'forbidden',
 }
 
 /** What the engine refused, in the words of the API. */

@@ -183,6 +183,11 @@ export const configKeys = {
       'auto',
       'auto trusts callers on this machine, api-key asks them for a key too, none lets everybody in.',
     ),
+    rules: choice(
+      ['auto', 'strict', 'legacy'],
+      'auto',
+      'The access rules for certificates. auto is legacy in a cluster that an earlier release founded, else strict.',
+    ),
     api_keys_file: text('', 'A file of hashed API keys, made by craton-admin keys api.'),
   },
   encryption: {

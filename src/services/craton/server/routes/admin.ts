@@ -2,7 +2,7 @@ import { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { isBackedUp } from '../../backup/source.js'
 import { version } from '../../core/version.js'
-import { refuseForeignCluster } from '../api/gate.js'
+import { refuseForeignCaller } from '../api/admission.js'
 import { clusterStatus } from '../cluster/cluster-status.js'
 import { readMasterKeyFile } from '../cluster/open-master-key.js'
 import { repairLog } from '../../store/repair.js'
@@ -12,13 +12,16 @@ import { nodeStatus } from '../cluster/status.js'
 import { CratonError } from '../../core/errors.js'
 import type { ClusterNode } from '../cluster/cluster-status.js'
 
+const operate = { config: { access: 'operate' } } as const
+const audited = { config: { isAudited: true } }
+
 /** How the node and the cluster are. */
 export function adminRoutes(services: Services): (app: FastifyInstance) => Promise<void> {
   const { logger, members, peers, replica, writer } = services
   return async (app) => {
-    app.get('/v1/status', () => ({ ...nodeStatus(services), version }))
+    app.get('/v1/status', operate, () => ({ ...nodeStatus(services), version }))
     app.get('/status', { config: { access: 'public' } }, () => nodeStatus(services))
-    app.get('/v1/cluster', () => clusterStatus(services))
+    app.get('/v1/cluster', operate, () => clusterStatus(services))
     app.get<{ Params: { job: string } }>('/v1/jobs/:job', async ({ params }) => {
       if (!/^\d+$/.test(params.job))
         throw new CratonError('not_found', `there is no job ${params.job}`)
@@ -34,22 +37,22 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
       }
     })
     app.get('/v1/configuration', () => services.config)
-    app.get('/v1/master-key', ({ raw, headers }, reply) => {
-      refuseForeignCluster(services.gate.callerOf(raw.socket, headers))
+    app.get('/v1/master-key', audited, ({ raw, headers }, reply) => {
+      refuseForeignCaller(services.gate.callerOf(raw.socket, headers))
       return reply.type('text/plain').send(readMasterKeyFile(services.config))
     })
-    app.get('/v1/backup/state', async (_request, reply) => {
+    app.get('/v1/backup/state', audited, async (_request, reply) => {
       const { log } = replica
       await log.flush()
       return reply
         .type('application/x-ndjson')
         .send(Readable.from(backupLines(log.state.entries())))
     })
-    app.post('/v1/log/seal', { config: { leader: true } }, async () => {
+    app.post('/v1/log/seal', { config: { leader: true, access: 'operate' } }, async () => {
       await writer.sealSegment()
       return { segments: replica.log.end.segment }
     })
-    app.post('/v1/log/repair', async () => {
+    app.post('/v1/log/repair', operate, async () => {
       const repair = await repairLog(replica.log, segmentCopies(members, peers))
       for (const place of repair.repaired) {
         logger.warn({ ...place }, 'Records were damaged, and taken from another node')
