@@ -7,6 +7,7 @@ import type { Host } from '../host/host.js'
 import { limitClients } from '../network/client-limit.js'
 import { contentBytesMax } from '../state/types.js'
 import { a2aRoutes } from './a2a.js'
+import { accessOf, refusalStatuses } from './access.js'
 import { agentRoutes } from './agents.js'
 import { backupRoutes } from './backups.js'
 import { clusterRoutes } from './cluster.js'
@@ -43,6 +44,7 @@ export const apiRoutes =
     parseJsonBodies(app)
     app.addHook('onRoute', (route) => {
       route.bodyLimit = bodyLimitOf(route.url)
+      route.config = { ...route.config, ...accessOf([route.method].flat()[0] ?? '', route.url) }
     })
     app.addHook('onRequest', (_request, reply, done) => {
       if (host.isOpen && !host.delivery.hasMajority) reply.header('caxton-stale', 'true')
@@ -82,8 +84,10 @@ function describe(error: unknown): {
 } {
   if (error instanceof CaxtonError) return error
   if (error instanceof ClustorError) {
-    if (error.code === 'ERR_FORBIDDEN') return { status: 403, code: error.code }
-    return { status: error.retryable ? 503 : 500, code: error.code }
+    return {
+      status: refusalStatuses[error.code] ?? (error.retryable ? 503 : 500),
+      code: error.code,
+    }
   }
   const { statusCode, code } = error as { statusCode?: number; code?: string }
   if (statusCode === 413)

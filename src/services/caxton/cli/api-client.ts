@@ -1,8 +1,10 @@
+import type { ConnectionOptions } from 'node:tls'
+import { HttpClient } from 'clustor/service'
+import type { HttpResponse } from 'clustor/service'
 import type { Command } from 'commander'
-import type { ClientTls } from '../network/http-call.js'
 import { reasonOf } from '../network/peers.js'
-import type { ApiAnswer, IdentityFlags } from './request.js'
-import { readIdentity, Requests } from './request.js'
+import type { IdentityFlags } from './identity.js'
+import { readIdentity } from './identity.js'
 
 /** What the API said when it refused, or that nobody answered. */
 export class ApiError extends Error {
@@ -25,10 +27,10 @@ const usualServers = [8080, 8081, 8082].map((port) => `http://127.0.0.1:${port}`
 export class ApiClient {
   readonly #servers: readonly string[]
   readonly #headers: Readonly<Record<string, string>>
-  readonly #requests: Requests
+  readonly #http: HttpClient
 
-  constructor(servers: readonly string[], key: string | undefined, tls: ClientTls = {}) {
-    this.#requests = new Requests(tls)
+  constructor(servers: readonly string[], key: string | undefined, tls: ConnectionOptions = {}) {
+    this.#http = new HttpClient(tls)
     this.#servers = servers
     this.#headers = key === undefined ? {} : { authorization: `Bearer ${key}` }
   }
@@ -55,7 +57,7 @@ export class ApiClient {
   /** The lines of an endless answer, as they come. */
   async *lines(path: string, body?: unknown): AsyncGenerator<string> {
     const response = await this.#fetch(body === undefined ? 'GET' : 'POST', path, body)
-    if (!response.ok) throw refusalOf(response.status, (await response.json()) as Refusal)
+    if (response.status >= 300) throw refusalOf(response.status, (await response.json()) as Refusal)
     let rest = ''
     for await (const chunk of response.body) {
       const lines = (rest + String(chunk)).split('\n')
@@ -67,21 +69,25 @@ export class ApiClient {
   async #call<Result>(method: string, path: string, body?: unknown): Promise<Result> {
     const response = await this.#fetch(method, path, body)
     const answer = (await response.json()) as Result & Refusal
-    if (response.ok) return answer
+    if (response.status < 300) return answer
     throw refusalOf(response.status, answer)
   }
 
-  async #fetch(method: string, path: string, body?: unknown): Promise<ApiAnswer> {
+  async #fetch(method: string, path: string, body?: unknown): Promise<HttpResponse> {
     const reasons: string[] = []
     for (const server of this.#servers) {
       try {
-        return await this.#requests.send(method, `${server}${path}`, {
+        const response = await this.#http.request(`${server}${path}`, {
+          method,
           headers: {
             ...this.#headers,
             ...(body === undefined ? {} : { 'content-type': 'application/json' }),
           },
           ...(body === undefined ? {} : { body: JSON.stringify(body) }),
         })
+        if (response.headers['caxton-stale'] !== undefined && method === 'GET')
+          console.error('note: this node reaches no majority, so its answer may be stale')
+        return response
       } catch (error) {
         reasons.push(`${server}: ${reasonOf(error)}`)
       }

@@ -1,17 +1,18 @@
+import { X509Certificate } from 'node:crypto'
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
+import { createSigningRequest, generateAuthority, identityKinds } from 'clustor/security'
+import type { IdentityKind } from 'clustor/security'
+import { Option } from 'commander'
 import type { Command } from 'commander'
 import { ConfigError } from '../config/config.js'
-import {
-  createAuthority,
-  createRequest,
-  expiryOf,
-  judgeExpiry,
-  signRequest,
-} from '../security/certificates.js'
+import { issue } from '../config/credentials.js'
 import { ApiClient } from './api-client.js'
 import { duration, print, printSilent, printTable } from './output.js'
 import type { Silent } from './output.js'
+
+const authorityDays = 3_650
+const criticalMs = 7 * 24 * 60 * 60 * 1_000
 
 export function securityCommands(program: Command): void {
   const security = program.command('security').description('manage certificates')
@@ -29,6 +30,11 @@ export function securityCommands(program: Command): void {
     .requiredOption('--output <folder>', 'directory for the files')
     .option('--cluster <name>', 'the value of coordination.cluster.name', 'caxton')
     .option('--hosts <list>', 'host names and IP addresses of the node, separated by commas', '')
+    .addOption(
+      new Option('--role <role>', 'what its holder may do')
+        .choices(Object.keys(identityKinds))
+        .default('node'),
+    )
     .action(generate)
   security
     .command('cert-status')
@@ -44,7 +50,7 @@ export function securityCommands(program: Command): void {
 
 async function initAuthority({ output }: { readonly output: string }): Promise<void> {
   const files = { certificate: path.join(output, 'ca.crt'), key: path.join(output, 'ca.key') }
-  const { certificate, key } = await createAuthority('caxton')
+  const { certificate, key } = await generateAuthority('caxton', authorityDays)
   await mkdir(output, { recursive: true })
   // `wx`: an authority that is overwritten leaves every node with a certificate of nobody.
   await writeNew(files.key, key, 0o600)
@@ -66,14 +72,16 @@ interface GenerateFlags {
   readonly caKey: string
   readonly output: string
   readonly hosts: string
+  readonly role: IdentityKind
 }
 
 async function generate(flags: GenerateFlags): Promise<void> {
-  const { nodeId: node, cluster, hosts, output, ...files } = flags
+  const { nodeId: node, cluster, hosts, output, role, ...files } = flags
   const authority = await readAuthority(files)
-  const { request, key } = await createRequest(node)
+  const { request, key } = await createSigningRequest(node)
   const named = hosts.split(',').filter((host) => host !== '')
-  const certificate = await signRequest(authority, request, {
+  const certificate = await issue(authority, request, {
+    role,
     cluster,
     node,
     hosts: named,
@@ -121,7 +129,7 @@ async function status(_flags: unknown, command: Command): Promise<void> {
   }>('/v1/security/certs')
   const rows = answer.rows.map(({ node, expires_at: expiresAt, warning_ms: warningMs }) => {
     const leftMs = expiresAt === null ? null : expiresAt - Date.now()
-    const verdict = leftMs === null ? 'NO CERTIFICATE' : judgeExpiry(leftMs, warningMs)
+    const verdict = leftMs === null ? 'NO CERTIFICATE' : expiryStatus(leftMs, warningMs)
     return [node, leftMs === null ? null : duration(Math.max(0, leftMs)), verdict]
   })
   print(command, answer, ({ silent }) => {
@@ -131,6 +139,12 @@ async function status(_flags: unknown, command: Command): Promise<void> {
   const verdicts = rows.map(([, , verdict]) => verdict)
   if (verdicts.includes('WARNING')) process.exitCode = 1
   if (verdicts.includes('CRITICAL') || verdicts.includes('EXPIRED')) process.exitCode = 2
+}
+
+function expiryStatus(leftMs: number, warningMs: number): string {
+  if (leftMs <= 0) return 'EXPIRED'
+  if (leftMs < criticalMs) return 'CRITICAL'
+  return leftMs < warningMs ? 'WARNING' : 'OK'
 }
 
 async function rotate(
@@ -145,13 +159,14 @@ async function rotate(
   }>('/v1/security/certs/requests')
   const results: string[][] = []
   for (const { node, request, cluster, hosts } of rows) {
-    const certificate = await signRequest(authority, request, { cluster, node, hosts })
+    const certificate = await issue(authority, request, { cluster, node, hosts })
     await api.post('/v1/security/certs/install', {
       node,
       certificate,
       authority: authority.certificate,
     })
-    results.push([node, duration(expiryOf(certificate) - Date.now()), 'INSTALLED'])
+    const leftMs = Date.parse(new X509Certificate(certificate).validTo) - Date.now()
+    results.push([node, duration(leftMs), 'INSTALLED'])
   }
   if (silent.length > 0) process.exitCode = 1
   print(command, results, () => {

@@ -1,4 +1,5 @@
 import { existsSync } from 'node:fs'
+import { reloadCertificatesOnHangUp } from 'clustor/service'
 import type { Command } from 'commander'
 import { resolveConfig } from '../config/config.js'
 import type { Settings } from '../config/settings.js'
@@ -28,6 +29,7 @@ const usualConfig = '/etc/caxton/config.yaml'
 const usualFile = (): string | null => (existsSync(usualConfig) ? usualConfig : null)
 
 async function start(flags: StartFlags): Promise<void> {
+  reloadCertificatesOnHangUp()
   const config = resolveConfig(flags.config ?? usualFile(), settingsOf(flags))
   // A node takes a second to load, and no other command needs it.
   const { Server } = await import('../server/server.js')

@@ -66,6 +66,11 @@ export const settings = {
   ),
   'security.cluster.mtls.node_key': setting<string | null>('text', null, 'key of this node'),
   'security.api.keys': setting<string[]>('list', [], 'accepted API keys'),
+  'security.api.rules': setting(
+    'text',
+    'auto',
+    'access rules for certificates: auto, strict or legacy',
+  ),
   'node.rotation.renewal_threshold': setting(
     'duration',
     30 * day,

@@ -1,8 +1,9 @@
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { ownBundle } from '../observe/bundle.js'
-import { hostsOf } from '../security/credentials.js'
-import type { Credentials } from '../security/credentials.js'
+import { installRenewal, requestRenewal } from 'clustor/security'
+import type { Credentials } from 'clustor/security'
+import { hostsOf } from '../config/credentials.js'
 import { ownState } from './partition.js'
 import { ownPerformance } from './performance.js'
 import { ownQueues } from './queues.js'
@@ -37,17 +38,16 @@ export function addReports(host: Host): void {
     return { profile, latency: host.measures.of(agent) }
   })
   reports.add('certificate', () => ({
-    expires_at: host.credentials?.expiresAt ?? null,
+    expires_at: host.credentials?.expiresAtMs ?? null,
     warning_ms: host.config.values['node.rotation.renewal_threshold'],
   }))
   reports.add('certificate-request', async () => {
-    const request = await credentialsOf(host).request(host.id)
+    const request = await requestRenewal(credentialsOf(host), host.id)
     const { values } = host.config
     return { request, cluster: values['coordination.cluster.name'], hosts: hostsOf(values) }
   })
   reports.add('certificate-install', async ({ certificate = '' }) => {
-    await credentialsOf(host).install(certificate)
-    host.peers.renew(credentialsOf(host).client)
+    await installRenewal(credentialsOf(host), certificate)
     return { installed: true }
   })
   reports.add('collect', ({ aggressive }) => collectGarbage(host, aggressive !== undefined))

@@ -4,6 +4,9 @@ import path from 'node:path'
 import { Node } from 'clustor'
 import type { ClustorError, Partition } from 'clustor'
 import type { AdminRoutes } from 'clustor/admin'
+import type { Credentials } from 'clustor/security'
+import { SharedPort } from 'clustor/service'
+import type { LegacyAccess } from 'clustor/service'
 import type { Registry } from 'prom-client'
 import { Emergency } from '../control/emergency.js'
 import { Callers } from '../messages/callers.js'
@@ -13,7 +16,7 @@ import { AgentLogs } from '../observe/agent-logs.js'
 import { Measures } from '../observe/measures.js'
 import { ResourceMeter } from '../observe/resources.js'
 import { TraceStore } from '../observe/trace-store.js'
-import { Credentials } from '../security/credentials.js'
+import { openCredentials } from '../config/credentials.js'
 import type { AppliedEvent } from '../state/events.js'
 import { AgentMachine } from '../state/machine.js'
 import { version } from '../version.js'
@@ -22,7 +25,7 @@ import { Digests } from '../observe/digests.js'
 import { EndedNodes } from '../network/ended-nodes.js'
 import { EventBoard } from '../observe/event-board.js'
 import { adminRequestsMax } from '../network/client-limit.js'
-import { FrontDoor, callerOf } from '../network/front-door.js'
+import { callerByKey, legacyAccessOf, recordAccessRules } from '../api/access.js'
 import type { MemberMeta } from '../membership/member.js'
 import { Gossip } from '../membership/gossip.js'
 import { advertisedApi, advertisedCluster, memberTable } from '../config/members.js'
@@ -65,6 +68,7 @@ export class Host {
   readonly peers: Peers
   readonly reports: Reports
   readonly callers: Callers
+  readonly legacyAccess: LegacyAccess
   trace!: TraceStore
   outbox!: Outbox
   credentials: Credentials | null = null
@@ -76,7 +80,9 @@ export class Host {
   /** Resolves when the cluster knows this start of the node. */
   registered!: Promise<void>
   isOpen = false
-  #doors: readonly FrontDoor[] = []
+  /** The newest machine; unlike `machine`, it can be read before and after the node is open. */
+  #machine: AgentMachine | null = null
+  #doors: readonly SharedPort[] = []
   readonly #listeners: ((events: readonly AppliedEvent[]) => void)[] = []
   readonly #ended: EndedNodes
 
@@ -94,6 +100,7 @@ export class Host {
       (name) => this.addressOf(name),
       key === undefined ? {} : { authorization: `Bearer ${key}` },
     )
+    this.legacyAccess = legacyAccessOf(values, () => this.#machine)
     this.callers = new Callers(this.peers)
     this.reports = new Reports(this.peers, () => this.nodes().map(({ id }) => id))
     this.#ended = new EndedNodes((name) => this.addressOf(name))
@@ -103,8 +110,8 @@ export class Host {
   async open(routes: readonly AdminRoutes[], registry: Registry): Promise<void> {
     const { values } = this.config
     await mkdir(this.directory, { recursive: true })
-    this.credentials = await Credentials.open(values)
-    if (this.credentials !== null) this.peers.renew(this.credentials.client)
+    this.credentials = await openCredentials(values)
+    this.peers.useCredentials(this.credentials)
     this.trace = await TraceStore.open(path.join(this.directory, 'trace'))
     this.emergency = await Emergency.open(this.directory, this.pool)
     this.outbox = await Outbox.open(path.join(this.directory, 'outbox'), {
@@ -116,7 +123,7 @@ export class Host {
       nodeId: this.id,
       dataDir: path.join(this.directory, 'raft'),
       ...memberTable(values, this.members),
-      ...(this.credentials === null ? {} : { tls: this.credentials.files }),
+      ...(this.credentials === null ? {} : { credentials: this.credentials }),
       admin: {
         // With certificates both have doors of their own, which tell TLS from plain requests.
         listen:
@@ -124,7 +131,8 @@ export class Host {
             ? [values['api.listen'], values['metrics.listen']]
             : '127.0.0.1:0',
         routes,
-        authenticate: (request) => callerOf(request.raw, values['security.api.keys']),
+        authenticate: (request) => callerByKey(request.raw, values['security.api.keys']),
+        legacy: this.legacyAccess,
       },
       adminRequestsMax,
       registry,
@@ -140,6 +148,7 @@ export class Host {
         const machine = new AgentMachine()
         // From the first entry on: what is applied while the node opens belongs to the trace too.
         machine.onApplied = (events) => this.#hear(events)
+        this.#machine = machine
         return machine
       },
     })
@@ -212,10 +221,11 @@ export class Host {
   async #openDoors(): Promise<void> {
     const { credentials } = this
     if (credentials === null) return
-    const accept = (socket: Socket): void => this.node.admin?.accept(socket)
+    this.node.why.add('access', () => this.legacyAccess.reasons(this.id))
+    const onHttp = (socket: Socket): void => this.node.admin?.accept(socket)
     const { 'api.listen': api, 'metrics.listen': metrics } = this.config.values
     this.#doors = await Promise.all(
-      [api, metrics].map((listen) => FrontDoor.open(listen, credentials, accept)),
+      [api, metrics].map((listen) => new SharedPort({ credentials, onHttp }).listen(listen)),
     )
   }
 
@@ -264,7 +274,7 @@ export class Host {
       cpuPercent,
       memoryBytes,
       memoryLimitBytes,
-      certificateExpiresAt: this.credentials?.expiresAt ?? null,
+      certificateExpiresAt: this.credentials?.expiresAtMs ?? null,
     }
   }
 
@@ -275,10 +285,12 @@ export class Host {
     while (this.isOpen) {
       const cluster = advertisedCluster(this.config.values)
       const node = { id, api, cluster, version, startedAt, fence: 'none' } as const
-      const done = await this.proposals.settle({ kind: 'node', at: Date.now(), node }).then(
-        () => true,
-        () => false,
-      )
+      const done = await recordAccessRules(this.partition, this.proposals)
+        .then(() => this.proposals.settle({ kind: 'node', at: Date.now(), node }))
+        .then(
+          () => true,
+          () => false,
+        )
       if (done) return
       await new Promise((resolve) => setTimeout(resolve, 500))
     }

@@ -1,6 +1,6 @@
-import http from 'node:http'
-import https from 'node:https'
-import { json } from 'node:stream/consumers'
+import type { ConnectionOptions } from 'node:tls'
+import type { Credentials } from 'clustor/security'
+import { HttpClient } from 'clustor/service'
 
 export interface CallAnswer {
   readonly status: number
@@ -12,16 +12,15 @@ export interface CallOptions {
   readonly timeoutMs: number
 }
 
-/** Certificates for calls to nodes that want them. */
-export type ClientTls = Pick<https.AgentOptions, 'ca' | 'cert' | 'key'>
-
-/** Posts JSON over connections that stay open. `fetch` takes no client certificates. */
+/** Exchanges JSON with the API of a node. */
 export class HttpCaller {
-  readonly #plain = new http.Agent({ keepAlive: true })
-  readonly #secure: https.Agent
+  readonly #client: HttpClient
 
-  constructor(tls: ClientTls = {}) {
-    this.#secure = new https.Agent({ keepAlive: true, ...tls })
+  /** @param identity a node's certificates, or a client's TLS options. */
+  constructor(identity: Credentials | ConnectionOptions | null = null) {
+    this.#client = new HttpClient(() =>
+      identity !== null && 'dialOptions' in identity ? identity.dialOptions() : (identity ?? {}),
+    )
   }
 
   post(url: string, body: unknown, options: CallOptions): Promise<CallAnswer> {
@@ -33,46 +32,22 @@ export class HttpCaller {
   }
 
   close(): void {
-    this.#plain.destroy()
-    this.#secure.destroy()
+    this.#client.close()
   }
 
   async #call(
     method: string,
     url: string,
-    text: string,
+    body: string,
     { headers = {}, timeoutMs }: CallOptions,
   ): Promise<CallAnswer> {
-    const isSecure = url.startsWith('https:')
-    const options = {
+    const response = await this.#client.request(url, {
       method,
-      agent: isSecure ? this.#secure : this.#plain,
-      headers: {
-        ...headers,
-        'content-type': 'application/json',
-        'content-length': Buffer.byteLength(text),
-      },
-      signal: AbortSignal.timeout(timeoutMs),
-    }
-    const response = await exchange(() => (isSecure ? https : http).request(url, options), text)
-    return { status: response.statusCode ?? 0, body: await json(response) }
+      headers: { ...headers, 'content-type': 'application/json' },
+      body,
+      deadlineMs: timeoutMs,
+      retryStale: true,
+    })
+    return { status: response.status, body: await response.json() }
   }
-}
-
-/** A server may close an idle connection just as it is used again; the request then takes another one. */
-function exchange(open: () => http.ClientRequest, text: string): Promise<http.IncomingMessage> {
-  return new Promise((resolve, reject) => {
-    const request = open()
-    let isAnswered = false
-    request.once('response', (response) => {
-      isAnswered = true
-      resolve(response)
-    })
-    request.on('error', (error: NodeJS.ErrnoException) => {
-      const isStale = !isAnswered && request.reusedSocket && error.code === 'ECONNRESET'
-      if (isStale) resolve(exchange(open, text))
-      else reject(error)
-    })
-    request.end(text)
-  })
 }

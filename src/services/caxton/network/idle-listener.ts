@@ -3,14 +3,18 @@ import { createServer } from 'node:http'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { json } from 'node:stream/consumers'
 import type { Socket } from 'node:net'
-import type { Credentials } from '../security/credentials.js'
+import { ClustorError } from 'clustor'
+import type { Credentials } from 'clustor/security'
+import { Gate, SharedPort } from 'clustor/service'
+import type { LegacyAccess } from 'clustor/service'
+import { refusalStatuses } from '../api/access.js'
 import { CaxtonError } from '../base/errors.js'
-import { FrontDoor, callerOf, isOfThisMachine } from './front-door.js'
 
 type Handler = (body: Record<string, unknown>) => unknown
 
 interface IdleOptions {
   readonly credentials: Credentials | null
+  readonly legacy?: LegacyAccess | undefined
   /** What the node does meanwhile, for who asks for anything else. */
   readonly state: string
   /** By method and path, such as `POST /v1/cluster/start`. */
@@ -21,37 +25,35 @@ interface IdleOptions {
 export class IdleListener {
   readonly #server: Server
   readonly #state: string
-  readonly #wantsCertificates: boolean
+  readonly #gate: Gate
   readonly #routes: Readonly<Record<string, Handler>>
 
-  #door: FrontDoor | null = null
+  #door: SharedPort | null = null
 
-  private constructor(
-    state: string,
-    routes: Readonly<Record<string, Handler>>,
-    wantsCertificates: boolean,
-  ) {
+  private constructor(state: string, routes: Readonly<Record<string, Handler>>, gate: Gate) {
     this.#state = state
-    this.#wantsCertificates = wantsCertificates
+    this.#gate = gate
     this.#routes = routes
     this.#server = createServer((request, response) => {
       this.#answer(request, response).catch((error: unknown) => {
         const { code, message, status } = error as Partial<CaxtonError> & Error
-        send(response, status ?? 500, { code: code ?? 'ERR_INTERNAL', error: message })
+        const refusal = error instanceof ClustorError ? refusalStatuses[error.code] : undefined
+        send(response, refusal ?? status ?? 500, { code: code ?? 'ERR_INTERNAL', error: message })
       })
     })
   }
 
   static async open(
     listen: string,
-    { credentials, state, routes }: IdleOptions,
+    { credentials, legacy, state, routes }: IdleOptions,
   ): Promise<IdleListener> {
-    const listener = new IdleListener(state, routes, credentials !== null)
+    const gate = new Gate({ credentials: credentials ?? undefined, localRole: 'admin', legacy })
+    const listener = new IdleListener(state, routes, gate)
     if (credentials !== null) {
-      const accept = (socket: Socket): void => {
+      const onHttp = (socket: Socket): void => {
         listener.#server.emit('connection', socket)
       }
-      listener.#door = await FrontDoor.open(listen, credentials, accept)
+      listener.#door = await new SharedPort({ credentials, onHttp }).listen(listen)
       return listener
     }
     const { hostname, port } = new URL(`http://${listen}`)
@@ -78,13 +80,9 @@ export class IdleListener {
       send(response, 200, { status: 'ok' })
     } else if (handle === undefined) {
       throw new CaxtonError('ERR_STANDBY', 503, `this node ${this.#state}`)
-    } else if (
-      this.#wantsCertificates &&
-      !isOfThisMachine(request.socket) &&
-      callerOf(request, []) === null
-    ) {
-      throw new CaxtonError('ERR_FORBIDDEN', 403, 'show a certificate of the cluster')
     } else {
+      const call = { call: `${request.method} ${path}`, needed: 'admin', arguments: {} } as const
+      this.#gate.authorize(this.#gate.identify(request), call)
       const body = request.method === 'POST' ? await json(request).catch(() => ({})) : {}
       send(response, 200, await handle(body as Record<string, unknown>))
     }

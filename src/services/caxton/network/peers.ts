@@ -1,6 +1,6 @@
+import type { Credentials } from 'clustor/security'
 import { CaxtonError } from '../base/errors.js'
 import { HttpCaller } from './http-call.js'
-import type { ClientTls } from './http-call.js'
 
 const timeoutMs = 5_000
 
@@ -21,9 +21,9 @@ export class Peers {
     this.#headers = headers
   }
 
-  /** New connections show another certificate. */
-  renew(tls: ClientTls): void {
-    this.#caller = new HttpCaller(tls)
+  /** Presents the node's current certificate from now on. */
+  useCredentials(credentials: Credentials | null): void {
+    this.#caller = new HttpCaller(credentials)
   }
 
   close(): void {

@@ -1,6 +1,7 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { Credentials } from '../security/credentials.js'
+import type { Credentials } from 'clustor/security'
+import { openCredentials } from '../config/credentials.js'
 import { CaxtonError } from '../base/errors.js'
 import { HttpCaller } from '../network/http-call.js'
 import { IdleListener } from '../network/idle-listener.js'
@@ -45,7 +46,7 @@ function assertTrust(settings: Settings): void {
 async function search(settings: Settings, bootstrap: boolean): Promise<Members> {
   const configured = settings['coordination.cluster.members']
   if (Object.keys(configured).length > 0) return configured
-  const credentials = await Credentials.open(settings)
+  const credentials = await openCredentials(settings)
   if (settings['coordination.cluster.seeds'].length > 0) return join(settings, credentials)
   return bootstrap ? gather(settings, credentials) : waitForInvitation(settings, credentials)
 }
@@ -104,7 +105,7 @@ function assertNewName(
 /** Asks the seeds until one of them says who belongs to the cluster. */
 async function join(settings: Settings, credentials: Credentials | null): Promise<Members> {
   const id = settings['node.id']
-  const caller = new HttpCaller(credentials?.client)
+  const caller = new HttpCaller(credentials)
   const scheme = credentials === null ? 'http' : 'https'
   const [key = ''] = settings['security.api.keys']
   const ask = async (seed: string): Promise<Members | null> => {

@@ -60,15 +60,17 @@ export class Server {
   async #standBy(): Promise<void> {
     const others = this.#host?.nodes().filter(({ id }) => id !== this.#host?.id) ?? []
     const credentials = this.#host?.credentials ?? null
+    const legacy = this.#host?.legacyAccess
     await this.close()
     this.#idle = await IdleListener.open(this.#config.values['api.listen'], {
       credentials,
+      legacy,
       state: 'on standby; `caxton cluster start` resumes it',
       routes: {
         'GET /v1/cluster': () => ({ status: 'STANDBY', operations: 'NONE' }),
         'POST /v1/peer/start': () => this.#resume(),
         'POST /v1/cluster/start': async () => {
-          const caller = new HttpCaller(credentials?.client)
+          const caller = new HttpCaller(credentials)
           const started = others.map(({ id, address }) => startPeer(caller, id, address))
           return { rows: [...(await Promise.all(started)), this.#resume()] }
         },

@@ -13,6 +13,7 @@ import type { AppliedEvent, Happened } from './events.js'
 import { Post } from './post.js'
 import { readAllRecords, readRecords, writeRecord } from './records.js'
 import type { SnapshotRecord } from './records.js'
+import { accessRulesKey } from './types.js'
 import type { Agent, NodeRecord, Waiting } from './types.js'
 
 type CommandOf<Kind extends Command['kind']> = Extract<Command, { readonly kind: Kind }>
@@ -99,7 +100,7 @@ export class AgentMachine implements StateMachine {
     const nodes = [...this.nodes]
     const removed = [...this.removed]
     const kept = [...this.settings].filter(
-      ([key]) => key.startsWith('backup:') || key === 'rolling',
+      ([key]) => key.startsWith('backup:') || key === 'rolling' || key === accessRulesKey,
     )
     const epochs = new Map(this.agents().map(({ name, epoch }) => [name, epoch]))
     this.#clear()

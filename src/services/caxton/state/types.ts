@@ -178,3 +178,6 @@ export interface NodeRecord {
   /** `isolated`: fenced by an operator. `draining`: gives its work away. */
   readonly fence: 'none' | 'draining' | 'isolated'
 }
+
+/** The setting that marks a cluster as founded with strict access rules. */
+export const accessRulesKey = 'access-rules'
