@@ -1,20 +1,8 @@
-import { request as requestPlain } from 'node:http'
-import type { IncomingMessage } from 'node:http'
-import { request as requestSecurely } from 'node:https'
-import type { ConnectionOptions } from 'node:tls'
+import { HttpClient } from 'clustor/service'
+import type { HttpRequest as Request } from 'clustor/service'
 
 /** What to ask for. */
-export interface HttpRequest {
-  readonly method?: 'GET' | 'POST' | 'DELETE'
-  readonly headers?: Readonly<Record<string, string>>
-  readonly body?: string
-  /** Certificate, key and authorities; used for https alone. */
-  readonly tls?: ConnectionOptions | undefined
-  readonly signal?: AbortSignal
-  /** How long the other side may be silent. */
-  readonly timeoutMs?: number
-  /** How long the whole exchange may take. */
-  readonly deadlineMs?: number
+export interface HttpRequest extends Request {
   /** The response is cut off once it has this many bytes. */
   readonly responseBytesMax?: number
 }
@@ -27,43 +15,14 @@ export interface HttpAnswer {
   readonly body: string
 }
 
-/** One request, which shows a certificate where the address wants one. (`fetch` cannot.) */
-export function send(url: string | URL, options: HttpRequest = {}): Promise<HttpAnswer> {
-  const { body = '', tls, timeoutMs: timeout = 0, deadlineMs, responseBytesMax, ...given } = options
-  const rest = { ...given, timeout }
-  const isSecure = new URL(url).protocol === 'https:'
-  return new Promise((resolve, reject) => {
-    const outgoing = isSecure ? requestSecurely(url, { ...tls, ...rest }) : requestPlain(url, rest)
-    outgoing.on('error', reject)
-    outgoing.on('timeout', () => {
-      if (timeout > 0) outgoing.destroy(new Error(`no answer for ${timeout} ms`))
-    })
-    if (deadlineMs !== undefined) {
-      const expire = (): unknown =>
-        outgoing.destroy(new Error(`no complete response within ${deadlineMs} ms`))
-      const timer = setTimeout(expire, deadlineMs)
-      outgoing.on('close', () => clearTimeout(timer))
-    }
-    outgoing.on('response', (response) => {
-      const { statusCode: status = 0, headers } = response
-      const { location = null, 'retry-after': retryAfter = null } = headers
-      readBody(response, responseBytesMax).then((answer) => {
-        resolve({ status, location, retryAfter, body: answer })
-      }, reject)
-    })
-    outgoing.end(body)
-  })
-}
+const client = new HttpClient()
 
-async function readBody(response: IncomingMessage, bytesMax = Infinity): Promise<string> {
-  const chunks: Buffer[] = []
-  let bytes = 0
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    chunks.push(chunk)
-    bytes += chunk.length
-    if (bytes >= bytesMax) break
-  }
-  return Buffer.concat(chunks).toString()
+/** Sends a request and reads the response. */
+export async function send(url: string | URL, request: HttpRequest = {}): Promise<HttpAnswer> {
+  const response = await client.request(url, request)
+  const { location = null, 'retry-after': retryAfter = null } = response.headers
+  const body = await response.text(request.responseBytesMax)
+  return { status: response.status, location, retryAfter, body }
 }
 
 /** A refusal of the server, with its code. */

@@ -3,8 +3,9 @@ import { constants } from 'node:fs'
 import { access, mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import path from 'node:path'
+import { certificatesIn } from 'clustor/security'
 import { bareHost, whyTaken } from '../address.js'
-import { certificatesIn, nodeOf, spiffeOf } from '../cluster/identity.js'
+import { nodeOf, spiffeOf } from '../cluster/identity.js'
 import { CeptraError, messageOf } from '../errors.js'
 import type { Settings, VariableName } from './environment.js'
 import { clientAddressOf } from './environment.js'
@@ -79,8 +80,8 @@ async function checkIdentity({ tls, spiffe, advertiseHost }: Settings): Promise<
     () => new X509Certificate(cert),
   )
   const privateKey = parse('CEPTRA_TLS_IDENTITY_KEY', tls.keyFile, () => createPrivateKey(key))
-  const authorities = parse('CEPTRA_TLS_TRUST_BUNDLE', tls.caFile, () => certificatesIn(bundle))
-  const chain = parse('CEPTRA_TLS_IDENTITY_CERT', tls.certFile, () => certificatesIn(cert))
+  const authorities = parse('CEPTRA_TLS_TRUST_BUNDLE', tls.caFile, () => chainIn(bundle))
+  const chain = parse('CEPTRA_TLS_IDENTITY_CERT', tls.certFile, () => chainIn(cert))
   if (!chain.some((each) => authorities.some(({ publicKey }) => each.verify(publicKey)))) {
     throw refusal(
       'CEPTRA_TLS_TRUST_BUNDLE',
@@ -112,6 +113,12 @@ async function checkIdentity({ tls, spiffe, advertiseHost }: Settings): Promise<
     throw refusal('CEPTRA_TLS_IDENTITY_CERT', tls.certFile, message)
   }
   return spiffeOf(certificate)
+}
+
+/** @throws OpenSSL's error for a file without a PEM certificate. */
+function chainIn(file: Buffer): X509Certificate[] {
+  const chain = certificatesIn(file)
+  return chain.length > 0 ? chain : [new X509Certificate(file)]
 }
 
 const isFor = (certificate: X509Certificate, host: string): boolean =>

@@ -1,3 +1,4 @@
+import { reloadCertificatesOnHangUp } from 'clustor/service'
 import { Command, Option } from 'commander'
 import { variables } from '../boot/environment.js'
 
@@ -20,20 +21,21 @@ export function startCommand(): Command {
     .option('--end-with-stdin', 'exit when standard input closes')
     .addHelpText('after', `\nVariables:\n${variableHelp}`)
     .action(async ({ role, endWithStdin }: { role: string; endWithStdin?: true }) => {
+      reloadCertificatesOnHangUp()
       // Only this command needs the engine, which takes a while to load.
       const { optionsOf } = await import('../boot/boot.js')
       const options = await optionsOf(process.env, { standalone: role === 'standalone' })
       const { runNode } = await import('../boot/run.js')
-      const ends = endWithStdin ? [signalled(), inputEnded()] : [signalled()]
+      const ends = [signalled(['SIGINT', 'SIGTERM']), ...(endWithStdin ? [inputEnded()] : [])]
       const stopped = Promise.race(ends).then(() => ({ kind: 'drain' }) as const)
       await runNode(options, stopped).finally(() => process.stdin.destroy())
     })
 }
 
 /** Resolves at the first signal to end; the same signal again ends the process at once. */
-export const signalled = (): Promise<unknown> =>
+export const signalled = (signals = ['SIGINT', 'SIGTERM', 'SIGHUP']): Promise<unknown> =>
   new Promise((resolve) => {
-    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, resolve)
+    for (const signal of signals) process.once(signal, resolve)
   })
 
 /** Resolves when the parent process is gone. */

@@ -1,9 +1,9 @@
+import type { Credentials } from 'clustor/security'
 import { CeptraError, messageOf } from '../errors.js'
 import { resultOf, send } from '../http-request.js'
 import type { SystemLog } from '../telemetry/system-log.js'
 import type { FeedName } from './feed-schemas.js'
 import { checkFeed, feedNames } from './feed-schemas.js'
-import type { Identity } from './identity.js'
 
 /** Where the feeds are read. */
 export interface FeedSource {
@@ -13,7 +13,7 @@ export interface FeedSource {
 
 interface FeedPorts {
   readonly systemLog: SystemLog
-  readonly identity: Identity | null
+  readonly identity: Credentials | null
   /** The first answer is no feed: the URL names something else than a control plane. */
   readonly onWrongSource: (error: CeptraError) => void
 }
@@ -68,7 +68,7 @@ export class Feed {
   async #read(signal: AbortSignal): Promise<void> {
     const startedAtMs = performance.now()
     const { identity } = this.#ports
-    const answer = await send(this.#url, { signal, timeoutMs, tls: identity?.tls })
+    const answer = await send(this.#url, { signal, timeoutMs, tls: identity?.clientOptions() })
     // A control plane that is being founded, or has given this node no role yet, is one all the same.
     if (answer.status >= 500 || [401, 403, 429].includes(answer.status)) resultOf(answer)
     checkFeed(this.name, this.#url, answer, identity?.authorities ?? [])

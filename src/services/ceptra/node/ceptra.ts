@@ -2,11 +2,12 @@ import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import type { NodeOptions } from 'clustor'
 import { Node } from 'clustor'
+import type { Credentials } from 'clustor/security'
 import { adminUrl, hostOf, portOf } from '../address.js'
 import { Activations } from '../cluster/activations.js'
 import type { FeedSource } from '../cluster/feeds.js'
 import { Feed } from '../cluster/feeds.js'
-import { Identity, NodeNames, nodeOf } from '../cluster/identity.js'
+import { NodeNames, nodeOf, spiffeOf } from '../cluster/identity.js'
 import { Peers } from '../cluster/peers.js'
 import { Versions } from '../cluster/versions.js'
 import { startDeliveries } from '../delivery/deliveries.js'
@@ -63,7 +64,6 @@ export class Ceptra {
       if (ceptra !== null) return ceptra.services
       throw new CeptraError('ERR_NO_LEADER', 'the node is starting')
     }
-    const identity = options.node.tls === undefined ? null : new Identity(options.node.tls)
     const bootSettings = await BootSettings.read(options.node.dataDir)
     const partitions = new Partitions(partitionCount, () => opening)
     const opening: Promise<Node> = Node.open({
@@ -81,6 +81,7 @@ export class Ceptra {
       await partitions.close()
       throw error
     })
+    const identity = node.credentials ?? null
     ceptra = new Ceptra({ node, partitions, identity, bootSettings }, options)
     return ceptra
   }
@@ -96,7 +97,7 @@ export class Ceptra {
       new Promise<Ending>((resolve) => (end = resolve)),
       node.whenLeftBehind().then(({ message }): Ending => ({ kind: 'left-behind', why: message })),
     ])
-    const tls = () => identity?.tls
+    const tls = () => identity?.clientOptions()
     const onWrongSource = (error: Error): void => end({ kind: 'failed', error })
     const peers = new Peers(node, tls)
     const port = portOf(node.admin?.addresses[0] ?? adminBind)
@@ -171,10 +172,9 @@ export class Ceptra {
     for (const feed of feeds) background.repeat('feed', 500, () => feed.poll(background.signal))
   }
 
-  #tendIdentity(identity: Identity, { members = {}, nodeId }: CeptraOptions['node']): void {
+  #tendIdentity(identity: Credentials, { members = {}, nodeId }: CeptraOptions['node']): void {
     const background = this.#background
-    background.repeat('identity', 10_000, () => Promise.resolve().then(() => identity.renew()))
-    if (nodeOf(identity.spiffe) !== null) return
+    if (nodeOf(spiffeOf(identity.certificate)) !== null) return
     const peers = Object.entries(members).flatMap(([name, { listen }]) =>
       name === nodeId ? [] : [listen],
     )

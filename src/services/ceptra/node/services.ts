@@ -1,6 +1,6 @@
 import type { Node } from 'clustor'
+import type { Credentials } from 'clustor/security'
 import type { Feed } from '../cluster/feeds.js'
-import type { Identity } from '../cluster/identity.js'
 import type { Peers } from '../cluster/peers.js'
 import type { Versions } from '../cluster/versions.js'
 import type { SecretFiles } from '../delivery/secret-files.js'
@@ -24,7 +24,7 @@ export interface Services {
   /** None on a node that is its own control plane. */
   readonly feeds: readonly Feed[]
   /** Null without certificates. */
-  readonly identity: Identity | null
+  readonly identity: Credentials | null
   readonly systemLog: SystemLog
   /** Closes the node, makes it the only voter of its logs, and opens it again. */
   readonly forceRecovery: () => void
