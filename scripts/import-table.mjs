@@ -175,6 +175,22 @@ export const bench = {
   ],
 }
 
+/**
+ * Folders of native/wal, and the folders whose headers each may include. All may include types.h, options.h and stats.h;
+ * `log` is the facade, log.h and log.cc.
+ * @type {Record<string, string[]>}
+ */
+export const walFolders = {
+  '.': [],
+  format: ['.'],
+  store: ['.', 'format'],
+  read: ['.', 'format', 'store'],
+  write: ['.', 'format', 'store'],
+  recover: ['.', 'format', 'store', 'read', 'write'],
+  log: ['.', 'format', 'store', 'read', 'write', 'recover'],
+  offline: ['.', 'format', 'store', 'read', 'recover', 'log'],
+}
+
 /** Rooms of native/ and the rooms whose headers they may include. @type {Record<string, string[]>} */
 export const nativeRooms = {
   base: [],

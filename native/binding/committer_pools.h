@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "wal/committer_pool.h"
+#include "wal/write/committer_pool.h"
 
 namespace clustor {
 

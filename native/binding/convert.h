@@ -11,9 +11,9 @@
 #include <string>
 
 #include "base/status.h"
-#include "wal/frame.h"
-#include "wal/inspect.h"
+#include "wal/format/frame.h"
 #include "wal/log.h"
+#include "wal/offline/inspect.h"
 #include "wal/stats.h"
 
 namespace clustor {

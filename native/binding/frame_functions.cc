@@ -2,7 +2,7 @@
 
 #include "binding/convert.h"
 #include "binding/js_error.h"
-#include "wal/frame.h"
+#include "wal/format/frame.h"
 
 namespace clustor {
 

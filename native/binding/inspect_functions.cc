@@ -12,12 +12,12 @@
 #include "binding/js_error.h"
 #include "binding/key_ring_value.h"
 #include "os/raw_bench.h"
-#include "wal/catalog.h"
-#include "wal/identity.h"
-#include "wal/inspect.h"
-#include "wal/prove.h"
-#include "wal/recovery.h"
-#include "wal/scan.h"
+#include "wal/offline/inspect.h"
+#include "wal/read/prove.h"
+#include "wal/recover/recovery.h"
+#include "wal/recover/scan.h"
+#include "wal/store/catalog.h"
+#include "wal/store/identity.h"
 
 namespace clustor {
 namespace {

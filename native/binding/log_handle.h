@@ -11,8 +11,8 @@
 #include "binding/completion_queue.h"
 #include "os/closing_env.h"
 #include "os/env.h"
-#include "wal/committer_pool.h"
 #include "wal/log.h"
+#include "wal/write/committer_pool.h"
 
 namespace clustor {
 

@@ -17,7 +17,7 @@
 #include "binding/key_ring_value.h"
 #include "binding/open_progress.h"
 #include "os/spin.h"
-#include "wal/frame.h"
+#include "wal/format/frame.h"
 
 namespace clustor {
 namespace {

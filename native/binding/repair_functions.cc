@@ -9,8 +9,8 @@
 #include "binding/convert.h"
 #include "binding/js_error.h"
 #include "binding/key_ring_value.h"
-#include "wal/rewrite.h"
-#include "wal/salvage.h"
+#include "wal/offline/rewrite.h"
+#include "wal/offline/salvage.h"
 
 namespace clustor {
 namespace {

@@ -7,8 +7,8 @@
 #include "rebuild.h"
 #include "repair.h"
 #include "seed_log.h"
-#include "wal/block_reader.h"
-#include "wal/replay.h"
+#include "wal/read/block_reader.h"
+#include "wal/recover/replay.h"
 
 namespace clustor::fuzz {
 

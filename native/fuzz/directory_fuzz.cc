@@ -7,9 +7,9 @@
 #include "repair.h"
 #include "seed_log.h"
 #include "segment_input.h"
-#include "wal/identity.h"
-#include "wal/inspect.h"
-#include "wal/ledger_codec.h"
+#include "wal/offline/inspect.h"
+#include "wal/store/identity.h"
+#include "wal/store/ledger_codec.h"
 
 namespace clustor::fuzz {
 

@@ -4,7 +4,7 @@
 #include "log_fixture.h"
 #include "rebuild.h"
 #include "repair.h"
-#include "wal/frame.h"
+#include "wal/format/frame.h"
 
 namespace clustor::fuzz {
 

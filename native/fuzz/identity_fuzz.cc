@@ -3,7 +3,7 @@
 #include <string_view>
 
 #include "fuzz_target.h"
-#include "wal/identity.h"
+#include "wal/store/identity.h"
 
 namespace clustor::fuzz {
 

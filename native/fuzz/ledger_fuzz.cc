@@ -2,8 +2,8 @@
 #include "base/coding.h"
 #include "fuzz_target.h"
 #include "repair.h"
-#include "wal/ledger_codec.h"
-#include "wal/ledger_scan.h"
+#include "wal/store/ledger_codec.h"
+#include "wal/store/ledger_scan.h"
 
 namespace clustor::fuzz {
 

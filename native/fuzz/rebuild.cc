@@ -3,10 +3,10 @@
 #include <cstring>
 
 #include "base/coding.h"
-#include "wal/block_builder.h"
-#include "wal/format.h"
-#include "wal/frame.h"
-#include "wal/frame_reader.h"
+#include "wal/format/format.h"
+#include "wal/format/frame.h"
+#include "wal/format/frame_reader.h"
+#include "wal/write/block_builder.h"
 
 namespace clustor::fuzz {
 

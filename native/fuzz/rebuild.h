@@ -2,7 +2,7 @@
 #pragma once
 
 #include "fuzz_target.h"
-#include "wal/block_reader.h"
+#include "wal/read/block_reader.h"
 
 namespace clustor::fuzz {
 

@@ -7,10 +7,10 @@
 
 #include "base/coding.h"
 #include "base/crc32c.h"
-#include "wal/format.h"
-#include "wal/json_body.h"
-#include "wal/ledger_codec.h"
-#include "wal/merkle.h"
+#include "wal/format/format.h"
+#include "wal/format/json_body.h"
+#include "wal/format/merkle.h"
+#include "wal/store/ledger_codec.h"
 
 namespace clustor::fuzz {
 

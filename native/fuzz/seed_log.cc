@@ -3,7 +3,7 @@
 #include <array>
 
 #include "base/coding.h"
-#include "wal/format.h"
+#include "wal/format/format.h"
 
 namespace clustor::fuzz {
 

@@ -6,7 +6,7 @@
 
 #include "fuzz_target.h"
 #include "log_fixture.h"
-#include "wal/stored_frames.h"
+#include "wal/format/stored_frames.h"
 
 namespace clustor::fuzz {
 

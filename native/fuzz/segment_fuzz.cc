@@ -6,8 +6,8 @@
 #include "rebuild.h"
 #include "seed_log.h"
 #include "segment_input.h"
-#include "wal/block_reader.h"
-#include "wal/replay.h"
+#include "wal/read/block_reader.h"
+#include "wal/recover/replay.h"
 
 namespace clustor::fuzz {
 

@@ -4,7 +4,7 @@
 #include "base/coding.h"
 #include "fuzz_target.h"
 #include "repair.h"
-#include "wal/format.h"
+#include "wal/format/format.h"
 
 namespace clustor::fuzz {
 

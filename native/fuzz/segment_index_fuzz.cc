@@ -2,7 +2,7 @@
 #include "base/coding.h"
 #include "base/crc32c.h"
 #include "fuzz_target.h"
-#include "wal/segment_index.h"
+#include "wal/store/segment_index.h"
 
 namespace clustor::fuzz {
 

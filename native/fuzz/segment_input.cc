@@ -8,8 +8,8 @@
 #include "base/crc32c.h"
 #include "repair.h"
 #include "seed_log.h"
-#include "wal/block_reader.h"
-#include "wal/format.h"
+#include "wal/format/format.h"
+#include "wal/read/block_reader.h"
 
 namespace clustor::fuzz {
 

@@ -7,7 +7,7 @@
 #include <span>
 
 #include "fuzz_target.h"
-#include "wal/segment_tail.h"
+#include "wal/write/segment_tail.h"
 
 namespace clustor::fuzz {
 

@@ -6,7 +6,7 @@
 #include "rebuild.h"
 #include "repair.h"
 #include "seed_log.h"
-#include "wal/stored_frames.h"
+#include "wal/format/stored_frames.h"
 
 namespace clustor::fuzz {
 

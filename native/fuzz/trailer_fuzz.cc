@@ -5,8 +5,8 @@
 #include "base/crc32c.h"
 #include "fuzz_target.h"
 #include "seed_log.h"
-#include "wal/segment_mac.h"
-#include "wal/segment_trailer.h"
+#include "wal/format/segment_mac.h"
+#include "wal/format/segment_trailer.h"
 
 namespace clustor::fuzz {
 

@@ -6,7 +6,7 @@
 #include "check.h"
 #include "crash_model.h"
 #include "log_fixture.h"
-#include "wal/ledger_codec.h"
+#include "wal/store/ledger_codec.h"
 
 namespace clustor::test {
 

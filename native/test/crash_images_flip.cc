@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <vector>
 
-#include "wal/format.h"
-#include "wal/ledger_codec.h"
-#include "wal/ledger_scan.h"
+#include "wal/format/format.h"
+#include "wal/store/ledger_codec.h"
+#include "wal/store/ledger_scan.h"
 
 namespace clustor::test {
 

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "fault_env.h"
-#include "wal/hard_state.h"
 #include "wal/log.h"
+#include "wal/types.h"
 
 namespace clustor::test {
 

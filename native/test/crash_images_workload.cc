@@ -7,7 +7,7 @@
 
 #include "crash_images_disk.h"
 #include "crypto/key_ring.h"
-#include "wal/rewrite.h"
+#include "wal/offline/rewrite.h"
 
 namespace clustor::test {
 

@@ -11,8 +11,8 @@
 #include "crypto/evp.h"
 #include "key_fixture.h"
 #include "log_fixture.h"
-#include "wal/format.h"
-#include "wal/inspect.h"
+#include "wal/format/format.h"
+#include "wal/offline/inspect.h"
 
 namespace clustor::test {
 

@@ -1,4 +1,4 @@
-#include "wal/format.h"
+#include "wal/format/format.h"
 
 #include <array>
 #include <vector>
@@ -6,7 +6,7 @@
 #include "base/coding.h"
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/frame.h"
+#include "wal/format/frame.h"
 
 namespace clustor::test {
 

@@ -1,4 +1,4 @@
-#include "wal/inspect.h"
+#include "wal/offline/inspect.h"
 
 #include "check.h"
 #include "log_fixture.h"

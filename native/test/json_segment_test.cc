@@ -5,9 +5,9 @@
 #include "base/crc32c.h"
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/format.h"
-#include "wal/inspect.h"
-#include "wal/stored_frames.h"
+#include "wal/format/format.h"
+#include "wal/format/stored_frames.h"
+#include "wal/offline/inspect.h"
 
 namespace clustor::test {
 

@@ -1,5 +1,5 @@
 // The slots of the ledger, byte by byte.
-#include "wal/ledger_codec.h"
+#include "wal/store/ledger_codec.h"
 
 #include <array>
 #include <random>
@@ -8,7 +8,7 @@
 #include "base/coding.h"
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/ledger_scan.h"
+#include "wal/store/ledger_scan.h"
 
 namespace clustor::test {
 

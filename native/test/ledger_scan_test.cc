@@ -1,11 +1,11 @@
 // F5: what records of the ledger prove, each alone, and whatever a torn page hid of them.
-#include "wal/ledger_scan.h"
+#include "wal/store/ledger_scan.h"
 
 #include <algorithm>
 
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/ledger_codec.h"
+#include "wal/store/ledger_codec.h"
 
 namespace clustor::test {
 

@@ -6,7 +6,7 @@
 
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/ledger_scan.h"
+#include "wal/store/ledger_scan.h"
 
 namespace clustor::test {
 

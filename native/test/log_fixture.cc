@@ -1,7 +1,7 @@
 #include "log_fixture.h"
 
 #include "base/coding.h"
-#include "wal/frame_reader.h"
+#include "wal/format/frame_reader.h"
 
 namespace clustor::test {
 

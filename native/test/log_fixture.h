@@ -11,7 +11,7 @@
 #include "check.h"
 #include "fault_env.h"
 #include "wal/log.h"
-#include "wal/paths.h"
+#include "wal/store/paths.h"
 
 namespace clustor::test {
 

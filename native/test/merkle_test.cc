@@ -1,5 +1,5 @@
 // Merkle leaves, trees and proofs, against an implementation that follows RFC 6962 word by word.
-#include "wal/merkle.h"
+#include "wal/format/merkle.h"
 
 #include <algorithm>
 #include <array>
@@ -11,7 +11,7 @@
 #include "check.h"
 #include "crypto/hash.h"
 #include "log_fixture.h"
-#include "wal/format.h"
+#include "wal/format/format.h"
 
 namespace clustor::test {
 

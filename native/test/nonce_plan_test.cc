@@ -1,4 +1,4 @@
-#include "wal/nonce_plan.h"
+#include "wal/store/nonce_plan.h"
 
 #include <map>
 #include <optional>

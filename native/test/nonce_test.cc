@@ -12,7 +12,7 @@
 #include "check.h"
 #include "key_fixture.h"
 #include "log_fixture.h"
-#include "wal/segment_cipher.h"
+#include "wal/format/segment_cipher.h"
 
 namespace clustor::test {
 

@@ -3,7 +3,7 @@
 
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/identity.h"
+#include "wal/store/identity.h"
 
 namespace clustor::test {
 

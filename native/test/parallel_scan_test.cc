@@ -7,9 +7,9 @@
 #include "base/crc32c.h"
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/format.h"
-#include "wal/identity.h"
-#include "wal/scan.h"
+#include "wal/format/format.h"
+#include "wal/recover/scan.h"
+#include "wal/store/identity.h"
 
 namespace clustor::test {
 

@@ -17,7 +17,7 @@
 #include "os/raw_bench.h"
 #include "os/thread.h"
 #include "temporary_directory.h"
-#include "wal/inspect.h"
+#include "wal/offline/inspect.h"
 
 namespace clustor::test {
 

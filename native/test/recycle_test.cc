@@ -7,10 +7,10 @@
 #include "base/coding.h"
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/block_builder.h"
-#include "wal/format.h"
-#include "wal/inspect.h"
-#include "wal/spare_marker.h"
+#include "wal/format/format.h"
+#include "wal/offline/inspect.h"
+#include "wal/store/spare.h"
+#include "wal/write/block_builder.h"
 
 namespace clustor::test {
 

@@ -1,5 +1,5 @@
 // Rewriting a log in its place: old or new at every moment, and nothing of the old one afterwards.
-#include "wal/rewrite.h"
+#include "wal/offline/rewrite.h"
 
 #include <algorithm>
 #include <array>
@@ -13,8 +13,8 @@
 #include "crypto/key_ring.h"
 #include "log_fixture.h"
 #include "os/env_wrapper.h"
-#include "wal/format.h"
-#include "wal/inspect.h"
+#include "wal/format/format.h"
+#include "wal/offline/inspect.h"
 
 namespace clustor::test {
 

@@ -5,7 +5,7 @@
 #include "check.h"
 #include "key_fixture.h"
 #include "log_fixture.h"
-#include "wal/format.h"
+#include "wal/format/format.h"
 
 namespace clustor::test {
 

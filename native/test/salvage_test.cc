@@ -1,6 +1,6 @@
 // Salvage: the longest valid prefix of a damaged log becomes a new log; the damaged one is left
 // alone.
-#include "wal/salvage.h"
+#include "wal/offline/salvage.h"
 
 #include <algorithm>
 #include <array>
@@ -13,7 +13,7 @@
 #include "check.h"
 #include "crypto/key_ring.h"
 #include "log_fixture.h"
-#include "wal/format.h"
+#include "wal/format/format.h"
 
 namespace clustor::test {
 

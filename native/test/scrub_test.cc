@@ -3,7 +3,7 @@
 
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/format.h"
+#include "wal/format/format.h"
 
 namespace clustor::test {
 

@@ -1,5 +1,5 @@
 // The indexes of sealed segments: what stands in them, and that nothing depends on them.
-#include "wal/segment_index.h"
+#include "wal/store/segment_index.h"
 
 #include <algorithm>
 #include <cerrno>
@@ -8,7 +8,7 @@
 #include "check.h"
 #include "key_fixture.h"
 #include "log_fixture.h"
-#include "wal/inspect.h"
+#include "wal/offline/inspect.h"
 
 namespace clustor::test {
 

@@ -1,5 +1,5 @@
 // The trailer of a sealed segment: published vectors, and what it notices.
-#include "wal/segment_mac.h"
+#include "wal/format/segment_mac.h"
 
 #include <numeric>
 #include <string>
@@ -7,7 +7,7 @@
 #include "base/coding.h"
 #include "base/crc32c.h"
 #include "check.h"
-#include "wal/segment_trailer.h"
+#include "wal/format/segment_trailer.h"
 
 namespace clustor::test {
 

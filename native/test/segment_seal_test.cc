@@ -6,7 +6,7 @@
 #include "crash_model.h"
 #include "key_fixture.h"
 #include "log_fixture.h"
-#include "wal/segment_mac.h"
+#include "wal/format/segment_mac.h"
 
 namespace clustor::test {
 

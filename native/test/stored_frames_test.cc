@@ -1,5 +1,5 @@
 // The stored forms of frames: vectors that are frozen, and everything that is not one of them.
-#include "wal/stored_frames.h"
+#include "wal/format/stored_frames.h"
 
 #include <array>
 #include <random>
@@ -10,7 +10,7 @@
 #include "base/crc32c.h"
 #include "check.h"
 #include "log_fixture.h"
-#include "wal/frame.h"
+#include "wal/format/frame.h"
 
 namespace clustor::test {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "tamper_world.h"
-#include "wal/format.h"
+#include "wal/format/format.h"
 
 namespace clustor::test {
 

@@ -4,15 +4,15 @@
 #include <utility>
 
 #include "os/mutex.h"
-#include "wal/anchor.h"
-#include "wal/boot_record.h"
-#include "wal/committer.h"
-#include "wal/open.h"
-#include "wal/reader.h"
-#include "wal/recovery.h"
-#include "wal/rewrite_flip.h"
-#include "wal/segment_cipher.h"
-#include "wal/settle.h"
+#include "wal/format/segment_cipher.h"
+#include "wal/read/reader.h"
+#include "wal/recover/boot_record.h"
+#include "wal/recover/open.h"
+#include "wal/recover/recovery.h"
+#include "wal/recover/rewrite_flip.h"
+#include "wal/recover/scan.h"
+#include "wal/recover/settle.h"
+#include "wal/write/committer.h"
 
 namespace clustor {
 
@@ -68,6 +68,7 @@ class Log::Impl {
   RecoveryReport* report() { return &report_; }
 
  private:
+  Status Repair(DirectoryScan* scan);
   bool NoteBoot(const Status& damage) const;
   StatusOr<DirectoryScan> Scan(const LogIdentity& identity) const;
   Status CheckLedgerCodec(const LedgerScan& ledger) const;
@@ -127,7 +128,7 @@ Status Log::Impl::Open() {
       std::make_unique<Committer>(env_, paths_, options_, std::move(*pattern), threads, sink_);
   // From here on the committer alone holds the keys, and lets them go when they change.
   options_.keys.reset();
-  RETURN_IF_ERROR(Recover(env_, paths_, &*scan, committer_.get(), &report_));
+  RETURN_IF_ERROR(Repair(&*scan));
   report_.boot_record_written = NoteBoot(Status::Ok());
   const MutexLock hold(&close_mutex_);
   lock_ = std::move(*lock);
@@ -135,6 +136,21 @@ Status Log::Impl::Open() {
   // What was found and not confirmed yet, and indexes that are missing.
   const bool due = committer_->maintenance_due_ns() != 0 || committer_->WantsMaintenance();
   if (pool_ != nullptr && due) pool_->ScheduleMaintenance(committer_.get());
+  return Status::Ok();
+}
+
+// Recovers the directory, starts the committer, and fills the report.
+Status Log::Impl::Repair(DirectoryScan* scan) {
+  const uint64_t start_ns = env_->MonotonicNs();
+  StatusOr<CommitterStart> start = Recover(env_, paths_, scan, committer_->parts());
+  if (!start.ok()) return start.status();
+  RETURN_IF_ERROR(committer_->Start(std::move(*start)));
+  const LogStats stats = committer_->Stats();
+  report_.tail_segment = stats.tail_segment;
+  report_.tail_offset = stats.tail_offset;
+  report_.segments = stats.segments;
+  FillReport(scan, &report_);
+  report_.repair_ns = env_->MonotonicNs() - start_ns;
   return Status::Ok();
 }
 

@@ -18,87 +18,16 @@
 #include "base/slab.h"
 #include "base/status.h"
 #include "os/env.h"
-#include "wal/committer_pool.h"
-#include "wal/frame.h"
-#include "wal/hard_state.h"
-#include "wal/nonce_plan.h"
+#include "wal/format/frame.h"
 #include "wal/options.h"
-#include "wal/prove.h"
-#include "wal/scrub.h"
+#include "wal/read/prove.h"
+#include "wal/read/scrub.h"
 #include "wal/stats.h"
+#include "wal/store/nonce_plan.h"
+#include "wal/types.h"
+#include "wal/write/committer_pool.h"
 
 namespace clustor {
-
-// Entries to append: frames back to back, as EncodeFrame made them or ParseFrames accepted them.
-// The log does not check their CRCs again.
-struct FrameBatch {
-  Slab bytes;
-  std::vector<uint32_t> byte_lengths;  // Per frame; adds up to bytes.bytes().
-  uint64_t first_index = 0;
-  uint64_t last_index = 0;  // first_index + byte_lengths.size() - 1.
-  uint64_t last_term = 0;   // Term of the last entry.
-};
-
-// One atomic write; its parts apply in this order.
-struct Write {
-  std::optional<HardState> hard_state;
-  std::optional<uint64_t>
-      truncate_from;                 // Entries at and above go (truncateSuffix). Must lie above
-                                     // the durable commit index and not above last index + 1.
-  std::optional<FrameBatch> frames;  // First index = last index + 1 after the truncation.
-  // Completion::shortages of the newest completion that the submitter had heard of. One that is
-  // on its way is about a write that this one was built on: then this one fails with it.
-  uint64_t shortages_heard = UINT64_MAX;
-};
-
-// The outcome of a range of writes: those after the previous completion, up to through_sequence.
-struct Completion {
-  uint64_t through_sequence = 0;
-  Status status;
-  uint64_t durable_index = 0;  // Last durable entry after these writes.
-  uint64_t durable_term = 0;   // Its term.
-  uint64_t shortages = 0;      // How many times writes have failed for want of space, so far.
-};
-
-class CompletionSink {
- public:
-  virtual ~CompletionSink() = default;
-  // Called once per commit group that succeeded and once per run of failures, in sequence order,
-  // from the thread that commits (or the one in Pump or Close), with no lock held. Must not call
-  // Close.
-  virtual void OnComplete(Completion completion) = 0;
-};
-
-// What recovery found and did.
-struct RecoveryReport {
-  HardState hard_state;
-  // All readable entries; first_index > last_index when none. Without LogOptions::recover_entries
-  // only the two indexes.
-  FrameRange entries;
-  uint64_t valid_block = 0;         // v: number of the last block of the valid chain.
-  uint64_t proven_block = 0;        // d: number of the newest block that the ledger proves.
-  uint64_t proven_index = 0;        // Index in the newest entry record of the ledger.
-  uint64_t torn_bytes_dropped = 0;  // Bytes after the valid tail that were zeroed.
-  uint64_t unproven_blocks = 0;     // Valid blocks past d: made durable and proven.
-  uint64_t ledger_records = 0;
-  uint64_t ledger_records_bad = 0;  // Records that do not verify (a torn last one, or rot).
-  uint64_t segments = 0;
-  uint64_t segments_removed = 0;  // Half-made segments, and ones below the recorded prefix.
-  uint64_t bytes_scanned = 0;
-  uint64_t tail_segment = 0;
-  uint64_t tail_offset = 0;
-  uint64_t incarnation = 0;          // From identity.json.
-  bool created = false;              // The directory held no log before.
-  uint64_t scan_ns = 0;              // Reading and verifying.
-  uint64_t repair_ns = 0;            // Dropping the torn tail, proving, making files.
-  bool boot_record_written = false;  // boot_record.json says all this; false: it could not be.
-};
-
-// Verified frames read back, back to back.
-struct FrameRead {
-  FrameRange range;
-  Slab bytes;
-};
 
 class Log {
  public:

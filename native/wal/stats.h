@@ -2,6 +2,7 @@
 // nanoseconds, so any percentile is right within 25 %.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 
@@ -74,5 +75,13 @@ struct LogStats {
   uint64_t scrubbed_bytes = 0;  // Verified by Log::Scrub.
   StageHistograms stages;
 };
+
+// The caller synchronizes.
+inline void AddSample(HistogramSnapshot* histogram, uint64_t nanoseconds) {
+  ++histogram->counts[static_cast<size_t>(HistogramBucketOf(nanoseconds))];
+  ++histogram->count;
+  histogram->total_ns += nanoseconds;
+  histogram->max_ns = std::max(histogram->max_ns, nanoseconds);
+}
 
 }  // namespace clustor

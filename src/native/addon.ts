@@ -165,7 +165,7 @@ export interface NativeLog {
   close(): Promise<void>
 }
 
-/** That an entry is part of a segment (native/wal/prove.h). */
+/** That an entry is part of a segment (native/wal/read/prove.h). */
 export interface NativeProof {
   readonly segment: number
   readonly index: number
@@ -177,7 +177,7 @@ export interface NativeProof {
   readonly root: Uint8Array
 }
 
-/** What `verifyDirectory` found (native/wal/inspect.h). */
+/** What `verifyDirectory` found (native/wal/offline/inspect.h). */
 export interface NativeVerifyReport {
   readonly verdict: Error | null
   readonly recovery: NativeRecovery
@@ -192,7 +192,7 @@ export interface NativeVerifyReport {
   readonly paddingBytes: number
 }
 
-/** One thing in the files of a log (native/wal/inspect.h, DumpItem). */
+/** One thing in the files of a log (native/wal/offline/inspect.h, DumpItem). */
 export interface NativeDumpItem {
   readonly type: 'segment' | 'block' | 'entry' | 'hard-state' | 'truncate' | 'ledger' | 'invalid'
   readonly segment: number
@@ -211,7 +211,7 @@ export interface NativeDumpItem {
   readonly detail: string
 }
 
-/** What `rewriteDirectory` did (native/wal/rewrite.h). */
+/** What `rewriteDirectory` did (native/wal/offline/rewrite.h). */
 export interface NativeRewriteReport {
   readonly firstIndex: number
   readonly lastIndex: number
@@ -225,7 +225,7 @@ export interface NativeRewriteReport {
   readonly anchor: NativeAnchor
 }
 
-/** What `salvageDirectory` found and saved (native/wal/salvage.h). */
+/** What `salvageDirectory` found and saved (native/wal/offline/salvage.h). */
 export interface NativeSalvageReport {
   readonly cluster: string
   readonly partition: string

@@ -13,10 +13,11 @@ import {
 interface ImportTable {
   readonly rooms: Readonly<Record<string, { readonly imports: readonly string[] }>>
   readonly nativeRooms: Readonly<Record<string, readonly string[]>>
+  readonly walFolders: Readonly<Record<string, readonly string[]>>
   readonly publicEntries: readonly string[]
 }
 
-const { rooms, nativeRooms, publicEntries } = (await importScript(
+const { rooms, nativeRooms, walFolders, publicEntries } = (await importScript(
   'import-table.mjs',
 )) as ImportTable
 
@@ -61,6 +62,21 @@ test('the import table has no cycle', (t) => {
 
 test('C++ files include only headers of the rooms they may use', (t) => {
   t.deepEqual(projectFiles(['native'], ['.cc', '.h']).flatMap(forbiddenIncludes), [])
+})
+
+test('the folders of native/wal include only the folders below them', (t) => {
+  const folderOf = (file: string): string =>
+    /^log\.(h|cc)$/.test(file) ? 'log' : path.dirname(file)
+  const wrong = projectFiles(['native/wal'], ['.cc', '.h']).flatMap((file) => {
+    const folder = folderOf(path.relative('native/wal', file))
+    const allowed = [folder, ...(walFolders[folder] ?? [])]
+    return [...readProjectFile(file).matchAll(/^#include "wal\/(.+)"/gm)]
+      .map(([, header = '']) => header)
+      .filter((header) => !allowed.includes(folderOf(header)))
+      .map((header) => `${file} includes ${header}`)
+  })
+
+  t.deepEqual(wrong, [])
 })
 
 test('N-API stays in native/binding, and in the addon of simulations', (t) => {

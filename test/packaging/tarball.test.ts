@@ -60,7 +60,7 @@ test('the tarball holds what a user needs and nothing else', (t) => {
     'dist/src/cli/main.js',
     `${prebuildFolder}/clustor.glibc.node`,
     'native/clustor.gypi',
-    'native/wal/format.h',
+    'native/wal/format/format.h',
     'scripts/build-native.cjs',
     'data/earthquakes.ndjson',
   ]) {

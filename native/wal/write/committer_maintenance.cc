@@ -1,0 +1,154 @@
+#include <utility>
+#include <vector>
+
+#include "wal/store/key_epochs.h"
+#include "wal/write/committer.h"
+
+namespace clustor {
+
+// A spare is made once the tail is a quarter full: a log that hardly grows needs none. A small one
+// is made quickly, and a few elections fill a quarter of a small tail.
+void Committer::UpdateMaintenance() {
+  const uint64_t quarters = spares_.IsSmall(tail_.segment_bytes()) ? 3 : 1;
+  const bool wants_spare =
+      spares_.Wanted() && tail_.offset() > tail_.segment_bytes() / 4 * quarters;
+  wants_spare_.store(wants_spare, std::memory_order_relaxed);
+  wants_ledger_.store(ledger_.WantsNext(), std::memory_order_relaxed);
+  const bool wanted =
+      wants_spare || ledger_.WantsNext() || spares_.WantsHeadroom() || indexer_.HasWork();
+  wants_maintenance_.store(poison_.ok() && wanted, std::memory_order_release);
+  SetMaintenanceDue(poison_.ok() ? writer_.ConfirmDueNs() : 0);
+}
+
+bool Committer::RunMaintenanceStep() {
+  if (maintenance_due_ns() != 0) ConfirmDueBy(env_->MonotonicNs());
+  if (!wants_maintenance_.exchange(false, std::memory_order_acq_rel)) return false;
+  if (wants_spare_.load(std::memory_order_relaxed)) spares_.Prepare(&cancelled_);
+  if (wants_ledger_.load(std::memory_order_relaxed)) ledger_.PrepareNext(&cancelled_);
+  if (spares_.WantsHeadroom()) spares_.MakeHeadroom();
+  // What appends wait for comes first; one at a time, so that a close need not wait for many.
+  if (indexer_.Step() && indexer_.HasWork() && !cancelled_.load(std::memory_order_relaxed)) {
+    wants_maintenance_.store(true, std::memory_order_release);
+  }
+  return true;
+}
+
+bool Committer::ConfirmNow() { return ConfirmDueBy(UINT64_MAX); }
+
+bool Committer::ConfirmDueBy(uint64_t now_ns) {
+  const MutexLock lock(&commit_mutex_);
+  const uint64_t due_ns = writer_.ConfirmDueNs();
+  if (!poison_.ok() || due_ns == 0 || due_ns > now_ns) return false;
+  const Status confirmed = Confirm();
+  UpdateMaintenance();
+  return confirmed.ok();
+}
+
+// A shortage is no failure of the log: what it could not confirm is durable, and confirmed later.
+Status Committer::Confirm() {
+  const WatchedSync watched(env_, &sync_watch_);
+  Status confirmed = writer_.Confirm();
+  if (!confirmed.ok() && !confirmed.IsShortage()) poison_ = confirmed;
+  NoteState();
+  return confirmed;
+}
+
+void Committer::Finish() {
+  ConfirmNow();
+  const MutexLock lock(&commit_mutex_);
+  writer_.Stop();
+}
+
+Status Committer::TruncatePrefix(uint64_t before) {
+  std::vector<uint64_t> removable;
+  {
+    const MutexLock lock(&commit_mutex_);
+    if (!poison_.ok()) return poison_;
+    if (!quarantine_.ok()) return quarantine_;
+    // The newest block holds the hard state chain: its segment stays.
+    removable = catalog_.RemovableSegments(before, end_segment_);
+    if (removable.empty()) return Status::Ok();
+    const LogPrefix prefix = {removable.back() + 1, catalog_.FirstIndexWithout(removable.size())};
+    // The segments that go are followed by one whose end is proven.
+    RETURN_IF_ERROR(Confirm());
+    const WatchedSync watched(env_, &sync_watch_);
+    Status recorded = ledger_.RecordPrefix(prefix);
+    if (!recorded.ok()) {
+      if (recorded.IsShortage()) return recorded;
+      poison_ = Poisoned(recorded);
+      NoteState();
+      return poison_;
+    }
+    catalog_.RemoveOldest(removable.size());
+    NoteState();
+  }
+  for (const uint64_t segment_seq : removable) RETURN_IF_ERROR(RemoveSegment(segment_seq));
+  return Status::Ok();
+}
+
+// Nothing of the segment is part of the log any more.
+Status Committer::RemoveSegment(uint64_t segment_seq) {
+  RemoveIndex(env_, paths_, segment_seq);
+  if (spares_.Recycle(segment_seq)) {
+    const MutexLock lock(&stats_mutex_);
+    ++stats_.recycled_segments;
+  } else {
+    RETURN_IF_ERROR(env_->RemoveFile(paths_.Segment(segment_seq)));
+  }
+  return env_->SyncDirectory(paths_.wal);
+}
+
+bool Committer::Quarantine(Status why) {
+  const MutexLock lock(&commit_mutex_);
+  if (!quarantine_.ok()) return false;
+  quarantine_ = std::move(why);
+  NoteState();
+  return true;
+}
+
+Status Committer::SetKeys(std::shared_ptr<const KeyRing> keys) {
+  SegmentHeader pattern;
+  RETURN_IF_ERROR(ChooseKeys(keys.get(), &pattern));
+  const MutexLock lock(&commit_mutex_);
+  if (!poison_.ok()) return poison_;
+  if (!quarantine_.ok()) return quarantine_;
+  RETURN_IF_ERROR(CheckEpochs(catalog_.Epochs(), keys.get()));
+  // Also refuses another key under the epoch of the tail.
+  RETURN_IF_ERROR(SegmentCipher::Create(tail_.header(), keys).status());
+  RETURN_IF_ERROR(SegmentMac::Create(tail_.header(), keys.get()).status());
+  RETURN_IF_ERROR(sealer_.UseKeys(env_, keys));
+  keys_.Set(std::move(keys));
+  tail_.ChangeKeys(pattern);
+  plan_limits_.frame_bytes_max =
+      tail_.pattern().blocks_end() - kSegmentHeaderBytes - BlockOverheadBytesMax(plan_limits_.form);
+  ledger_.nonces()->ExpectEncryption(pattern.IsEncrypted());
+  spares_.SetContent({pattern.cipher, pattern.dek_epoch});
+  if (tail_.HasCurrentKeys()) return sealer_.KeepSegment(tail_.header());
+  sealer_.LeaveSegment();
+  return Status::Ok();
+}
+
+Status Committer::GiveUp(const std::vector<NonceRange>& ranges) {
+  const MutexLock lock(&commit_mutex_);
+  if (!poison_.ok()) return poison_;
+  for (const NonceRange& range : ranges) {
+    ledger_.nonces()->Abandon(range.segment_seq, range.first, range.first + range.count);
+  }
+  while (ledger_.nonces()->HasAbandoned()) {
+    ledger_.nonces()->Propose();
+    Status recorded = ledger_.RecordNonces();
+    if (!recorded.ok() && !recorded.IsShortage()) poison_ = recorded;
+    RETURN_IF_ERROR(recorded);
+  }
+  return Status::Ok();
+}
+
+void Committer::ForgetKeys() {
+  const MutexLock lock(&commit_mutex_);
+  sealer_.LeaveSegment();
+  sealer_.ForgetKeys();
+  tail_.UseMac(nullptr);
+  keys_.Set(nullptr);
+}
+
+}  // namespace clustor
