@@ -1,18 +1,29 @@
 // Bundles the console for browsers into dist/console: `npm run build` runs it after the compiler.
 
 import { createHash } from 'node:crypto'
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import os from 'node:os'
 import path from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 import { packageRoot } from './steps.mjs'
 
 const source = path.join(packageRoot, 'src', 'console')
-const output = path.join(packageRoot, 'dist', 'console')
+const target = path.join(packageRoot, 'dist', 'console')
+const output = mkdtempSync(path.join(os.tmpdir(), 'clustor-console-'))
+process.once('exit', () => rmSync(output, { recursive: true, force: true }))
 
 const options = { bundle: true, minify: true, target: 'es2022', legalComments: 'none' }
 
-rmSync(output, { recursive: true, force: true })
 // Each name has a hash of the content, so browsers keep the files and never mix those of two versions.
 const { metafile } = await build({
   ...options,
@@ -44,6 +55,21 @@ const notices = ['preact', '@preact/signals', '@preact/signals-core', 'uplot'].m
     `${name}\n\n${readFileSync(path.join(packageRoot, 'node_modules', name, 'LICENSE'), 'utf8')}`,
 )
 writeFileSync(path.join(output, 'LICENSES.txt'), notices.join('\n'))
+
+// Nodes that are running may be serving an identical bundle.
+if (!existsSync(target) || digestOf(target) !== digestOf(output)) {
+  rmSync(target, { recursive: true, force: true })
+  mkdirSync(target)
+  cpSync(output, target, { recursive: true })
+}
+
+/** @param {string} folder */
+function digestOf(folder) {
+  const hash = createHash('sha256')
+  for (const name of readdirSync(folder).sort())
+    hash.update(name).update(readFileSync(path.join(folder, name)))
+  return hash.digest('hex')
+}
 
 /** Styles and theme are inline, so that the first paint waits for no second request. */
 async function headOf(outputs) {

@@ -32,15 +32,23 @@ async function runWhole() {
     command: ['npm', '--silent', ...words],
   })
   await run(npm('test'))
-  // verify compiles the addon again, for the package; .ci/run has filled a compiler cache.
-  const { CI_CACHED_CXX: CXX } = process.env
-  await run({ ...npm('run', 'verify'), environment: CXX === undefined ? {} : { CXX } })
-  await run({ ...npm('run', 'test:native'), quiet: true })
-  await run({ ...npm('run', 'conformance', '--', '--mode', 'exact'), quiet: true })
-  await runJobs('safety tests', safetyJobs(commit), run)
+  // The safety tests mostly wait for elections and timeouts, so the checks that only compute run beside them at low priority.
+  const background = async () => {
+    // verify compiles the addon again, for the package; .ci/run has filled a compiler cache.
+    const { CI_CACHED_CXX: CXX } = process.env
+    const environment = CXX === undefined ? {} : { CXX }
+    await run({ ...niced(npm('run', 'verify')), environment })
+    await run({ ...niced(npm('run', 'test:native')), quiet: true })
+    await run({ ...niced(npm('run', 'conformance', '--', '--mode', 'exact')), quiet: true })
+  }
+  await Promise.all([background(), runJobs('safety tests', safetyJobs(commit), run)])
   await runJobs(`share ${ownShare} of ${shareCount}`, shares[ownShare - 1], runBeforeDeadline)
   console.log(`\nThe run took ${minutes(elapsedSeconds())}.`)
   printTotal(results)
+}
+
+function niced(step) {
+  return { ...step, command: ['nice', '-n', '19', ...step.command] }
 }
 
 async function runChosen() {
