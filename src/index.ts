@@ -20,6 +20,7 @@ export type {
   PartitionRow,
   UpgradeReport,
 } from './control-plane/administration.js'
+export { forceNodeRecovery } from './node/recovery/force-node.js'
 export { forceRecovery, type ForcedRecovery } from './node/recovery/force-recovery.js'
 export {
   inspectMember,
@@ -43,6 +44,8 @@ export type { CommandOptions, MachineHandle, MachineQueryOptions } from './machi
 export type { LeaderJob, Leadership, Replicated } from './machine/leader-job.js'
 export type { ReplicateOptions } from './node/machines/typed-partitions.js'
 export { Node } from './node/node.js'
+export { runNode } from './node/run-node.js'
+export type { NodeProgram, NodeRun, RunNodeOptions, StopMode } from './node/run-node.js'
 export type { MemberAddresses, NodeOptions, ThreadNodeOptions } from './node/node-options.js'
 export type { ThreadNode } from './node/thread/thread-node.js'
 export type { ThreadPartition } from './node/thread/thread-partition.js'

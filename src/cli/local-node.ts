@@ -75,6 +75,7 @@ async function askForWay(socket: string, signal: AbortSignal): Promise<WayIn> {
   const endpoints = nodes
     .toSorted((a, b) => a.node.localeCompare(b.node))
     .map(({ node, clientListen }) => (node === own ? socket : clientListen))
+    .filter((endpoint) => endpoint !== '')
   return {
     endpoints: endpoints.length === 0 ? [socket] : endpoints,
     ...(tls === null ? {} : { identity: tls }),

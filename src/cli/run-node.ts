@@ -4,8 +4,8 @@ import { isatty } from 'node:tty'
 import type { NodeConfig } from '../config/node-config.js'
 import { createLogger, missingAdminPackage } from '../admin.js'
 import type { Logger } from '../admin.js'
-import type { ClustorError, NodeOptions, NodeStatus } from '../index.js'
-import { KeyValueMachine, Node, setAside } from '../index.js'
+import type { NodeOptions, NodeProgram, NodeStatus } from '../index.js'
+import { KeyValueMachine, Node, runNode } from '../index.js'
 import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
 
@@ -19,7 +19,7 @@ export interface NodeLifetime {
 }
 
 /** Runs a node with the built-in key-value machine in every partition, until it is told to stop or fails. */
-export async function runNode(
+export async function runKeyValueNode(
   config: NodeConfig,
   lifetime: NodeLifetime,
   context: CommandContext,
@@ -45,41 +45,46 @@ async function serve(
   parentGone: Promise<void> | null,
 ): Promise<void> {
   const orphaned = parentGone ?? new Promise<void>(() => undefined)
-  const ends = { orphaned, ended: Promise.race([context.stopped(), orphaned]) }
-  for (;;) {
-    const reason = await serveOnce(config, lifetime, context, ends)
-    if (reason === null) return
-    const aside = await setAside(config.dataDir)
-    context.output.note(`${reason.message} (${reason.code})`)
-    context.output.note(
-      `node ${config.nodeId} is rejoining the cluster; its old data is in ${aside}`,
-    )
-  }
+  await runNode({
+    dataDir: config.dataDir,
+    // Without its parent the whole cluster ends: there is nobody to hand over to.
+    stopped: Promise.race([context.stopped(), orphaned]).then(() =>
+      context.signal.aborted ? 'drain' : 'halt',
+    ),
+    open: () => openProgram(config, lifetime, context, orphaned),
+    onRejoin: ({ message, code }, aside) => {
+      context.output.note(`${message} (${code})`)
+      context.output.note(
+        `node ${config.nodeId} is rejoining the cluster; its old data is in ${aside}`,
+      )
+    },
+  })
 }
 
-/** @returns why the data of the node count no more; null when it was told to end. */
-async function serveOnce(
+async function openProgram(
   config: NodeConfig,
   { json }: NodeLifetime,
   context: CommandContext,
-  { ended, orphaned }: { readonly ended: Promise<void>; readonly orphaned: Promise<void> },
-): Promise<ClustorError | null> {
+  orphaned: Promise<void>,
+): Promise<NodeProgram> {
   const admin = await adminOptions(config, context)
   const logger = await loggerOf(config, context)
   const node = await Node.open({ ...nodeOptions(config), ...admin, logger })
-  using _reload = readAgainOnHangUp(node, context)
-  const over = Promise.race([ended.then(() => null), node.whenLeftBehind()])
-  try {
-    const early = await Promise.race([node.ready(), over])
-    if (early !== undefined) return early
-    sayWhere(node.status(), config, json === true, context)
-    using _watch = sayTroubles(node, logger)
-    const how = await over
-    // Without its parent the whole cluster ends: there is nobody to hand over to.
-    if (context.signal.aborted) await Promise.race([node.drain(), orphaned])
-    return how
-  } finally {
-    await node.close()
+  const reload = readAgainOnHangUp(node, context)
+  let watch: Disposable | undefined
+  return {
+    node,
+    start: async () => {
+      await node.ready()
+      sayWhere(node.status(), config, json === true, context)
+      watch = sayTroubles(node, logger)
+    },
+    drain: () => Promise.race([node.drain(), orphaned]),
+    close: async () => {
+      watch?.[Symbol.dispose]()
+      await node.close()
+      reload?.[Symbol.dispose]()
+    },
   }
 }
 
@@ -106,7 +111,9 @@ function sayWhere(
     const schemeOf = (address: string): string =>
       tls === null || /^(127\.|localhost|\[::1\])/.test(address) ? 'http' : 'https'
     const admin = adminListen.map((address) => `, admin ${schemeOf(address)}://${address}`).join('')
-    output.line(`node ${nodeId} of ${cluster}: nodes ${listen}, clients ${clientListen}${admin}`)
+    output.line(
+      `node ${nodeId} of ${cluster}: nodes ${listen}, clients ${clientListen || 'none'}${admin}`,
+    )
   }
 }
 
@@ -137,7 +144,10 @@ function nodeOptions({
   zone,
   ...settings
 }: NodeConfig): NodeOptions {
-  const named = members.map(({ name, ...addresses }) => [name, addresses] as const)
+  const named = members.map(
+    ({ name, clientListen, ...rest }) =>
+      [name, { ...rest, clientListen: clientListen || 'none' }] as const,
+  )
   const optional = {
     ...(walDir === null ? {} : { walDir }),
     ...(snapshotDir === null ? {} : { snapshotDir }),
@@ -152,6 +162,7 @@ function nodeOptions({
     ...options,
     ...settings,
     ...optional,
+    clientListen: settings.clientListen || 'none',
     members: Object.fromEntries(named),
     machines,
   }
@@ -172,9 +183,9 @@ function sayTroubles(node: Node, logger: Logger): Disposable {
       if (!names.includes(partition)) logger.info({ partition }, `partition ${partition} goes on`)
     }
     known = names
-    timer = setTimeout(look, Math.max(lookMs, running.length * lookMsEach))
+    timer = setTimeout(look, Math.max(lookMs, running.length * lookMsEach)).unref()
   }
-  let timer = setTimeout(look, lookMs)
+  let timer = setTimeout(look, lookMs).unref()
   return {
     [Symbol.dispose]: () => {
       clearTimeout(timer)

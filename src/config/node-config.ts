@@ -8,6 +8,7 @@ import type { Member, MemberInput } from './settings.js'
 import {
   readAddress,
   readAdminAddresses,
+  readClientAddress,
   readDirectory,
   readJoin,
   readMembers,
@@ -40,7 +41,7 @@ export interface NodeConfig {
   readonly insecure: boolean
   /** Address for the other nodes, `host:port`. */
   readonly listen: string
-  /** Address for clients, `host:port`. */
+  /** Address for clients, `host:port`; empty: no client port. */
   readonly clientListen: string
   /** Addresses of the admin listener; empty: none; null: the default one. */
   readonly adminListen: readonly string[] | null
@@ -75,7 +76,8 @@ export const settingTable = {
     "With an external CA: the nodes' certificate names, comma-separated; `nodes` of `[tls]`.",
   insecure: 'true: allow non-loopback addresses without TLS.',
   listen: 'Address for the other nodes, host:port; by default the one in the members table.',
-  clientListen: 'Address for clients, host:port; by default the one in the members table.',
+  clientListen:
+    'Address for clients, host:port, or `none`; by default the one in the members table.',
   adminListen:
     'Address for probes, metrics and administration, or several with commas; `none` for no such listener; by default 127.0.0.1:26020, or a free port when that is taken.',
   members: 'All nodes of the cluster: name, listen, clientListen.',
@@ -115,9 +117,12 @@ export function resolveNodeConfig(layers: readonly ConfigLayer[]): NodeConfig {
   const nodeId = required(given, 'nodeId', readName)
   const addresses = {
     listen: optional(given, 'listen', readAddress),
-    clientListen: optional(given, 'clientListen', readAddress),
+    clientListen: optional(given, 'clientListen', readClientAddress),
   }
-  const members = optional(given, 'members', readMembers) ?? [alone(nodeId, addresses)]
+  const defaults = addresses.clientListen === '' ? { clientListen: 'none' } : {}
+  const members = optional(given, 'members', (...found) => readMembers(...found, defaults)) ?? [
+    alone(nodeId, addresses),
+  ]
   const self = members.find((member) => member.name === nodeId)
   if (self === undefined) throw notAMember(nodeId, members)
   return {

@@ -12,7 +12,7 @@ export interface Member {
   readonly name: string
   /** Address for the other nodes, `host:port`. */
   readonly listen: string
-  /** Address for clients, `host:port`. */
+  /** Address for clients, `host:port`; empty for a node without a client port. */
   readonly clientListen: string
   /** Numeric id on disk and wire: given, or 1 + the position of the name in the sorted names. */
   readonly replica: number
@@ -53,6 +53,10 @@ export function readAddress(setting: string, value: unknown, source: string): st
   if (typeof value === 'string' && isAddress(value)) return value
   throw refusal(setting, value, source, 'host:port, for example 127.0.0.1:26021')
 }
+
+/** The address for clients; `none` is the empty text. */
+export const readClientAddress = (setting: string, value: unknown, source: string): string =>
+  value === 'none' ? '' : readAddress(setting, value, source)
 
 /** Addresses of the admin listener: an array, or a text with commas; `none` is an empty list. */
 export function readAdminAddresses(setting: string, value: unknown, source: string): string[] {
@@ -98,13 +102,24 @@ export function readNames(setting: string, value: unknown, source: string): stri
 }
 
 /** The members: a table by name, or texts `name=listen/clientListen`. Returned sorted by name.
+ *  @param defaults for the keys that a member leaves out.
  *  @throws ERR_INVALID_ARGUMENT for an unknown key, a shared address or a shared replica id. */
-export function readMembers(setting: string, value: unknown, source: string): Member[] {
+export function readMembers(
+  setting: string,
+  value: unknown,
+  source: string,
+  defaults: { readonly clientListen?: string } = {},
+): Member[] {
   const table = isTable(value) ? value : membersFromText(setting, value, source)
   const names = Object.keys(table).sort()
   if (names.length === 0) throw refusal(setting, value, source, 'a table of at least one node')
   const members = names.map((name, position) =>
-    readMember(readName(`${setting} name`, name, source), table[name], position + 1, source),
+    readMember(
+      readName(`${setting} name`, name, source),
+      table[name],
+      { ...defaults, replica: position + 1 },
+      source,
+    ),
   )
   checkDistinct(members, source)
   if (members.every(({ joins }) => joins)) {
@@ -113,7 +128,12 @@ export function readMembers(setting: string, value: unknown, source: string): Me
   return members
 }
 
-function readMember(name: string, value: unknown, position: number, source: string): Member {
+function readMember(
+  name: string,
+  value: unknown,
+  defaults: { readonly clientListen?: string; readonly replica: number },
+  source: string,
+): Member {
   const setting = `members.${name}`
   if (!isTable(value)) {
     throw refusal(setting, value, source, '{ listen = "host:port", clientListen = "host:port" }')
@@ -121,7 +141,12 @@ function readMember(name: string, value: unknown, position: number, source: stri
   for (const key of Object.keys(value)) {
     if (!memberKeys.includes(key)) throw unknownKey(`${setting}.${key}`, key, source)
   }
-  const { listen, clientListen, replica = position, joins = false } = value
+  const {
+    listen,
+    clientListen = defaults.clientListen,
+    replica = defaults.replica,
+    joins = false,
+  } = value
   if (typeof replica !== 'number' || !Number.isSafeInteger(replica) || replica < 1) {
     throw refusal(`${setting}.replica`, replica, source, 'a whole number of at least 1')
   }
@@ -131,7 +156,7 @@ function readMember(name: string, value: unknown, position: number, source: stri
   return {
     name,
     listen: readAddress(`${setting}.listen`, listen, source),
-    clientListen: readAddress(`${setting}.clientListen`, clientListen, source),
+    clientListen: readClientAddress(`${setting}.clientListen`, clientListen, source),
     replica,
     joins,
   }
@@ -157,7 +182,9 @@ function checkDistinct(members: readonly Member[], source: string): void {
   const seen = new Map<string, string>()
   for (const member of members) {
     // Port 0 asks for any free port, so two of them do not clash.
-    const addresses = [member.listen, member.clientListen].filter((text) => !text.endsWith(':0'))
+    const addresses = [member.listen, member.clientListen].filter(
+      (text) => text !== '' && !text.endsWith(':0'),
+    )
     const taken = [...addresses, `replica ${member.replica}`]
     for (const thing of taken) {
       const other = seen.get(thing)

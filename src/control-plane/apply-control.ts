@@ -93,11 +93,13 @@ function applyChange(state: ControlState, { change, atMs }: ControlCommand): Con
 
 function found(state: ControlState, change: ChangeOf<'found'>): ControlOutcome {
   if (state.nodes.length > 0) return unchanged(state)
-  const created = state.version + 1
+  const { adoption } = change
+  const created = adoption === undefined ? state.version + 1 : 0
   const founders = change.founders.map(asReplica)
   const begun = { ...state, gates: change.gates ?? [] }
   return accept(state, {
-    nextReplica: Math.max(...change.members.map(({ replica }) => replica)) + 1,
+    nextReplica:
+      adoption?.nextReplica ?? Math.max(...change.members.map(({ replica }) => replica)) + 1,
     founders,
     nodes: change.members.map((member) => ({ ...inZone(begun, member), state: 'active' })),
     partitions: change.partitions.map(({ replicas, ...partition }) => ({

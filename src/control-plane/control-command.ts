@@ -33,6 +33,8 @@ export type ControlChange =
       readonly clusterId?: string
       /** Those of the cluster whose backup this one was restored from. */
       readonly rules?: ClusterRules
+      /** Present when a running cluster adopts `_control`: its partitions exist already, and the lower replica ids are used. */
+      readonly adoption?: { readonly nextReplica: number }
     }
   /** Gives an upgraded cluster its id; without effect once it has one. */
   | { readonly kind: 'identify'; readonly clusterId: string }
@@ -180,6 +182,9 @@ const readFounding = (map: Readonly<Record<string, unknown>>): ControlChange => 
   gates: readWords(map, 'gates'),
   ...(map['clusterId'] !== undefined && { clusterId: readWord(map, 'clusterId') }),
   ...(map['rules'] !== undefined && { rules: readRules(map['rules']) }),
+  ...(map['adoption'] !== undefined && {
+    adoption: { nextReplica: readCount(readRecord(map['adoption'])['nextReplica'], 'nextReplica') },
+  }),
 })
 
 function readFirstPartition(value: unknown): FirstPartition {

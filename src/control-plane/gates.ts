@@ -29,6 +29,9 @@ export type Gate = keyof typeof gateTable
 
 export const ownGates = Object.keys(gateTable) as readonly Gate[]
 
+/** Known only to nodes with the option `adopt`: `_control` may hold partitions that are older than itself. */
+export const adoptionGate = 'adoption'
+
 /** The gate without which older nodes would not understand a change of `_control`; null when every version does. */
 export const gateOfChange: Readonly<Record<ControlChange['kind'], Gate | null>> = {
   found: null,

@@ -40,10 +40,20 @@ export function planUpgrade(view: UpgradeView): UpgradeReport {
   }))
   const known = new Set(view.nodes.flatMap(({ gates }) => gates))
   const closedGates = [...known].filter((gate) => !openGates.includes(gate)).sort()
-  const late = nodes.filter(({ version, isThere }) => version !== to || !isThere)
+  const late = nodes.filter(
+    ({ node, version, isThere }) => version !== to || !isThere || lacksGates(view, node),
+  )
   const isDone = late.length === 0
   const step = isDone ? { next: null, why: whatIsLeft(to, closedGates) } : nextStep(view, late)
   return { to, nodes, closedGates, isDone, ...step }
+}
+
+/** A program that embeds clustor may be upgraded while the version of clustor stays the same. */
+function lacksGates({ nodes, to }: UpgradeView, name: string): boolean {
+  const own = nodes.find(({ node }) => node === name)?.gates ?? []
+  const isNewer = ({ version, gates }: UpgradeNode): boolean =>
+    version === to && gates.length > own.length
+  return nodes.some(isNewer)
 }
 
 function nextStep(

@@ -11,18 +11,20 @@ const dataVotersMin = 3
  *  copy, and at most five vote: who votes already goes on, unless it is drained and another one can take its place. Voters
  *  that somebody chose come before all others.
  *  @param partition undefined for `_control`, and for one that a program opens itself.
- *  @param incumbents the voters that there are. */
+ *  @param incumbents the voters that there are.
+ *  @param countMax replaces five. */
 export function wantedMembers(
   { nodes, feeds }: Pick<ControlState, 'nodes' | 'feeds'>,
   partition: ControlPartition | undefined,
   incumbents: readonly ReplicaId[],
+  countMax = votersMax,
 ): WantedMembers {
   if (partition !== undefined && partition.replicas !== null) {
     return { voters: membersOf({ nodes }, partition).map(({ replica }) => replica), learners: [] }
   }
   const chosen = feeds?.voters ?? []
   const countMin = partition === undefined ? 1 : dataVotersMin
-  const count = chosen.length === 0 ? votersMax : Math.max(countMin, chosen.length)
+  const count = chosen.length === 0 ? countMax : Math.max(countMin, chosen.length)
   const rank = ({ node, state, replica }: ControlNode): number =>
     (chosen.includes(node) ? 0 : 4) +
     (state === 'drained' ? 2 : 0) +

@@ -3,7 +3,9 @@ import type { Client } from '../client/client.js'
 import { ClustorError } from '../base/errors.js'
 import type { NodeConfig } from '../config/node-config.js'
 import type { Credentials } from '../security/credentials.js'
+import { formatSocketFile } from '../transport/sockets.js'
 import type { ClusterMembers } from './members/cluster-members.js'
+import { localSocketOf } from './serve/local-listener.js'
 
 /** What the forwarder needs from its node. */
 export interface ForwarderPorts {
@@ -48,6 +50,7 @@ export class Forwarder {
     const others = members.peers.flatMap(
       ({ replica }) => members.addressOf(replica)?.clientAddress ?? [],
     )
-    return [ownAddress(), ...others]
+    const own = ownAddress() || formatSocketFile(localSocketOf(this.#ports.config.dataDir))
+    return [own, ...others.filter((address) => address !== '')]
   }
 }

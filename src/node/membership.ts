@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
-import { ClustorError } from '../base/errors.js'
+import type { ClustorError } from '../base/errors.js'
 import { asIndex } from '../base/ids.js'
 import type { ReplicaId } from '../base/ids.js'
 import type { NodeConfig } from '../config/node-config.js'
@@ -21,6 +21,8 @@ import type { AnchorTable } from './members/anchors.js'
 import type { ClusterMembers } from './members/cluster-members.js'
 import { ClusterContact } from './members/cluster-contact.js'
 import type { Phase } from './members/phase.js'
+import { lacksControl } from './members/node-file.js'
+import { Adoption } from './control/adoption.js'
 import { ClusterOperations } from './control/cluster-operations.js'
 import { CopyCensus } from './control/copy-census.js'
 import { ControlPlane } from './control/control-plane.js'
@@ -29,6 +31,7 @@ import type { Machines } from './control/keeper.js'
 import { LeaderCalls } from './control/leader-calls.js'
 import type { LeaderCallPorts } from './control/leader-calls.js'
 import { leaderHandlers } from './control/leader-handlers.js'
+import { noControl } from './control/no-control.js'
 import { CopyGuard } from './recovery/copy-guard.js'
 import type { LogRepairPorts, Release, ReleaseOptions } from './recovery/log-repairs.js'
 import { UnusedCopies } from './recovery/unused-copies.js'
@@ -56,6 +59,8 @@ export interface MembershipPorts {
   readonly host: PartitionHost
   /** Absent: a cluster without a control plane. */
   readonly machines: Machines | undefined
+  readonly votersMax: number | undefined
+  readonly replacesStaleLogs: () => boolean
   /** Hears that the data of this node count no more, and that the others go on without it. */
   readonly leftBehind: Pick<LeftBehind, 'note' | 'declare'>
   /** What every node says of itself. */
@@ -75,8 +80,6 @@ export class Membership {
   readonly found: Promise<void>
   /** Asks another node. */
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
-  /** Null without `machines`. */
-  readonly control: ControlPlane | null
   readonly contact: ClusterContact
   readonly census: CopyCensus
   readonly copies: UnusedCopies
@@ -86,7 +89,11 @@ export class Membership {
   readonly #members: ClusterMembers
   readonly #leaderCalls: LeaderCalls
   readonly #transport: TcpPeerTransport
-  readonly #source: MembershipSource
+  /** Null without `machines`. It is idle while the cluster has yet to adopt `_control`. */
+  readonly #plane: ControlPlane | null
+  readonly #admission: Admission
+  readonly #adoption: Adoption | null
+  readonly #replacesStaleLogs: () => boolean
   readonly #steward: MembershipSteward
   readonly #anchors: AnchorExchange
   readonly #keys: ClusterKeys
@@ -105,6 +112,7 @@ export class Membership {
     this.#transport = transport
     this.#leftBehind = ports.leftBehind
     this.#onProblem = onProblem
+    this.#replacesStaleLogs = ports.replacesStaleLogs
     members.onChange(() => {
       this.#meet()
     })
@@ -117,39 +125,48 @@ export class Membership {
       signal: this.#ending.signal,
       isConnected: (replica: ReplicaId): boolean => this.isConnected(replica),
       call: peerCaller(ports),
+      halt: (reason: ClustorError): void => this.halt(reason),
       logger: ports.logger,
       onProblem,
     }
     this.call = common.call
-    const leaderCalls = this.#callsToLeaders(common.call, () => wishes.idle())
+    const leaderCalls = this.#callsToLeaders(common.call, () => this.#wishes.idle())
     this.#leaderCalls = leaderCalls
     this.census = new CopyCensus(common)
     this.copies = this.#unusedCopies(config.dataDir)
-    const control = this.#openControl(ports, { ...common, leaderCalls })
-    this.control = control
+    this.#plane = this.#openControl(ports, { ...common, leaderCalls })
+    this.#admission = new Admission(common)
+    const [machine = ''] = Object.keys(ports.machines ?? {})
+    const adoption = members.canAdopt ? new Adoption({ ...common, leaderCalls, machine }) : null
+    this.#adoption = adoption
+    const control = (): ControlPlane | null => this.control
     const whyNotSettled = (partition: string): string | null => this.whyNotSettled(partition)
     this.#views = new PlacementViews({ ...common, whyNotSettled })
     const upgrades = new Upgrades({ ...common, control, leaderCalls, facts })
     this.#keys = new ClusterKeys({ ...common, keys: ports.keys })
-    const parts = { leaderCalls, views: this.#views, upgrades, keys: this.#keys }
+    const parts = { leaderCalls, views: this.#views, upgrades, adoption, keys: this.#keys }
     this.operations = new ClusterOperations({ ...common, ...parts, control, census: this.census })
-    const source = control ?? new Admission(common)
-    this.#source = source
-    const wishes: StewardSource = source instanceof ControlPlane ? source.placement : source
     this.contact = new ClusterContact({
       ...common,
-      hasControl: control !== null,
-      enter: (cluster, found) => source.enter(cluster, found),
-      nextReplica: () => control?.currentState?.nextReplica ?? null,
+      enter: (cluster, found) =>
+        this.#plane === null || (members.canAdopt && lacksControl(cluster))
+          ? this.#admission.enter(cluster)
+          : this.#plane.enter(cluster, found),
+      nextReplica: () => this.control?.currentState?.nextReplica ?? null,
       onForgotten: (reason) => ports.leftBehind.declare(reason),
-      halt: (reason) => this.halt(reason),
     })
-    this.#steward = new MembershipSteward({ ...common, source: wishes, timers: systemTimers })
+    const source = (): StewardSource => this.#wishes
+    this.#steward = new MembershipSteward({ ...common, source, timers: systemTimers })
     this.#anchors = new AnchorExchange({ ...common, anchors: () => host.anchors() }, ports.anchors)
     // Nothing may be voted before it is known whether the logs here are the newest ones of this node.
     this.found = this.contact.found.then(() => this.#anchors.ask())
-    this.#started = this.found.then(() => control?.start())
+    this.#started = this.found.then(() => this.#start())
     this.#followStart()
+  }
+
+  /** Null without `machines`, and while the cluster has yet to adopt `_control`. */
+  get control(): ControlPlane | null {
+    return this.#members.hasControl ? this.#plane : null
   }
 
   /** Stops every partition until the node is restarted. It still answers `clustor why`. */
@@ -171,6 +188,7 @@ export class Membership {
       state: control?.state.nodes.find(({ replica }) => replica === self)?.state ?? 'active',
       closedGates:
         version === 0 ? [] : knownGates.filter((gate) => control?.gates.includes(gate) === false),
+      awaitsAdoption: this.#members.awaitsAdoption,
       barriers: barriersOf(control),
       proofs: control?.proofs.facts() ?? [],
     }
@@ -180,7 +198,7 @@ export class Membership {
   async ready(): Promise<void> {
     try {
       await this.#started
-      await this.control?.ready()
+      await this.#plane?.ready()
     } catch (error) {
       throw this.#halted ?? error
     }
@@ -223,17 +241,18 @@ export class Membership {
       this.census.answer(request) ??
       this.#keys.answer(request) ??
       this.#views.answer(request) ??
+      this.#adoption?.answer(request) ??
       this.#source.answer(request) ??
       this.#leaderCalls.answer(request)
     )
   }
 
-  /** @throws ERR_LOG_ROLLED_BACK; without a control plane its owner hears of it, too, when the others can do without this node. */
+  /** @throws ERR_LOG_ROLLED_BACK; unless stale logs are replaced, the node's owner hears of it, too, when the others can do without this node. */
   assertNewest(log: FoundLog): void {
     try {
       this.#anchors.assertNewest(log)
     } catch (error) {
-      if (this.control !== null) throw error
+      if (this.#replacesStaleLogs()) throw error
       this.#onProblem(error as ClustorError)
       this.#untilDispensable(log.partition).then(
         () => {
@@ -283,20 +302,40 @@ export class Membership {
   clientAddressOf(partition: string): string | null {
     const others = this.control?.holdersOf(partition) ?? []
     const known = others.find(({ replica }) => this.isConnected(replica))
-    return known === undefined
-      ? null
-      : (this.#members.addressOf(known.replica)?.clientAddress ?? null)
+    const address = known && this.#members.addressOf(known.replica)?.clientAddress
+    return address === undefined || address === '' ? null : address
   }
 
   async close(): Promise<void> {
     this.#ending.abort()
     this.#steward.close()
-    await this.control?.close()
+    await this.#plane?.close()
   }
 
   /** Tells the others how far the logs came; to be called when they are closed. */
   farewell(): Promise<void> {
     return this.#anchors.close()
+  }
+
+  get #source(): MembershipSource {
+    return this.control ?? this.#admission
+  }
+
+  get #wishes(): StewardSource {
+    return this.control?.placement ?? this.#admission
+  }
+
+  async #start(): Promise<void> {
+    const [plane, adoption] = [this.#plane, this.#adoption]
+    if (plane === null) return
+    if (adoption === null || this.#members.hasControl) return plane.start()
+    plane.openExisting(adoption.partitions)
+    adoption
+      .whenAdopted()
+      .then(() => plane.start())
+      .catch((error: unknown) => {
+        if (!this.#ending.signal.aborted) this.#onProblem(asClustorError(error))
+      })
   }
 
   #callsToLeaders(call: LeaderCallPorts['call'], idle: () => readonly ReplicaId[]): LeaderCalls {
@@ -309,14 +348,14 @@ export class Membership {
       handlers: {
         ...leaderHandlers(idle, (name) => host.historyOf(name)),
         decide: (partition, request) =>
-          this.control?.decideHere(partition, request) ?? Promise.reject(noControl()),
+          this.control?.decideHere(partition, request) ?? Promise.reject(noControl(this.#members)),
       },
     })
   }
 
   #openControl(
-    { machines, credentials, keys }: MembershipPorts,
-    parts: Omit<ControlPlanePorts, 'machines' | 'obey' | 'emptyTrash'>,
+    { machines, votersMax, credentials, keys }: MembershipPorts,
+    parts: Omit<ControlPlanePorts, 'machines' | 'votersMax' | 'obey' | 'emptyTrash'>,
   ): ControlPlane | null {
     if (machines === undefined) return null
     const obey: ControlPlanePorts['obey'] = (rules) => {
@@ -327,6 +366,7 @@ export class Membership {
     return new ControlPlane({
       ...parts,
       machines,
+      votersMax,
       obey,
       emptyTrash: () => this.copies.emptyTrash(),
     })
@@ -405,6 +445,3 @@ const barriersOf = (control: ControlPlane | null): StandingFacts['barriers'] =>
     : feedsOf(control.state)
         .barriers.map((barrier) => judgeBarrier(control.state, barrier, Date.now()))
         .filter(({ state }) => state === 'Pending' || state === 'Expired')
-
-const noControl = (): ClustorError =>
-  new ClustorError('ERR_CONTROL_UNAVAILABLE', 'this node has no control plane')

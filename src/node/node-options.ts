@@ -12,7 +12,8 @@ import type { Machines } from './control/keeper.js'
 /** A member of the cluster: where the other nodes and where clients reach it, `host:port`. */
 export interface MemberAddresses {
   readonly listen: string
-  readonly clientListen: string
+  /** May be left out by a node whose own `clientListen` is `none`. */
+  readonly clientListen?: string
   /** Numeric id on disk and wire; by default 1 + the position of the name in the sorted names. Never changes. */
   readonly replica?: number
   /** Whether it joined, or is to join, a cluster that had begun without it: it is no voter before a change of membership makes
@@ -42,6 +43,14 @@ export interface NodeOptions extends Partial<Options>, RetiredOptions {
   readonly gates?: readonly string[]
   /** With `machines`: the partitions with which the cluster begins, of the first kind; `default` unless given. */
   readonly partitions?: readonly string[]
+  /** With `machines`: earlier versions of this program had none, and opened `partitions` with `openPartition`. Their cluster runs
+   *  without a control plane until `cluster.finalizeUpgrade` (docs/guide/upgrade.md). Once given, it must stay. */
+  readonly adopt?: boolean
+  /** With `machines`: an out-of-date log leaves the whole node behind (`whenLeftBehind`) instead of being replaced on its own. For
+   *  a machine that keeps state outside its directory. */
+  readonly rejoinWhenStale?: boolean
+  /** With `machines`: how many nodes vote in the partitions that every node holds; 5 by default. The same on every node. */
+  readonly votersMax?: number
   /** What tenants may write when they share a partition: by name (docs/explanation/overload.md). */
   readonly tenants?: Readonly<Record<string, TenantInput>>
   /** What this node may lose together with others of the same name, such as a data centre: partitions are spread over zones. */
@@ -65,7 +74,7 @@ export interface NodeOptions extends Partial<Options>, RetiredOptions {
   readonly insecure?: boolean
   /** Where to listen for the other nodes; by default this node's member address. */
   readonly listen?: string
-  /** Where to listen for clients; by default this node's member address. */
+  /** Where to listen for clients; by default this node's member address. `none` opens only the socket in `dataDir`. */
   readonly clientListen?: string
   /** Hears what goes wrong and what was refused: a peer of another cluster, a partition that stopped. */
   readonly onProblem?: (error: ClustorError) => void

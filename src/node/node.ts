@@ -5,7 +5,7 @@ import { ClustorError } from '../base/errors.js'
 import type { NodeConfig } from '../config/node-config.js'
 import type { ClusterAdministration } from '../control-plane/administration.js'
 import { emptyControlState } from '../control-plane/control-state.js'
-import { ownGates } from '../control-plane/gates.js'
+import { adoptionGate, ownGates } from '../control-plane/gates.js'
 import { readName, readPartitionName } from '../config/settings.js'
 import type { KeyValueClient } from '../key-value/client.js'
 import type { AnyDefinition } from '../machine/handle.js'
@@ -54,7 +54,7 @@ import { PartitionHost } from './partitions/partition-host.js'
 import { PartitionOpener } from './partitions/partition-opener.js'
 import { directoriesOf } from './partitions/volumes.js'
 import { assertProtected } from './serve/protection.js'
-import { readConfig } from './read-config.js'
+import { assertControlOptions, readConfig } from './read-config.js'
 
 /** What a node is made of, opened before it. */
 interface NodeParts {
@@ -65,6 +65,8 @@ interface NodeParts {
   readonly machines: Machines | undefined
   readonly logger: Logger | undefined
   readonly leftBehind: LeftBehind
+  readonly votersMax: number | undefined
+  readonly replacesStaleLogs: () => boolean
   readonly archive: Archive | null
 }
 
@@ -98,19 +100,21 @@ export class Node {
 
   static async #open(options: NodeOptions): Promise<Node> {
     const { admin, logger, registry, machines, gates = [], keys: given, ...others } = options
-    const { onProblem: tell, ...rest } = others
+    const { onProblem: tell, adopt = false, rejoinWhenStale = false, votersMax, ...rest } = others
     const onProblem = problemTeller(tell, logger)
     const config = readConfig(rest)
     const install = (ring: KeyRing): Promise<void> => node.#partitions.rotateKeys(ring)
     const keys = new NodeKeys({ config, given, install })
-    if (machines === undefined && config.options.readGate === 'proven') throw provesNothing()
+    assertControlOptions(options, config)
     assertProtected(config)
     for (const directory of directoriesOf(config)) await prepareDataDirectory(directory)
     const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
-    const knownGates = machines === undefined ? [] : [...ownGates, ...gates]
+    const knownGates =
+      machines === undefined ? [] : [...ownGates, ...(adopt ? [adoptionGate] : []), ...gates]
     const members = await ClusterMembers.open(config, knownGates)
     const anchors = new AnchorTable(config.dataDir)
     const leftBehind = new LeftBehind()
+    const replacesStaleLogs = (): boolean => members.hasControl && !rejoinWhenStale
     const onCall = (request: ControlMap): Promise<ControlMap> => node.#answer(request)
     const onPull: PullHandler = (request) => node.#partitions.serveSnapshot(request)
     const { tls, cluster } = config
@@ -125,14 +129,18 @@ export class Node {
       onHello: (hello) => node.#membership.contact.greet(hello),
       onProblem: (error) => {
         const wasReplaced = (name: string): boolean => node.#partitions.repairs.wasReplaced(name)
-        // With a control plane only the replica concerned is replaced.
-        if (machines === undefined) leftBehind.note(error, members.self, wasReplaced)
+        if (!replacesStaleLogs()) leftBehind.note(error, members.self, wasReplaced)
         if (!isPartOfLeaving(node.#membership.phase, error)) onProblem(error)
       },
       credentials,
     })
     const parts = { members, transport, credentials, machines, logger, leftBehind, archive }
-    const node = new Node(config, keys, { ...parts, anchors }, onProblem)
+    const node = new Node(
+      config,
+      keys,
+      { ...parts, anchors, votersMax, replacesStaleLogs },
+      onProblem,
+    )
     try {
       const parts = {
         partitions: node.#partitions,
@@ -188,7 +196,7 @@ export class Node {
     this.#administration = this.#administer(logger)
   }
 
-  #host({ members, transport, machines, archive, anchors }: NodeParts): PartitionHost {
+  #host({ members, transport, archive, anchors, replacesStaleLogs }: NodeParts): PartitionHost {
     return new PartitionHost({
       config: this.#config,
       keys: this.#keys.start(members.rules.keyEpoch),
@@ -210,7 +218,8 @@ export class Node {
       isAnchored: (name, created) => anchors.get(members.self, name)?.created === created,
       isAbsentEverywhere: (name, signal) =>
         this.#membership.census.isAbsentEverywhere(name, signal),
-      hasControl: machines !== undefined,
+      hasControl: () => members.hasControl,
+      replacesStaleLogs,
       isConnected: (replica) => this.#membership.isConnected(replica),
       halt: (reason) => this.#membership.halt(reason),
       membershipRestored: (configuration) => {
@@ -371,6 +380,11 @@ export class Node {
     this.#members.retire(replica)
   }
 
+  /** Whether the cluster has `_control`. With the option `adopt` it becomes true when the upgrade is finalized. */
+  get hasControl(): boolean {
+    return this.#members.hasControl
+  }
+
   /** Whether every node of the cluster knows a gate, its own or one of option `gates`, and `clustor upgrade finalize` was said since. */
   usesGate(gate: string): boolean {
     return this.#membership.control?.state.gates.includes(gate) ?? false
@@ -477,12 +491,6 @@ export class Node {
     return Promise.reject(unknownCall(request))
   }
 }
-
-const provesNothing = (): ClustorError =>
-  new ClustorError(
-    'ERR_INVALID_ARGUMENT',
-    'readGate "proven" needs a control plane: open the node with machines',
-  )
 
 const unknownCall = ({ call }: ControlMap): ClustorError =>
   new ClustorError('ERR_PROTOCOL', `unknown peer call ${JSON.stringify(call)}`)

@@ -6,6 +6,10 @@ import type { NodeAddress } from './replica-options.js'
 export function notLeader(leader: NodeAddress | null, term: Term): ClustorError {
   const hint = leader === null ? 'no leader is known' : `leader is ${leader.node}`
   return new ClustorError('ERR_NOT_LEADER', `not leader in term ${term}; ${hint}`, {
-    fields: { term, leader: leader?.node ?? null, leaderHint: leader?.clientAddress ?? null },
+    fields: {
+      term,
+      leader: leader?.node ?? null,
+      leaderHint: leader === null || leader.clientAddress === '' ? null : leader.clientAddress,
+    },
   })
 }

@@ -70,6 +70,16 @@ export const controlReasons = {
       `An upgrade is not finalized: the cluster does not use ${closedGates.join(', ')} yet`,
     help: '`clustor upgrade status` shows what is left. `clustor upgrade finalize` completes the upgrade and rules out a downgrade.',
   }),
+  'adoption-pending': row({
+    meaning: 'The cluster was founded without `_control`, and has not adopted it yet.',
+    check: null,
+    errors: [],
+    canWait: true,
+    find: ({ awaitsAdoption = false }) => when(awaitsAdoption, 'cluster', {}),
+    sentence: () =>
+      'The cluster has no control plane yet, so it cannot remove nodes, revoke certificates or open feature gates',
+    help: 'Once every node is upgraded, `clustor upgrade finalize` creates it and rules out a downgrade.',
+  }),
   'placement-waits': row({
     meaning: "A change of a partition's placement is blocked.",
     check: null,

@@ -73,6 +73,8 @@ export interface StandingFacts extends CopyFacts {
   readonly state: 'active' | 'drained' | 'leaving'
   /** Gates that this version knows and the cluster does not use. */
   readonly closedGates: readonly string[]
+  /** The cluster was founded without `_control`, and adopts it when the upgrade is finalized. */
+  readonly awaitsAdoption?: boolean
   /** Why it does not write with the key epoch of the cluster. */
   readonly keyProblem: string | null
   /** Activation barriers that partitions are not warm for. */

@@ -96,6 +96,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { closedGates: ['proofs'] },
     'An upgrade is not finalized: the cluster does not use proofs yet.',
   ],
+  'adoption-pending': [
+    { awaitsAdoption: true },
+    'The cluster has no control plane yet, so it cannot remove nodes, revoke certificates or open feature gates.',
+  ],
   'placement-waits': [
     orders({ placementWaitsFor: 'n4 has not caught up' }),
     'orders has not reached its target placement: n4 has not caught up.',

@@ -71,8 +71,8 @@ function optionFlag(name: OptionName): Option {
 async function start(flags: StartFlags, context: CommandContext): Promise<void> {
   const config = await readConfig(flags, context)
   if (!flags.validate) {
-    const { runNode } = await import('../run-node.js')
-    await runNode(config, flags, context)
+    const { runKeyValueNode } = await import('../run-node.js')
+    await runKeyValueNode(config, flags, context)
   } else if (flags.json) {
     context.output.json(config)
   } else {

@@ -65,7 +65,9 @@ async function viewWithLeader(
   const isAsked = ({ node, clientListen }: NodeRow): boolean =>
     views.some((view) => view.endpoint === clientListen || (view.reachable && view.nodeId === node))
   const rows = await nodesAt({ endpoints: [guide.endpoint], identity, signal })
-  const others = rows.filter((row) => !isAsked(row)).map(({ clientListen }) => clientListen)
+  const others = rows
+    .filter((row) => row.clientListen !== '' && !isAsked(row))
+    .map(({ clientListen }) => clientListen)
   return [...views, ...(await viewCluster(others, partition, signal, identity))]
 }
 

@@ -29,12 +29,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   }
 
   nodes(): Promise<readonly NodeRow[]> {
-    const { control, members } = this.#ports
-    const known =
-      control === null || control.state.version === 0
-        ? (members.belonging?.members ?? []).map((each) => ({ ...each, state: 'active' as const }))
-        : control.state.nodes
-    return Promise.resolve(known.map((node) => this.#rowOf(node)))
+    return Promise.resolve(this.#nodes().map((node) => this.#rowOf(node)))
   }
 
   async addNode({
@@ -42,14 +37,15 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     timeoutMs = longTimeoutMs,
   }: Parameters<ClusterAdministration['addNode']>[0]): Promise<NodeRow> {
     const { call, members } = this.#ports
-    const control = this.control()
+    // Until a cluster has adopted `_control`, the leaders of its partitions admit the node.
+    if (!members.awaitsAdoption) this.control()
     const addresses = [members.own.listen, ...members.peers.map((peer) => peer.address)]
     const answer = await call(address, { call: 'invite', addresses }).catch((cause: unknown) => {
       throw noNodeAt(address, cause)
     })
     const { node, directory, belonging } = readWhereabouts(answer)
     const find = (): ControlNode | undefined =>
-      control.state.nodes.find((each) => each.directory === directory)
+      this.#nodes().find((each) => each.directory === directory)
     if (belonging !== null && find() === undefined) throw belongsElsewhere(node, address)
     await until(
       () => find() !== undefined,
@@ -163,7 +159,12 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   async finalizeUpgrade(
     options: AdministrationOptions = {},
   ): Promise<{ readonly gates: readonly string[] }> {
-    return { gates: await this.#ports.upgrades.finalize(this.control(), options) }
+    const { adoption, members, upgrades } = this.#ports
+    const isAdopting = members.version === 0 && members.belonging?.adoption !== undefined
+    if (adoption !== null && (members.awaitsAdoption || isAdopting)) {
+      return { gates: await adoption.finalize(options) }
+    }
+    return { gates: await upgrades.finalize(this.control(), options) }
   }
 
   keys(): Promise<readonly KeyRow[]> {
@@ -177,7 +178,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   }
 
   roles(): Promise<RoleTable> {
-    return Promise.resolve(this.#ports.control?.state.roles ?? {})
+    return Promise.resolve(this.#ports.control()?.state.roles ?? {})
   }
 
   async setRole({
@@ -218,6 +219,13 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     )
   }
 
+  #nodes(): readonly ControlNode[] {
+    const { control, members } = this.#ports
+    const state = control()?.state
+    if (state !== undefined && state.version > 0) return state.nodes
+    return (members.belonging?.members ?? []).map((each) => ({ ...each, state: 'active' }))
+  }
+
   #rowOf({ node, replica, state, listen, clientListen, zone }: ControlNode): NodeRow {
     const { members, isConnected } = this.#ports
     const isHere = replica === members.self
@@ -226,7 +234,8 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
       replica,
       state,
       listen,
-      clientListen,
+      // The record may be from before the node closed its client port.
+      clientListen: members.addressOf(replica)?.clientAddress === '' ? '' : clientListen,
       zone,
       isConnected: isHere || isConnected(replica),
     }

@@ -14,16 +14,24 @@ export function founding(
   members: ClusterMembers,
   { config, machine }: { readonly config: NodeConfig; readonly machine: string },
 ): ControlChange | null {
-  const { belonging, restored } = members
+  const { belonging } = members
   if (state.version > 0 || belonging === null) return null
-  const { founders, gates, clusterId } = belonging
+  const { founders, gates, clusterId, adoption } = belonging
+  const restored = adoption === undefined ? members.restored : null
   const partitions: readonly FirstPartition[] =
     restored?.partitions.map(({ name, replicas, ...entry }) => ({
       name,
       machine: entry.machine ?? machine,
       ...(replicas !== null && { replicas }),
     })) ?? config.partitions.map((name) => ({ name, machine }))
-  const change = { kind: 'found', founders, members: members.listed, partitions, gates } as const
+  const change = {
+    kind: 'found',
+    founders,
+    members: members.listed,
+    partitions,
+    gates,
+    ...(adoption && { adoption: { nextReplica: adoption.nextReplica } }),
+  } as const
   if (clusterId === undefined || !gates.includes('cluster-id')) return change
   return { ...change, clusterId, ...(restored && { rules: restored.rules }) }
 }

@@ -15,6 +15,7 @@ import { gateClosedText } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
+import { noControl } from './no-control.js'
 import type { ControlPlane } from './control-plane.js'
 
 /** What the feeds need from their node. */
@@ -120,8 +121,7 @@ export class ControlFeeds implements FeedViews {
   get #control(): ControlPlane {
     const { control } = this.#ports
     if (control !== null) return control
-    const message = 'this node has no control plane: open it with `machines`'
-    throw new ClustorError('ERR_CONTROL_UNAVAILABLE', message)
+    throw noControl(this.#ports.members)
   }
 
   async #change(change: FeedChange): Promise<void> {

@@ -49,6 +49,7 @@ export interface ControlPlanePorts extends AdmissionPorts {
   readonly config: NodeConfig
   readonly host: PartitionHost
   readonly machines: Machines
+  readonly votersMax: number | undefined
   readonly leaderCalls: LeaderCalls
   /** Removes what is expired and redundant. */
   readonly emptyTrash: () => Promise<void>
@@ -82,6 +83,7 @@ export class ControlPlane implements MembershipSource {
     epochOf: (name) => this.#ports.host.historyOf(name)?.epoch,
     partition: (name) => this.#ports.host.get(name),
     decide: (change) => this.decide(change, { timeoutMs: enterTimeoutMs }),
+    votersMax: () => this.#ports.votersMax,
   })
   readonly #ports: ControlPlanePorts
   #machine: ControlMachine
@@ -162,17 +164,26 @@ export class ControlPlane implements MembershipSource {
     this.#firstOpened = this.#keeper.settled().catch(() => undefined)
     // One that is opened again begins with an empty state.
     const stateMachine = (): ControlMachine => (this.#machine = this.#newMachine())
-    await unlessRepairing((repairing) => host.open(controlPartition, { stateMachine, repairing }))
+    const founders = members.belonging?.adoption?.voters
+    await unlessRepairing((repairing) =>
+      host.open(controlPartition, { stateMachine, repairing, ...(founders && { founders }) }),
+    )
     this.#timers = [
       setInterval(() => this.#tend(), tendMs).unref(),
       setInterval(() => this.#keeper.tidy(), tidyMs).unref(),
     ]
   }
 
+  /** Opens the partitions of a cluster that has yet to adopt `_control`. */
+  openExisting(partitions: readonly ControlPartition[]): void {
+    this.#keeper.want(partitions)
+  }
+
   /** Resolves when what `_control` wants here is open. @throws why something is not. */
   async ready(): Promise<void> {
     const { members, signal } = this.#ports
-    while (members.version === 0) await pause(readyLookMs, undefined, { signal })
+    while (members.hasControl && members.version === 0)
+      await pause(readyLookMs, undefined, { signal })
     await this.#following
     await this.#keeper.settled()
   }

@@ -20,19 +20,22 @@ import type { CopyCensus } from './copy-census.js'
 import type { LeaderCalls } from './leader-calls.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { withSilentNodes } from './placement-views.js'
+import { noControl } from './no-control.js'
 import type { PlacementViews } from './placement-views.js'
 import type { Upgrades } from './upgrades.js'
 
 /** What the operations need from their node. */
 export interface ClusterOperationsPorts {
   readonly members: ClusterMembers
-  /** Null without `machines`. */
-  readonly control: ControlPlane | null
+  /** Null while the cluster has no `_control`. */
+  readonly control: () => ControlPlane | null
   readonly leaderCalls: LeaderCalls
   readonly host: PartitionHost
   readonly views: PlacementViews
   readonly census: CopyCensus
   readonly upgrades: Upgrades
+  /** Null without the option `adopt`. */
+  readonly adoption: { finalize(options: AdministrationOptions): Promise<readonly string[]> } | null
   readonly keys: ClusterKeys
   readonly isConnected: (replica: ReplicaId) => boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
@@ -62,7 +65,8 @@ export class PartitionOperations {
   }
 
   async partitions(): Promise<readonly PartitionRow[]> {
-    const { control, host, views } = this.#ports
+    const { host, views } = this.#ports
+    const control = this.#ports.control()
     const led = await views.leaders()
     const rows = (control?.state.partitions ?? []).map((each): PartitionRow => {
       const { leader = null, voters, waitsFor = null, frozen = null } = led.get(each.name) ?? {}
@@ -161,15 +165,15 @@ export class PartitionOperations {
 
   /** @throws ERR_CONTROL_UNAVAILABLE without one. */
   protected control(): ControlPlane {
-    const { control } = this.#ports
+    const control = this.#ports.control()
     if (control !== null) return control
-    const message = 'this node has no control plane: open it with `machines`'
-    throw new ClustorError('ERR_CONTROL_UNAVAILABLE', message)
+    throw noControl(this.#ports.members)
   }
 
   /** Nobody leads a name that was mistyped, however long one waits. @throws ERR_INVALID_ARGUMENT */
   protected async assertExists(name: string): Promise<void> {
-    const { control, host } = this.#ports
+    const { host } = this.#ports
+    const control = this.#ports.control()
     const isKnown = (): boolean =>
       (host.get(name) ?? control?.partition(name)) !== undefined || host.opening().includes(name)
     // It may have been created through another node a moment ago.
@@ -202,7 +206,8 @@ export class PartitionOperations {
     kind: FenceChange['kind'],
     { partition, fenceEpoch = 0, timeoutMs }: Request<'freezePartition'>,
   ): Promise<number> {
-    const { control, leaderCalls } = this.#ports
+    const { leaderCalls } = this.#ports
+    const control = this.#ports.control()
     // A replica of an older version could not read the entry.
     if (control !== null && !isPlaced(control)) throw gateClosed()
     await this.assertExists(partition)

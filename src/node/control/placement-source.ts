@@ -29,6 +29,8 @@ export interface PlacementSourcePorts {
   /** The epoch of a partition that is open here; absent where there is only the first. */
   readonly epochOf?: (name: string) => number | undefined
   readonly decide: (change: ControlChange) => Promise<unknown>
+  /** See NodeOptions. */
+  readonly votersMax?: () => number | undefined
 }
 
 /** Tells the steward what `_control` wants, and `_control` who belongs to the placed partitions that this node leads. */
@@ -67,7 +69,7 @@ export class PlacementSource implements StewardSource {
       note !== null && (!isSameSet(note.replicas, replicas) || (note.epoch ?? 1) > epoch)
     if (isNews) this.#notes.set(note.name, note)
     else this.#notes.delete(status.partition)
-    return wantedMembers(state, known, status.configuration.incoming)
+    return wantedMembers(state, known, status.configuration.incoming, this.#ports.votersMax?.())
   }
 
   /** Every voter is noted as a holder first. Else a second move, which wants it no more, would have its keeper drop a copy that the

@@ -18,8 +18,8 @@ import type { PartitionHost } from '../partitions/partition-host.js'
 /** What upgrades need from their node. */
 export interface UpgradePorts {
   readonly members: ClusterMembers
-  /** Null without `machines`. */
-  readonly control: ControlPlane | null
+  /** Null while the cluster has no `_control`. */
+  readonly control: () => ControlPlane | null
   readonly leaderCalls: LeaderCalls
   readonly host: PartitionHost
   readonly isConnected: (replica: ReplicaId) => boolean
@@ -52,7 +52,7 @@ export class Upgrades {
       nodes,
       partitions,
       to: to ?? newestOf([...versions, ...known]) ?? '',
-      openGates: this.#ports.control?.gates ?? [],
+      openGates: this.#ports.control()?.gates ?? [],
     })
   }
 
@@ -95,7 +95,7 @@ export class Upgrades {
 
   async #partitions(): Promise<UpgradePartition[]> {
     const { host, control } = this.#ports
-    const all = [...host.all(), ...(control?.state.partitions ?? [])]
+    const all = [...host.all(), ...(control()?.state.partitions ?? [])]
     const names = [...new Set(all.map(({ name }) => name))]
     const found: UpgradePartition[] = []
     for (let at = 0; at < names.length; at += askedMax) {

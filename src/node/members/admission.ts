@@ -58,7 +58,7 @@ export class Admission implements MembershipSource, StewardSource {
   async opened(partition: Partition): Promise<void> {
     const { members, signal } = this.#ports
     if (!members.mayEnter && !partition.status().abstains) return
-    while (!signal.aborted && !isVoter(partition.status())) {
+    while (!signal.aborted && !members.hasControl && !isVoter(partition.status())) {
       const request = { call: 'admit', partition: partition.name, member: { ...members.own } }
       await Promise.all(members.peers.map(({ address }) => this.#request(address, request)))
       await pause(askAgainMs, undefined, { signal })
@@ -120,7 +120,7 @@ export class Admission implements MembershipSource, StewardSource {
   async restored(configuration: MembershipConfiguration): Promise<void> {
     const { members, call, signal } = this.#ports
     const isKnown = (id: ReplicaId): boolean => members.get(id) !== null
-    while (!signal.aborted && !memberIds(configuration).every(isKnown)) {
+    while (!signal.aborted && !members.hasControl && !memberIds(configuration).every(isKnown)) {
       for (const { address } of members.peers) {
         const answer = await call(address, { call: 'whereabouts' }).catch(() => null)
         const known = answer === null ? [] : (readWhereabouts(answer).belonging?.members ?? [])

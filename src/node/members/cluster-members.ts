@@ -3,13 +3,19 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ReplicaId } from '../../base/ids.js'
 import { asReplica, noReplica } from '../../base/ids.js'
 import type { ClusterRules, ControlState } from '../../control-plane/control-state.js'
-import { assertGatesKnown } from '../../control-plane/gates.js'
+import { adoptionGate, assertGatesKnown } from '../../control-plane/gates.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { NodeAddress } from '../../replica/replica-options.js'
 import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import type { Belonging, HeldPartitions, NodeRecord } from './node-file.js'
-import { holdsPartitions, newRecord, readNodeFile, writeNodeFile } from './node-file.js'
+import {
+  holdsPartitions,
+  lacksControl,
+  newRecord,
+  readNodeFile,
+  writeNodeFile,
+} from './node-file.js'
 import { clusterIdOf } from './cluster-id.js'
 import { isWildcard, OwnAddresses } from './own-addresses.js'
 import type { Announcement } from './own-addresses.js'
@@ -93,6 +99,29 @@ export class ClusterMembers {
 
   get belonging(): Belonging | null {
     return this.#record.belonging
+  }
+
+  /** Whether the node was opened with the option `adopt`. */
+  get canAdopt(): boolean {
+    return this.knownGates.includes(adoptionGate)
+  }
+
+  /** Whether the node takes part in `_control`. With `adopt` that depends on its cluster, and may become true while it runs. */
+  get hasControl(): boolean {
+    const { belonging } = this.#record
+    return this.canAdopt
+      ? belonging !== null && !lacksControl(belonging)
+      : this.knownGates.length > 0
+  }
+
+  /** Whether the node runs without `_control` until the upgrade is finalized. */
+  get awaitsAdoption(): boolean {
+    return this.canAdopt && this.belonging !== null && !this.hasControl
+  }
+
+  /** Every replica id that is known here. */
+  get replicaIds(): readonly ReplicaId[] {
+    return this.#all().map(({ replica }) => replica)
   }
 
   get isFounder(): boolean {
@@ -260,7 +289,7 @@ export class ClusterMembers {
   async follow({ version, nodes, partitions, gates, clusterId }: ControlState): Promise<void> {
     const { belonging } = this.#record
     const isMember = nodes.some(({ replica }) => replica === this.self)
-    if (belonging === null || version <= belonging.version) return this.#written()
+    if (belonging === null || version <= belonging.version) return this.written()
     if (!isMember) return
     const members = nodes.map(({ state: _, ...member }) => member)
     const used = [...new Set([...belonging.gates, ...gates])]
@@ -289,7 +318,8 @@ export class ClusterMembers {
 
   /** False while a node that joins has not replayed `_control` up to its own admission: it knows no earlier revocation then. */
   get knowsRules(): boolean {
-    return this.knownGates.length === 0 || this.isFounder || this.version > 0
+    if (this.knownGates.length === 0 || this.awaitsAdoption || this.version > 0) return true
+    return this.isFounder || this.belonging?.adoption?.voters.includes(this.self) === true
   }
 
   /** Keeps the rules of `_control` for the next start. */
@@ -311,7 +341,7 @@ export class ClusterMembers {
     const { belonging } = this.#record
     const known = this.get(member.replica)
     if (belonging === null || JSON.stringify(known) === JSON.stringify(member)) {
-      return this.#written()
+      return this.written()
     }
     const members =
       known === null
@@ -322,7 +352,7 @@ export class ClusterMembers {
 
   #replace(belonging: Belonging): Promise<void> {
     const before = JSON.stringify(this.#record.belonging)
-    return JSON.stringify(belonging) === before ? this.#written() : this.#put(belonging)
+    return JSON.stringify(belonging) === before ? this.written() : this.#put(belonging)
   }
 
   #put(belonging: Belonging): Promise<void> {
@@ -332,7 +362,7 @@ export class ClusterMembers {
   }
 
   /** Resolves when the record is on disk; a write that failed is made again. */
-  #written(): Promise<void> {
+  written(): Promise<void> {
     return this.#writing.catch(() => this.#write())
   }
 

@@ -16,7 +16,6 @@ import { whereToBelong } from './where-to-belong.js'
 export interface ClusterSearchPorts {
   readonly config: NodeConfig
   readonly members: ClusterMembers
-  readonly hasControl: boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   readonly former: Pick<FormerCluster, 'listen'>
   /** Gets this node into a cluster that exists. */
@@ -50,8 +49,9 @@ export class ClusterSearch {
   /** Resolves when the node knows where it belongs, and that is on its disk.
    *  @throws (rejects) when the node closes. */
   async run(): Promise<void> {
-    const { members, config, hasControl, signal, enter, onProblem } = this.#ports
+    const { members, config, signal, enter, onProblem } = this.#ports
     if (members.belonging !== null) return
+    const { hasControl } = this.whereabouts()
     const isClaimed = this.foundsAlone && (await this.#isClaimed())
     const step = await whereToBelong({
       self: config.nodeId,
@@ -91,7 +91,7 @@ export class ClusterSearch {
 
   /** What this node answers when another one searches. */
   whereabouts(): Whereabouts {
-    const { config, members, hasControl } = this.#ports
+    const { config, members } = this.#ports
     const { belonging } = members
     return {
       node: config.nodeId,
@@ -102,7 +102,7 @@ export class ClusterSearch {
         config.join === null && !this.#claimed.signal.aborted
           ? members.configuredFounders.map(({ node }) => node)
           : [],
-      hasControl,
+      hasControl: members.knownGates.length > 0 && !members.awaitsAdoption,
       gates: members.knownGates,
     }
   }

@@ -1,4 +1,5 @@
 /** Where a node with an empty directory belongs, decided from what the others answer. Pure. */
+import { adoptionGate } from '../../control-plane/gates.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import { areOtherClusters } from './cluster-id.js'
 import type { Belonging } from './node-file.js'
@@ -46,9 +47,11 @@ export function nextFoundingStep(view: FoundingView): FoundingStep {
   const odd = [...answers].find(
     ([, answer]) => answer !== null && answer.hasControl !== view.hasControl,
   )
-  if (odd !== undefined) return wait(controlDiffers(odd[0], view))
   const belongings = [...answers.values()].flatMap((answer) => answer?.belonging ?? [])
   const [first] = belongings
+  // A node that can adopt `_control` joins an existing cluster with or without it.
+  const fitsBoth = first !== undefined && view.gates.includes(adoptionGate)
+  if (odd !== undefined && !fitsBoth) return wait(controlDiffers(odd[0], view))
   if (first !== undefined) {
     const other = belongings.find((each) => !isSameCluster(each, first))
     if (other !== undefined) return wait(`there are two clusters of this name: ${twoOf(view)}`)

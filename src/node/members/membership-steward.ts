@@ -15,7 +15,7 @@ import type { StewardSource } from './membership-source.js'
 export interface StewardPorts {
   readonly partitions: () => Iterable<Replica>
   readonly timers: Timers
-  readonly source: StewardSource
+  readonly source: () => StewardSource
   readonly isConnected: (replica: ReplicaId) => boolean
   /** Hears why a membership is not as wanted, once until the reason changes. */
   readonly onProblem: (error: ClustorError) => void
@@ -64,7 +64,7 @@ export class MembershipSteward {
     for (const partition of this.#due()) {
       if (this.#busy.has(partition.name)) continue
       const status = partition.status()
-      const wanted = status.role === 'leader' ? this.#ports.source.wanted(status) : null
+      const wanted = status.role === 'leader' ? this.#ports.source().wanted(status) : null
       if (wanted === null) this.#delays.delete(partition.name)
       else this.#advance(partition, status, wanted)
     }
@@ -85,11 +85,14 @@ export class MembershipSteward {
     const { leads, rests } = partition.activity
     if (!leads) return this.#delays.has(partition.name)
     if (!rests) this.#settled.delete(partition)
-    return (this.#settled.get(partition) ?? -1) !== this.#ports.source.revisionOf?.(partition.name)
+    return (
+      (this.#settled.get(partition) ?? -1) !== this.#ports.source().revisionOf?.(partition.name)
+    )
   }
 
   #advance(partition: Partition, status: PartitionStatus, wanted: WantedMembers): void {
-    const { source, isConnected } = this.#ports
+    const { isConnected } = this.#ports
+    const source = this.#ports.source()
     const [view, idle] = [leaderView(status, isConnected), source.idle()]
     const next = nextMembershipStep(view, wanted)
     const step = next.kind === 'change' ? next : (handOver(view, idle) ?? next)
@@ -117,7 +120,7 @@ export class MembershipSteward {
     change: MembershipChange,
   ): Promise<void> {
     if (change.changes.some(({ kind }) => kind === 'add-voter')) {
-      await this.#ports.source.beforePromotion?.(status)
+      await this.#ports.source().beforePromotion?.(status)
       // The step was planned for the members as they were.
       if (!isDeepStrictEqual(basisOf(partition.status()), basisOf(status))) return
     }
@@ -127,7 +130,7 @@ export class MembershipSteward {
 
   #withContext(change: MembershipChange): MembershipChange {
     const [added] = change.changes.filter(({ kind }) => kind === 'add-learner')
-    const context = added && this.#ports.source.contextOf?.(added.id)
+    const context = added && this.#ports.source().contextOf?.(added.id)
     return context === undefined ? change : { ...change, context }
   }
 

@@ -6,6 +6,7 @@ import path from 'node:path'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { replaceFile } from '../../os/replace-file.js'
+import { adoptionGate } from '../../control-plane/gates.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import {
   readCount,
@@ -35,7 +36,20 @@ export interface Belonging {
   readonly partitions: readonly ControlPartition[]
   /** What the cluster may use by now: a version that lacks one of these gates must not open the directory. */
   readonly gates: readonly string[]
+  /** Present in a cluster that was founded without `_control` and has adopted it. */
+  readonly adoption?: AdoptionRecord
 }
+
+/** What `_control` begins with in a cluster that adopts it. */
+interface AdoptionRecord {
+  /** Its voters before the first entry; the cluster's founders may have been replaced by then. */
+  readonly voters: readonly ReplicaId[]
+  readonly nextReplica: number
+}
+
+/** Whether a cluster was founded without `_control`, and has not adopted it. */
+export const lacksControl = ({ version, gates }: Belonging): boolean =>
+  version === 0 && gates.every((gate) => gate === adoptionGate)
 
 /** Name of a partition → the creation that its directory belongs to. */
 export type HeldPartitions = Readonly<Record<string, number>>
@@ -155,8 +169,14 @@ export function readBelonging(value: unknown): Belonging {
     version: readCount(map['version'], 'version'),
     partitions: readRows(map['partitions'], readControlPartition),
     gates: readWords(map, 'gates'),
+    ...(map['adoption'] !== undefined && { adoption: readAdoption(readRecord(map['adoption'])) }),
   }
 }
+
+const readAdoption = (map: Readonly<Record<string, unknown>>): AdoptionRecord => ({
+  voters: readList(map['voters']).map(readReplica),
+  nextReplica: readCount(map['nextReplica'], 'nextReplica'),
+})
 
 const checksumOf = (content: object): string =>
   createHash('sha256').update(JSON.stringify(content)).digest('hex').slice(0, 16)

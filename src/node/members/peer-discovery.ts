@@ -96,7 +96,7 @@ export class PeerDiscovery {
     const strangers = this.#strangers
     this.#strangers = new Map()
     // A peer that refuses this node as unknown still answers calls.
-    const peers = members.peers.filter(({ replica }) => this.#hasControl || isConnected(replica))
+    const peers = members.peers.filter(({ replica }) => members.hasControl || isConnected(replica))
     const addresses = [
       ...peers.map(({ address }) => address),
       ...(config.join ?? []),
@@ -114,7 +114,7 @@ export class PeerDiscovery {
     const answer = await call(address, { call: 'whereabouts', ...this.introduce() })
     const { belonging: theirs, node } = readWhereabouts(answer)
     if (theirs === null || !this.#isOwnCluster(theirs, node)) return
-    if (this.#hasControl) this.#compare(theirs, answer)
+    if (members.hasControl) this.#compare(theirs, answer)
     else await this.#learnStrangers(theirs, strangers)
     for (const row of readList(answer['addresses'] ?? []).map(readRecord)) {
       const member = members.get(readReplica(row['replica']))
@@ -164,12 +164,8 @@ export class PeerDiscovery {
     const { members, onProblem } = this.#ports
     members.noteAnnouncement(member.replica, at)
     // Without `_control` nobody else records the move.
-    if (this.#hasControl || !at.former.includes(member.listen)) return
+    if (members.hasControl || !at.former.includes(member.listen)) return
     members.learn({ ...member, listen: at.listen, clientListen: at.clientListen }).catch(onProblem)
-  }
-
-  get #hasControl(): boolean {
-    return this.#ports.members.knownGates.length > 0
   }
 }
 

@@ -35,7 +35,9 @@ export interface PartitionHostPorts {
   readonly isAnchored: (partition: string, created: number) => boolean
   /** Resolves once it is known whether no other node has entries of a partition. */
   readonly isAbsentEverywhere: (partition: string, signal: AbortSignal) => Promise<boolean>
-  readonly hasControl: boolean
+  readonly hasControl: () => boolean
+  /** Whether an out-of-date log is replaced on its own; otherwise the node is left behind as a whole. */
+  readonly replacesStaleLogs: () => boolean
   readonly isConnected: (replica: ReplicaId) => boolean
   /** Stops the node's partitions until it is restarted. */
   readonly halt: (reason: ClustorError) => void

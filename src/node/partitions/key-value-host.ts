@@ -34,7 +34,7 @@ function gateRefusal({
   mayUse,
   peersWithout,
 }: PartitionHostPorts): ClustorError | null {
-  if (hasControl) {
+  if (hasControl()) {
     if (mayUse('transactions')) return null
     return new ClustorError('ERR_GATE_CLOSED', gateClosedText('transactions'))
   }

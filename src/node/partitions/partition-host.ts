@@ -313,11 +313,10 @@ export class PartitionHost {
     }
   }
 
-  /** Without a control plane, a node whose log is out of date is left behind as a whole, and its program decides. */
   #needsNewCopy(error: unknown): error is ClustorError {
     if (isMissingLog(error)) return true
     if (isDamage(error)) return this.repairs.isPossible
-    return error instanceof ClustorError && isFinal(error) && this.#ports.hasControl
+    return error instanceof ClustorError && isFinal(error) && this.#ports.replacesStaleLogs()
   }
 
   /** The whole data directory is an old copy. The other logs in it may have lost votes and entries that no anchor tells of, so each is

@@ -10,6 +10,7 @@ import { groupOptions } from '../option-groups.js'
 export class ClientListeners {
   readonly #servers: readonly ClientServer[]
   readonly #closing: AbortController
+  /** Empty without a client port. */
   readonly address: string
 
   /** @throws ERR_IO when the address cannot be had. */
@@ -26,11 +27,13 @@ export class ClientListeners {
     }
     const common = { options: groupOptions(options, 'transport'), onProblem: report }
     const listen = clientListen
-    const server = await ClientServer.listen({ ...common, listen, service, credentials })
+    const server =
+      listen === '' ? null : await ClientServer.listen({ ...common, listen, service, credentials })
     // By these files its owner reaches the other nodes, too.
     const status = (): unknown => ({ ...(service.status() as object), tls })
     const local = await listenLocally({ ...common, dataDir, service: { ...service, status } })
-    return new ClientListeners(server.address, local === null ? [server] : [server, local], closing)
+    const servers = [server, local].filter((each) => each !== null)
+    return new ClientListeners(server?.address ?? '', servers, closing)
   }
 
   private constructor(address: string, servers: readonly ClientServer[], closing: AbortController) {

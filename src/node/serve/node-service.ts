@@ -31,7 +31,7 @@ interface ServiceParts {
 /** A node as remote clients see it. */
 export const nodeService = (
   node: ServedNode,
-  { cluster, nodeId, options }: NodeConfig,
+  { cluster, nodeId, clientListen, options }: NodeConfig,
   { partitions, administration, guard, membership }: ServiceParts,
 ): ClientService => ({
   cluster,
@@ -53,8 +53,10 @@ export const nodeService = (
     const entrance = { caller, guard }
     if (operation.operation === 'why' || operation.operation === 'readiness') {
       await guard.pass(caller, { call: operation.operation, needed: 'observer', arguments: {} })
-      const { why, health } = administration
-      return operation.operation === 'why' ? why.reasons() : health.report()
+      const { why, health, watch } = administration
+      if (operation.operation === 'readiness') return health.report()
+      // Without client ports the caller cannot ask the other nodes itself.
+      return clientListen === '' ? (await watch.facts()).reasons : why.reasons()
     }
     if (operation.operation === 'diagnostics') {
       await guard.pass(caller, { call: 'diagnostics', needed: 'admin', arguments: {} })

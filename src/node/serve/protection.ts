@@ -7,7 +7,9 @@ import { isLoopback, parseAddress } from '../../transport/sockets.js'
 export function assertProtected(config: NodeConfig): void {
   const { cluster, nodeId, tls, insecure, listen, clientListen } = config
   if (tls !== null || insecure) return
-  const open = [listen, clientListen].find((address) => !isLoopback(parseAddress(address).host))
+  const open = [listen, clientListen].find(
+    (address) => address !== '' && !isLoopback(parseAddress(address).host),
+  )
   if (open === undefined) return
   const message = [
     `${open} can be reached from other machines, and node ${nodeId} has no certificate.`,

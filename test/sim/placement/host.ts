@@ -76,7 +76,7 @@ export class Host {
       decide,
     })
     const steward = new MembershipSteward({
-      ...{ timers, source, isConnected: () => true, onProblem: () => undefined },
+      ...{ timers, source: () => source, isConnected: () => true, onProblem: () => undefined },
       partitions: () => (data.replica === null ? [] : [data.replica]),
     })
     this.#process = { timers, tasks, source, steward, keeper: this.#newKeeper(tasks) }

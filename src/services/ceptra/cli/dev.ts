@@ -61,12 +61,10 @@ export function devCommand(): Command {
 /** A node of `dev`: without certificates, and so on loopback only. It ends with the process that started it. */
 export function devNodeCommand(): Command {
   return new Command('dev-node').argument('<plan>').action(async (text: string) => {
-    const stopped = Promise.race([signalled(), inputEnded()]).then(
-      () => ({ kind: 'halt' }) as const,
-    )
+    const stopped = Promise.race([signalled(), inputEnded()]).then(() => 'halt' as const)
     const systemLog = new SystemLog((line) => process.stderr.write(`${line}\n`))
-    const { runNode } = await import('../boot/run.js')
-    await runNode(
+    const { runCeptra } = await import('../boot/run.js')
+    await runCeptra(
       { ...(JSON.parse(text) as DevNodePlan), feeds: null, systemLog },
       stopped,
     ).finally(() => process.stdin.destroy())

@@ -25,10 +25,10 @@ export function startCommand(): Command {
       // Only this command needs the engine, which takes a while to load.
       const { optionsOf } = await import('../boot/boot.js')
       const options = await optionsOf(process.env, { standalone: role === 'standalone' })
-      const { runNode } = await import('../boot/run.js')
+      const { runCeptra } = await import('../boot/run.js')
       const ends = [signalled(['SIGINT', 'SIGTERM']), ...(endWithStdin ? [inputEnded()] : [])]
-      const stopped = Promise.race(ends).then(() => ({ kind: 'drain' }) as const)
-      await runNode(options, stopped).finally(() => process.stdin.destroy())
+      const stopped = Promise.race(ends).then(() => 'drain' as const)
+      await runCeptra(options, stopped).finally(() => process.stdin.destroy())
     })
 }
 

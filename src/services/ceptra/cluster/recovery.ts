@@ -1,6 +1,6 @@
 import path from 'node:path'
 import type { Node, Survivor } from 'clustor'
-import { forceRecovery, inspectSurvivor } from 'clustor'
+import { inspectSurvivor } from 'clustor'
 import { CeptraError } from '../errors.js'
 import type { Partitions } from '../partition/partitions.js'
 
@@ -34,11 +34,4 @@ export async function assertMayForce(node: Node, partitions: Partitions): Promis
 export function inspectLogs(dataDir: string, partitions: readonly string[]): Promise<Survivor[]> {
   const names = [...partitions, controlPartition]
   return Promise.all(names.map((name) => inspectSurvivor(path.join(dataDir, name))))
-}
-
-/** Makes a closed node the only voter of everything. `_control` comes last, so that after a crash the recovery is still asked for. */
-export async function forceLogs(dataDir: string, partitions: readonly string[]): Promise<void> {
-  for (const { directory, isRecovered } of await inspectLogs(dataDir, partitions)) {
-    if (!isRecovered) await forceRecovery(directory)
-  }
 }

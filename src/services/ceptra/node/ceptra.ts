@@ -39,13 +39,11 @@ export interface CeptraOptions {
   /** Null for a node that is its own control plane. */
   readonly feeds: FeedSource | null
   readonly systemLog: SystemLog
+  /** The node cannot go on, and has to be closed. */
+  readonly onFailure?: (error: Error) => void
+  /** An operator has asked for a forced recovery, for which the node has to be closed. */
+  readonly onForceRecovery?: () => void
 }
-
-/** Why a node has to be closed. */
-export type Ending =
-  | { readonly kind: 'failed'; readonly error: unknown }
-  | { readonly kind: 'left-behind'; readonly why: string }
-  | { readonly kind: 'force-recovery' }
 
 /** Busy engines leave the thread of Raft waiting for a core now and then, and alerts go out once a second anyway. */
 const elections = { electionTimeoutMsMin: 500, electionTimeoutMsMax: 1_000 }
@@ -53,7 +51,6 @@ const elections = { electionTimeoutMsMin: 500, electionTimeoutMsMax: 1_000 }
 /** A node of ceptra: the log, an engine for each partition, and HTTP in front of them. */
 export class Ceptra {
   readonly services: Services
-  readonly ending: Promise<Ending>
   readonly #background: Background
 
   /** Resolves when the listeners are open. The node finds its cluster and reads the feeds afterwards: it may be their source itself. */
@@ -92,13 +89,8 @@ export class Ceptra {
   ) {
     const { node, partitions, identity } = parts
     const { systemLog, adminBind, feeds } = options
-    let end: (ending: Ending) => void = () => undefined
-    this.ending = Promise.race([
-      new Promise<Ending>((resolve) => (end = resolve)),
-      node.whenLeftBehind().then(({ message }): Ending => ({ kind: 'left-behind', why: message })),
-    ])
     const tls = () => identity?.clientOptions()
-    const onWrongSource = (error: Error): void => end({ kind: 'failed', error })
+    const onWrongSource = (error: Error): void => options.onFailure?.(error)
     const peers = new Peers(node, tls)
     const port = portOf(node.admin?.addresses[0] ?? adminBind)
     this.services = {
@@ -111,7 +103,7 @@ export class Ceptra {
       maintenance: new Maintenance({ node, partitions, backupTo: options.node.backupTo ?? null }),
       feeds: feeds === null ? [] : Feed.allOf(feeds, { systemLog, identity, onWrongSource }),
       systemLog,
-      forceRecovery: () => end({ kind: 'force-recovery' }),
+      forceRecovery: () => options.onForceRecovery?.(),
     }
     this.#background = new Background((kind, message) => systemLog.tell(kind, message))
     this.#show()
