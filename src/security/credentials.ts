@@ -84,9 +84,9 @@ export class Credentials {
     return new Credentials(files, cluster, onProblem, readMaterial(files))
   }
 
-  /** Reads the files of all open credentials of this process again. */
-  static refreshAll(): void {
-    for (const credentials of Credentials.#open) credentials.refresh()
+  /** Reads the files of all open credentials of this process again. @returns whether any changed. */
+  static refreshAll(): boolean {
+    return [...Credentials.#open].map((each) => each.refresh()).includes(true)
   }
 
   private constructor(

@@ -58,12 +58,16 @@ export class Gate {
   /** Checks the role for a call that is not audited unless it is refused.
    *  @throws ERR_FORBIDDEN; ERR_UNAVAILABLE while the node cannot check revocations. */
   authorize(caller: Caller, call: GuardedCall): void {
-    const { guard } = this.#options
-    guard?.assertVerified(caller)
+    this.#options.guard?.assertVerified(caller)
     if (mayDo(caller.role, call.needed)) return
-    // The refusal does not wait for the disk, and the guard reports a failed write itself.
-    if (caller !== anybody) guard?.refused(caller, call).catch(() => undefined)
+    if (caller !== anybody) this.auditRefusal(caller, call)
     throw refusal(caller, call)
+  }
+
+  /** Records a refusal without waiting for the disk. A program calls it for a rule of its own, such as a tenant's limits. */
+  auditRefusal(caller: Caller, call: GuardedCall): void {
+    // The guard reports a failed write itself.
+    this.#options.guard?.refused(caller, call).catch(() => undefined)
   }
 
   /** Checks the role for an administrative call, and resolves when the audit log has the call. @throws as `authorize` */

@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { filesIn, readCertificate } from '../../src/security.js'
-import { TestProcess, until } from '../../src/testing.js'
+import { TestProcess } from '../../src/testing.js'
 import { fixturePath, unpack } from '../releases/fixtures.js'
 import { caxton, ceptra, clustor, craton, roles } from './gate-programs.js'
 import type { Program } from './gate-programs.js'
@@ -81,7 +81,8 @@ for (const program of [clustor, ceptra, craton, caxton]) {
 
       const serial = await site.renew()
       server.child.kill('SIGHUP')
-      await until(async () => (await site.servedSerials()) === serial)
+      await server.printed(/new certificates/, 'stderr')
+      t.is(await site.servedSerials(), serial)
       await check(t, [site, program], strictRules.slice(0, 1))
     },
   )
@@ -154,6 +155,7 @@ test.serial("craton limits a tenant's certificate, over HTTP and for psql", asyn
   t.regex(await psql('client/b/tenant/b'), /nothing to do with tenant default/)
   t.regex(await psql(staging, 'wrong'), /API key is not known/)
   t.is(await psql(staging, 'the-key'), '7\n')
+  t.regex(await site.clustor('audit', 'list'), /tenant\/b.*PostgreSQL connection/)
 })
 
 test.serial("craton without authentication refuses other sites' pages", async (t) => {

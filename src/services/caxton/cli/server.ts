@@ -29,7 +29,7 @@ const usualConfig = '/etc/caxton/config.yaml'
 const usualFile = (): string | null => (existsSync(usualConfig) ? usualConfig : null)
 
 async function start(flags: StartFlags): Promise<void> {
-  reloadCertificatesOnHangUp()
+  reloadCertificatesOnHangUp(console.error)
   const config = resolveConfig(flags.config ?? usualFile(), settingsOf(flags))
   // A node takes a second to load, and no other command needs it.
   const { Server } = await import('../server/server.js')

@@ -1,6 +1,7 @@
 import { reloadCertificatesOnHangUp } from 'clustor/service'
 import { Command, Option } from 'commander'
 import { variables } from '../boot/environment.js'
+import { SystemLog } from '../telemetry/system-log.js'
 
 const variableHelp = Object.entries(variables)
   .map(([name, { default: value, help }]) => `  ${name.padEnd(35)}${help} (${value})`)
@@ -21,7 +22,8 @@ export function startCommand(): Command {
     .option('--end-with-stdin', 'exit when standard input closes')
     .addHelpText('after', `\nVariables:\n${variableHelp}`)
     .action(async ({ role, endWithStdin }: { role: string; endWithStdin?: true }) => {
-      reloadCertificatesOnHangUp()
+      const systemLog = new SystemLog((line) => process.stderr.write(`${line}\n`))
+      reloadCertificatesOnHangUp((message) => systemLog.tell('identity', message))
       // Only this command needs the engine, which takes a while to load.
       const { optionsOf } = await import('../boot/boot.js')
       const options = await optionsOf(process.env, { standalone: role === 'standalone' })

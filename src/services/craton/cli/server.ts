@@ -84,9 +84,9 @@ function refuse(error: unknown): number {
 }
 
 async function serve(config: Config, isForced: boolean): Promise<void> {
-  reloadCertificatesOnHangUp()
   // Every line of the log is JSON, also what a library warns of.
   const logger = new Logger('craton_server', config.telemetry.log_level)
+  reloadCertificatesOnHangUp((message) => logger.info({ signal: 'SIGHUP' }, message))
   process.removeAllListeners('warning').on('warning', ({ name, message }) => {
     logger.warn({ name }, message)
   })

@@ -17,7 +17,7 @@ export function admitToTenant(
   gate.authorize(caller, needed, call)
   refuseForeignTenant(config, name)
   if (!mayUseTenant(services, caller, name)) {
-    throw new CratonError('forbidden', `${caller.name} has nothing to do with tenant ${name}`)
+    throw gate.refuse(caller, needed, call, `${caller.name} has nothing to do with tenant ${name}`)
   }
   const tenant = tenants.find(name)
   refuseForeignTenant(config, String(tenant.id))
@@ -42,12 +42,12 @@ export function admitToCluster(
   const { name, tenant, key } = caller
   if (tenant !== undefined) {
     const message = `${name} is limited to tenant ${tenant}; this needs a certificate that was issued without --tenant`
-    throw new CratonError('forbidden', message)
+    throw gate.refuse(caller, needed, call, message)
   }
   const tenants = key?.tenants ?? null
   if (tenants === null) return
   const message = `${name} is limited to tenants ${tenants.join(', ')}; this needs a key that was made without --tenants`
-  throw new CratonError('forbidden', message)
+  throw gate.refuse(caller, needed, call, message)
 }
 
 /** Clusters may share a CA but not their keys, so legacy access rules do not extend to the master key. @throws forbidden. */

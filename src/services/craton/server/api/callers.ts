@@ -122,6 +122,12 @@ export class Callers {
     }
   }
 
+  /** Audits a call beyond the caller's tenants. @returns the error to throw. */
+  refuse(caller: Caller, access: RouteAccess, call: string, message: string): CratonError {
+    this.#gate.auditRefusal(caller, { call, needed: roleOfAccess[access], arguments: {} })
+    return new CratonError('forbidden', message)
+  }
+
   /** Resolves when the audit log has an administrative call. */
   audit(caller: Caller, call: GuardedCall): Promise<void> {
     return this.#gate.authorizeAudited(caller, call)

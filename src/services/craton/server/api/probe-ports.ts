@@ -8,6 +8,8 @@ import { createProbes } from './http.js'
 import { listen } from './listen.js'
 import { PostgresClients } from './postgres.js'
 
+const idleMsMax = 60_000
+
 /** The ports for health, metrics and SQL. They open first, so that a node which waits for its cluster is not taken for dead. */
 export class ProbePorts {
   /** Health and SQL. */
@@ -25,7 +27,11 @@ export class ProbePorts {
     const port = {
       credentials: credentialsOf(config),
       tls: listenerTls(config),
-      onHttp: (socket: Socket) => this.#http.server.emit('connection', socket),
+      onHttp: (socket: Socket) => {
+        // An HTTP server that does not listen itself enforces no deadlines.
+        socket.setTimeout(idleMsMax, () => socket.destroy())
+        this.#http.server.emit('connection', socket)
+      },
     }
     this.front = new SharedPort({ ...port, onPostgres: postgres.accept.bind(postgres) }).server
     this.#metrics = new SharedPort(port).server

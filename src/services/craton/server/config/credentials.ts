@@ -1,4 +1,4 @@
-import { ClustorError } from 'clustor'
+import type { ClustorError } from 'clustor'
 import { Credentials } from 'clustor/security'
 import type { ListenerTls } from 'clustor/security'
 import { Logger } from '../telemetry/log.js'
@@ -30,8 +30,9 @@ function open({ security, server, telemetry }: Config): Credentials {
     return Credentials.openSync(files, server.cluster_name, ({ code, message }) => {
       logger.warn({ code }, `The previous certificate stays in use: ${message}`)
     })
-  } catch (error) {
-    if (!(error instanceof ClustorError)) throw error
+  } catch (caught) {
+    const error = caught as ClustorError
+    if (error.code !== 'ERR_CERTIFICATE_FILES') throw error
     const [key] = Object.entries(security).find(([, file]) => file === error.fields['path']) ?? []
     throw new ConfigError([
       key === undefined
