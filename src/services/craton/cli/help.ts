@@ -39,6 +39,7 @@ export const examples: readonly string[] = [
   'craton-admin keys rewrap',
   'craton-backup snapshot --data-dir data/c --output monday.tar.gz',
   'craton-backup stream --source data/c/log --destination backups --once',
+  'craton-admin erase cart-7 --dry-run',
   'craton-admin erase cart-7 --yes',
   'craton-backup forget --data-dir data/c *.keys',
   'craton-restore --source monday.tar.gz --data-dir data/monday',

@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
 import { HttpClient } from 'clustor/service'
 import type { HttpResponse } from 'clustor/service'
+import type { ErasureReport } from '../core/erasure-report.js'
 import type { ErrorCode } from '../core/errors.js'
 import { CratonError, errorTable } from '../core/errors.js'
 import type { CloudEvent } from '../core/event.js'
@@ -72,6 +73,15 @@ export interface EventPage {
   readonly next: string
   /** With `stream`: its current version. */
   readonly version?: number
+}
+
+export interface ErasureJob {
+  /** `done` once no node has the stream's key or its rows. */
+  readonly state: 'running' | 'done'
+  readonly nodes: readonly number[]
+  readonly waits_for: readonly string[]
+  /** Of the erasures that shared a rebuild. Absent if no node had the tenant's tables, or all have restarted since. */
+  readonly changes?: ErasureReport
 }
 
 const timeoutMsDefault = 30_000
@@ -171,6 +181,8 @@ export class CratonClient {
     readonly position?: string
     readonly applied: boolean
     readonly failed?: readonly Projection[]
+    /** What may give other rows in a rebuild. */
+    readonly warnings?: readonly string[]
   }> {
     return retry(
       () => this.#json('POST', this.#tenant('/migrations'), { name, sql }, longMs),
@@ -198,6 +210,17 @@ export class CratonClient {
       {},
       longMs,
     )
+  }
+
+  /** Reports which rows an erasure would change. It takes as long as a rebuild. */
+  previewErasure(stream: string): Promise<ErasureReport> {
+    const path = this.#tenant(`/streams/${encodeURIComponent(stream)}/erasure-preview`)
+    return this.#json('POST', path, {}, longMs)
+  }
+
+  /** Whether an erasure is done, and then what it changed. */
+  job(job: string): Promise<ErasureJob> {
+    return this.#json('GET', `/v1/jobs/${encodeURIComponent(job)}`)
   }
 
   erase(stream: string): Promise<{ readonly job: string }> {

@@ -1,7 +1,7 @@
 import type { Runner } from './database.js'
 import { selectValue } from './database.js'
 import type { Column, Projection, Schema } from './messages.js'
-import { quote } from './setup.js'
+import { quote } from './quoting.js'
 import { targetsOf } from './statements.js'
 
 /** A table that a migration made. Its `oid` outlives a change of its name. */
@@ -74,8 +74,11 @@ export async function readSchema(runner: Runner): Promise<Schema> {
 
 export async function readProjections(runner: Runner): Promise<Projection[]> {
   const { rows } = await runner.query<Omit<Projection, 'rows'>>(
-    `SELECT c.relname AS name, CASE WHEN f.error IS NULL THEN 'live' ELSE 'failed' END AS state,
-       coalesce(f.position - 1, p.projected)::text AS position, f.error, pg_total_relation_size(c.oid) AS bytes
+    `SELECT c.relname AS name,
+       CASE WHEN f.error IS NOT NULL THEN 'failed' WHEN c.relname = ANY (backfilled) THEN 'backfilling' ELSE 'live' END AS state,
+       coalesce(f.position - 1, CASE WHEN c.relname = ANY (backfilled) THEN backfill_position ELSE projected END)::text AS position,
+       f.error, pg_total_relation_size(c.oid) AS bytes,
+       (SELECT count(*)::int FROM craton.parked k WHERE k.relation = c.oid AND NOT is_retried) AS parked
      FROM craton.progress p, pg_class c LEFT JOIN craton.failures f ON f.relation = c.oid
      WHERE c.relnamespace = 'public'::regnamespace AND c.relname = ANY ($1::text[]) ORDER BY 1`,
     [allTargets(await readRules(runner))],

@@ -12,13 +12,20 @@ const escapes: Readonly<Record<string, string>> = {
 /** An event as a line of COPY. Whatever the log holds must fit, since an event that does not would stop all tables of its tenant. */
 export function toEventRow(
   record: FeedRecord,
-  { subject, type, time, id, data }: CloudEvent,
+  { subject, type, time, id, data, source, specversion: _, ...rest }: CloudEvent,
 ): string {
   const when = time === record.time ? time : (toTimestamp(time) ?? record.time)
-  const json =
-    data === undefined || data === null ? '\\N' : escape(withoutNul(JSON.stringify(data)))
-  return `${record.position}\t${escape(subject)}\t${record.version}\t${escape(type)}\t${when}\t${escape(id)}\t${json}\n`
+  const { data_base64: base64, ...others } = rest
+  const bytes = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
+  // What is no valid base64 stays among the attributes, as it was sent.
+  const isBinary = bytes !== null && bytes.toString('base64') === base64
+  const attributes = toJson(isBinary ? others : rest)
+  const binary = isBinary ? `\\\\x${bytes.toString('hex')}` : '\\N'
+  return `${record.position}\t${escape(subject)}\t${record.version}\t${escape(type)}\t${when}\t${escape(id)}\t${toJson(data)}\t${escape(source)}\t${attributes}\t${binary}\n`
 }
+
+const toJson = (value: unknown): string =>
+  value === undefined || value === null ? '\\N' : escape(withoutNul(JSON.stringify(value)))
 
 const escape = (text: string): string =>
   text.replace(/[\\\t\n\r\0]/g, (character) => escapes[character] ?? '')

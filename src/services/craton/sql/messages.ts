@@ -1,3 +1,4 @@
+import type { ErasureReport, RowValues } from '../core/erasure-report.js'
 import type { ErrorCode } from '../core/errors.js'
 
 /** The stream whose events are migrations. */
@@ -6,6 +7,38 @@ export const migrationStream = '$schema'
 export interface Migration {
   readonly name: string
   readonly sql: string
+  /** The sequences that it creates follow positions. Without this they count rows. */
+  readonly sequences?: 'position'
+}
+
+/** The type of the events in `$schema` that are no migrations. */
+export const parkingType = 'craton.parking'
+
+/** An operator lets a stopped projection go on without the event at which it stopped. */
+export interface Parking {
+  readonly projection: string
+  readonly position: number
+}
+
+/** Why a table gets no events. */
+export interface Stop {
+  readonly table: string
+  readonly rule: string
+  readonly position: number
+  readonly error: string
+}
+
+/** An event before an erasure is parked when a rule fails for it, unless that rule was stopped there already. */
+export interface Erasure {
+  readonly position: number
+  readonly stopped: readonly Pick<Stop, 'rule' | 'position'>[]
+}
+
+/** An erasure that a database only pretends. */
+export interface Preview {
+  /** As the log knows it. */
+  readonly stream: string
+  readonly erasure: Erasure
 }
 
 /** A record as the server hands it over; the process opens it. */
@@ -34,7 +67,15 @@ export type Query =
 /** What a database is asked, or is to take. */
 export type Request =
   | { readonly kind: 'open'; readonly key: Buffer }
-  | { readonly kind: 'take'; readonly records: readonly FeedRecord[]; readonly upTo: number }
+  | {
+      readonly kind: 'take'
+      readonly records: readonly FeedRecord[]
+      readonly upTo: number
+      /** The tenant's last one. */
+      readonly erasure: FeedRecord | Erasure | null
+    }
+  | { readonly kind: 'digests' }
+  | { readonly kind: 'buckets'; readonly table: string; readonly buckets: readonly number[]; readonly position: number }
   | (Query & { readonly asOf: number | null })
   | (Migration & { readonly kind: 'check' })
   | { readonly kind: 'schema' }
@@ -48,7 +89,10 @@ export interface Progress {
   readonly position: number
   /** Tables whose rules are stopped. */
   readonly failed: readonly string[]
+  readonly stopped: readonly Stop[]
   readonly warnings: readonly TableWarning[]
+  /** Relations that are behind `position` until a backfill ends. Each `take` continues it. */
+  readonly backfilling: readonly string[]
 }
 
 /** Sent with the result of every statement that names one of the relations. */
@@ -70,10 +114,33 @@ export interface Answers {
     readonly names: string[]
     readonly rows: unknown[][]
   }
-  readonly check: { readonly known: boolean }
+  readonly check: { readonly known: boolean; readonly warnings: readonly string[] }
+  readonly digests: Digests
+  readonly buckets: readonly BucketRow[]
   readonly schema: Schema
   readonly projections: readonly Projection[]
   readonly close: null
+}
+
+/** Enough of a database to find where another one differs. */
+export interface Digests {
+  readonly tables: readonly {
+    readonly name: string
+    /** Empty without a primary key. */
+    readonly key: readonly string[]
+    readonly rowCount: number
+    readonly buckets: Readonly<Record<number, string>>
+  }[]
+  readonly parked: ErasureReport['parked']
+  readonly migrations: Schema['migrations']
+}
+
+export interface BucketRow {
+  /** The key, or the whole row of a table without one. */
+  readonly identity: string
+  readonly row: RowValues
+  /** Of the event that inserted it. */
+  readonly position: number
 }
 
 export interface Schema {
@@ -99,10 +166,12 @@ export interface Column {
 
 export interface Projection {
   readonly name: string
-  readonly state: 'live' | 'failed'
+  readonly state: 'live' | 'backfilling' | 'failed'
   readonly position: string
   readonly rows: number
   readonly bytes: number
+  /** Events that it went on without. */
+  readonly parked: number
   readonly error: string | null
 }
 

@@ -3,13 +3,18 @@ import { CratonError } from '../core/errors.js'
 import type { Rule, Table } from './catalog.js'
 import { allTargets, readRules, readSchema, readTables } from './catalog.js'
 import type { Engine, Runner } from './database.js'
-import { asOwner, errorOf, rehearse, selectValue } from './database.js'
+import { asOwner, errorOf, isSqlError, rehearse, selectValue } from './database.js'
+import { beginBackfill, resetTables, withDependencies } from './backfill.js'
+import type { MigrationStatement } from './determinism.js'
+import { deriveFromEvent, findUnrepeatable, withoutMetadata } from './determinism.js'
 import { beginHistory, resumeHistory, retainHistories, suspendHistories } from './history.js'
-import type { Migration } from './messages.js'
-import { migrationStream } from './messages.js'
-import { armRules, disarmRules, project, withCompany } from './projections.js'
-import { quote, quoteAll } from './setup.js'
-import { migrationBody, unsupported } from './statements.js'
+import type { Answers, Migration, Parking } from './messages.js'
+import { migrationStream, parkingType } from './messages.js'
+import { parkStopped } from './parking.js'
+import { armRules, disarmRules } from './projections.js'
+import { quote } from './quoting.js'
+import { adoptSequences, readSequences } from './sequences.js'
+import { migrationStatements, unsupported } from './statements.js'
 
 /** New rules are tried on so many events. A later one that they cannot take stops their table, as one that is still to come would. */
 const eventsTried = 2000
@@ -19,31 +24,84 @@ export async function checkMigration(
   database: Engine,
   migration: Migration,
   position: number,
-): Promise<{ readonly known: boolean }> {
-  if (await isApplied(database, migration)) return { known: true }
+): Promise<Answers['check']> {
+  if (await isApplied(database, migration)) return { known: true, warnings: [] }
+  const warnings: string[] = []
   await rehearse(database, async (runner) => {
-    await migrate(runner, migration.sql, position)
-    await runner.exec(`SELECT craton.project(${eventsTried}); SET CONSTRAINTS ALL IMMEDIATE`)
+    const counters = await readCounters(runner)
+    await migrate(runner, migration, position)
+    if (await selectValue<boolean>(runner, 'backfilled IS NOT NULL FROM craton.progress'))
+      await runner.exec(`SELECT craton.backfill_carefully(${eventsTried}, false)`)
+    warnings.push(...(await findUnrepeatable(runner, migrationStatements(migration.sql))))
+    for (const name of await readCounters(runner)) {
+      if (counters.includes(name)) continue
+      warnings.push(
+        `sequence ${name} counts rows, so erasing an earlier event changes its numbers; an integer or bigint sequence that counts up by 1 keeps them, once the cluster's upgrade is finalized`,
+      )
+    }
   })
-  return { known: false }
+  return { known: false, warnings }
 }
 
-/** Applies the newest stored event if it is a migration, and backfills the tables of its rules. What a killed process left undone is
- *  finished by calling this again. */
-export async function finishMigration(database: Engine): Promise<void> {
-  const { rows } = await database.query<{ position: number; data: Migration }>(
-    `SELECT position, data FROM events WHERE position = (SELECT stored FROM craton.progress) AND stream = $1
+/** The sequences that rules use and that do not follow positions. */
+const readCounters = async (runner: Runner): Promise<string[]> =>
+  (await readSequences(runner))
+    .filter(({ base, followsPosition }) => base !== null && !followsPosition)
+    .map(({ name }) => name)
+
+/** Applies the newest stored event if it is a migration or a parking, which may begin a backfill. Calling it again changes nothing. */
+export async function applySchemaEvent(database: Engine): Promise<void> {
+  const { rows } = await database.query<{ position: number; type: string; data: unknown }>(
+    `SELECT position, type, data FROM events WHERE position = (SELECT stored FROM craton.progress) AND stream = $1
      AND position NOT IN (SELECT position FROM craton.migrations)`,
     [migrationStream],
   )
-  for (const { position, data } of rows) await apply(database, data, position)
-  if (await selectValue<boolean>(database, 'backfilled IS NULL FROM craton.progress')) return
-  await project(database)
-  await asOwner(database, async (runner) => {
-    await runner.exec('UPDATE craton.progress SET backfilled = NULL')
-    await armRules(runner)
-  })
+  for (const { position, type, data } of rows) {
+    if (type === parkingType) await asOwner(database, (runner) => resume(runner, data as Parking, position))
+    else await apply(database, data as Migration, position)
+  }
 }
+
+/** Lets stopped tables go on behind a parked event. If they read other projections or are read by them, all begin again. */
+async function resume(runner: Runner, parking: Parking, cause: number): Promise<void> {
+  const resumed = await parkStopped(runner, parking.projection, parking.position)
+  if (resumed.length === 0) return
+  await runner.exec(`LOCK events; ${asMigration(cause)}`)
+  const names = withDependencies(resumed, await readRules(runner))
+  await beginBackfill(runner, resumed, { after: parking.position, cause })
+  if (names.length > resumed.length) {
+    await runner.exec('SAVEPOINT resume')
+    // A foreign key of another table forbids emptying them; they go on where they are then.
+    if ((await errorOf(restart(runner, names, cause))) !== null) await runner.exec('ROLLBACK TO resume')
+  }
+  await armRules(runner)
+}
+
+async function restart(runner: Runner, names: readonly string[], cause: number): Promise<void> {
+  const tables = await readTables(runner)
+  await suspendHistories(runner, tables)
+  await backfillFromStart(runner, tables, names, cause)
+  for (const table of tables) await resumeHistory(runner, table)
+}
+
+/** @param tables all tables; the histories of dropped ones go too. */
+async function backfillFromStart(
+  runner: Runner,
+  tables: readonly Table[],
+  names: readonly string[],
+  cause: number,
+): Promise<void> {
+  const backfilled = tables.filter(({ name }) => names.includes(name))
+  await retainHistories(runner, tables.filter((table) => !backfilled.includes(table)))
+  if (backfilled.length === 0) return
+  await resetTables(runner, backfilled)
+  await beginBackfill(runner, names, { after: -1, cause })
+  for (const table of backfilled) await beginHistory(runner, table, -1)
+}
+
+/** Time and random values derive from the event at this position, until the transaction ends. */
+const asMigration = (position: number): string =>
+  `SET LOCAL craton.position = ${position}; SET LOCAL craton.rule = '$schema'`
 
 async function isApplied(runner: Runner, { name, sql }: Migration): Promise<boolean> {
   const { migrations } = await readSchema(runner)
@@ -64,14 +122,14 @@ async function apply(database: Engine, migration: Migration, position: number): 
   const error = await errorOf(
     asOwner(database, async (runner) => {
       if (await isApplied(runner, migration)) return
-      await migrate(runner, migration.sql, position)
+      await migrate(runner, migration, position)
       await note(runner, null)
     }),
   )
   if (error !== null) await asOwner(database, (runner) => note(runner, error))
 }
 
-async function migrate(runner: Runner, sql: string, position: number): Promise<void> {
+async function migrate(runner: Runner, migration: Migration, position: number): Promise<void> {
   // Every reader's transaction holds a lock on `events`, so none sees half of a migration.
   await runner.exec('LOCK events')
   const rulesBefore = await readRules(runner)
@@ -80,21 +138,19 @@ async function migrate(runner: Runner, sql: string, position: number): Promise<v
   await disarmRules(runner)
   await suspendHistories(runner, tablesBefore)
 
-  await runGuarded(runner, migrationBody(sql))
+  await runner.exec(`SELECT craton.load_sequences(); ${asMigration(position)}`)
+  await runGuarded(runner, migrationStatements(migration.sql))
+  await runner.exec(`${asMigration(position)}; SET LOCAL craton.rule = '$seeds'`)
 
   const tables = await readTables(runner)
   const rules = await readRules(runner)
   for (const rule of rules) refuseUnfit(rule, tables)
-  const names = tablesToBackfill(rules, rulesBefore)
-  const backfilled = tables.filter(({ name }) => names.includes(name))
-  await retainHistories(
-    runner,
-    tables.filter((table) => !backfilled.includes(table)),
-  )
-  if (backfilled.length > 0) await beginBackfill(runner, backfilled)
+  await adoptSequences(runner, rules, { followsPosition: migration.sequences === 'position' })
+  const changed = rules.filter(({ digest }) => !rulesBefore.some((rule) => rule.digest === digest))
+  const names = withDependencies(allTargets(changed), rules)
+  await backfillFromStart(runner, tables, names, position)
   for (const table of tables) {
-    if (backfilled.includes(table)) await beginHistory(runner, table, -1)
-    else if (!digests.includes(await digestOf(runner, table)))
+    if (!names.includes(table.name) && !digests.includes(await digestOf(runner, table)))
       await beginHistory(runner, table, position)
     await resumeHistory(runner, table)
   }
@@ -114,12 +170,12 @@ const shapeOfEvents = `json_build_array(c.oid, relrowsecurity,
   FROM pg_class c WHERE c.oid = to_regclass('public.events')`
 
 /** Runs the statements of a migration. `events` must stay a copy of the log that can take every event, and settings end with them. */
-async function runGuarded(runner: Runner, statements: string): Promise<void> {
+async function runGuarded(runner: Runner, statements: readonly MigrationStatement[]): Promise<void> {
   await runner.exec(
     'CREATE TRIGGER guard BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON events EXECUTE FUNCTION craton.guard()',
   )
   const before = await selectValue(runner, shapeOfEvents)
-  await runner.exec(statements)
+  await runStatements(runner, statements)
   await runner.exec(
     'SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED; RESET ALL; RESET ROLE',
   )
@@ -129,6 +185,20 @@ async function runGuarded(runner: Runner, statements: string): Promise<void> {
     )
   }
   await runner.exec('DROP TRIGGER guard ON events')
+}
+
+async function runStatements(runner: Runner, statements: readonly MigrationStatement[]): Promise<void> {
+  const [whole = '', narrow = ''] = [statements, statements.map(withoutMetadata)].map((list) =>
+    list.map(deriveFromEvent).join('\n;'),
+  )
+  if (whole !== narrow) await runner.exec('SAVEPOINT statements')
+  try {
+    await runner.exec(whole)
+  } catch (error) {
+    // INSERT has more expressions than target columns.
+    if (whole === narrow || !isSqlError(error) || error.code !== '42601') throw error
+    await runner.exec(`ROLLBACK TO statements; SELECT craton.load_sequences(); ${narrow}`)
+  }
 }
 
 function refuseUnfit({ name, targets, readsEventsByView }: Rule, tables: readonly Table[]): void {
@@ -143,52 +213,4 @@ function refuseUnfit({ name, targets, readsEventsByView }: Rule, tables: readonl
       `rule ${name} reads events through a view, which would show it later events; let it read events itself`,
     )
   }
-}
-
-/** The tables of new and replaced rules. Projections that read each other are made together, since each needs the other as it was. */
-function tablesToBackfill(rules: readonly Rule[], before: readonly Rule[]): string[] {
-  const changed = rules.filter(({ digest }) => !before.some((rule) => rule.digest === digest))
-  const projections = allTargets(rules)
-  const groups = rules.map(({ uses }) => uses.filter((name) => projections.includes(name)))
-  return withCompany(allTargets(changed), groups)
-}
-
-/** Puts tables back to their seeds: the rows that they had when they got their first rule, such as a total of 0. */
-async function beginBackfill(runner: Runner, tables: readonly Table[]): Promise<void> {
-  const names = tables.map(({ name }) => name)
-  const used: Table[] = []
-  for (const table of tables) if (!(await keepSeed(runner, table))) used.push(table)
-  if (used.length > 0) {
-    await runner.exec(`TRUNCATE ${quoteAll(names)}`)
-    // A table is older than those that refer to it.
-    for (const table of tables.toSorted((one, other) => one.oid - other.oid))
-      await plantSeed(runner, table)
-  }
-  await runner.query('DELETE FROM craton.failures WHERE relation = ANY ($1::oid[])', [
-    tables.map(({ oid }) => oid),
-  ])
-  await runner.query('UPDATE craton.progress SET projected = -1, backfilled = $1', [names])
-}
-
-/** @returns false when the table had a rule before, and so has its seed. */
-async function keepSeed(runner: Runner, { oid, name, columns }: Table): Promise<boolean> {
-  const { affectedRows } = await runner.query(
-    `INSERT INTO craton.seeds SELECT ${oid}, $1, (SELECT jsonb_agg(t.*) FROM ${quote(name)} t)
-     WHERE ${oid} NOT IN (SELECT relation FROM craton.seeds)`,
-    [columns.map((column) => column.name)],
-  )
-  return affectedRows === 1
-}
-
-/** Columns that were added since get their defaults. */
-async function plantSeed(runner: Runner, { oid, name }: Table): Promise<void> {
-  const list = await selectValue<string | null>(
-    runner,
-    `string_agg(quote_ident(attname), ', ') FROM craton.seeds JOIN pg_attribute ON attrelid = relation
-     WHERE relation = ${oid} AND attname = ANY (columns) AND attgenerated = ''`,
-  )
-  if (list === null) return
-  await runner.exec(`
-    INSERT INTO ${quote(name)} (${list}) OVERRIDING SYSTEM VALUE SELECT ${list}
-    FROM jsonb_populate_recordset(NULL::public.${quote(name)}, (SELECT rows FROM craton.seeds WHERE relation = ${oid}))`)
 }

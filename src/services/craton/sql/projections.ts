@@ -3,8 +3,12 @@
 import type { Rule } from './catalog.js'
 import { readFailed, readRules, readTables } from './catalog.js'
 import type { Engine, Runner } from './database.js'
-import { asOwner, errorOf, execAsOwner, rehearse, selectValue } from './database.js'
-import { eventsSoFar, projectorSql, quote, quoteAll } from './setup.js'
+import { asOwner, errorOf, execAsOwner, selectValue } from './database.js'
+import type { Lane, Step } from './projector.js'
+import { projectorSql } from './projector.js'
+import { quoteAll } from './quoting.js'
+import { advanceSql, readSequences } from './sequences.js'
+import { eventsSoFar } from './setup.js'
 
 /** Events of one transaction. Each update of a row passes all versions that its transaction made before, so this stays small. */
 const projectedAtOnce = 250
@@ -25,25 +29,68 @@ export async function storeEvents(
   await store()
 }
 
-/** Runs the rules over the stored events that they have not seen. A rule that fails stops its own tables only. */
-export async function project(database: Engine): Promise<{ readonly hasStopped: boolean }> {
-  let hasStopped = false
-  for (let count = projectedAtOnce; ;) {
-    const step = execAsOwner(database, `SELECT craton.project(${count})`)
-    if ((await errorOf(step)) === null) {
-      if ((await step) === true) return { hasStopped }
-    } else if (count > 1) count = Math.ceil(count / 2)
-    else {
-      await stopFailingRule(database)
-      hasStopped = true
-      count = projectedAtOnce
-    }
+/** Runs the rules of a lane over the events that they have not seen, or over `eventsMax` of them. A rule that fails affects its own
+ *  tables only. @returns whether the lane has caught up, and whether an event was parked or a table stopped. */
+export async function project(
+  database: Engine,
+  lane: Lane,
+  eventsMax = Infinity,
+): Promise<{ readonly isDone: boolean; readonly hasFailures: boolean }> {
+  let hasFailures = false
+  let isDone = false
+  for (let events = 0; !isDone && events < eventsMax; events += projectedAtOnce) {
+    const step = execAsOwner(database, `SELECT craton.${lane}(${projectedAtOnce})`)
+    const hasFailed = (await errorOf(step)) !== null
+    isDone = hasFailed ? await projectCarefully(database, lane) : (await step) === true
+    hasFailures ||= hasFailed
   }
+  return { isDone, hasFailures }
 }
 
-/** Lets those rules run that should: none of a stopped table, and during a backfill only its own. */
+function projectCarefully(database: Engine, lane: Lane): Promise<boolean> {
+  return asOwner(database, async (runner) => {
+    const failed = await readFailed(runner)
+    const isDone = await selectValue<boolean>(runner, `craton.${lane}_carefully(${projectedAtOnce}, true)`)
+    if ((await readFailed(runner)).length > failed.length) await armRules(runner)
+    return isDone
+  })
+}
+
+/** Lets the rules of all tables run that are not stopped, each in its lane. */
 export async function armRules(runner: Runner): Promise<void> {
-  await arm(runner, await readDueRules(runner))
+  await disarmRules(runner)
+  await runner.exec('SET LOCAL search_path = public')
+  const [failed, tables] = [await readFailed(runner), await readTables(runner)]
+  const rules = (await readRules(runner)).filter(({ targets }) => !targets.some((name) => failed.includes(name)))
+  const backfilled = await selectValue<string[]>(runner, `coalesce(backfilled, '{}') FROM craton.progress`)
+  const sequences = await readSequences(runner)
+  const needs = {
+    hasSequences: sequences.length > 0,
+    hasDeferrable: await selectValue<boolean>(runner, 'EXISTS (SELECT FROM pg_constraint WHERE condeferrable)'),
+  }
+  const groups = rules.map(({ targets }) => targets)
+  const steps: Record<Lane, Step[]> = { live: [], backfill: [] }
+  const copies = rules.map((rule, order) => {
+    const view = `feed."rule ${order}"`
+    const company = withCompany(rule.targets, groups)
+    steps[company.some((name) => backfilled.includes(name)) ? 'backfill' : 'live'].push({
+      rule: rule.name,
+      tables: tables.filter(({ name }) => company.includes(name)).map(({ oid }) => oid),
+      guard: guardOf(rule),
+      statements: `${advanceSql(rule, sequences)} INSERT INTO ${view} VALUES (event.*);`,
+    })
+    return `
+    CREATE VIEW ${view} AS TABLE public.events;
+    CREATE RULE "stored already" AS ON INSERT TO ${view} DO INSTEAD NOTHING;
+    ${rule.definition.replace(/(\bON INSERT TO\s+)\S+/, `$1${view}`)}`
+  })
+  await runner.exec(`
+    CREATE SCHEMA feed; SET LOCAL search_path = feed, public;
+    CREATE VIEW events AS ${eventsSoFar};
+    ${copies.join('')}
+    ${projectorSql('live', steps.live, needs)}
+    ${projectorSql('backfill', steps.backfill, needs)}
+    SET LOCAL search_path = public`)
 }
 
 export const disarmRules = (runner: Runner): Promise<unknown> =>
@@ -56,35 +103,6 @@ export async function vacuum(database: Engine): Promise<void> {
   if (tables.length > 0) await database.exec(`VACUUM (ANALYZE) ${quoteAll(tables)}`)
 }
 
-async function readDueRules(runner: Runner): Promise<Rule[]> {
-  const failed = await readFailed(runner)
-  const backfilled = await selectValue<string[] | null>(runner, 'backfilled FROM craton.progress')
-  const isDue = (table: string): boolean =>
-    !failed.includes(table) && (backfilled?.includes(table) ?? true)
-  return (await readRules(runner)).filter(({ targets }) => targets.every(isDue))
-}
-
-async function arm(runner: Runner, rules: readonly Rule[]): Promise<void> {
-  await disarmRules(runner)
-  const viewOf = (order: number): string => `feed."rule ${order}"`
-  const copies = rules.map(
-    ({ definition }, order) => `
-    CREATE VIEW ${viewOf(order)} AS TABLE public.events;
-    CREATE RULE "stored already" AS ON INSERT TO ${viewOf(order)} DO INSTEAD NOTHING;
-    ${definition.replace(/(\bON INSERT TO\s+)\S+/, `$1${viewOf(order)}`)}`,
-  )
-  const steps = rules.map(
-    (rule, order) =>
-      `IF ${guardOf(rule)} THEN INSERT INTO ${viewOf(order)} VALUES (event.*); END IF;`,
-  )
-  await runner.exec(`
-    CREATE SCHEMA feed; SET LOCAL search_path = feed, public;
-    CREATE VIEW events AS ${eventsSoFar};
-    ${copies.join('')}
-    ${projectorSql(steps)};
-    SET LOCAL search_path = public`)
-}
-
 /** How PostgreSQL prints a rule whose condition is `NEW.type = '…'`, alone or as the first of several that must all hold. */
 const typeCondition =
   /^.*\n +ON INSERT TO \S+\n +WHERE (?:\(new\.type = ('[^']*')::text\) DO|\(\(new\.type = ('[^']*')::text\) AND) /
@@ -94,41 +112,6 @@ function guardOf({ definition }: Rule): string {
   const [, alone, first] = typeCondition.exec(definition) ?? []
   const type = alone ?? first
   return type === undefined ? 'true' : `event.type = ${type}`
-}
-
-/** Finds the rule that cannot take the next event. Each is tried with those before it, whose rows it may need. */
-async function stopFailingRule(database: Engine): Promise<void> {
-  const rules = await readDueRules(database)
-  for (const [order, rule] of rules.entries()) {
-    const error = await errorOf(
-      rehearse(database, async (runner) => {
-        await arm(runner, rules.slice(0, order + 1))
-        await runner.exec('SELECT craton.project(1)')
-        if (order === rules.length - 1) await runner.exec('SET CONSTRAINTS ALL IMMEDIATE')
-      }),
-    )
-    if (error === null) continue
-    await stop(
-      database,
-      withCompany(
-        rule.targets,
-        rules.map(({ targets }) => targets),
-      ),
-      error,
-    )
-    return
-  }
-}
-
-function stop(database: Engine, tables: readonly string[], error: string): Promise<void> {
-  return asOwner(database, async (runner) => {
-    await runner.query(
-      `INSERT INTO craton.failures SELECT name::regclass, (SELECT min(position) FROM events WHERE position > projected), $2
-       FROM craton.progress, unnest($1::text[]) name`,
-      [tables.map(quote), error],
-    )
-    await armRules(runner)
-  })
 }
 
 /** The tables, and all that share a group with one of them, directly or through others. */

@@ -73,7 +73,7 @@ export function refuseQualified({ sql }: Statement): void {
 }
 
 /** A migration without its BEGIN and COMMIT: the whole of it is one transaction, which it must not end. @throws sql_failed, sql_unsupported. */
-export function migrationBody(text: string): string {
+export function migrationStatements(text: string): { sql: string; kind: string }[] {
   const kept = parse(text).filter(
     ({ node }) => !/^TRANS_STMT_(BEGIN|START|COMMIT)$/.test(node.kind ?? ''),
   )
@@ -83,7 +83,7 @@ export function migrationBody(text: string): string {
       `a migration is one transaction, and has no files; remove: ${refused.sql.trim()}`,
     )
   }
-  return kept.map(({ sql }) => sql).join('\n;')
+  return kept
 }
 
 /** The tables that a rule on `events` writes. @throws sql_unsupported for a rule that is no projection. */

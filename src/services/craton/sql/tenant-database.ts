@@ -1,15 +1,20 @@
 import type { CloudEvent } from '../core/event.js'
 import { TenantKeys } from '../keys/tenant-keys.js'
-import { readFailed, readProjections, readSchema } from './catalog.js'
+import type { BackfillMode } from './backfill.js'
+import { readProjections, readSchema } from './catalog.js'
 import type { Engine } from './database.js'
-import { selectValue } from './database.js'
+import { asOwner, selectValue } from './database.js'
 import { toEventRow } from './event-row.js'
-import type { Answers, FeedRecord, OwnerRequest, Progress } from './messages.js'
+import type { Answers, Erasure, FeedRecord, OwnerRequest, Progress, RequestOf } from './messages.js'
 import { migrationStream } from './messages.js'
-import { checkMigration, finishMigration } from './migrations.js'
-import { project, storeEvents, vacuum } from './projections.js'
+import { applySchemaEvent, checkMigration } from './migrations.js'
+import { noteErasure, readCondition } from './parking.js'
+import { armRules, project, storeEvents, vacuum } from './projections.js'
+import { readBuckets, readDigests } from './row-changes.js'
 import { loadParser } from './statements.js'
 
+/** Events of one step of a backfill, which queries wait for. More than a request brings, so that it catches up. */
+const backfilledAtOnce = 2000
 /** Tables are vacuumed after so many events, or when the log has grown by a fifth if that is more. */
 const vacuumEventsMin = 100_000
 
@@ -18,15 +23,18 @@ export class TenantDatabase {
   readonly #database: Engine
   readonly #keys: TenantKeys
   #position = -1
-  #failed: readonly string[] = []
+  #condition: Omit<Progress, 'position'> = { failed: [], stopped: [], warnings: [], backfilling: [] }
+  #backfill: BackfillMode | null = null
+  #erasure = -1
   #eventsUntilVacuum = vacuumEventsMin
 
   static async open(database: Engine, key: Buffer): Promise<TenantDatabase> {
     await loadParser()
     const opened = new TenantDatabase(database, new TenantKeys(key))
     opened.#position = await selectValue(database, 'stored FROM craton.progress')
-    await project(database)
-    await opened.#finishMigration()
+    await project(database, 'live')
+    await applySchemaEvent(database)
+    await opened.#refresh()
     return opened
   }
 
@@ -36,14 +44,19 @@ export class TenantDatabase {
   }
 
   get progress(): Progress {
-    return { position: this.#position, failed: this.#failed, warnings: [] }
+    return { position: this.#position, ...this.#condition }
   }
 
   async answer(request: OwnerRequest): Promise<Answers[OwnerRequest['kind']]> {
     switch (request.kind) {
       case 'take':
-        return this.#take(request.records, request.upTo)
+        return this.#take(request)
+      case 'digests':
+        return readDigests(this.#database)
+      case 'buckets':
+        return readBuckets(this.#database, request)
       case 'check':
+        await this.#continueBackfill(Infinity)
         return checkMigration(this.#database, request, this.#position + 1)
       case 'schema':
         return readSchema(this.#database)
@@ -52,26 +65,47 @@ export class TenantDatabase {
     }
   }
 
-  async #take(records: readonly FeedRecord[], upTo: number): Promise<Progress> {
-    const lines: string[] = []
-    for (const record of records) {
-      const opened = this.#keys.open(record.streamKeys, record.stored)
-      // The stream was erased.
-      if (opened === null) continue
-      const event = JSON.parse(opened.text) as CloudEvent
-      lines.push(toEventRow(record, event))
-      if (event.subject !== migrationStream) continue
-      await this.#store(lines.splice(0), record.position)
-      await this.#finishMigration()
-    }
-    await this.#store(lines, upTo)
+  /** Takes fewer records than it is given while a backfill must end first. */
+  async #take({ records, upTo, erasure }: RequestOf<'take'>): Promise<Progress> {
+    if (erasure !== null && erasure.position !== this.#erasure) await this.#noteErasure(erasure)
+    if (this.#backfill === null || this.#backfill === 'beside') await this.#takeRecords(records, upTo)
+    await this.#continueBackfill(this.#backfill === 'at-once' ? Infinity : backfilledAtOnce)
     return this.progress
   }
 
+  async #takeRecords(records: readonly FeedRecord[], upTo: number): Promise<void> {
+    const lines: string[] = []
+    for (const record of records) {
+      const event = this.#open(record)
+      // The stream was erased.
+      if (event === null) continue
+      const isSchema = event.subject === migrationStream
+      if (isSchema && this.#backfill !== null) return this.#store(lines, record.position - 1)
+      lines.push(toEventRow(record, event))
+      if (!isSchema) continue
+      await this.#store(lines.splice(0), record.position)
+      await applySchemaEvent(this.#database)
+      if ((await this.#refresh()) !== null) return
+    }
+    await this.#store(lines, upTo)
+  }
+
+  #open({ streamKeys, stored }: FeedRecord): CloudEvent | null {
+    const opened = this.#keys.open(streamKeys, stored)
+    return opened === null ? null : (JSON.parse(opened.text) as CloudEvent)
+  }
+
+  async #noteErasure(erasure: FeedRecord | Erasure): Promise<void> {
+    const data = ('stored' in erasure ? this.#open(erasure)?.data : erasure) as Partial<Erasure>
+    await noteErasure(this.#database, { position: erasure.position, stopped: data.stopped ?? [] })
+    this.#erasure = erasure.position
+  }
+
   async #store(lines: readonly string[], upTo: number): Promise<void> {
+    if (upTo <= this.#position) return
     await storeEvents(this.#database, lines, upTo)
-    const { hasStopped } = await project(this.#database)
-    if (hasStopped) this.#failed = await readFailed(this.#database)
+    const { hasFailures } = await project(this.#database, 'live')
+    if (hasFailures) await this.#refresh()
     this.#position = upTo
     this.#eventsUntilVacuum -= lines.length
     if (this.#eventsUntilVacuum > 0) return
@@ -79,8 +113,21 @@ export class TenantDatabase {
     this.#eventsUntilVacuum = Math.max(vacuumEventsMin, upTo / 5)
   }
 
-  async #finishMigration(): Promise<void> {
-    await finishMigration(this.#database)
-    this.#failed = await readFailed(this.#database)
+  async #continueBackfill(eventsMax: number): Promise<void> {
+    if (this.#backfill === null) return
+    const { isDone, hasFailures } = await project(this.#database, 'backfill', eventsMax)
+    if (isDone) {
+      await asOwner(this.#database, async (runner) => {
+        await runner.exec('UPDATE craton.progress SET backfilled = NULL, backfill_mode = NULL')
+        await armRules(runner)
+      })
+    }
+    if (isDone || hasFailures) await this.#refresh()
+  }
+
+  async #refresh(): Promise<BackfillMode | null> {
+    this.#condition = await readCondition(this.#database)
+    this.#backfill = await selectValue(this.#database, 'backfill_mode FROM craton.progress')
+    return this.#backfill
   }
 }

@@ -1,11 +1,9 @@
-import { setTimeout } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { ReadOptions } from '../../client/client.js'
 import { parseJson } from '../../core/json.js'
 import { common, connect, print, table } from '../run.js'
+import { addEraseCommand } from './erase.js'
 import { addLoadCommand } from './load.js'
-
-const pollMs = 500
 
 /** Commands that write and read events. */
 export function addDataCommands(program: Command): void {
@@ -30,14 +28,7 @@ export function addDataCommands(program: Command): void {
     .option('--limit <COUNT>', 'maximum number of events', '100')
     .option('--follow', 'keep printing new events')
     .action(read)
-  program
-    .command('erase')
-    .description(
-      'make a stream permanently unreadable in the log, tables and backups; proofs stay valid',
-    )
-    .argument('<STREAM>')
-    .requiredOption('--yes', 'confirm; erasing cannot be undone')
-    .action(erase)
+  addEraseCommand(program)
   program
     .command('sql')
     .alias('query')
@@ -102,29 +93,4 @@ async function sql(
   const cell = (value: unknown): string =>
     value === null ? '' : typeof value === 'string' ? value : JSON.stringify(value)
   print(options, answer, () => table([answer.names, ...answer.rows.map((row) => row.map(cell))]))
-}
-
-async function erase(stream: string, _options: unknown, command: Command): Promise<void> {
-  const options = common(command)
-  const client = connect(options)
-  const { job } = await client.erase(stream)
-  for (let told = ''; ;) {
-    await setTimeout(pollMs)
-    const answer = await client.call<{ state: string; waits_for: string[] }>(
-      'GET',
-      `/v1/jobs/${job}`,
-    )
-    if (answer.state === 'done') {
-      print(
-        options,
-        { job, ...answer },
-        () =>
-          `${stream} is erased on every node\nIf there are snapshots: craton-backup forget --data-dir PATH /backups/*.keys`,
-      )
-      return
-    }
-    const reasons = answer.waits_for.join('; ')
-    if (reasons !== told) console.error(`waiting: ${reasons}`)
-    told = reasons
-  }
 }

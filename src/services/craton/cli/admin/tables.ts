@@ -68,6 +68,7 @@ async function migrate(
       ? `${name} applied at position ${answer.position ?? ''}`
       : `${name} was applied before`,
   )
+  for (const warning of answer.warnings ?? []) console.error(`warning: ${warning}`)
   for (const { name: stopped, position, error } of answer.failed ?? []) {
     console.error(
       `${stopped} is stopped after position ${position}: ${error ?? ''}; replace its rule`,
@@ -103,7 +104,7 @@ async function showSchema(_options: unknown, command: Command): Promise<void> {
 async function projectionStatus(_options: unknown, command: Command): Promise<void> {
   const options = common(command)
   const status = await connect(options).projections()
-  const rows = status.projections.map(({ name, state, position, rows: count, bytes, error }) => [
+  const rows = status.projections.map(({ name, state, position, rows: count, bytes, parked, error }) => [
     name,
     state,
     position,
@@ -111,9 +112,10 @@ async function projectionStatus(_options: unknown, command: Command): Promise<vo
     Number(status.tip) - Number(position),
     count,
     bytes,
+    parked,
     error,
   ])
-  const names = ['PROJECTION', 'STATE', 'APPLIED', 'LOG TIP', 'LAG', 'ROWS', 'BYTES', 'ERROR']
+  const names = ['PROJECTION', 'STATE', 'APPLIED', 'LOG TIP', 'LAG', 'ROWS', 'BYTES', 'PARKED', 'ERROR']
   print(options, status, () => table([names, ...rows]))
 }
 

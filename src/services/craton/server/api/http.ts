@@ -18,6 +18,7 @@ import { checkQuery } from './check-query.js'
 import { openApi } from './open-api.js'
 import { toCratonError } from '../cluster/replica.js'
 import { adminRoutes } from '../routes/admin.js'
+import { erasureRoutes } from '../routes/erasure.js'
 import { eventRoutes } from '../routes/events.js'
 import { logRoutes } from '../routes/log.js'
 import { projectionRoutes, sqlRoutes } from '../routes/sql.js'
@@ -82,6 +83,7 @@ export async function createApi(services: Services): Promise<FastifyInstance> {
   app.setNotFoundHandler(refuseUnknown)
   for (const routes of [
     eventRoutes,
+    erasureRoutes,
     sqlRoutes,
     projectionRoutes,
     tenantRoutes,

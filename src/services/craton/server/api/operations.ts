@@ -48,6 +48,12 @@ const readiness = object({
   uptime_seconds: whole,
 })
 const place = object({ segment: whole, first: whole, last: whole })
+const erasureReport = object({
+  tables: list(object({ table: text, changed: whole, removed: whole, added: whole, erased: whole, rows: list({ type: 'object' }) })),
+  parked_count: whole,
+  parked: list(object({ table: text, position, error: text })),
+  failed_migrations: list(object({ name: text, error: text })),
+})
 const probe = (summary: string, answer: object): Operation => ({ summary, answer })
 
 /** Every route, by method and pattern. A test compares it with the server. */
@@ -100,6 +106,10 @@ export const operations: Readonly<Record<string, Operation>> = {
     query: { consistency },
     answer: object({ position }),
   },
+  'POST /v1/tenants/:tenant/streams/:stream/erasure-preview': {
+    summary: 'Reports which rows an erasure would change, and erases nothing.',
+    answer: erasureReport,
+  },
   'DELETE /v1/tenants/:tenant/streams/:stream': {
     summary: 'Erases a stream for good: its keys are destroyed on every node.',
     answer: object({ job: position }),
@@ -118,6 +128,7 @@ export const operations: Readonly<Record<string, Operation>> = {
       applied: { type: 'boolean' },
       'position?': position,
       'failed?': list({ type: 'object' }),
+      'warnings?': list(text),
     }),
   },
   'GET /v1/tenants/:tenant/schema': {
@@ -131,10 +142,11 @@ export const operations: Readonly<Record<string, Operation>> = {
       projections: list(
         object({
           name: text,
-          state: { enum: ['live', 'failed'] },
+          state: { enum: ['live', 'backfilling', 'failed'] },
           position,
           rows: whole,
           bytes: whole,
+          parked: whole,
           error: { type: ['string', 'null'] },
         }),
       ),
@@ -201,7 +213,12 @@ export const operations: Readonly<Record<string, Operation>> = {
       state: { enum: ['done', 'running'] },
       nodes: list(whole),
       waits_for: list(text),
+      'changes?': erasureReport,
     }),
+  },
+  'GET /v1/jobs/:job/changes': {
+    summary: 'What an erasure changed in the tables of this node.',
+    answer: erasureReport,
   },
   'GET /v1/configuration': { summary: 'The configuration in force.', answer: { type: 'object' } },
   'GET /v1/master-key': {

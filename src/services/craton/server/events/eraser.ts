@@ -1,9 +1,13 @@
+import { setTimeout } from 'node:timers/promises'
+import { CratonError } from '../../core/errors.js'
 import type { EventLog } from '../../store/event-log.js'
 import { lastErasureKey } from '../../core/state.js'
 import type { Databases } from '../tables/databases.js'
 
+const retryMs = 5000
+
 /** Removes what an erasure leaves on this node: the wrapped key in the files of the state, rows in tables, and the entry of the replicated log
- *  that brought the key. */
+ *  that brought the key. Erasures that arrive during one round share the next. */
 export class Eraser {
   readonly #log: EventLog
   readonly #databases: Databases
@@ -25,22 +29,29 @@ export class Eraser {
   /** Runs as long as the log is open. */
   async run(): Promise<void> {
     while (!this.#log.isClosed) {
-      const last = Number(this.#log.state.get(lastErasureKey) ?? -1)
+      const last = this.#last
       try {
         if (last > this.#done) await this.#erase()
         this.#done = last
       } catch (error) {
-        // With space on the disk the log changes, which begins this again.
-        if (this.#log.fault === null) throw error
+        // A full disk gets space, and a PostgreSQL server comes back.
+        const isPassing = error instanceof CratonError && error.code === 'unavailable'
+        if (this.#log.fault === null && !isPassing) throw error
+        await setTimeout(retryMs, undefined, { ref: false })
+        continue
       }
-      await this.#log.changed.next()
+      if (this.#last === last) await this.#log.changed.next()
     }
+  }
+
+  get #last(): number {
+    return this.#log.isClosed ? Infinity : Number(this.#log.state.get(lastErasureKey) ?? -1)
   }
 
   async #erase(): Promise<void> {
     await this.#log.flush()
     await this.#log.state.compact('key/', 'key0')
-    await this.#databases.dropErased()
     await this.#forgetEntries()
+    await this.#databases.dropErased()
   }
 }

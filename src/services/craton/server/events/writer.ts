@@ -121,10 +121,8 @@ export class Writer {
     return this.#write(tenant, [event], { time, command: { limits, ...command } })
   }
 
-  /** Destroys the keys of a stream: nobody can read its events again, and every proof stays valid.
-   *  Calling it again finishes what a lost leader left undone.
-   *  @throws not_found; invalid_request when events are not encrypted. */
-  async erase(tenant: number, name: string): Promise<AppendAnswer> {
+  /** A stream's name as the log knows it. @throws not_found; invalid_request when it cannot be erased. */
+  async findErasable(tenant: number, name: string): Promise<string> {
     if (!this.#config.encryption.enabled) {
       const message =
         'events are not encrypted (encryption.enabled = false), so there is no key to destroy'
@@ -136,10 +134,16 @@ export class Writer {
         `${name} is a stream of craton itself, and cannot be erased`,
       )
     const stream = (await this.#tenants.keys(tenant)).streamId(name)
+    if (readHead(this.#replica.log.state, tenant, stream) !== null) return stream
+    throw new CratonError('not_found', `there is no stream ${name}`)
+  }
+
+  /** Destroys the keys of a stream: nobody can read its events again, and every proof stays valid.
+   *  Calling it again finishes what a lost leader left undone.
+   *  @throws not_found; invalid_request when events are not encrypted. */
+  async erase(tenant: number, name: string): Promise<AppendAnswer> {
+    const stream = await this.findErasable(tenant, name)
     const { state } = this.#replica.log
-    if (readHead(state, tenant, stream) === null) {
-      throw new CratonError('not_found', `there is no stream ${name}`)
-    }
     const isErased = state.get(keys.streamKeys(tenant, stream)) === erasedMark
     const answer = isErased
       ? { position: state.get(erasureKey(tenant)) ?? '', versions: {} }

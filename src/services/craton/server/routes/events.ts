@@ -75,14 +75,6 @@ export function eventRoutes(services: Services): (app: FastifyInstance) => Promi
         return { position: String(readCursor(replica.log.state, tenant, params.name)) }
       },
     )
-    app.delete<{ Params: TenantParameters & { stream: string } }>(
-      '/v1/tenants/:tenant/streams/:stream',
-      { config: { leader: true } },
-      async ({ params }, reply) => {
-        const { position } = await writer.erase(tenantOf(services, params), params.stream)
-        return reply.status(202).send({ job: position })
-      },
-    )
     await Promise.resolve()
   }
 }

@@ -89,9 +89,9 @@ export function projectionRoutes(services: Services): (app: FastifyInstance) => 
 async function migrate(services: Services, tenant: number, migration: Migration): Promise<object> {
   const { databases, writer } = services
   const { name } = migration
-  const limits = { waitMsMax: migrationMs, runMsMax: migrationMs }
+  const limits = { waitMsMax: migrationMs, runMsMax: migrationMs, isWhole: true }
   const before = { ...limits, position: await eventually(services, {}) }
-  const { known } = await databases.ask(tenant, { kind: 'check', ...migration }, before)
+  const { known, warnings } = await databases.ask(tenant, { kind: 'check', ...migration }, before)
   if (known) return { name, applied: false }
   const { position } = await writer.writeSystem(
     tenant,
@@ -107,7 +107,7 @@ async function migrate(services: Services, tenant: number, migration: Migration)
   if (noted.error !== null) throw new CratonError('sql_failed', noted.error, { position })
   const projections = await databases.ask(tenant, { kind: 'projections' }, after)
   const failed = projections.filter(({ state }) => state === 'failed')
-  return { position, name, applied: true, ...(failed.length > 0 ? { failed } : {}) }
+  return { position, name, applied: true, ...(failed.length > 0 ? { failed } : {}), ...(warnings.length > 0 ? { warnings } : {}) }
 }
 
 async function rebuild(
@@ -121,7 +121,7 @@ async function rebuild(
   const schema = await databases.ask(tenant, { kind: 'schema' }, options).catch(() => null)
   if (schema?.tables.some((table) => table.name === name) === false) throw missing
   await databases.rebuild(tenant)
-  const projections = await databases.ask(tenant, { kind: 'projections' }, options)
+  const projections = await databases.ask(tenant, { kind: 'projections' }, { ...options, isWhole: true })
   const made = projections.find((projection) => projection.name === name)
   if (made === undefined) throw missing
   if (made.error === null) return made

@@ -3,14 +3,12 @@ import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { deserialize } from 'node:v8'
 import { CratonError } from '../../core/errors.js'
-import { parseHead } from '../../core/record.js'
-import { keys } from '../../core/state.js'
-import type { Answers, FeedRecord, Progress, Reply, Request } from '../../sql/messages.js'
+import type { Answers, Preview, Progress, Reply, Request, Stop } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
-import type { RawRecord } from '../../store/segments.js'
 import { Signal } from '../../store/signal.js'
 import type { Logger } from '../telemetry/log.js'
 import { Turns } from '../../store/turns.js'
+import { takeRequest } from './feed.js'
 
 const program = fileURLToPath(new URL('../../sql/process.js', import.meta.url))
 const batchRecords = 1000
@@ -22,6 +20,7 @@ export interface DatabaseParts {
   readonly tenant: number
   readonly log: EventLog
   readonly logger: Logger
+  readonly preview?: Preview | undefined
 }
 
 /** What ends a request early. PostgreSQL cannot be interrupted here, so one that has begun ends with the process. */
@@ -60,8 +59,9 @@ export class Database {
   #wantedPosition = -1
   #isOpen = true
   #isBroken = false
+  #steps = 0
 
-  constructor(directory: string, key: Buffer, { tenant, log, logger }: DatabaseParts) {
+  constructor(directory: string, key: Buffer, { tenant, log, logger, preview }: DatabaseParts) {
     this.tenant = tenant
     this.#log = log
     this.#logger = logger
@@ -86,7 +86,7 @@ export class Database {
         resolve()
       })
     })
-    this.#feed(key).catch((error: unknown) => {
+    this.#feed(key, preview).catch((error: unknown) => {
       this.#fail(error as Error)
     })
   }
@@ -103,6 +103,15 @@ export class Database {
   /** Tables that get no events any more, because a rule failed. */
   get failed(): readonly string[] {
     return this.#progress?.failed ?? []
+  }
+
+  get stopped(): readonly Stop[] {
+    return this.#progress?.stopped ?? []
+  }
+
+  /** Grows for as long as the tables take events or are backfilled. */
+  get steps(): number {
+    return this.#steps
   }
 
   /** The log is in the tables up to here. */
@@ -128,6 +137,19 @@ export class Database {
         const message = `the tables of tenant ${this.tenant} are at position ${this.position}, not yet at ${position}; try again`
         throw new CratonError('unavailable', message)
       }
+      await this.#advanced.next(1000)
+    }
+  }
+
+  /** Resolves when none of the relations is being backfilled. @param relations null for all.
+   *  @throws unavailable after the deadline; DatabaseEnded. */
+  async backfilled(relations: readonly string[] | null, deadlineMs: number): Promise<void> {
+    for (;;) {
+      const waited = this.#progress?.backfilling.find((name) => relations?.includes(name) ?? true)
+      if (waited === undefined) return
+      if (!this.#isOpen) throw new DatabaseEnded(this.tenant)
+      if (Date.now() > deadlineMs)
+        throw new CratonError('unavailable', `${waited} is being backfilled; try again`)
       await this.#advanced.next(1000)
     }
   }
@@ -182,34 +204,23 @@ export class Database {
     return new CratonError('sql_failed', message, { sqlstate: 'XX000' })
   }
 
-  async #feed(key: Buffer): Promise<void> {
+  async #feed(key: Buffer, preview: Preview | undefined): Promise<void> {
     this.#advance(await this.ask({ kind: 'open', key }))
     this.#logger.debug({ tenant: this.tenant, position: this.position }, 'Tables were opened')
     while (this.#isOpen) {
       const records = this.#log.read(this.position + 1, batchRecords)
-      const upTo = records.at(-1)?.position
-      if (upTo === undefined) {
+      const upTo = records.at(-1)?.position ?? this.position
+      const isBackfilling = (): boolean => this.#progress?.backfilling.length !== 0
+      if (records.length === 0 && !isBackfilling()) {
         await this.#log.changed.next()
         continue
       }
       const isLast = upTo === this.#log.size - 1
-      this.#advance(await this.ask({ kind: 'take', records: this.#own(records), upTo }))
-      const isFew = this.#log.size - upTo < batchRecords
-      if (isLast && isFew && this.#wantedPosition <= upTo) await this.#wanted.next(gatherMs)
+      const source = { log: this.#log, tenant: this.tenant, preview }
+      this.#advance(await this.ask(takeRequest(source, records, upTo)))
+      const isFew = this.#log.size - upTo < batchRecords && !isBackfilling()
+      if (isLast && isFew && this.#wantedPosition <= this.position) await this.#wanted.next(gatherMs)
     }
-  }
-
-  #own(records: readonly RawRecord[]): FeedRecord[] {
-    const own: FeedRecord[] = []
-    const known = new Map<string, string | undefined>()
-    for (const { position, head, stored } of records) {
-      const { tenant, time, version, stream } = parseHead(head)
-      if (tenant !== this.tenant) continue
-      if (!known.has(stream))
-        known.set(stream, this.#log.state.get(keys.streamKeys(tenant, stream)))
-      own.push({ position, time, version, stored, streamKeys: known.get(stream) })
-    }
-    return own
   }
 
   #advance(progress: Progress): void {
@@ -218,6 +229,7 @@ export class Database {
       this.#logger.error({ tenant: this.tenant, table }, message)
     }
     this.#progress = progress
+    this.#steps += 1
     this.#advanced.notify()
   }
 

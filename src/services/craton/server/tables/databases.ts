@@ -1,4 +1,5 @@
 import path from 'node:path'
+import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
 import type { Answers, Request } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
@@ -28,6 +29,8 @@ interface AskOptions extends Limits {
   readonly position?: number
   /** How long they may take to open and to get there. */
   readonly waitMsMax?: number
+  /** No table may be in a backfill. */
+  readonly isWhole?: boolean
 }
 
 /** The tables of all tenants. Each open database takes some hundred megabytes, so those asked longest ago are closed. */
@@ -54,12 +57,13 @@ export class Databases {
   ask<Asked extends Request>(
     tenant: number,
     request: Asked,
-    { position = -1, waitMsMax = waitMsDefault, ...limits }: AskOptions = {},
+    { position = -1, waitMsMax = waitMsDefault, isWhole = false, ...limits }: AskOptions = {},
   ): Promise<Answers[Asked['kind']]> {
     const deadlineMs = Date.now() + waitMsMax
     return this.#use(tenant, deadlineMs, async (tables) => {
       const database = await tables.open()
       await database.reach(position, deadlineMs)
+      await database.backfilled(isWhole ? null : wordsOf(request), deadlineMs)
       return database.ask(request, limits)
     })
   }
@@ -69,9 +73,30 @@ export class Databases {
     return this.#use(tenant, Date.now() + waitMsDefault, (tables) => tables.rebuild())
   }
 
-  /** Ends and removes the tables that still show erased events; they are made again without them. */
+  /** Rebuilds the tables that still show erased events, while they answer. @throws unavailable when that must be tried again. */
   async dropErased(): Promise<void> {
-    for (const { id } of this.#parts.tenants.list()) await this.#of(id).dropErased()
+    for (const { id } of this.#parts.tenants.list()) {
+      const tables = this.#of(id)
+      if (!(await tables.hasErased())) continue
+      try {
+        await this.rebuild(id)
+      } catch (error) {
+        if (this.#isClosed) throw error
+        const message = `Tables were deleted, since they could not be rebuilt after an erasure: ${(error as Error).message}`
+        await tables.discard()
+        this.#parts.logger.warn({ tenant: id }, message)
+      }
+    }
+  }
+
+  /** What erasing a stream would change. @param stream as the log knows it. */
+  preview(tenant: number, stream: string): Promise<ErasureReport> {
+    return this.#use(tenant, Date.now() + waitMsDefault, (tables) => tables.preview(stream))
+  }
+
+  /** What the erasure at a position changed in the tables of this node, if that is known. */
+  reportOf(tenant: number, position: number): ErasureReport | null {
+    return this.#tables.get(tenant)?.reportOf(position) ?? null
   }
 
   async close(): Promise<void> {
@@ -125,6 +150,7 @@ export class Databases {
       new TenantTables({
         tenant,
         log,
+        logger,
         store: new EmbeddedStore(path.join(config.storage.data_dir, 'projections'), {
           tenant,
           log,
@@ -135,4 +161,12 @@ export class Databases {
     this.#tables.set(tenant, tables)
     return tables
   }
+}
+
+/** Every name that a query may mean. */
+function wordsOf(request: Request): string[] {
+  if (!('asOf' in request)) return []
+  return [...request.sql.matchAll(/"((?:[^"]|"")+)"|[\p{L}\d_$]+/gu)].map(
+    ([word, quoted]) => quoted?.replaceAll('""', '"') ?? word.toLowerCase(),
+  )
 }

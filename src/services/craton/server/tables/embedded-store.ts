@@ -1,5 +1,6 @@
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
+import type { Preview } from '../../sql/messages.js'
 import type { DatabaseParts } from './database.js'
 import { Database } from './database.js'
 import type { Slot, TableStore } from './table-store.js'
@@ -20,14 +21,14 @@ export class EmbeddedStore implements TableStore {
     this.#parts = parts
   }
 
-  async open(slot: Slot, mark: string): Promise<Database> {
+  async open(slot: Slot, mark: string, preview?: Preview): Promise<Database> {
     const directory = this.#directoryOf(slot)
     if ((await this.readMark(slot)) === null) {
       await this.drop(slot)
       await mkdir(directory, { recursive: true })
       await writeFile(path.join(directory, markFile), mark)
     }
-    return new Database(directory, await this.#parts.key(), this.#parts)
+    return new Database(directory, await this.#parts.key(), { ...this.#parts, preview })
   }
 
   readMark(slot: Slot): Promise<string | null> {

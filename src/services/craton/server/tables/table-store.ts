@@ -1,12 +1,13 @@
+import type { Preview } from '../../sql/messages.js'
 import type { Database } from './database.js'
 
-/** `live` answers queries; `next` is built beside it. */
-export type Slot = 'live' | 'next'
+/** `live` answers queries; `next` is built beside it, and `preview` for a dry run of an erasure. */
+export type Slot = 'live' | 'next' | 'preview'
 
 /** Where the databases of one tenant are kept. Every method may throw `unavailable`. */
 export interface TableStore {
   /** Opens a database, which then follows the log. A missing one is created with this mark. */
-  open(slot: Slot, mark: string): Promise<Database>
+  open(slot: Slot, mark: string, preview?: Preview): Promise<Database>
   /** The mark that a database was created with; null when it is missing or unusable. */
   readMark(slot: Slot): Promise<string | null>
   /** Deletes `live` and puts `next` in its place. Both must be closed. */

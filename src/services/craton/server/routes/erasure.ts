@@ -1,0 +1,99 @@
+import type { FastifyInstance } from 'fastify'
+import type { ErasureReport } from '../../core/erasure-report.js'
+import { CratonError } from '../../core/errors.js'
+import { parseHead } from '../../core/record.js'
+import type { ClusterNode } from '../cluster/cluster-status.js'
+import { clusterStatus } from '../cluster/cluster-status.js'
+import type { Member } from '../cluster/members.js'
+import type { Services } from '../services.js'
+import type { TenantParameters } from './parameters.js'
+import { eventually, tenantOf } from './parameters.js'
+
+const answerMs = 5000
+
+type StreamParameters = TenantParameters & { readonly stream: string }
+
+/** Erasing a stream: what it would change, the erasure, and its job. */
+export function erasureRoutes(services: Services): (app: FastifyInstance) => Promise<void> {
+  const { databases, writer } = services
+  return async (app) => {
+    // A path of its own, because an older server would ignore a parameter of DELETE and erase.
+    app.post<{ Params: StreamParameters }>(
+      '/v1/tenants/:tenant/streams/:stream/erasure-preview',
+      async ({ params }) => {
+        const tenant = tenantOf(services, params)
+        await eventually(services, {})
+        return databases.preview(tenant, await writer.findErasable(tenant, params.stream))
+      },
+    )
+    app.delete<{ Params: StreamParameters }>(
+      '/v1/tenants/:tenant/streams/:stream',
+      { config: { leader: true } },
+      async ({ params }, reply) => {
+        const { position } = await writer.erase(tenantOf(services, params), params.stream)
+        return reply.status(202).send({ job: position })
+      },
+    )
+    app.get<{ Params: { job: string } }>('/v1/jobs/:job', async ({ params }) => {
+      const job = readJob(params.job)
+      const { nodes } = await clusterStatus(services)
+      const left = nodes.flatMap((node) => {
+        const reason = whyNotErased(node, job)
+        return reason === null ? [] : [{ id: node.id, reason: `node ${node.id} ${reason}` }]
+      })
+      const changes = left.length === 0 ? await findReport(services, job) : null
+      return {
+        state: left.length === 0 ? 'done' : 'running',
+        nodes: left.map(({ id }) => id),
+        waits_for: left.map(({ reason }) => reason),
+        ...(changes === null ? {} : { changes }),
+      }
+    })
+    app.get<{ Params: { job: string } }>('/v1/jobs/:job/changes', ({ params }) => {
+      const report = localReport(services, readJob(params.job))
+      if (report !== null) return report
+      throw new CratonError('not_found', `this node has no report of job ${params.job}`)
+    })
+    await Promise.resolve()
+  }
+}
+
+function readJob(text: string): number {
+  if (/^\d+$/.test(text)) return Number(text)
+  throw new CratonError('not_found', `there is no job ${text}`)
+}
+
+function whyNotErased(
+  { erased, problem, set_aside: aside }: ClusterNode,
+  job: number,
+): string | null {
+  if (erased === null) return problem
+  if (erased < job) return 'is removing its copies'
+  return aside.length === 0
+    ? null
+    : `may have the key in ${aside.join(' and ')} of its data directory; delete that`
+}
+
+function localReport({ replica, databases }: Services, job: number): ErasureReport | null {
+  const [record] = replica.log.read(job, 1)
+  return record === undefined ? null : databases.reportOf(parseHead(record.head).tenant, job)
+}
+
+/** Only nodes with the tenant's tables have a report, and one whose tables lagged never saw some of the erased events. */
+async function findReport(services: Services, job: number): Promise<ErasureReport | null> {
+  const ask = async (member: Member): Promise<ErasureReport | null> => {
+    const call = { method: 'GET', timeoutMs: answerMs }
+    const answer = await services.peers.call(member, `/v1/jobs/${job}/changes`, call)
+    const text = await answer.text()
+    return answer.status === 200 ? (JSON.parse(text) as ErasureReport) : null
+  }
+  const others = services.members.others.map((member) => ask(member).catch(() => null))
+  const reports = [localReport(services, job), ...(await Promise.all(others))]
+  return reports.reduce((best, report) => (sizeOf(report) > sizeOf(best) ? report : best))
+}
+
+const sizeOf = (report: ErasureReport | null): number =>
+  report?.tables.reduce(
+    (sum, { changed, removed, added, erased }) => sum + changed + removed + added + erased,
+    report.parked_count,
+  ) ?? -1

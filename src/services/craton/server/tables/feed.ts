@@ -1,0 +1,25 @@
+import { parseHead } from '../../core/record.js'
+import { erasedMark, erasureKey, keys } from '../../core/state.js'
+import type { FeedRecord, Preview, RequestOf } from '../../sql/messages.js'
+import type { EventLog } from '../../store/event-log.js'
+import type { RawRecord } from '../../store/segments.js'
+
+/** The request that brings a tenant's database up to the last of these records. @param preview an erasure to pretend. */
+export function takeRequest(
+  { log, tenant, preview }: { log: EventLog; tenant: number; preview?: Preview | undefined },
+  records: readonly RawRecord[],
+  upTo: number,
+): RequestOf<'take'> {
+  const known = new Map<string, string | undefined>()
+  if (preview !== undefined) known.set(preview.stream, erasedMark)
+  const own = (given: readonly RawRecord[]): FeedRecord[] =>
+    given.flatMap(({ position, head, stored }) => {
+      const { tenant: owner, time, version, stream } = parseHead(head)
+      if (owner !== tenant) return []
+      if (!known.has(stream)) known.set(stream, log.state.get(keys.streamKeys(tenant, stream)))
+      return { position, time, version, stored, streamKeys: known.get(stream) }
+    })
+  const last = log.state.get(erasureKey(tenant))
+  const [erasure = null] = last === undefined ? [] : own(log.read(Number(last), 1))
+  return { kind: 'take', records: own(records), upTo, erasure: preview?.erasure ?? erasure }
+}
