@@ -24,6 +24,8 @@ export const examples: readonly string[] = [
   'craton-admin schema show',
   'craton-admin projection status',
   'craton-admin projection rebuild --projection quakes',
+  `craton-admin append ak Quake '{"id":"ak1","mag":"high"}'`,
+  'craton-admin projection park --projection quakes --position 1710',
   'craton-admin tenant create --id 7 --name shop',
   'craton-admin tenant list',
   'craton-admin status',

@@ -212,6 +212,16 @@ export class CratonClient {
     )
   }
 
+  /** Lets a stopped projection go on without the event at which it stopped. @returns its new state: it may have stopped again. */
+  park(projection: string, position: number | string): Promise<Projection> {
+    return this.#json(
+      'POST',
+      this.#tenant('/parked-events'),
+      { projection, position: String(position) },
+      longMs,
+    )
+  }
+
   /** Reports which rows an erasure would change. It takes as long as a rebuild. */
   previewErasure(stream: string): Promise<ErasureReport> {
     const path = this.#tenant(`/streams/${encodeURIComponent(stream)}/erasure-preview`)

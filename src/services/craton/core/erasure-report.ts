@@ -5,7 +5,11 @@ export interface ErasureReport {
   /** How many events of other streams no longer apply, counted once for each table. */
   readonly parked_count: number
   /** The first 100 of them. */
-  readonly parked: readonly { readonly table: string; readonly position: string; readonly error: string }[]
+  readonly parked: readonly {
+    readonly table: string
+    readonly position: string
+    readonly error: string
+  }[]
   /** Migrations that no longer apply, such as one that adds a constraint. */
   readonly failed_migrations: readonly { readonly name: string; readonly error: string }[]
 }

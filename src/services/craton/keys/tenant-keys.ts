@@ -65,13 +65,35 @@ export class TenantKeys {
    *  @returns null when the stream was erased. */
   open(streamKeys: string | undefined, stored: string): OpenedEvent | null {
     if (streamKeys === erasedMark) return null
-    const bytes = Buffer.from(stored, 'base64')
+    const [sealed = ''] = stored.split(' ', 1)
+    const bytes = Buffer.from(sealed, 'base64')
     const named = streamKeys
       ?.split(' ')
       .map((wrapped) => this.#open(wrapped))
       .find(({ id }) => id.equals(bytes.subarray(0, idBytes)))
     const plain = named === undefined ? bytes : decrypt(named.key, bytes.subarray(idBytes))
     return { salt: saltOf(plain), text: plain.toString('utf8', saltBytes) }
+  }
+
+  /** Adds to what `seal` made the event that stands in for it after an erasure. */
+  retain(sealed: string, text: string): string {
+    return `${sealed} ${encrypt(this.#retentionKey(sealed), Buffer.from(text)).toString('base64')}`
+  }
+
+  /** The event's text, or after an erasure that of what it retains; null if nothing is left. */
+  read(streamKeys: string | undefined, stored: string): string | null {
+    const opened = this.open(streamKeys, stored)
+    if (opened !== null) return opened.text
+    const [sealed = '', retained] = stored.split(' ')
+    if (retained === undefined) return null
+    return decrypt(this.#retentionKey(sealed), Buffer.from(retained, 'base64')).toString()
+  }
+
+  /** One for each record, from its first bytes, which are random. */
+  #retentionKey(sealed: string): Buffer {
+    return createHmac('sha256', this.#key)
+      .update(`retained ${sealed.slice(0, 24)}`)
+      .digest()
   }
 
   #open(wrapped: string): StreamKey {

@@ -34,7 +34,10 @@ export async function beginBackfill(
 export async function resetTables(runner: Runner, tables: readonly Table[]): Promise<void> {
   const names = tables.map(({ name }) => name)
   const { own, shared } = await sequencesOf(runner, names)
-  await rewindSequences(runner, own.filter((sequence) => !shared.includes(sequence)))
+  await rewindSequences(
+    runner,
+    own.filter((sequence) => !shared.includes(sequence)),
+  )
   const used: Table[] = []
   for (const table of tables) if (!(await keepSeed(runner, table))) used.push(table)
   if (used.length > 0) {
@@ -76,7 +79,13 @@ async function sequencesOf(runner: Runner, tables: readonly string[]) {
   const rules = await readRules(runner)
   const isOwn = ({ targets }: Rule): boolean => targets.some((name) => tables.includes(name))
   const own = usedBy(rules.filter(isOwn), await readSequences(runner))
-  return { own, shared: usedBy(rules.filter((rule) => !isOwn(rule)), own) }
+  return {
+    own,
+    shared: usedBy(
+      rules.filter((rule) => !isOwn(rule)),
+      own,
+    ),
+  }
 }
 
 /** @returns false when the table had a rule before, and so has its seed. */

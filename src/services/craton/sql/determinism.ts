@@ -44,12 +44,16 @@ const localKeywords = /^(current_user|session_user|current_role|current_catalog|
 const clockLiteral = /^'\s*(now|today|tomorrow|yesterday)\s*'$/
 
 const inRule = `current_setting('craton.rule', true) <> ''`
+/** Null while a migration is rehearsed, since its event is not written yet. */
 const eventTime = '(SELECT time FROM public.events WHERE position = craton.position())'
 
 const clockFunctions = [
   ...clockCalls.map(
     (name) => `CREATE FUNCTION craton.${name}() RETURNS timestamptz LANGUAGE plpgsql STABLE AS $$
-      BEGIN RETURN coalesce(CASE WHEN ${inRule} THEN ${eventTime} END, pg_catalog.${name}()); END $$;`,
+      BEGIN
+        IF ${inRule} THEN RETURN coalesce(${eventTime}, pg_catalog.now()); END IF;
+        RETURN pg_catalog.${name}();
+      END $$;`,
   ),
   ...Object.entries(clockKeywords).map(([name, type]) => {
     const rounded = [0, 1, 2, 3, 4, 5].map((n) => `WHEN ${n} THEN craton.now()::${type}(${n})`)
@@ -200,7 +204,8 @@ const wordsAt = (tokens: readonly Token[], at: number, ...words: string[]): bool
 
 /** The code in a token that is the body of a function or of DO. */
 function bodyAt(tokens: readonly Token[], at: number, kind: string): string | null {
-  const isBody = kind === 'DoStmt' || (kind === 'CreateFunctionStmt' && wordsAt(tokens, at - 1, 'as'))
+  const isBody =
+    kind === 'DoStmt' || (kind === 'CreateFunctionStmt' && wordsAt(tokens, at - 1, 'as'))
   const { text = '' } = tokens[at] ?? {}
   if (!isBody) return null
   if (text.startsWith("'")) return text.slice(1, -1).replaceAll("''", "'")

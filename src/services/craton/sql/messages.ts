@@ -75,7 +75,12 @@ export type Request =
       readonly erasure: FeedRecord | Erasure | null
     }
   | { readonly kind: 'digests' }
-  | { readonly kind: 'buckets'; readonly table: string; readonly buckets: readonly number[]; readonly position: number }
+  | {
+      readonly kind: 'buckets'
+      readonly table: string
+      readonly buckets: readonly number[]
+      readonly position: number
+    }
   | (Query & { readonly asOf: number | null })
   | (Migration & { readonly kind: 'check' })
   | { readonly kind: 'schema' }

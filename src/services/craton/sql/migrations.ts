@@ -57,7 +57,8 @@ export async function applySchemaEvent(database: Engine): Promise<void> {
     [migrationStream],
   )
   for (const { position, type, data } of rows) {
-    if (type === parkingType) await asOwner(database, (runner) => resume(runner, data as Parking, position))
+    if (type === parkingType)
+      await asOwner(database, (runner) => resume(runner, data as Parking, position))
     else await apply(database, data as Migration, position)
   }
 }
@@ -72,7 +73,8 @@ async function resume(runner: Runner, parking: Parking, cause: number): Promise<
   if (names.length > resumed.length) {
     await runner.exec('SAVEPOINT resume')
     // A foreign key of another table forbids emptying them; they go on where they are then.
-    if ((await errorOf(restart(runner, names, cause))) !== null) await runner.exec('ROLLBACK TO resume')
+    if ((await errorOf(restart(runner, names, cause))) !== null)
+      await runner.exec('ROLLBACK TO resume')
   }
   await armRules(runner)
 }
@@ -92,7 +94,10 @@ async function backfillFromStart(
   cause: number,
 ): Promise<void> {
   const backfilled = tables.filter(({ name }) => names.includes(name))
-  await retainHistories(runner, tables.filter((table) => !backfilled.includes(table)))
+  await retainHistories(
+    runner,
+    tables.filter((table) => !backfilled.includes(table)),
+  )
   if (backfilled.length === 0) return
   await resetTables(runner, backfilled)
   await beginBackfill(runner, names, { after: -1, cause })
@@ -170,7 +175,10 @@ const shapeOfEvents = `json_build_array(c.oid, relrowsecurity,
   FROM pg_class c WHERE c.oid = to_regclass('public.events')`
 
 /** Runs the statements of a migration. `events` must stay a copy of the log that can take every event, and settings end with them. */
-async function runGuarded(runner: Runner, statements: readonly MigrationStatement[]): Promise<void> {
+async function runGuarded(
+  runner: Runner,
+  statements: readonly MigrationStatement[],
+): Promise<void> {
   await runner.exec(
     'CREATE TRIGGER guard BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON events EXECUTE FUNCTION craton.guard()',
   )
@@ -187,7 +195,10 @@ async function runGuarded(runner: Runner, statements: readonly MigrationStatemen
   await runner.exec('DROP TRIGGER guard ON events')
 }
 
-async function runStatements(runner: Runner, statements: readonly MigrationStatement[]): Promise<void> {
+async function runStatements(
+  runner: Runner,
+  statements: readonly MigrationStatement[],
+): Promise<void> {
   const [whole = '', narrow = ''] = [statements, statements.map(withoutMetadata)].map((list) =>
     list.map(deriveFromEvent).join('\n;'),
   )

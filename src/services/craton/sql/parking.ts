@@ -101,6 +101,8 @@ export async function parkStopped(
   )
   const projections = allTargets(await readRules(runner))
   return tables
-    .filter(({ oid, name }) => rows.some((row) => row.relation === oid) && projections.includes(name))
+    .filter(
+      ({ oid, name }) => rows.some((row) => row.relation === oid) && projections.includes(name),
+    )
     .map(({ name }) => name)
 }

@@ -50,7 +50,10 @@ export async function project(
 function projectCarefully(database: Engine, lane: Lane): Promise<boolean> {
   return asOwner(database, async (runner) => {
     const failed = await readFailed(runner)
-    const isDone = await selectValue<boolean>(runner, `craton.${lane}_carefully(${projectedAtOnce}, true)`)
+    const isDone = await selectValue<boolean>(
+      runner,
+      `craton.${lane}_carefully(${projectedAtOnce}, true)`,
+    )
     if ((await readFailed(runner)).length > failed.length) await armRules(runner)
     return isDone
   })
@@ -61,12 +64,20 @@ export async function armRules(runner: Runner): Promise<void> {
   await disarmRules(runner)
   await runner.exec('SET LOCAL search_path = public')
   const [failed, tables] = [await readFailed(runner), await readTables(runner)]
-  const rules = (await readRules(runner)).filter(({ targets }) => !targets.some((name) => failed.includes(name)))
-  const backfilled = await selectValue<string[]>(runner, `coalesce(backfilled, '{}') FROM craton.progress`)
+  const rules = (await readRules(runner)).filter(
+    ({ targets }) => !targets.some((name) => failed.includes(name)),
+  )
+  const backfilled = await selectValue<string[]>(
+    runner,
+    `coalesce(backfilled, '{}') FROM craton.progress`,
+  )
   const sequences = await readSequences(runner)
   const needs = {
     hasSequences: sequences.length > 0,
-    hasDeferrable: await selectValue<boolean>(runner, 'EXISTS (SELECT FROM pg_constraint WHERE condeferrable)'),
+    hasDeferrable: await selectValue<boolean>(
+      runner,
+      'EXISTS (SELECT FROM pg_constraint WHERE condeferrable)',
+    ),
   }
   const groups = rules.map(({ targets }) => targets)
   const steps: Record<Lane, Step[]> = { live: [], backfill: [] }

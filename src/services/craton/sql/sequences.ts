@@ -25,11 +25,12 @@ CREATE FUNCTION craton.load_sequences() RETURNS void LANGUAGE plpgsql
   AS $$ BEGIN PERFORM setval(relation::regclass, value, is_called) FROM craton.sequences; END $$;
 
 CREATE FUNCTION craton.save_sequences() RETURNS void LANGUAGE plpgsql AS $$
-DECLARE known oid;
+DECLARE known oid; state record;
 BEGIN
   FOR known IN SELECT relation FROM craton.sequences LOOP
-    EXECUTE format('UPDATE craton.sequences k SET value = s.last_value, is_called = s.is_called FROM %s s
-      WHERE relation = $1 AND (k.value, k.is_called) IS DISTINCT FROM (s.last_value, s.is_called)', known::regclass) USING known;
+    EXECUTE format('SELECT last_value, is_called FROM %s', known::regclass) INTO state;
+    UPDATE craton.sequences SET value = state.last_value, is_called = state.is_called
+      WHERE relation = known AND (value, is_called) IS DISTINCT FROM (state.last_value, state.is_called);
   END LOOP;
 END $$;
 `

@@ -23,7 +23,12 @@ export class TenantDatabase {
   readonly #database: Engine
   readonly #keys: TenantKeys
   #position = -1
-  #condition: Omit<Progress, 'position'> = { failed: [], stopped: [], warnings: [], backfilling: [] }
+  #condition: Omit<Progress, 'position'> = {
+    failed: [],
+    stopped: [],
+    warnings: [],
+    backfilling: [],
+  }
   #backfill: BackfillMode | null = null
   #erasure = -1
   #eventsUntilVacuum = vacuumEventsMin
@@ -68,7 +73,8 @@ export class TenantDatabase {
   /** Takes fewer records than it is given while a backfill must end first. */
   async #take({ records, upTo, erasure }: RequestOf<'take'>): Promise<Progress> {
     if (erasure !== null && erasure.position !== this.#erasure) await this.#noteErasure(erasure)
-    if (this.#backfill === null || this.#backfill === 'beside') await this.#takeRecords(records, upTo)
+    if (this.#backfill === null || this.#backfill === 'beside')
+      await this.#takeRecords(records, upTo)
     await this.#continueBackfill(this.#backfill === 'at-once' ? Infinity : backfilledAtOnce)
     return this.progress
   }
@@ -91,8 +97,8 @@ export class TenantDatabase {
   }
 
   #open({ streamKeys, stored }: FeedRecord): CloudEvent | null {
-    const opened = this.#keys.open(streamKeys, stored)
-    return opened === null ? null : (JSON.parse(opened.text) as CloudEvent)
+    const text = this.#keys.read(streamKeys, stored)
+    return text === null ? null : (JSON.parse(text) as CloudEvent)
   }
 
   async #noteErasure(erasure: FeedRecord | Erasure): Promise<void> {

@@ -48,13 +48,18 @@ async function erase(
 /** Shows the report and asks. @throws invalid_request unless the answer is yes. */
 async function confirm(client: CratonClient, stream: string): Promise<void> {
   if (!process.stdin.isTTY || !process.stderr.isTTY) {
-    const message = 'erasing cannot be undone; see its effect with --dry-run, and confirm with --yes'
+    const message =
+      'erasing cannot be undone; see its effect with --dry-run, and confirm with --yes'
     throw new CratonError('invalid_request', message)
   }
   console.error('replaying the log without the stream…')
   console.error(describe(await client.previewErasure(stream)))
   const terminal = createInterface({ input: process.stdin, output: process.stderr })
-  const ended = new Promise<string>((resolve) => terminal.once('close', () => { resolve('') }))
+  const ended = new Promise<string>((resolve) =>
+    terminal.once('close', () => {
+      resolve('')
+    }),
+  )
   const question = terminal.question(`Erase ${stream}? This cannot be undone. [y/N] `)
   const answer = await Promise.race([question.catch(() => ''), ended])
   terminal.close()

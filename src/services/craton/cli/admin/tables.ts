@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { Command } from 'commander'
+import type { Projection } from '../../sql/messages.js'
 import { common, connect, print, table } from '../run.js'
 
 /** Commands about tenants, their migrations and their projections. */
@@ -24,6 +25,12 @@ export function addTableCommands(program: Command): void {
     .description('rebuild a projection from all events')
     .requiredOption('--projection <NAME>', 'the table to rebuild')
     .action(rebuild)
+  projection
+    .command('park')
+    .description('let a stopped projection go on without the event that stopped it')
+    .requiredOption('--projection <NAME>', 'the stopped table')
+    .requiredOption('--position <POSITION>', 'the position of that event')
+    .action(park)
   addTenantCommands(program)
 }
 
@@ -69,10 +76,8 @@ async function migrate(
       : `${name} was applied before`,
   )
   for (const warning of answer.warnings ?? []) console.error(`warning: ${warning}`)
-  for (const { name: stopped, position, error } of answer.failed ?? []) {
-    console.error(
-      `${stopped} is stopped after position ${position}: ${error ?? ''}; replace its rule`,
-    )
+  for (const stopped of answer.failed ?? []) {
+    explainStop(stopped)
     process.exitCode = 1
   }
 }
@@ -104,19 +109,32 @@ async function showSchema(_options: unknown, command: Command): Promise<void> {
 async function projectionStatus(_options: unknown, command: Command): Promise<void> {
   const options = common(command)
   const status = await connect(options).projections()
-  const rows = status.projections.map(({ name, state, position, rows: count, bytes, parked, error }) => [
-    name,
-    state,
-    position,
-    status.tip,
-    Number(status.tip) - Number(position),
-    count,
-    bytes,
-    parked,
-    error,
-  ])
-  const names = ['PROJECTION', 'STATE', 'APPLIED', 'LOG TIP', 'LAG', 'ROWS', 'BYTES', 'PARKED', 'ERROR']
+  const rows = status.projections.map(
+    ({ name, state, position, rows: count, bytes, parked, error }) => [
+      name,
+      state,
+      position,
+      status.tip,
+      Number(status.tip) - Number(position),
+      count,
+      bytes,
+      parked,
+      error,
+    ],
+  )
+  const names = [
+    'PROJECTION',
+    'STATE',
+    'APPLIED',
+    'LOG TIP',
+    'LAG',
+    'ROWS',
+    'BYTES',
+    'PARKED',
+    'ERROR',
+  ]
   print(options, status, () => table([names, ...rows]))
+  if (options.json !== true) status.projections.forEach(explainStop)
 }
 
 async function rebuild(
@@ -126,4 +144,23 @@ async function rebuild(
   const options = common(command)
   const answer = await connect(options).rebuild(projection)
   print(options, answer, () => `${projection} made again: ${answer.rows} rows`)
+}
+
+async function park(
+  { projection, position }: { readonly projection: string; readonly position: string },
+  command: Command,
+): Promise<void> {
+  const options = common(command)
+  const answer = await connect(options).park(projection, position)
+  print(options, answer, () => `${projection} went on without the event at position ${position}`)
+  explainStop(answer)
+  if (answer.state === 'failed') process.exitCode = 1
+}
+
+function explainStop({ name, state, position, error }: Projection): void {
+  if (state !== 'failed') return
+  const next = Number(position) + 1
+  console.error(
+    `${name} is stopped after position ${position}: ${error ?? ''}; replace its rule, or park the event with projection park --position ${next}`,
+  )
 }

@@ -49,7 +49,16 @@ const readiness = object({
 })
 const place = object({ segment: whole, first: whole, last: whole })
 const erasureReport = object({
-  tables: list(object({ table: text, changed: whole, removed: whole, added: whole, erased: whole, rows: list({ type: 'object' }) })),
+  tables: list(
+    object({
+      table: text,
+      changed: whole,
+      removed: whole,
+      added: whole,
+      erased: whole,
+      rows: list({ type: 'object' }),
+    }),
+  ),
   parked_count: whole,
   parked: list(object({ table: text, position, error: text })),
   failed_migrations: list(object({ name: text, error: text })),
@@ -158,6 +167,11 @@ export const operations: Readonly<Record<string, Operation>> = {
     summary:
       'Makes the tables of the tenant again from the log, on this node, while the old ones answer.',
     answer: object({ name: text, rows: whole }),
+  },
+  'POST /v1/tenants/:tenant/parked-events': {
+    summary: 'Parks the event that stops a projection, which then goes on, on every node.',
+    body: object({ projection: text, position }),
+    answer: object({ name: text, state: text, position, parked: whole }),
   },
   'GET /v1/tenants': {
     summary: 'All tenants.',

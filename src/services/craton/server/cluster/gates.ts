@@ -1,5 +1,22 @@
+import { CratonError } from '../../core/errors.js'
+
 /** Azure keys are stored with their version, and `rewrap` replaces wrapped keys. */
 export const keyVersionsGate = 'craton-key-versions'
+/** Records with a second sealed part, which outlives an erasure. */
+export const retentionGate = 'craton-retention'
+/** Parkings in `$schema`, migrations whose sequences follow positions, and erasures that list the stopped rules. */
+export const projectionsGate = 'craton-projections'
 
 /** The feature gates of craton: names of entry formats that are written only once every node can read them. */
-export const cratonGates: readonly string[] = [keyVersionsGate]
+export const cratonGates: readonly string[] = [keyVersionsGate, retentionGate, projectionsGate]
+
+/** A gate is also closed for a moment after a start, so clients try again. @throws unavailable. */
+export function requireGate(
+  replica: { usesGate(gate: string): boolean },
+  gate: string,
+  what: string,
+): void {
+  if (replica.usesGate(gate)) return
+  const message = `${what} needs the feature gate ${gate}; upgrade every node, and finalize the upgrade`
+  throw new CratonError('unavailable', message, { outcome: 'not-applied', gate })
+}

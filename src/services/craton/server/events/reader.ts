@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises'
 import { CratonError } from '../../core/errors.js'
 import type { CloudEvent } from '../../core/event.js'
 import { parseHead } from '../../core/record.js'
+import { erasedPrefix } from '../../core/retention.js'
 import type { State } from '../../core/state.js'
 import { erasedMark, keys, readHead } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
@@ -51,7 +52,7 @@ interface Range {
 const scanRecords = 1000
 const scanBytes = 256 * 1024
 
-/** Reads events of a tenant. Those of erased streams are left out. */
+/** Reads events of a tenant. Of erased streams it gives only what their events retain. */
 export class Reader {
   readonly #log: EventLog
   readonly #tenants: Tenants
@@ -69,7 +70,7 @@ export class Reader {
     const records =
       stream === undefined
         ? this.#scan(range, Math.min(limit, scanRecords))
-        : this.#ofStream(tenant, tenantKeys.streamId(stream), range, query.fromVersion ?? 1)
+        : this.#ofStream(tenant, logName(tenantKeys, stream), range, query.fromVersion ?? 1)
     const events: ReadEvent[] = []
     let bytes = 0
     let work = 0
@@ -93,7 +94,7 @@ export class Reader {
 
   /** The number of events that a stream has. */
   async version(tenant: number, stream: string): Promise<number> {
-    const id = (await this.#tenants.keys(tenant)).streamId(stream)
+    const id = logName(await this.#tenants.keys(tenant), stream)
     return readHead(this.#log.state, tenant, id)?.version ?? 0
   }
 
@@ -144,7 +145,7 @@ export class Reader {
   }
 }
 
-/** The event in a record; null when it is another tenant's, or erased. */
+/** The event in a record; null when it is another tenant's, or erased and retains nothing. */
 export function openRecord(
   state: State,
   record: RawRecord,
@@ -153,13 +154,18 @@ export function openRecord(
 ): { readonly event: CloudEvent; readonly version: number } | null {
   const head = parseHead(record.head)
   if (head.tenant !== tenant) return null
-  const opened = tenantKeys.open(state.get(keys.streamKeys(tenant, head.stream)), record.stored)
-  if (opened === null) return null
-  return { event: JSON.parse(opened.text) as CloudEvent, version: head.version }
+  const text = tenantKeys.read(state.get(keys.streamKeys(tenant, head.stream)), record.stored)
+  return text === null ? null : { event: JSON.parse(text) as CloudEvent, version: head.version }
 }
 
-const matches = (event: CloudEvent, { type, streamPrefix = '' }: EventQuery): boolean =>
-  (type === undefined || event.type === type) && event.subject.startsWith(streamPrefix)
+/** What erased events retain is read under the name that the log has for their stream. */
+const logName = (tenantKeys: TenantKeys, stream: string): string =>
+  stream.startsWith(erasedPrefix) ? stream.slice(erasedPrefix.length) : tenantKeys.streamId(stream)
+
+const matches = (event: CloudEvent, { stream, type, streamPrefix = '' }: EventQuery): boolean =>
+  (stream === undefined || event.subject === stream) &&
+  (type === undefined || event.type === type) &&
+  event.subject.startsWith(streamPrefix)
 
 /** The first version whose position is above `after`, by halving. */
 function firstAbove(after: number, last: number, positionOf: (version: number) => number): number {

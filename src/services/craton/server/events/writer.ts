@@ -11,10 +11,13 @@ import { CratonError } from '../../core/errors.js'
 import type { CloudEvent } from '../../core/event.js'
 import { canonicalText, completeEvent } from '../../core/event.js'
 import { textHash } from '../../core/record.js'
+import { retainedEvent } from '../../core/retention.js'
 import { erasedMark, erasureKey, keys, readHead } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import { saltOf, withSalt } from '../../keys/tenant-keys.js'
+import type { Erasure } from '../../sql/messages.js'
+import { requireGate, retentionGate } from '../cluster/gates.js'
 import type { Config } from '../config/config.js'
 import { assertSameAppend } from './duplicates.js'
 import type { Notary } from './notary.js'
@@ -140,8 +143,9 @@ export class Writer {
 
   /** Destroys the keys of a stream: nobody can read its events again, and every proof stays valid.
    *  Calling it again finishes what a lost leader left undone.
+   *  @param stopped the rules that were stopped before; the erasure parks no event for them.
    *  @throws not_found; invalid_request when events are not encrypted. */
-  async erase(tenant: number, name: string): Promise<AppendAnswer> {
+  async erase(tenant: number, name: string, stopped: Erasure['stopped']): Promise<AppendAnswer> {
     const stream = await this.findErasable(tenant, name)
     const { state } = this.#replica.log
     const isErased = state.get(keys.streamKeys(tenant, stream)) === erasedMark
@@ -151,7 +155,7 @@ export class Writer {
           tenant,
           '$erasures',
           'craton.erasure',
-          { stream },
+          { stream, ...(stopped.length > 0 ? { stopped } : {}) },
           { erase: { stream } },
         )
     await this.#replica.coverEntries()
@@ -274,9 +278,12 @@ export class Writer {
         streamKeys.get(stream) ??
         this.#keyOf(tenant, { name: event.subject, stream }, tenantKeys, newKeys)
       streamKeys.set(stream, key)
+      const stored = tenantKeys.seal(key, salted)
+      const retained = retainedEvent(event, { stream, newId: randomUUID, order })
+      if (retained !== null) requireGate(this.#replica, retentionGate, 'retaining data')
       return {
         stream,
-        stored: tenantKeys.seal(key, salted),
+        stored: retained === null ? stored : tenantKeys.retain(stored, canonicalText(retained)),
         content: textHash(salted),
         ...(hasId[order] === true ? { id: idHash(event) } : {}),
       }

@@ -2,14 +2,19 @@ import type { FastifyInstance } from 'fastify'
 import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
 import { parseHead } from '../../core/record.js'
+import type { Erasure } from '../../sql/messages.js'
+import { migrationStream } from '../../sql/messages.js'
 import type { ClusterNode } from '../cluster/cluster-status.js'
 import { clusterStatus } from '../cluster/cluster-status.js'
+import { projectionsGate } from '../cluster/gates.js'
 import type { Member } from '../cluster/members.js'
 import type { Services } from '../services.js'
 import type { TenantParameters } from './parameters.js'
 import { eventually, tenantOf } from './parameters.js'
 
 const answerMs = 5000
+/** Well within a client's timeout. */
+const tablesMs = 15_000
 
 type StreamParameters = TenantParameters & { readonly stream: string }
 
@@ -30,7 +35,10 @@ export function erasureRoutes(services: Services): (app: FastifyInstance) => Pro
       '/v1/tenants/:tenant/streams/:stream',
       { config: { leader: true } },
       async ({ params }, reply) => {
-        const { position } = await writer.erase(tenantOf(services, params), params.stream)
+        const tenant = tenantOf(services, params)
+        await writer.findErasable(tenant, params.stream)
+        const stopped = await readStopped(services, tenant)
+        const { position } = await writer.erase(tenant, params.stream, stopped)
         return reply.status(202).send({ job: position })
       },
     )
@@ -56,6 +64,17 @@ export function erasureRoutes(services: Services): (app: FastifyInstance) => Pro
     })
     await Promise.resolve()
   }
+}
+
+/** An erasure never depends on the tables. If they do not answer in time, the events that had stopped them are parked too. */
+async function readStopped(
+  { databases, reader, replica }: Services,
+  tenant: number,
+): Promise<Erasure['stopped']> {
+  if (!replica.usesGate(projectionsGate) || (await reader.version(tenant, migrationStream)) === 0)
+    return []
+  const stopped = await databases.stopped(tenant, replica.log.size - 1, tablesMs).catch(() => [])
+  return stopped.map(({ rule, position }) => ({ rule, position }))
 }
 
 function readJob(text: string): number {

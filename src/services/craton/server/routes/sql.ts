@@ -4,8 +4,9 @@ import type { Services } from '../services.js'
 import { eventually, tenantOf } from './parameters.js'
 import { readBody } from './request-body.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
-import type { Migration, Projection } from '../../sql/messages.js'
-import { migrationStream } from '../../sql/messages.js'
+import type { Migration, Parking, Projection } from '../../sql/messages.js'
+import { migrationStream, parkingType } from '../../sql/messages.js'
+import { projectionsGate, requireGate } from '../cluster/gates.js'
 import { runQuery } from '../tables/query.js'
 
 /** A migration may copy tables, and its rules see every event. */
@@ -47,7 +48,12 @@ export function sqlRoutes(services: Services): (app: FastifyInstance) => Promise
         if (typeof name !== 'string' || name === '' || typeof sql !== 'string') {
           throw new CratonError('invalid_request', 'the body must have name and sql')
         }
-        return migrate(services, tenant, { name, sql })
+        const isGateOpen = services.replica.usesGate(projectionsGate)
+        return migrate(services, tenant, {
+          name,
+          sql,
+          ...(isGateOpen ? { sequences: 'position' } : {}),
+        })
       },
     )
     app.get<{ Params: TenantParameters; Querystring: ReadQuery }>(
@@ -82,6 +88,12 @@ export function projectionRoutes(services: Services): (app: FastifyInstance) => 
         return rebuild(services, tenantOf(services, params), name)
       },
     )
+    app.post<{ Params: TenantParameters }>(
+      '/v1/tenants/:tenant/parked-events',
+      { config: { leader: true } },
+      (request) =>
+        park(services, tenantOf(services, request.params), readParking(readBody(request))),
+    )
     await Promise.resolve()
   }
 }
@@ -107,7 +119,49 @@ async function migrate(services: Services, tenant: number, migration: Migration)
   if (noted.error !== null) throw new CratonError('sql_failed', noted.error, { position })
   const projections = await databases.ask(tenant, { kind: 'projections' }, after)
   const failed = projections.filter(({ state }) => state === 'failed')
-  return { position, name, applied: true, ...(failed.length > 0 ? { failed } : {}), ...(warnings.length > 0 ? { warnings } : {}) }
+  return {
+    position,
+    name,
+    applied: true,
+    ...(failed.length > 0 ? { failed } : {}),
+    ...(warnings.length > 0 ? { warnings } : {}),
+  }
+}
+
+function readParking({ projection, position }: Record<string, unknown>): Parking {
+  const digits =
+    typeof position === 'string' || typeof position === 'number' ? String(position) : ''
+  if (typeof projection === 'string' && /^\d{1,15}$/.test(digits))
+    return { projection, position: Number(digits) }
+  const message = 'the body must have projection, a name, and position, that of the event to park'
+  throw new CratonError('invalid_request', message)
+}
+
+/** The caller names the event, so that a repeated request cannot park the next one. */
+async function park(services: Services, tenant: number, parking: Parking): Promise<Projection> {
+  const { databases, replica, writer } = services
+  const find = async (position: number): Promise<Projection> => {
+    const options = { position, waitMsMax: migrationMs, isWhole: true }
+    const projections = await databases.ask(tenant, { kind: 'projections' }, options)
+    const found = projections.find(({ name }) => name === parking.projection)
+    if (found !== undefined) return found
+    throw new CratonError('not_found', `tenant ${tenant} has no projection ${parking.projection}`)
+  }
+  const { name, state, position: reached } = await find(await eventually(services, {}))
+  const failedAt = Number(reached) + 1
+  if (state !== 'failed' || failedAt !== parking.position) {
+    const message =
+      state === 'failed'
+        ? `${name} is stopped at position ${failedAt}, not ${parking.position}`
+        : `${name} is not stopped`
+    throw new CratonError(
+      'invalid_request',
+      `${message}; only the event that stops a projection can be parked`,
+    )
+  }
+  requireGate(replica, projectionsGate, 'parking an event')
+  const { position } = await writer.writeSystem(tenant, migrationStream, parkingType, parking)
+  return find(Number(position))
 }
 
 async function rebuild(
@@ -121,10 +175,14 @@ async function rebuild(
   const schema = await databases.ask(tenant, { kind: 'schema' }, options).catch(() => null)
   if (schema?.tables.some((table) => table.name === name) === false) throw missing
   await databases.rebuild(tenant)
-  const projections = await databases.ask(tenant, { kind: 'projections' }, { ...options, isWhole: true })
+  const projections = await databases.ask(
+    tenant,
+    { kind: 'projections' },
+    { ...options, isWhole: true },
+  )
   const made = projections.find((projection) => projection.name === name)
   if (made === undefined) throw missing
   if (made.error === null) return made
-  const message = `${name} was made again, and stopped after position ${made.position}: ${made.error}; replace its rule with a migration`
+  const message = `${name} was made again, and stopped after position ${made.position}: ${made.error}; replace its rule with a migration, or park the event`
   throw new CratonError('sql_failed', message)
 }

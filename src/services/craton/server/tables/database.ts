@@ -219,7 +219,8 @@ export class Database {
       const source = { log: this.#log, tenant: this.tenant, preview }
       this.#advance(await this.ask(takeRequest(source, records, upTo)))
       const isFew = this.#log.size - upTo < batchRecords && !isBackfilling()
-      if (isLast && isFew && this.#wantedPosition <= this.position) await this.#wanted.next(gatherMs)
+      if (isLast && isFew && this.#wantedPosition <= this.position)
+        await this.#wanted.next(gatherMs)
     }
   }
 

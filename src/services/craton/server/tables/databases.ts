@@ -1,7 +1,7 @@
 import path from 'node:path'
 import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
-import type { Answers, Request } from '../../sql/messages.js'
+import type { Answers, Request, Stop } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import { Signal } from '../../store/signal.js'
 import type { Config } from '../config/config.js'
@@ -87,6 +87,16 @@ export class Databases {
         this.#parts.logger.warn({ tenant: id }, message)
       }
     }
+  }
+
+  /** The tables that are stopped once they show the log up to a position. @throws unavailable. */
+  stopped(tenant: number, position: number, waitMsMax: number): Promise<readonly Stop[]> {
+    const deadlineMs = Date.now() + waitMsMax
+    return this.#use(tenant, deadlineMs, async (tables) => {
+      const database = await tables.open()
+      await database.reach(position, deadlineMs)
+      return database.stopped
+    })
   }
 
   /** What erasing a stream would change. @param stream as the log knows it. */

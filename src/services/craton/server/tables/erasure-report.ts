@@ -30,7 +30,11 @@ export async function compareTables(comparison: Comparison): Promise<ErasureRepo
     throw new CratonError('unavailable', 'a migration came while tables were compared; try again')
   const tables: TableChanges[] = []
   for (const table of old.tables) {
-    const changes = await compareTable(comparison, table, next.tables.find(({ name }) => name === table.name))
+    const changes = await compareTable(
+      comparison,
+      table,
+      next.tables.find(({ name }) => name === table.name),
+    )
     if (changes.changed + changes.removed + changes.added + changes.erased > 0) tables.push(changes)
   }
   const known = new Set(old.parked.map((event) => `${event.position} ${event.table}`))

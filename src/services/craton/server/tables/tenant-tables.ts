@@ -76,7 +76,9 @@ export class TenantTables {
     if (last === this.#erased) return false
     await this.#rebuilds.take(() => this.#dropNext())
     // An earlier report may quote rows of the stream that is erased now.
-    this.#reports = this.#reports.map((shared) => (shared.upTo < last ? withoutRows(shared) : shared))
+    this.#reports = this.#reports.map((shared) =>
+      shared.upTo < last ? withoutRows(shared) : shared,
+    )
     const noted = await this.#turns.take(() => this.#readMark())
     if (noted !== null && noted !== last) return true
     this.#erased = last
@@ -93,7 +95,9 @@ export class TenantTables {
 
   /** What the erasure at a position changed here; null if this process has not rebuilt the tables for it. */
   reportOf(position: number): ErasureReport | null {
-    return this.#reports.find(({ after, upTo }) => position > after && position <= upTo)?.report ?? null
+    return (
+      this.#reports.find(({ after, upTo }) => position > after && position <= upTo)?.report ?? null
+    )
   }
 
   /** Replays the log without a stream into a second database, and compares. @param stream as the log knows it. */

@@ -1,0 +1,109 @@
+import { randomBytes } from 'node:crypto'
+import { PGlite } from '@electric-sql/pglite'
+import { erasedMark } from '../../core/state.js'
+import { TenantKeys, withSalt } from '../../keys/tenant-keys.js'
+import type { Engine } from '../../sql/database.js'
+import { engineOf } from '../../sql/embedded.js'
+import type { Erasure, FeedRecord, Progress } from '../../sql/messages.js'
+import { setupSql } from '../../sql/setup.js'
+import { TenantDatabase } from '../../sql/tenant-database.js'
+
+const key = randomBytes(32)
+const pglite = await PGlite.create()
+await pglite.exec('SET timezone = UTC')
+
+export const closeEngine = (): Promise<void> => pglite.close()
+
+/** A tenant's log in memory. The event at position n has the time n days after 2026-01-01. */
+export class Events {
+  readonly #records: (FeedRecord & { readonly subject: string })[] = []
+  readonly #erased = new Set<string>()
+  erasure: Erasure | null = null
+
+  get records(): FeedRecord[] {
+    return this.#records.map((record) =>
+      this.#erased.has(record.subject) ? { ...record, streamKeys: erasedMark } : record,
+    )
+  }
+
+  /** @returns its position. */
+  add(subject: string, type: string, data?: unknown, attributes: object = {}): number {
+    const position = this.#records.length
+    const time = new Date(Date.UTC(2026, 0, 1 + position)).toISOString()
+    const version = this.#records.filter((record) => record.subject === subject).length + 1
+    const event = {
+      id: `id-${position}`,
+      source: '/test',
+      subject,
+      type,
+      time,
+      data,
+      ...attributes,
+    }
+    const stored = new TenantKeys(key).seal(null, withSalt(JSON.stringify(event)))
+    this.#records.push({ subject, position, time, version, stored, streamKeys: undefined })
+    return position
+  }
+
+  migrate(sql: string, more: object = { sequences: 'position' }): number {
+    return this.add('$schema', 'craton.migration', {
+      name: `m${this.#records.length}`,
+      sql,
+      ...more,
+    })
+  }
+
+  erase(subject: string, stopped: Erasure['stopped'] = []): void {
+    this.#erased.add(subject)
+    this.erasure = { position: this.add('$erasures', 'craton.erasure'), stopped }
+  }
+}
+
+/** A tenant's database. All share one PGlite, so only the newest can be used. */
+export class Tables {
+  readonly database: TenantDatabase
+  readonly #engine: Engine
+  readonly #events: Events
+
+  /** Replays the events into an empty database. @param batch records of each request. */
+  static async build(events: Events, batch = 1000): Promise<Tables> {
+    const engine = engineOf(pglite)
+    await engine.exec(
+      `DROP SCHEMA IF EXISTS public, craton, history, feed CASCADE; CREATE SCHEMA public; ${setupSql}`,
+    )
+    const tables = new Tables(engine, await TenantDatabase.open(engine, key), events)
+    await tables.catchUp(batch)
+    return tables
+  }
+
+  private constructor(engine: Engine, database: TenantDatabase, events: Events) {
+    this.#engine = engine
+    this.database = database
+    this.#events = events
+  }
+
+  async step(batch = 1000): Promise<Progress> {
+    const { position } = this.database.progress
+    const records = this.#events.records.slice(position + 1, position + 1 + batch)
+    const { erasure } = this.#events
+    await this.database.answer({ kind: 'take', records, upTo: position + records.length, erasure })
+    return this.database.progress
+  }
+
+  async catchUp(batch = 1000): Promise<void> {
+    const { position, backfilling } = await this.step(batch)
+    if (position < this.#events.records.length - 1 || backfilling.length > 0)
+      await this.catchUp(batch)
+  }
+
+  /** Each row as PostgreSQL's text of it. */
+  async rows(query: string): Promise<string[]> {
+    const { rows } = await this.#engine.query<{ row: string }>(
+      `SELECT q::text AS row FROM (${query}) q ORDER BY 1`,
+    )
+    return rows.map(({ row }) => row)
+  }
+}
+
+export const rule = (type: string, action: string, name = type): string =>
+  `CREATE OR REPLACE RULE ${name} AS ON INSERT TO events WHERE NEW.type = '${type}' DO ALSO ${action};`
