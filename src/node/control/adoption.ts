@@ -20,6 +20,7 @@ import { readBelonging } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { until } from './partition-operations.js'
+import type { PeerHandlers } from '../peer-calls.js'
 
 export interface AdoptionPorts {
   readonly config: NodeConfig
@@ -102,16 +103,13 @@ export class Adoption {
     return [...(members.belonging?.gates ?? [])].sort()
   }
 
-  /** Answers another node; null for any other call. */
-  answer(request: ControlMap): Promise<ControlMap> | null {
-    switch (request['call']) {
-      case 'prepare-adoption':
-        return this.#prepare(readWords(request, 'partitions'))
-      case 'adopted':
+  peerHandlers(): PeerHandlers {
+    return {
+      'prepare-adoption': (request) => this.#prepare(readWords(request, 'partitions')),
+      adopted: () => {
         this.#wake.abort()
         return Promise.resolve({})
-      default:
-        return null
+      },
     }
   }
 

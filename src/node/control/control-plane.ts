@@ -40,6 +40,7 @@ import type { Belonging } from '../members/node-file.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import type { Partition } from '../../replica/replica.js'
 import { ProofCoordinator } from '../proofs/proof-coordinator.js'
+import type { PeerHandlers } from '../peer-calls.js'
 
 /** The partition that holds what applies to the whole cluster. */
 export const controlPartition = '_control'
@@ -243,9 +244,10 @@ export class ControlPlane implements MembershipSource {
     }
   }
 
-  answer(request: ControlMap): Promise<ControlMap> | null {
-    if (request['call'] !== 'join') return null
-    return this.#letIn(readMember(request['member']), readWords(request, 'gates'))
+  peerHandlers(): PeerHandlers {
+    return {
+      join: (request) => this.#letIn(readMember(request['member']), readWords(request, 'gates')),
+    }
   }
 
   /** What `_control` says of a partition. */

@@ -11,6 +11,7 @@ import type { ClusterMembers } from '../members/cluster-members.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { Trash } from './trash.js'
 import type { Creation } from './trash.js'
+import type { PeerHandlers } from '../peer-calls.js'
 
 /** What a census needs from its node. */
 export interface CopyCensusPorts {
@@ -35,13 +36,13 @@ export class CopyCensus {
     this.#ports = ports
   }
 
-  /** Answers another node; null for a call that is about something else. */
-  answer(request: ControlMap): Promise<ControlMap> | null {
-    if (request['call'] !== 'copy') return null
-    const name = readPartitionName(request['partition'], 'a call')
-    return this.#ownState({ name, created: readInteger(request, 'created') }).then((state) => ({
-      state,
-    }))
+  peerHandlers(): PeerHandlers {
+    return {
+      copy: async (request) => {
+        const name = readPartitionName(request['partition'], 'a call')
+        return { state: await this.#ownState({ name, created: readInteger(request, 'created') }) }
+      },
+    }
   }
 
   /** Waits until some node has entries of a partition that its program opens itself, or all have none. @throws the reason of the signal. */

@@ -6,6 +6,7 @@ import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { ReleaseOptions } from '../recovery/log-repairs.js'
 import type { Partition } from '../../replica/replica.js'
+import type { LeaderCallName, PeerHandlers } from '../peer-calls.js'
 
 /** Answers a call at the leader of its partition. */
 export type LeaderHandler = (partition: Partition, request: ControlMap) => Promise<ControlMap>
@@ -17,7 +18,7 @@ export interface LeaderCallPorts {
   /** Where the nodes listen that may know the leader of a partition that this one does not hold. */
   readonly holdersOf: (name: string) => readonly string[]
   readonly call: (address: string, request: ControlMap, timeoutMs: number) => Promise<ControlMap>
-  readonly handlers: Readonly<Record<string, LeaderHandler>>
+  readonly handlers: Readonly<Record<LeaderCallName, LeaderHandler>>
 }
 
 const defaultTimeoutMs = 10_000
@@ -75,10 +76,18 @@ export class LeaderCalls {
     }
   }
 
-  /** Answers here, or says that another node leads. Null for a call that no handler knows. */
-  answer(request: ControlMap): Promise<ControlMap> | null {
-    const handler = this.#ports.handlers[String(request['call'])]
-    if (handler === undefined) return null
+  peerHandlers(): PeerHandlers {
+    const names = Object.keys(this.#ports.handlers) as LeaderCallName[]
+    return Object.fromEntries(
+      names.map((name) => [name, (request: ControlMap) => this.#answer(request)]),
+    )
+  }
+
+  /** Answers here, or says that another node leads. */
+  #answer(request: ControlMap): Promise<ControlMap> {
+    const handler = this.#ports.handlers[request['call'] as LeaderCallName] as
+      LeaderHandler | undefined
+    if (handler === undefined) return Promise.reject(noHandler(request))
     const name = String(request['partition'])
     const partition = this.#ports.partition(name)
     if (partition?.status().role === 'leader') return handler(partition, request)
@@ -89,7 +98,7 @@ export class LeaderCalls {
     const { members, partition } = this.#ports
     const status = partition(name)?.status()
     const wanted = { ...request, partition: name }
-    if (status?.role === 'leader') return this.answer(wanted) ?? Promise.reject(noHandler(request))
+    if (status?.role === 'leader') return this.#answer(wanted)
     const leader = members.peers.find(({ node }) => node === status?.leader)
     if (leader !== undefined) return this.#callLeader(leader, wanted, timeoutMs)
     return this.#askHolders(name, wanted, timeoutMs)

@@ -13,6 +13,7 @@ import type { Partition } from '../../replica/replica.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { LeaderHandler } from './leader-calls.js'
 import { leaderView } from '../members/membership-steward.js'
+import type { LeaderCallName } from '../peer-calls.js'
 
 type History = Pick<PartitionHistory, 'created' | 'epoch'>
 
@@ -20,7 +21,7 @@ type History = Pick<PartitionHistory, 'created' | 'epoch'>
 export const leaderHandlers = (
   idle: () => readonly ReplicaId[],
   historyOf: (partition: string) => History | undefined,
-): Readonly<Record<string, LeaderHandler>> => ({
+): Readonly<Record<Exclude<LeaderCallName, 'decide'>, LeaderHandler>> => ({
   transfer: (partition, request) => transfer(partition, request, idle()),
   confirm: async (partition) => {
     const history = historyOf(partition.name)

@@ -5,6 +5,7 @@ import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import { DiskSpace } from '../observe/disk-space.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
+import type { PeerHandlers } from '../peer-calls.js'
 
 /** A partition as its leader tells it. */
 export interface LedPartition {
@@ -49,11 +50,11 @@ export class PlacementViews {
     this.#disk = new DiskSpace(ports.dataDir)
   }
 
-  /** Answers another node; null for a call that is about something else. */
-  answer(request: ControlMap): Promise<ControlMap> | null {
-    if (request['call'] === 'load') return this.#ownLoad().then((load) => ({ ...load }))
-    if (request['call'] !== 'led') return null
-    return Promise.resolve({ rows: this.#ownLed(String(request['after'])) })
+  peerHandlers(): PeerHandlers {
+    return {
+      load: async () => ({ ...(await this.#ownLoad()) }),
+      led: ({ after }) => Promise.resolve({ rows: this.#ownLed(String(after)) }),
+    }
   }
 
   /** How full every node is, and which of them do not answer. */

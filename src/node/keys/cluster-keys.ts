@@ -9,6 +9,7 @@ import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ControlPlane } from '../control/control-plane.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { NodeKeys } from './node-keys.js'
+import type { PeerHandlers } from '../peer-calls.js'
 
 /** What the keys of a cluster need from the node that is asked. */
 export interface ClusterKeysPorts {
@@ -60,9 +61,8 @@ export class ClusterKeys {
     throw new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown' })
   }
 
-  /** Answers another node; null for a call that is about something else. */
-  answer({ call }: ControlMap): Promise<ControlMap> | null {
-    return call === 'keys' || call === 'prepare-keys' ? this.#own(call) : null
+  peerHandlers(): PeerHandlers {
+    return { keys: () => this.#own('keys'), 'prepare-keys': () => this.#own('prepare-keys') }
   }
 
   async #own(call: 'keys' | 'prepare-keys'): Promise<ControlMap> {

@@ -17,6 +17,7 @@ import type { Replica } from '../../replica/replica.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerStatus } from '../../transport/peer/transport.js'
 import type { Machines } from '../control/keeper.js'
+import type { PeerHandlers } from '../peer-calls.js'
 
 /** What activations need from their node. */
 export interface ActivationPorts {
@@ -59,12 +60,14 @@ export class Activations {
     this.#timer ??= setInterval(() => this.#look(), lookMs).unref()
   }
 
-  /** Tells another node what this one can run. Null for any other call. */
-  answer({ call, partition, kind }: ControlMap): Promise<ControlMap> | null {
-    if (call !== 'machine-offer') return null
-    const open = typedMachineOf(this.#ports.replica(String(partition)))
-    const code = open?.code ?? codeOf(this.#ports.machines?.[String(kind)])
-    return Promise.resolve({ offer: code === undefined ? null : offerOf(code) })
+  peerHandlers(): PeerHandlers {
+    return {
+      'machine-offer': ({ partition, kind }) => {
+        const open = typedMachineOf(this.#ports.replica(String(partition)))
+        const code = open?.code ?? codeOf(this.#ports.machines?.[String(kind)])
+        return Promise.resolve({ offer: code === undefined ? null : offerOf(code) })
+      },
+    }
   }
 
   /** Proposes the activation that the replicas have in common, if it is not the active one.

@@ -12,13 +12,15 @@ import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
 import { assertInitialState, TypedMachine } from '../../machine/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
-import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerTransport } from '../../transport/peer/transport.js'
 import type { Machines } from '../control/keeper.js'
 import type { Forwarder } from '../forwarder.js'
-import type { Membership } from '../membership.js'
+import type { Membership } from '../members/membership.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { Activations } from './activations.js'
+import type { PeerHandlers } from '../peer-calls.js'
+import type { ClusterAdministration } from '../../control-plane/administration.js'
+import type { PeerNetwork } from '../members/peer-network.js'
 
 /** How to create or open a typed partition. Without `timeoutMs`, `replicate` waits for as long as the cluster has no quorum. */
 export interface ReplicateOptions extends CallOptions {
@@ -33,6 +35,8 @@ export interface TypedPartitionPorts {
   readonly machines: Machines | undefined
   readonly host: PartitionHost
   readonly membership: Membership
+  readonly operations: Pick<ClusterAdministration, 'createPartition'>
+  readonly call: PeerNetwork['call']
   readonly transport: PeerTransport
   readonly forwarder: Forwarder
   readonly onProblem: (error: ClustorError) => void
@@ -60,7 +64,6 @@ export class TypedPartitions {
       replica: (name) => this.#replica(name),
       kindOf: (name) => membership.control?.partition(name)?.machine,
       peers: () => transport.status(),
-      call: membership.call,
       accessTo: (name) => machineAccessOf(forwarder.client, name),
     })
   }
@@ -70,8 +73,8 @@ export class TypedPartitions {
     if (replica !== undefined && !this.#closing.signal.aborted) this.#activations.opened(replica)
   }
 
-  answer(request: ControlMap): Promise<ControlMap> | null {
-    return this.#activations.answer(request)
+  peerHandlers(): PeerHandlers {
+    return this.#activations.peerHandlers()
   }
 
   /** See Node.replicate. */
@@ -109,12 +112,12 @@ export class TypedPartitions {
 
   /** @returns whether the partition accepts commands. */
   async #open(name: string, kinds: readonly string[], replicas?: number): Promise<boolean> {
-    const { membership, forwarder } = this.#ports
+    const { membership, operations, forwarder } = this.#ports
     await membership.ready()
     const known = membership.control?.partition(name)?.machine
     if (known === undefined) {
       const request = { partition: name, machine: kinds[0] ?? '' }
-      await membership.operations.createPartition({
+      await operations.createPartition({
         ...request,
         ...(replicas !== undefined && { replicas }),
       })

@@ -16,6 +16,7 @@ import type { MembershipSource, StewardSource } from './membership-source.js'
 import type { Belonging } from './node-file.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
+import type { PeerHandlers } from '../peer-calls.js'
 
 /** What admission needs from its node. */
 export interface AdmissionPorts {
@@ -65,15 +66,11 @@ export class Admission implements MembershipSource, StewardSource {
     }
   }
 
-  /** Answers what other nodes ask about members; null for a call that is about something else. */
-  answer(request: ControlMap): Promise<ControlMap> | null {
-    switch (request['call']) {
-      case 'introduce':
-        return this.#meet(readMember(request['member']))
-      case 'admit':
-        return this.#admit(readWord(request, 'partition'), readMember(request['member']))
-      default:
-        return null
+  peerHandlers(): PeerHandlers {
+    return {
+      introduce: ({ member }) => this.#meet(readMember(member)),
+      admit: (request) =>
+        this.#admit(readWord(request, 'partition'), readMember(request['member'])),
     }
   }
 

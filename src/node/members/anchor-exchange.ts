@@ -10,6 +10,7 @@ import { holdsAnchor, readAnchorRow } from './anchors.js'
 import type { Anchor, AnchorRow, AnchorTable } from './anchors.js'
 import type { ClusterMembers } from './cluster-members.js'
 import { holdsPartitions } from './node-file.js'
+import type { PeerHandlers } from '../peer-calls.js'
 
 /** What the exchange needs from its node. */
 export interface AnchorExchangePorts {
@@ -94,16 +95,14 @@ export class AnchorExchange {
     })
   }
 
-  /** Answers another node; null for a call that is about something else. */
-  answer(request: ControlMap): Promise<ControlMap> | null {
-    switch (request['call']) {
-      case 'anchors':
-        return Promise.resolve({ ...this.#table.page(String(request['after']), pageRows) })
-      case 'note-anchors':
-        this.#table.learn(readList(request['rows']).map(readAnchorRow))
-        return this.#save().then(() => ({}))
-      default:
-        return null
+  peerHandlers(): PeerHandlers {
+    return {
+      anchors: ({ after }) => Promise.resolve({ ...this.#table.page(String(after), pageRows) }),
+      'note-anchors': async ({ rows }) => {
+        this.#table.learn(readList(rows).map(readAnchorRow))
+        await this.#save()
+        return {}
+      },
     }
   }
 

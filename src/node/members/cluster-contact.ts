@@ -7,9 +7,10 @@ import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { areOtherClusters } from './cluster-id.js'
 import { ClusterSearch } from './cluster-search.js'
 import type { ClusterSearchPorts } from './cluster-search.js'
-import { FormerCluster, otherCluster } from './former-cluster.js'
+import { FormerCluster } from './former-cluster.js'
 import { PeerDiscovery } from './peer-discovery.js'
 import type { PeerDiscoveryPorts } from './peer-discovery.js'
+import type { PeerHandlers } from '../peer-calls.js'
 
 /** What the contact needs from its node. */
 export interface ClusterContactPorts
@@ -77,20 +78,17 @@ export class ClusterContact {
       .map(({ node }) => node)
   }
 
-  /** Answers the calls that any node may make; null for the others. @throws ERR_CLUSTER_MISMATCH for those, from another cluster. */
-  answer(request: ControlMap): Promise<ControlMap> | null {
-    const { members, config } = this.#ports
-    const isForeign = areOtherClusters(request['clusterId'], members.clusterId)
-    switch (request['call']) {
-      case 'invite':
-        this.#search.invite(readList(request['addresses']).map(String))
+  peerHandlers(): PeerHandlers {
+    return {
+      invite: ({ addresses }) => {
+        this.#search.invite(readList(addresses).map(String))
         return Promise.resolve({ ...this.#search.whereabouts() })
-      case 'whereabouts':
+      },
+      whereabouts: (request) => {
+        const isForeign = areOtherClusters(request['clusterId'], this.#ports.members.clusterId)
         if (!isForeign && request['at'] !== undefined) this.#discovery.meet(request)
         return Promise.resolve({ ...this.#search.whereabouts(), ...this.#discovery.answer() })
-      default:
-        if (isForeign) throw otherCluster(config, 'the calling node')
-        return null
+      },
     }
   }
 

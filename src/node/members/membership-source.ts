@@ -1,7 +1,7 @@
 import type { ReplicaId } from '../../base/ids.js'
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
 import type { MembershipChange, MembershipConfiguration } from '../../raft/membership.js'
-import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { PeerHandlers } from '../peer-calls.js'
 import type { Belonging } from './node-file.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
@@ -25,8 +25,7 @@ export interface MembershipSource {
   /** Gets this node into a cluster that exists.
    *  @param found addresses at which members of it may have answered. */
   enter(cluster: Belonging, found: readonly string[]): Promise<Belonging>
-  /** Answers another node; null for a call that it does not know. */
-  answer(request: ControlMap): Promise<ControlMap> | null
+  peerHandlers(): PeerHandlers
   /** A partition runs here. */
   opened(partition: Partition): Promise<void>
   /** A change of a partition's configuration is in force. */

@@ -53,12 +53,12 @@ export function createReplica<Machine extends StateMachine>(
   { stored, register, machine, retain }: PartitionParts<Machine>,
   host: ReplicaHost,
 ): Replica<Machine> {
-  const { config, members, transport, membershipApplied, observerOf } = host.ports
+  const { config, members, transport, events, observerOf } = host.ports
   const id = `${config.cluster}/${name}${created > 0 ? `/${created}` : ''}`
   const start = stored.restored?.description
   const membershipRestored = (found: MembershipConfiguration, index: LogIndex): void => {
     register.noteMembership(found, index)
-    host.ports.membershipRestored(found)
+    events.emit('membershipRestored', found)
   }
   if (start !== undefined) membershipRestored(start.configuration, start.index)
   return new Replica({
@@ -102,7 +102,7 @@ export function createReplica<Machine extends StateMachine>(
     },
     membershipApplied: (configuration, index, change) => {
       register.noteMembership(configuration, index)
-      membershipApplied(change)
+      events.emit('membershipApplied', change)
     },
     onStopped: host.onStopped,
   })

@@ -1,3 +1,5 @@
+import type { EventEmitter } from 'node:events'
+
 import type { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { Client } from '../../client/client.js'
@@ -14,8 +16,19 @@ import type { FoundLog } from '../members/anchor-exchange.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { LogRepairPorts } from '../recovery/log-repairs.js'
 
+/** What a host announces. Listeners run synchronously, in the order in which they subscribed. */
+export type PartitionEvents = EventEmitter<{
+  opened: [partition: Partition]
+  /** A partition was closed, deleted or moved away, while the node goes on. */
+  closed: [name: string]
+  membershipApplied: [change: MembershipChange]
+  /** A configuration came with a snapshot. */
+  membershipRestored: [configuration: MembershipConfiguration]
+}>
+
 /** What a host needs from its node. */
 export interface PartitionHostPorts {
+  readonly events: PartitionEvents
   readonly config: NodeConfig
   readonly keys: KeyRing | undefined
   readonly members: ClusterMembers
@@ -28,7 +41,6 @@ export interface PartitionHostPorts {
   readonly mayUse: (gate: Gate) => boolean
   /** The peers that have not told this process that they know a gate. */
   readonly peersWithout: (gate: Gate) => readonly string[]
-  readonly opened: (partition: Partition) => void
   /** @throws ERR_LOG_ROLLED_BACK when an older copy of the log was put back. */
   readonly assertNewest: (log: FoundLog) => void
   /** Whether the peers know of a log that this replica had for that creation of a partition. */
@@ -41,15 +53,10 @@ export interface PartitionHostPorts {
   readonly isConnected: (replica: ReplicaId) => boolean
   /** Stops the node's partitions until it is restarted. */
   readonly halt: (reason: ClustorError) => void
-  readonly membershipApplied: (change: MembershipChange) => void
-  /** A configuration came with a snapshot. */
-  readonly membershipRestored: (configuration: MembershipConfiguration) => void
   /** The client that carries this node's own requests to leaders. */
   readonly forwarder: { readonly client: Client }
   readonly readGateOf: (partition: string) => ReadGate | undefined
   readonly observerOf: (partition: string) => ReplicaObserver
-  /** A partition was closed, deleted or moved away, while the node goes on. */
-  readonly closed: (partition: string) => void
   readonly release: LogRepairPorts['release']
   readonly onProblem: (error: ClustorError) => void
 }

@@ -226,7 +226,7 @@ export class PartitionHost {
     await closeOne(open, this.#ports)
     this.#stateBudget.remove(open.machine)
     this.#open.delete(name)
-    this.#ports.closed(name)
+    this.#ports.events.emit('closed', name)
   }
 
   /** Closes all, and opens none any more. Their last status stays. */
@@ -446,7 +446,7 @@ export class PartitionHost {
     const proof = new PartitionProof(plain, identity.created, register)
     const open = { options, log, machine, register, replica: plain, service, proof }
     this.#open.set(identity.name, open)
-    this.#ports.opened(plain)
+    this.#ports.events.emit('opened', plain)
     if (stored.abstainBefore !== undefined) register.noteRepair(() => !plain.status().abstains)
     if (plain.status().abstains) this.repairs.follow(plain, identity.created)
     return replica

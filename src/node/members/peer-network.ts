@@ -1,0 +1,48 @@
+import type { ReplicaId } from '../../base/ids.js'
+import { systemTimers } from '../../os/timers.js'
+import type { Credentials } from '../../security/credentials.js'
+import { callPeer } from '../../transport/peer/peer-call.js'
+import type { TcpPeerTransport } from '../../transport/peer/peer-transport.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { ClusterMembers } from './cluster-members.js'
+
+/** The way to the other nodes. */
+export interface PeerNetwork {
+  readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
+  readonly isConnected: (replica: ReplicaId) => boolean
+}
+
+const callTimeoutMs = 1_000
+
+/** Also keeps the transport's identity and peers in step with the members. */
+export function connectPeers(
+  cluster: string,
+  {
+    members,
+    transport,
+    credentials,
+  }: {
+    readonly members: ClusterMembers
+    readonly transport: TcpPeerTransport
+    readonly credentials: Credentials | undefined
+  },
+): PeerNetwork {
+  members.onChange(() => {
+    if (transport.replica !== members.self) transport.identify(members.self)
+    transport.setPeers(members.peers)
+  })
+  return {
+    call: (address, request, timeoutMs = callTimeoutMs) => {
+      const { clusterId } = members
+      const options = {
+        cluster,
+        timers: systemTimers,
+        timeoutMs,
+        secure: credentials?.dialOptions(),
+      }
+      return callPeer(address, clusterId === null ? request : { ...request, clusterId }, options)
+    },
+    isConnected: (replica) =>
+      transport.status().some((peer) => peer.replica === replica && peer.state === 'connected'),
+  }
+}
