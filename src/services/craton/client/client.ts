@@ -7,7 +7,7 @@ import type { ErasureReport } from '../core/erasure-report.js'
 import type { ErrorCode } from '../core/errors.js'
 import { CratonError, errorTable } from '../core/errors.js'
 import type { CloudEvent } from '../core/event.js'
-import type { Answers, Projection, Schema } from '../sql/messages.js'
+import type { SqlResult, Projection, Schema } from '../sql/messages.js'
 import { exactJson } from './exact-json.js'
 import type { TlsOptions } from './transport.js'
 import { requestFrom } from './transport.js'
@@ -165,7 +165,7 @@ export class CratonClient {
     return Number((await this.#json<{ position: string }>('GET', path)).position)
   }
 
-  sql(sql: string, params: readonly unknown[] = []): Promise<Answers['query']> {
+  sql(sql: string, params: readonly unknown[] = []): Promise<SqlResult> {
     return this.#json(
       'POST',
       this.#tenant('/sql'),

@@ -59,7 +59,13 @@ export async function createServices(
     peers.token = gate.trustNodes(signingKey)
     const tenants = new Tenants(replica.log.state, master)
     const notary = new Notary(replica.log, signingKey, tenants)
-    const databases = new Databases({ config, tenants, log: replica.log, logger })
+    const databases = new Databases({
+      config,
+      tenants,
+      log: replica.log,
+      logger,
+      origin: founding.origin,
+    })
     const services = {
       config,
       members,

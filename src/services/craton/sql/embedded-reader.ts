@@ -1,122 +1,82 @@
 import type { PGlite } from '@electric-sql/pglite'
 import { CratonError } from '../core/errors.js'
-import { asOwner, selectValue } from './database.js'
-import { engineOf } from './embedded.js'
-import { frame, splitFrames, text, typeOf } from './frames.js'
-import { eraOf, showEra } from './history.js'
-import type { Answers, Query, RequestOf } from './messages.js'
-import type { Statement } from './statements.js'
-import { readStatement, readStatements, refuseQualified } from './statements.js'
+import type { Engine } from './database.js'
+import { selectValue } from './database.js'
+import { openEra, qualifyWith, refuseQualified } from './eras.js'
+import { resultBytesMax, snapshotLost, splitFrames, tooLarge } from './frames.js'
+import type { RequestOf } from './messages.js'
+import { migrationStream } from './messages.js'
+import { forCurrentCatalog } from './older-clients.js'
+import type { Exchange, Read } from './reading.js'
+import { runRead, settingsSql } from './reading.js'
 
-/** Answers the statements of clients in PGlite's one session, as a role that can only read. */
-export class EmbeddedReader {
-  readonly #database: PGlite
-  #era: number | null = null
-
-  constructor(database: PGlite) {
-    this.#database = database
+/** Answers a client's statement in PGlite's one session, as a role that can only read. A transaction that is pinned to a position cannot
+ *  stay open there, so it reads the history once later events have come. */
+export async function answerRead(
+  pglite: PGlite,
+  engine: Engine,
+  { read: asked, pinned }: RequestOf<'read'>,
+): Promise<Buffer> {
+  const hasMoved = pinned !== null && (await hasMovedSince(engine, pinned))
+  const asOf = asked.asOf ?? (hasMoved ? pinned : null)
+  const era = asOf === null ? null : await openEra(engine, asOf)
+  if (era !== null && asked.asOf !== null)
+    refuseQualified(`${asked.before ?? ''}\n${asked.sql}`, era)
+  const adapt = (sql: string): string => {
+    const current = forCurrentCatalog(sql)
+    return era === null ? current : qualifyWith(copyAsSelect(current), era)
   }
-
-  answer(request: RequestOf<Query['kind']>): Promise<Answers[Query['kind']]> {
-    if (request.kind === 'query') return this.#query(request)
-    return request.kind === 'simple' ? this.#simple(request) : this.#extended(request)
-  }
-
-  async #query({ sql, params, asOf }: RequestOf<'query'>): Promise<Answers['query']> {
-    const statement = readStatement(sql)
-    if (statement?.kind !== 'read') return { columns: [], names: [], rows: [] }
-    const { fields, rows } = await this.#at(asOf, statement, () =>
-      this.#database.query<unknown[]>(statement.sql, [...params], { rowMode: 'array' }),
-    )
-    const oids = fields.map(({ dataTypeID }) => dataTypeID).join()
-    const columns = await selectValue<string[]>(
-      this.#database,
-      `array(SELECT typname::text FROM unnest('{${oids}}'::oid[]) WITH ORDINALITY u(o, n) JOIN pg_type t ON t.oid = o ORDER BY n)`,
-    )
-    return {
-      columns,
-      names: fields.map(({ name }) => name),
-      rows: rows.map((row) => row.map(toJsonValue)),
-    }
-  }
-
-  /** Statements up to the first that fails. `AS OF` belongs to the last one, which it stands behind. */
-  async #simple({ sql, asOf }: RequestOf<'simple'>): Promise<Buffer> {
-    const statements = readStatements(sql)
-    const answers: Buffer[] = []
-    for (const statement of statements) {
-      const position = statement === statements.at(-1) ? asOf : null
-      const answer = await this.#speak(statement, position, frame('Q', text(statement.sql)))
-      answers.push(answer)
-      if (splitFrames(answer).some((message) => typeOf(message) === 'E')) break
-    }
-    return statements.length === 0 ? frame('I') : Buffer.concat(answers)
-  }
-
-  /** Describes or runs a statement as the unnamed one, so nothing of a client stays in the session. */
-  async #extended({ sql, asOf, types, values }: RequestOf<'extended'>): Promise<Buffer> {
-    const statement = readStatement(sql)
-    if (statement === undefined) return frame('I')
-    const unnamed = text('')
-    const steps =
-      values === null
-        ? [frame('D', text('S'))]
-        : [
-            frame('B', unnamed, unnamed, values),
-            frame('D', text('P')),
-            frame('E', unnamed, Buffer.alloc(4)),
-          ]
-    const parse = frame('P', unnamed, text(statement.sql), types)
-    return this.#speak(statement, asOf, Buffer.concat([parse, ...steps, frame('S')]))
-  }
-
-  async #speak(statement: Statement, asOf: number | null, messages: Buffer): Promise<Buffer> {
-    if (statement.kind === 'session') return frame('C', text(statement.tag))
-    return this.#at(asOf, statement, async () =>
-      Buffer.from(await this.#database.execProtocolRaw(messages)),
-    )
-  }
-
-  /** As of a position, names lead to the views of the schema `as_of`. */
-  async #at<Value>(
-    position: number | null,
-    statement: Statement,
-    work: () => Promise<Value>,
-  ): Promise<Value> {
-    if (position !== null) await this.#showPast(position, statement)
-    await this.#database.exec('SET default_transaction_read_only = on; SET ROLE reader')
-    try {
-      return await work()
-    } finally {
-      await this.#database.exec('RESET ALL; RESET ROLE')
-    }
-  }
-
-  async #showPast(position: number, statement: Statement): Promise<void> {
-    const engine = engineOf(this.#database)
-    const stored = await selectValue<number>(engine, 'stored FROM craton.progress')
-    if (position > stored) {
-      const message = `position ${position} is ahead of the tables, which are at ${stored}`
-      const fields = { sqlstate: '22023', position: String(stored) }
-      throw new CratonError('position_ahead', message, fields)
-    }
-    refuseQualified(statement)
-    const era = await eraOf(engine, position)
-    if (
-      era !== this.#era ||
-      (await selectValue<boolean>(engine, `to_regnamespace('as_of') IS NULL`))
-    )
-      await asOwner(engine, (runner) => showEra(runner, era))
-    this.#era = era
-    await this.#database.exec(`SET search_path = as_of, public; SET craton.position = ${position}`)
-  }
+  const before = asked.before === undefined ? {} : { before: adapt(asked.before) }
+  const read: Read = { ...asked, ...before, sql: adapt(asked.sql), asOf }
+  const begin = `BEGIN READ ONLY; SET LOCAL ROLE reader; ${settingsSql(read, era?.schema ?? null)}`
+  const answer: Buffer[] = []
+  const { exchange, overflow } = exchangeOf(pglite)
+  await runRead(exchange, read, { begin, commit: 'COMMIT', rollback: 'ROLLBACK' }, (messages) => {
+    answer.push(Buffer.concat(messages))
+  })
+  if (overflow.bytes > 0) throw tooLarge()
+  return Buffer.concat(answer)
 }
 
-/** What JSON has no exact value for becomes the text that PostgreSQL prints. */
-function toJsonValue(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(toJsonValue)
-  if (value instanceof Uint8Array) return `\\x${Buffer.from(value).toString('hex')}`
-  const isInexact =
-    typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))
-  return isInexact ? String(value) : value
+/** @throws when a migration has come since, which may have rewritten the history. */
+async function hasMovedSince(engine: Engine, position: number): Promise<boolean> {
+  const later = `SELECT FROM events WHERE position > ${position}`
+  const [hasMoved, hasMigrated] = await selectValue<[boolean, boolean]>(
+    engine,
+    `ARRAY[EXISTS (${later}), EXISTS (${later} AND stream = '${migrationStream}')]`,
+  )
+  if (hasMigrated) throw snapshotLost()
+  return hasMoved
 }
+
+function exchangeOf(pglite: PGlite): { exchange: Exchange; overflow: { bytes: number } } {
+  const overflow = { bytes: 0 }
+  const exchange: Exchange = async (messages, emit) => {
+    const chunks: Buffer[] = []
+    let bytes = 0
+    await pglite.execProtocolRawStream(messages, {
+      onRawData: (data) => {
+        bytes += data.length
+        if (bytes > resultBytesMax) overflow.bytes = bytes
+        else chunks.push(Buffer.from(data))
+      },
+    })
+    if (bytes === 0) throw new CratonError('internal', 'PostgreSQL gave no answer')
+    if (overflow.bytes === 0) await emit(splitFrames(Buffer.concat(chunks)))
+  }
+  return { exchange, overflow }
+}
+
+const identifier = String.raw`(?:"(?:[^"]|"")*"|[^\s"().]+)`
+const copyOfTable = new RegExp(
+  String.raw`^COPY\s+(${identifier}(?:\.${identifier})?)\s*(?:\(((?:"[^"]*"|[^")])*)\))?\s*TO\b`,
+  'i',
+)
+
+/** The tables of an era are views, which COPY reads only through a query. */
+const copyAsSelect = (sql: string): string =>
+  sql.replace(
+    copyOfTable,
+    (_, table: string, columns: string | undefined) =>
+      `COPY (SELECT ${columns ?? '*'} FROM ${table}) TO`,
+  )

@@ -15,6 +15,9 @@ import { PGlite } from '@electric-sql/pglite'
 import { decrypt, encrypt } from '../keys/cipher.js'
 import type { Engine, Rows } from './database.js'
 import { EncryptedFiles } from './encrypted-files.js'
+import { addExtensions } from './extensions.js'
+import { readerSetupSql } from './reading.js'
+import { literal } from './quoting.js'
 import { setupSql } from './setup.js'
 import { syncTree } from '../store/durable.js'
 
@@ -28,19 +31,53 @@ const settings = [
   'timezone=UTC',
   'wal_level=minimal',
   'max_wal_senders=0',
-  'max_wal_size=96MB',
+  'min_wal_size=2MB',
+  'max_wal_size=24MB',
   'default_statistics_target=10',
 ]
 
+/** What PGlite throws to leave PostgreSQL's main loop in the ordinary way. */
+const ordinaryExits = [99, 100]
+
+export interface Place {
+  readonly directory: string
+  /** What `current_database()` returns. */
+  readonly name: string
+}
+
 /** Opens a tenant's database, and makes it when it is missing. PostgreSQL runs inside this process, as WebAssembly, and its files are
  *  encrypted with a key of their own, which the tenant's key wraps. */
-export async function openDatabase(directory: string, tenantKey: Buffer): Promise<PGlite> {
+export async function openDatabase({ directory, name }: Place, tenantKey: Buffer): Promise<PGlite> {
   const files = path.join(directory, 'data')
   if (!survived(directory)) rmSync(files, { recursive: true, force: true })
   const key = openKey(path.join(directory, 'key'), tenantKey)
-  if (!existsSync(files)) await copyTemplate(files, key)
-  const fs = new EncryptedFiles(files, key)
-  return PGlite.create({ fs, startParams: startParams() })
+  const isNew = !existsSync(files)
+  if (isNew) await copyTemplate(files, key)
+  const database = await PGlite.create({
+    fs: new EncryptedFiles(files, key),
+    database: isNew ? 'postgres' : name,
+    startParams: startParams(),
+  })
+  await addExtensions(database)
+  // ALTER DATABASE cannot rename the one that it runs in.
+  if (isNew)
+    await database.exec(
+      `SET LOCAL synchronous_commit = on; UPDATE pg_database SET datname = ${literal(name)}`,
+    )
+  return database
+}
+
+/** PGlite swallows what ends PostgreSQL, and then answers every statement with nothing, or never. @param crash must not return. */
+export function onCrash({ Module: module }: PGlite, crash: (error: unknown) => never): void {
+  const step = module._PostgresMainLoopOnce.bind(module)
+  module._PostgresMainLoopOnce = () => {
+    try {
+      step()
+    } catch (error) {
+      if (!ordinaryExits.includes((error as { status?: number }).status ?? 0)) crash(error)
+      throw error
+    }
+  }
 }
 
 /** Ends a database so that the next start trusts its files. */
@@ -119,17 +156,30 @@ function encryptFolder(source: string, folder: string, target: EncryptedFiles): 
   }
 }
 
-const embeddedSetupSql = `${setupSql}
+/** Advisory locks would belong to the one session that all clients share. No other database is ever made, so the templates go. */
+const embeddedSetupSql = `${setupSql};
+${readerSetupSql}
 CREATE ROLE reader;
 GRANT pg_read_all_data TO reader;
-REVOKE EXECUTE ON FUNCTION set_config(text, text, boolean) FROM PUBLIC;`
+REVOKE EXECUTE ON FUNCTION set_config(text, text, boolean) FROM PUBLIC;
+DO $$ DECLARE lock regprocedure; BEGIN
+  FOR lock IN SELECT oid FROM pg_proc WHERE proname ~ '^pg_(try_)?advisory_(?!unlock_all)' LOOP
+    EXECUTE format('REVOKE EXECUTE ON FUNCTION %s FROM PUBLIC', lock);
+  END LOOP;
+END $$;
+DELETE FROM pg_database WHERE datistemplate`
 
 const setupHash = createHash('sha256').update(embeddedSetupSql).digest('hex').slice(0, 12)
 
 async function createDatabase(directory: string): Promise<void> {
-  const database = await PGlite.create(directory, { startParams: startParams() })
+  const initDbStartParams = ['--wal-segsize=1']
+  const database = await PGlite.create(directory, { startParams: startParams(), initDbStartParams })
+  const { rows } = await database.query<{ oid: number }>(
+    'SELECT oid FROM pg_database WHERE datistemplate',
+  )
   await database.exec(embeddedSetupSql)
   await database.close()
+  for (const { oid } of rows) rmSync(path.join(directory, 'base', String(oid)), { recursive: true })
 }
 
 function keepTemplate(database: string, template: string): void {

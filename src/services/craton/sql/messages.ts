@@ -1,5 +1,6 @@
 import type { ErasureReport, RowValues } from '../core/erasure-report.js'
 import type { ErrorCode } from '../core/errors.js'
+import type { Read } from './reading.js'
 
 /** The stream whose events are migrations. */
 export const migrationStream = '$schema'
@@ -51,18 +52,11 @@ export interface FeedRecord {
   readonly streamKeys: string | undefined
 }
 
-/** A query in PostgreSQL's protocol. `types` and `values` are the ends of Parse and Bind; without values a statement is only described. */
-export type WireQuery =
-  | { readonly kind: 'simple'; readonly sql: string }
-  | {
-      readonly kind: 'extended'
-      readonly sql: string
-      readonly types: Buffer
-      readonly values: Buffer | null
-    }
-
-export type Query =
-  WireQuery | { readonly kind: 'query'; readonly sql: string; readonly params: readonly unknown[] }
+/** The schema that shows the tables as of a position, and all relations of the database. */
+export interface Era {
+  readonly schema: string
+  readonly relations: readonly { readonly schema: string; readonly name: string }[]
+}
 
 /** What a database is asked, or is to take. */
 export type Request =
@@ -81,7 +75,8 @@ export type Request =
       readonly buckets: readonly number[]
       readonly position: number
     }
-  | (Query & { readonly asOf: number | null })
+  | { readonly kind: 'read'; readonly read: Read; readonly pinned: number | null }
+  | { readonly kind: 'era'; readonly position: number }
   | (Migration & { readonly kind: 'check' })
   | { readonly kind: 'schema' }
   | { readonly kind: 'projections' }
@@ -107,18 +102,14 @@ export interface TableWarning {
 }
 
 /** The requests that `TenantDatabase` answers. */
-export type OwnerRequest = Exclude<Request, { kind: 'open' | 'close' | Query['kind'] }>
+export type OwnerRequest = Exclude<Request, { kind: 'open' | 'close' | 'read' | 'era' }>
 
 export interface Answers {
   readonly open: Progress
   readonly take: Progress
-  readonly simple: Buffer
-  readonly extended: Buffer
-  readonly query: {
-    readonly columns: string[]
-    readonly names: string[]
-    readonly rows: unknown[][]
-  }
+  /** Messages of PostgreSQL's protocol. */
+  readonly read: Buffer
+  readonly era: Era
   readonly check: { readonly known: boolean; readonly warnings: readonly string[] }
   readonly digests: Digests
   readonly buckets: readonly BucketRow[]
@@ -146,6 +137,14 @@ export interface BucketRow {
   readonly row: RowValues
   /** Of the event that inserted it. */
   readonly position: number
+}
+
+/** The answer of `POST /v1/tenants/ID/sql`. */
+export interface SqlResult {
+  readonly columns: string[]
+  readonly names: string[]
+  readonly rows: unknown[][]
+  readonly warnings?: string[]
 }
 
 export interface Schema {

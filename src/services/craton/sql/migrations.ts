@@ -7,6 +7,7 @@ import { asOwner, errorOf, isSqlError, rehearse, selectValue } from './database.
 import { beginBackfill, resetTables, withDependencies } from './backfill.js'
 import type { MigrationStatement } from './determinism.js'
 import { deriveFromEvent, findUnrepeatable, withoutMetadata } from './determinism.js'
+import { unsupported } from './frames.js'
 import { beginHistory, resumeHistory, retainHistories, suspendHistories } from './history.js'
 import type { Answers, Migration, Parking } from './messages.js'
 import { migrationStream, parkingType } from './messages.js'
@@ -14,7 +15,7 @@ import { parkStopped } from './parking.js'
 import { armRules, disarmRules } from './projections.js'
 import { quote } from './quoting.js'
 import { adoptSequences, readSequences } from './sequences.js'
-import { migrationStatements, unsupported } from './statements.js'
+import { migrationStatements } from './statements.js'
 
 /** New rules are tried on so many events. A later one that they cannot take stops their table, as one that is still to come would. */
 const eventsTried = 2000

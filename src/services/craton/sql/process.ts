@@ -1,55 +1,57 @@
-// The process that holds one tenant's tables: PostgreSQL as WebAssembly, fed and asked by the server. It is a process of its own, so
-// that a query without end can be ended, and never holds up the log.
+// The process that holds one tenant's tables at a time: PostgreSQL as WebAssembly, fed and asked by the server. It is a process of its own,
+// so that a query without end can be ended, and never holds up the log.
+import { writeSync } from 'node:fs'
 import { serialize } from 'node:v8'
 import type { PGlite } from '@electric-sql/pglite'
+import type { Engine } from './database.js'
 import { toSqlFailure } from './database.js'
-import { closeDatabase, engineOf, openDatabase } from './embedded.js'
-import { EmbeddedReader } from './embedded-reader.js'
-import type { Failure, Reply, Request } from './messages.js'
+import type { Place } from './embedded.js'
+import { closeDatabase, engineOf, onCrash, openDatabase } from './embedded.js'
+import { answerRead } from './embedded-reader.js'
+import { openEra } from './eras.js'
+import type { Failure, Reply, Request, RequestOf } from './messages.js'
 import { TenantDatabase } from './tenant-database.js'
 
-/** The server holds a result in memory whole, in the thread of Raft. */
-const replyBytesMax = 64 * 1024 * 1024
+type Message = Exclude<Request, { kind: 'open' }> | (RequestOf<'open'> & Place)
 
-const [directory = ''] = process.argv.slice(2)
-let opened: { pglite: PGlite; tables: TenantDatabase; reader: EmbeddedReader } | undefined
+let opened: { pglite: PGlite; engine: Engine; tables: TenantDatabase; directory: string } | null =
+  null
 
-process.on('message', (request: Request) => {
+process.on('message', (request: Message) => {
   answer(request)
     .then(
       (value): Reply => ({ value }),
       (error: unknown): Reply => ({ failure: toFailure(error) }),
     )
-    .then((reply) => process.send?.(encode(reply)))
-    .catch((error: unknown) => {
-      console.error(error instanceof Error ? error.message : JSON.stringify(error))
-      process.exit(1)
-    })
+    .then((reply) => process.send?.(serialize(reply)))
+    .catch(crash)
 })
 process.once('disconnect', () => process.exit(0))
 // The server ends its databases itself. Ctrl-C and systemd signal this process too, which would end it in the middle.
 process.on('SIGINT', () => undefined)
 process.on('SIGTERM', () => undefined)
 
-async function answer(request: Request): Promise<unknown> {
+async function answer(request: Message): Promise<unknown> {
   if (request.kind === 'open') {
-    const pglite = await openDatabase(directory, request.key)
-    const tables = await TenantDatabase.open(engineOf(pglite), request.key)
-    opened = { pglite, tables, reader: new EmbeddedReader(pglite) }
+    const pglite = await openDatabase(request, request.key)
+    onCrash(pglite, crash)
+    const engine = engineOf(pglite)
+    const tables = await TenantDatabase.open(engine, request.key)
+    opened = { pglite, engine, tables, directory: request.directory }
     return tables.progress
   }
-  if (opened === undefined) return null
-  if (request.kind === 'close') return closeDatabase(opened.pglite, directory)
-  return request.kind === 'query' || request.kind === 'simple' || request.kind === 'extended'
-    ? opened.reader.answer(request)
-    : opened.tables.answer(request)
+  if (opened === null) throw new Error('no database is open')
+  const { pglite, engine, tables, directory } = opened
+  if (request.kind === 'read') return answerRead(pglite, engine, request)
+  if (request.kind === 'era') return openEra(engine, request.position)
+  if (request.kind !== 'close') return tables.answer(request)
+  opened = null
+  return closeDatabase(pglite, directory)
 }
 
-function encode(reply: Reply): Buffer {
-  const bytes = serialize(reply)
-  if (bytes.length <= replyBytesMax) return bytes
-  const message = `the result has ${bytes.length} bytes, and at most ${replyBytesMax} are sent; fetch it in parts with WHERE or LIMIT`
-  return encode({ failure: { code: 'limit_exceeded', message, fields: { sqlstate: '54000' } } })
+function crash(error: unknown): never {
+  writeSync(2, error instanceof Error ? error.message : JSON.stringify(error))
+  process.exit(1)
 }
 
 /** What PostgreSQL says, with its SQLSTATE. @throws what broke the WebAssembly instance, which is of no use after it. */

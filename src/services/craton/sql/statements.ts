@@ -1,14 +1,6 @@
 import { loadModule, parseSync } from 'libpg-query'
 import { CratonError } from '../core/errors.js'
-
-/** One statement of a client. */
-export interface Statement {
-  readonly sql: string
-  /** `read` is run; `session` is answered and changes nothing, since every statement here reads on its own. */
-  readonly kind: 'read' | 'session'
-  /** Such as SET or BEGIN. */
-  readonly tag: string
-}
+import { unsupported } from './frames.js'
 
 /** What is read here of a node of PostgreSQL's syntax tree. */
 interface SyntaxNode {
@@ -26,51 +18,8 @@ interface Parsed {
   readonly stmt_len?: number
 }
 
-const readKinds = new Set(['SelectStmt', 'ExplainStmt', 'VariableShowStmt'])
-const sessionTags: Readonly<Record<string, string>> = {
-  VariableSetStmt: 'SET',
-  DiscardStmt: 'DISCARD ALL',
-  DeallocateStmt: 'DEALLOCATE',
-}
-const transactionTags: Readonly<Record<string, string>> = {
-  TRANS_STMT_BEGIN: 'BEGIN',
-  TRANS_STMT_START: 'START TRANSACTION',
-  TRANS_STMT_COMMIT: 'COMMIT',
-  TRANS_STMT_ROLLBACK: 'ROLLBACK',
-}
-
 /** Loads the parser; once, before anything is parsed. */
 export const loadParser: () => Promise<void> = loadModule
-
-/** The statements of a text, apart.
- *  @throws sql_failed when PostgreSQL's grammar refuses it; sql_unsupported for what writes. */
-export function readStatements(text: string): Statement[] {
-  return parse(text).map(({ sql, kind, node }) => {
-    if (readKinds.has(kind)) return { sql, kind: 'read', tag: 'SELECT' }
-    const tag = kind === 'TransactionStmt' ? transactionTags[node.kind ?? ''] : sessionTags[kind]
-    if (tag !== undefined) return { sql, kind: 'session', tag }
-    throw unsupported(
-      'only SELECT is answered here; events are written by POST /v1/tenants/ID/events, tables by migrations',
-    )
-  })
-}
-
-/** @returns undefined for an empty text. @throws as `readStatements` does, and for several statements. */
-export function readStatement(text: string): Statement | undefined {
-  const [statement, ...others] = readStatements(text)
-  if (others.length === 0) return statement
-  throw new CratonError('invalid_request', 'one statement at a time', { sqlstate: '42601' })
-}
-
-/** `AS OF` works by the search path, so a name with its schema would silently show the rows of today. @throws sql_unsupported. */
-export function refuseQualified({ sql }: Statement): void {
-  const [, schema] =
-    /"schemaname":"(?!pg_catalog"|information_schema")([^"]*)"/.exec(
-      JSON.stringify(parseText(sql)),
-    ) ?? []
-  if (schema !== undefined)
-    throw unsupported(`with AS OF, name tables without their schema (${schema})`)
-}
 
 /** A migration without its BEGIN and COMMIT: the whole of it is one transaction, which it must not end. @throws sql_failed, sql_unsupported. */
 export function migrationStatements(text: string): { sql: string; kind: string }[] {
@@ -98,9 +47,6 @@ export function targetsOf(definition: string): string[] {
     `rule ${rulename} must be ON INSERT TO events DO ALSO with INSERT, UPDATE or DELETE`,
   )
 }
-
-export const unsupported = (message: string): CratonError =>
-  new CratonError('sql_unsupported', message, { sqlstate: '0A000' })
 
 function parse(text: string): { sql: string; kind: string; node: SyntaxNode }[] {
   const bytes = Buffer.from(text)

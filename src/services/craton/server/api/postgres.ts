@@ -4,8 +4,8 @@ import { CratonError } from '../../core/errors.js'
 import { errorFrame, frame, frameHeadBytes, takeText, typeOf } from '../../sql/frames.js'
 import { toCratonError } from '../cluster/replica.js'
 import type { Services } from '../services.js'
-import { runQuery } from '../tables/query.js'
-import { Session, welcome } from '../tables/session.js'
+import { Session } from '../session/session.js'
+import { positionIn, runRead } from '../tables/query.js'
 import { admitToTenant } from './admission.js'
 import { started } from '../routes/probes.js'
 
@@ -29,7 +29,7 @@ export class PostgresClients {
   /** @param secure takes over a connection that asks for TLS; null when there is none. */
   accept(socket: Socket, secure: (() => void) | null): void {
     this.#greet(socket, secure).catch((error: unknown) => {
-      socket.end(errorFrame(toCratonError(error)), () => socket.destroy())
+      socket.end(errorFrame(toCratonError(error), 'FATAL'), () => socket.destroy())
     })
   }
 
@@ -43,13 +43,12 @@ export class PostgresClients {
       this.accept(socket, secure)
     } else {
       if (code === cancelRequest) this.#sessions.get(greeting.toString('hex', 8))?.cancel()
-      else await this.#serve(socket, await this.#admit(socket, databaseOf(greeting)))
+      else await this.#serve(socket, parametersOf(greeting))
       socket.destroySoon()
     }
   }
 
-  async #admit(socket: Socket, database: string): Promise<Session> {
-    const services = started(this.#services())
+  async #admit(socket: Socket, services: Services, database: string): Promise<Session> {
     const { gate, rateLimit, replica } = services
     const caller =
       gate.callerOfSql(socket, null) ?? gate.callerOfSql(socket, await askPassword(socket))
@@ -59,35 +58,72 @@ export class PostgresClients {
         'the password must be an API key, unless the connection has a client certificate',
       )
     const tenant = admitToTenant(services, caller, 'read', database)
-    return new Session(async (query, signal) => {
-      rateLimit.take(`${caller.name} ${socket.remoteAddress ?? ''}`, Date.now())
+    const connection = services.databases.backend.connect(true)
+    const position = async (): Promise<number> => {
       await replica.barrier()
-      return runQuery(services, tenant, query, { position: replica.log.size - 1, signal })
-    })
+      return replica.log.size - 1
+    }
+    const isAbandoned = (): boolean => socket.destroyed
+    return new Session(
+      {
+        connection,
+        positionOf: (unit, value) => positionIn(replica.log, unit, value),
+        read: (read, options, emit) => {
+          rateLimit.take(`${caller.name} ${socket.remoteAddress ?? ''}`, Date.now())
+          return runRead(
+            services,
+            { tenant, connection, position },
+            { read, options: { ...options, isAbandoned } },
+            emit,
+          )
+        },
+      },
+      senderTo(socket),
+    )
   }
 
-  async #serve(socket: Socket, session: Session): Promise<void> {
+  async #serve(socket: Socket, parameters: ReadonlyMap<string, string>): Promise<void> {
+    const services = started(this.#services())
+    const database = parameters.get('database') ?? parameters.get('user') ?? ''
+    const session = await this.#admit(socket, services, database)
     const key = randomBytes(8)
     this.#sessions.set(key.toString('hex'), session)
     socket.setTimeout(0)
     try {
-      await send(socket, [...welcome(key), session.ready()])
+      const version = await services.databases.backend.version(parameters.get('application_name'))
+      await session.start(parameters, version, key)
       for (;;) {
-        const message = await readMessage(socket, frameHeadBytes, messageBytesMax)
+        const message = await nextMessage(socket, session)
         if (typeOf(message) === 'X') return
-        await send(socket, await session.answer(message))
+        await session.answer(message)
       }
     } finally {
       this.#sessions.delete(key.toString('hex'))
+      await session.close()
     }
   }
 }
 
-function databaseOf(greeting: Buffer): string {
+function parametersOf(greeting: Buffer): Map<string, string> {
   const words = greeting.toString('utf8', 8).split('\0')
-  const valueOf = (name: string): string | undefined =>
-    words.find((_, index) => index % 2 === 1 && words[index - 1] === name)
-  return valueOf('database') ?? valueOf('user') ?? ''
+  const parameters = new Map<string, string>()
+  for (let at = 0; (words[at] ?? '') !== ''; at += 2)
+    parameters.set(words[at] ?? '', words[at + 1] ?? '')
+  return parameters
+}
+
+/** @throws when the client stays silent for longer than its session allows. */
+async function nextMessage(socket: Socket, { idleLimit }: Session): Promise<Buffer> {
+  const message = readMessage(socket, frameHeadBytes, messageBytesMax)
+  if (idleLimit.ms === Infinity) return message
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      reject(idleLimit.error())
+    }, idleLimit.ms)
+    message.then(resolve, reject).finally(() => {
+      clearTimeout(timer)
+    })
+  })
 }
 
 async function askPassword(socket: Socket): Promise<string> {
@@ -97,8 +133,14 @@ async function askPassword(socket: Socket): Promise<string> {
 }
 
 /** Waits for a client that reads slowly. */
-const send = (socket: Socket, messages: readonly Buffer[]): Promise<unknown> =>
-  new Promise((resolve) => socket.write(Buffer.concat(messages), resolve))
+const senderTo =
+  (socket: Socket) =>
+  (messages: readonly Buffer[]): Promise<void> =>
+    new Promise((resolve) =>
+      socket.write(Buffer.concat(messages), () => {
+        resolve()
+      }),
+    )
 
 /** Reads one message and leaves what follows it in the socket. @param headBytes up to the end of its length. */
 async function readMessage(socket: Socket, headBytes: number, bytesMax: number): Promise<Buffer> {

@@ -168,6 +168,16 @@ export const configKeys = {
       '1GB',
       'Memory for databases of tenants; the ones asked longest ago are closed.',
     ),
+    postgres_url: {
+      default: '',
+      expected: 'a URL such as postgresql://craton:PASSWORD@host:5432/postgres',
+      meaning: 'A PostgreSQL server that holds the tables in place of the embedded one.',
+      read: (given: unknown) =>
+        typeof given === 'string' &&
+        (given === '' || (/^postgres(ql)?:\/\/[^/]/.test(given) && URL.canParse(given)))
+          ? given
+          : undefined,
+    },
     checkpoint_interval: integer(10_000, 1, 10_000_000, 'Entries after which files are synced.'),
     query_timeout: duration('30s', 'A query that runs for longer is cancelled.'),
   },

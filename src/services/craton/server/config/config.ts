@@ -112,7 +112,7 @@ function readSection(
     const value = key.read(given)
     if (value === undefined) {
       problems.push(
-        `${full} in ${layer.source} is ${JSON.stringify(given)}; it must be ${key.expected}`,
+        `${full} in ${layer.source} is ${name === 'postgres_url' ? 'malformed' : JSON.stringify(given)}; it must be ${key.expected}`,
       )
     }
     return [name, value ?? key.default]
@@ -199,3 +199,12 @@ function contradictions(config: Config, file: Layer): string[] {
 /** Whether an account on this machine is served without credentials. */
 export const trustsLoopback = ({ auth, security }: Config): boolean =>
   auth.mode !== 'api-key' && !security.require_client_cert
+
+/** The configuration as it may be shown. */
+export function withoutSecrets(config: Config): Config {
+  if (config.projections.postgres_url === '') return config
+  const url = new URL(config.projections.postgres_url)
+  if (url.password !== '') url.password = 'REDACTED'
+  if (url.searchParams.has('password')) url.searchParams.set('password', 'REDACTED')
+  return { ...config, projections: { ...config.projections, postgres_url: url.href } }
+}

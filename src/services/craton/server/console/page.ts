@@ -3,6 +3,7 @@ import { canonicalText } from '../../core/event.js'
 import type { ReadEvent } from '../events/reader.js'
 import { trustsLoopback } from '../config/config.js'
 import type { Services } from '../services.js'
+import { backendReasons } from './backend-reasons.js'
 import { answerQuery, count, tableSections } from './tables.js'
 
 /** Events that the table shows. */
@@ -12,6 +13,7 @@ const lookBacks = [newestMax, 100, 2_000]
 
 export function addConsolePage(pages: ConsolePages, services: Services): void {
   const link = { name: 'craton', key: 'c' }
+  services.replica.why.add('craton-tables', () => backendReasons(services))
   // The console lets in whoever is on this machine, so it must not show more than the API shows them.
   if (!trustsLoopback(services.config)) {
     const note = 'This node asks every caller for credentials: use craton-admin or psql.'

@@ -13,7 +13,7 @@ import type { Projection } from '../../sql/messages.js'
 import { eventually, tenantOf } from '../routes/parameters.js'
 import type { Services } from '../services.js'
 import type { Database } from '../tables/database.js'
-import { runQuery } from '../tables/query.js'
+import { queryAsJson } from '../tables/json-query.js'
 
 const rowsMax = 100
 const cellCharactersMax = 200
@@ -68,12 +68,7 @@ async function resultOf(
     position === null ? text : `${text.trimEnd().replace(/;$/, '')}\nAS OF POSITION ${position}`
   const startMs = performance.now()
   const newest = { position: await eventually(services, {}) }
-  const { names, rows } = await runQuery(
-    services,
-    tenant,
-    { kind: 'query', sql, params: [] },
-    newest,
-  )
+  const { names, rows } = await queryAsJson(services, tenant, { sql, params: [] }, newest)
   const took = `${(performance.now() - startMs).toFixed(1)} ms`
   const shown = rows.slice(0, rowsMax).map((row) => ({ cells: row.map(cellOf) }))
   const isNumber = (at: number): boolean =>
@@ -85,11 +80,9 @@ async function resultOf(
   }
 }
 
-function cellOf(value: unknown): string {
-  if (value === null) return 'NULL'
-  if (value instanceof Date) return value.toISOString()
-  const text =
-    typeof value === 'string' || typeof value === 'bigint' ? String(value) : JSON.stringify(value)
+function cellOf(json: string): string {
+  if (json === 'null') return 'NULL'
+  const text = json.startsWith('"') ? (JSON.parse(json) as string) : json
   return text.length > cellCharactersMax ? `${text.slice(0, cellCharactersMax)}…` : text
 }
 

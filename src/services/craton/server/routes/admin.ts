@@ -7,6 +7,7 @@ import { clusterStatus } from '../cluster/cluster-status.js'
 import { readMasterKeyFile } from '../cluster/open-master-key.js'
 import { repairLog } from '../../store/repair.js'
 import { segmentCopies } from '../cluster/fetch-segment.js'
+import { withoutSecrets } from '../config/config.js'
 import type { Services } from '../services.js'
 import { nodeStatus } from '../cluster/status.js'
 
@@ -20,7 +21,7 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
     app.get('/v1/status', operate, () => ({ ...nodeStatus(services), version }))
     app.get('/status', { config: { access: 'public' } }, () => nodeStatus(services))
     app.get('/v1/cluster', operate, () => clusterStatus(services))
-    app.get('/v1/configuration', () => services.config)
+    app.get('/v1/configuration', () => withoutSecrets(services.config))
     app.get('/v1/master-key', audited, ({ raw, headers }, reply) => {
       refuseForeignCaller(services.gate.callerOf(raw.socket, headers))
       return reply.type('text/plain').send(readMasterKeyFile(services.config))

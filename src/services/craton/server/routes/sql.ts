@@ -7,7 +7,7 @@ import type { ReadQuery, TenantParameters } from './parameters.js'
 import type { Migration, Parking, Projection } from '../../sql/messages.js'
 import { migrationStream, parkingType } from '../../sql/messages.js'
 import { projectionsGate, requireGate } from '../cluster/gates.js'
-import { runQuery } from '../tables/query.js'
+import { formatResult, queryAsJson } from '../tables/json-query.js'
 
 /** A migration may copy tables, and its rules see every event. */
 const migrationMs = 600_000
@@ -19,7 +19,7 @@ export function sqlRoutes(services: Services): (app: FastifyInstance) => Promise
     app.post<{ Params: TenantParameters; Querystring: ReadQuery }>(
       '/v1/tenants/:tenant/sql',
       { config: { access: 'read' } },
-      async (request) => {
+      async (request, reply) => {
         const tenant = tenantOf(services, request.params)
         const { sql, params = [], consistency } = readBody(request)
         if (typeof sql !== 'string' || !Array.isArray(params)) {
@@ -31,12 +31,13 @@ export function sqlRoutes(services: Services): (app: FastifyInstance) => Promise
         const asked = typeof consistency === 'string' ? { consistency } : request.query
         const position = await eventually(services, asked)
         const { traceparent } = request.headers
-        return runQuery(
+        const result = await queryAsJson(
           services,
           tenant,
-          { kind: 'query', sql, params },
+          { sql, params },
           { position, traceparent, isAbandoned: () => request.socket.destroyed },
         )
+        return reply.type('application/json').send(formatResult(result))
       },
     )
     app.post<{ Params: TenantParameters }>(

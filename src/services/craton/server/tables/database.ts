@@ -1,16 +1,12 @@
-import type { ChildProcess } from 'node:child_process'
-import { fork } from 'node:child_process'
-import { fileURLToPath } from 'node:url'
-import { deserialize } from 'node:v8'
 import { CratonError } from '../../core/errors.js'
-import type { Answers, Preview, Progress, Reply, Request, Stop } from '../../sql/messages.js'
+import type { Answers, Preview, Progress, Request, Stop, TableWarning } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import { Signal } from '../../store/signal.js'
 import type { Logger } from '../telemetry/log.js'
 import { Turns } from '../../store/turns.js'
-import { takeRequest } from './feed.js'
+import type { Host } from './backend.js'
+import { readBatch, takeRequest } from './feed.js'
 
-const program = fileURLToPath(new URL('../../sql/process.js', import.meta.url))
 const batchRecords = 1000
 const closeMs = 5000
 /** Events gather for so long unless somebody waits for them: a transaction costs as much as some dozens of them. */
@@ -23,37 +19,35 @@ export interface DatabaseParts {
   readonly preview?: Preview | undefined
 }
 
-/** What ends a request early. PostgreSQL cannot be interrupted here, so one that has begun ends with the process. */
+/** What ends a request early. PGlite cannot be interrupted, so there one that has begun ends with the process. */
 export interface Limits {
   /** Counts from the moment that it is this request's turn. */
   readonly runMsMax?: number
   readonly signal?: AbortSignal | undefined
   /** Asked when it is this request's turn. Unlike the signal it never ends the process, which others share. */
   readonly isAbandoned?: () => boolean
+  /** The names that it may read, none of which may be in a backfill; null for all. */
+  readonly relations?: readonly string[] | null
 }
 
-/** The process ended through no fault of this request, so the next process may be asked the same. */
+/** The host ended through no fault of this request, so the next one may be asked the same. */
 export class DatabaseEnded extends CratonError {
-  constructor(tenant: number) {
-    super(
-      'unavailable',
-      `the tables of tenant ${tenant} were closed; the log of the server says why`,
-    )
+  constructor(tenant: number, why = 'the log of the server says why') {
+    super('unavailable', `the tables of tenant ${tenant} were closed: ${why}`)
   }
 }
 
-/** A tenant's tables, in a process of their own that this one feeds. */
+type Ask = <Asked extends Request>(request: Asked) => Promise<Answers[Asked['kind']]>
+
+/** A tenant's open tables, which this feeds with the log. */
 export class Database {
   readonly tenant: number
+  readonly host: Host
   readonly #log: EventLog
   readonly #logger: Logger
-  readonly #child: ChildProcess
-  readonly #ended: Promise<void>
   readonly #turns = new Turns()
   readonly #advanced = new Signal()
   readonly #wanted = new Signal()
-  /** Takes the reply to the request that is under way; null when the process has ended. */
-  #onReply: (reply: Reply | null) => void = () => undefined
   #progress: Progress | null = null
   /** Somebody waits until the tables are here. */
   #wantedPosition = -1
@@ -61,30 +55,14 @@ export class Database {
   #isBroken = false
   #steps = 0
 
-  constructor(directory: string, key: Buffer, { tenant, log, logger, preview }: DatabaseParts) {
+  constructor(host: Host, key: Buffer, { tenant, log, logger, preview }: DatabaseParts) {
     this.tenant = tenant
     this.#log = log
     this.#logger = logger
-    this.#child = fork(program, [directory], {
-      serialization: 'advanced',
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
-    })
-    this.#child.stderr?.on('data', (words: Buffer) => {
-      logger.warn({ tenant }, words.toString().trim())
-    })
-    this.#child.on('message', (bytes: Buffer) => {
-      this.#onReply(deserialize(bytes) as Reply)
-    })
-    this.#child.on('error', () => {
-      this.#kill()
-    })
-    this.#ended = new Promise((resolve) => {
-      this.#child.once(this.#child.pid === undefined ? 'error' : 'exit', () => {
-        this.#isOpen = false
-        this.#onReply(null)
-        this.#advanced.notify()
-        resolve()
-      })
+    this.host = host
+    void host.ended.then(() => {
+      this.#isOpen = false
+      this.#advanced.notify()
     })
     this.#feed(key, preview).catch((error: unknown) => {
       this.#fail(error as Error)
@@ -114,6 +92,10 @@ export class Database {
     return this.#steps
   }
 
+  get warnings(): readonly TableWarning[] {
+    return this.#progress?.warnings ?? []
+  }
+
   /** The log is in the tables up to here. */
   get position(): number {
     return this.#progress?.position ?? -1
@@ -121,9 +103,16 @@ export class Database {
 
   /** @throws what the database refuses; DatabaseEnded. */
   ask<Asked extends Request>(request: Asked, limits: Limits = {}): Promise<Answers[Asked['kind']]> {
-    return this.#turns.take(async () => {
-      if (!this.#isOpen) throw new DatabaseEnded(this.tenant)
-      return (await this.#run(request, limits)) as Answers[Asked['kind']]
+    return this.inTurn((ask) => ask(request), limits)
+  }
+
+  /** Runs work while no other request does. */
+  inTurn<Value>(work: (ask: Ask) => Promise<Value>, limits: Limits = {}): Promise<Value> {
+    return this.#turns.take(() => {
+      if (!this.#isOpen) throw this.#ended()
+      if (limits.relations !== undefined && this.#inBackfill(limits.relations) !== undefined)
+        throw new DatabaseEnded(this.tenant, 'a backfill has begun; try again')
+      return work(((request) => this.#run(request, limits)) as Ask)
     })
   }
 
@@ -132,7 +121,7 @@ export class Database {
     this.#wantedPosition = Math.max(this.#wantedPosition, position)
     this.#wanted.notify()
     while (this.#progress === null || this.position < position) {
-      if (!this.#isOpen) throw new DatabaseEnded(this.tenant)
+      if (!this.#isOpen) throw this.#ended()
       if (Date.now() > deadlineMs) {
         const message = `the tables of tenant ${this.tenant} are at position ${this.position}, not yet at ${position}; try again`
         throw new CratonError('unavailable', message)
@@ -145,16 +134,16 @@ export class Database {
    *  @throws unavailable after the deadline; DatabaseEnded. */
   async backfilled(relations: readonly string[] | null, deadlineMs: number): Promise<void> {
     for (;;) {
-      const waited = this.#progress?.backfilling.find((name) => relations?.includes(name) ?? true)
+      const waited = this.#inBackfill(relations)
       if (waited === undefined) return
-      if (!this.#isOpen) throw new DatabaseEnded(this.tenant)
+      if (!this.#isOpen) throw this.#ended()
       if (Date.now() > deadlineMs)
         throw new CratonError('unavailable', `${waited} is being backfilled; try again`)
       await this.#advanced.next(1000)
     }
   }
 
-  /** Resolves when the process has ended. */
+  /** Resolves when the host has ended. */
   async close(): Promise<void> {
     const timer = setTimeout(() => {
       this.#kill()
@@ -162,56 +151,46 @@ export class Database {
     await this.#turns.take(async () => {
       if (!this.#isOpen) return
       this.#isOpen = false
-      await this.#exchange({ kind: 'close' })
-      if (this.#child.connected) this.#child.disconnect()
+      const reply = await this.host.exchange({ kind: 'close' })
+      if (reply !== null && 'value' in reply) this.host.release()
+      else this.host.kill()
     })
-    await this.#ended
+    await this.host.ended
     clearTimeout(timer)
   }
 
-  async #run(request: Request, { runMsMax, signal, isAbandoned }: Limits): Promise<unknown> {
-    if (isAbandoned?.() === true) throw cancelled('its client has left')
-    if (signal?.aborted === true) throw cancelled('its client asked for that')
+  async #run(request: Request, limits: Limits): Promise<unknown> {
+    if (limits.isAbandoned?.() === true) throw cancelled('its client has left')
+    if (limits.signal?.aborted === true) throw cancelled('its client asked for that')
     let reason: CratonError | undefined
-    const end = (why: string) => (): void => {
-      reason = cancelled(why)
+    const unwatch = watchLimits(limits, (why) => {
+      reason = why
       this.#kill()
-    }
-    const cancel = end('its client asked for that')
-    const timer =
-      runMsMax === undefined
-        ? undefined
-        : setTimeout(end(`it ran for more than ${runMsMax / 1000} s`), runMsMax)
-    signal?.addEventListener('abort', cancel)
-    const reply = await this.#exchange(request)
-    signal?.removeEventListener('abort', cancel)
-    clearTimeout(timer)
-    if (reply === null) throw reason ?? this.#whyEnded()
+    })
+    const reply = await this.host.exchange(request)
+    unwatch()
+    if (reply === null) throw reason ?? this.host.whyEnded()
     if ('value' in reply) return reply.value
     throw new CratonError(reply.failure.code, reply.failure.message, reply.failure.fields)
   }
 
-  #exchange(request: Request): Promise<Reply | null> {
-    return new Promise((resolve) => {
-      this.#onReply = resolve
-      this.#child.send(request)
-    })
+  #inBackfill(relations: readonly string[] | null): string | undefined {
+    return this.#progress?.backfilling.find((name) => relations?.includes(name) ?? true)
   }
 
-  #whyEnded(): CratonError {
-    if (this.#child.signalCode === 'SIGKILL') return new DatabaseEnded(this.tenant)
-    const message = `PostgreSQL crashed for tenant ${this.tenant}, and starts again; the log of the server says why`
-    return new CratonError('sql_failed', message, { sqlstate: 'XX000' })
+  /** A request that was not under way is not to blame for a crash. */
+  #ended(): CratonError {
+    const reason = this.host.whyEnded()
+    return reason instanceof DatabaseEnded ? reason : new DatabaseEnded(this.tenant)
   }
 
   async #feed(key: Buffer, preview: Preview | undefined): Promise<void> {
     this.#advance(await this.ask({ kind: 'open', key }))
     this.#logger.debug({ tenant: this.tenant, position: this.position }, 'Tables were opened')
     while (this.#isOpen) {
-      const records = this.#log.read(this.position + 1, batchRecords)
-      const upTo = records.at(-1)?.position ?? this.position
+      const { records, upTo } = readBatch(this.#log, this.tenant, this.position, batchRecords)
       const isBackfilling = (): boolean => this.#progress?.backfilling.length !== 0
-      if (records.length === 0 && !isBackfilling()) {
+      if (upTo === this.position && !isBackfilling()) {
         await this.#log.changed.next()
         continue
       }
@@ -243,9 +222,28 @@ export class Database {
 
   #kill(): void {
     this.#isOpen = false
-    this.#child.kill('SIGKILL')
+    this.host.kill()
   }
 }
 
-const cancelled = (why: string): CratonError =>
+/** Calls `stop` when a request runs out of time or is cancelled. @returns what ends the watch. */
+export function watchLimits(
+  { runMsMax, signal }: Limits,
+  stop: (reason: CratonError) => void,
+): () => void {
+  const cancel = (): void => {
+    stop(cancelled('its client asked for that'))
+  }
+  const expire = (): void => {
+    stop(cancelled(`it ran for more than ${(runMsMax ?? 0) / 1000} s`))
+  }
+  const timer = runMsMax === undefined ? undefined : setTimeout(expire, runMsMax)
+  signal?.addEventListener('abort', cancel)
+  return () => {
+    signal?.removeEventListener('abort', cancel)
+    clearTimeout(timer)
+  }
+}
+
+export const cancelled = (why: string): CratonError =>
   new CratonError('sql_failed', `the statement was cancelled: ${why}`, { sqlstate: '57014' })

@@ -7,21 +7,25 @@ import { Signal } from '../../store/signal.js'
 import type { Config } from '../config/config.js'
 import type { Tenants } from '../events/tenants.js'
 import type { Logger } from '../telemetry/log.js'
+import { ServerBackend } from '../postgres/backend.js'
+import type { Backend } from './backend.js'
 import type { Database, Limits } from './database.js'
 import { DatabaseEnded } from './database.js'
-import { EmbeddedStore } from './embedded-store.js'
+import { DirectoryStore } from './directory-store.js'
+import { EmbeddedBackend } from './embedded-backend.js'
 import { TenantTables } from './tenant-tables.js'
 
-/** About what an open database takes of `projections.cache_size`. */
-const databaseBytes = 256 * 1024 * 1024
 const waitMsDefault = 60_000
 const attemptsMax = 3
+const evictionsWindowMs = 600_000
 
 interface DatabasesParts {
   readonly config: Config
   readonly tenants: Tenants
   readonly log: EventLog
   readonly logger: Logger
+  /** The name of the log, which no other cluster has. */
+  readonly origin: string
 }
 
 interface AskOptions extends Limits {
@@ -33,22 +37,34 @@ interface AskOptions extends Limits {
   readonly isWhole?: boolean
 }
 
-/** The tables of all tenants. Each open database takes some hundred megabytes, so those asked longest ago are closed. */
+/** The tables of all tenants. Each open database takes memory or a connection, so those asked longest ago are closed. */
 export class Databases {
+  readonly backend: Backend
   readonly #parts: DatabasesParts
-  readonly #openMax: number
   readonly #tables = new Map<number, TenantTables>()
   /** Those that may be open, the one asked longest ago first, with the number of their requests under way. */
   readonly #admitted = new Map<TenantTables, { requests: number }>()
   readonly #released = new Signal()
+  #evictedAtMs: number[] = []
   #isClosed = false
 
   constructor(parts: DatabasesParts) {
     this.#parts = parts
-    this.#openMax = Math.max(1, Math.floor(parts.config.projections.cache_size / databaseBytes))
+    const { config, logger, origin, tenants } = parts
+    const { postgres_url: url, cache_size: cacheBytes } = config.projections
+    this.backend =
+      url === ''
+        ? new EmbeddedBackend(cacheBytes, logger, (id) => databaseName(tenants.get(id)))
+        : new ServerBackend(url, `${origin} ${config.server.node_id}`, logger)
   }
 
-  /** Those whose processes run. */
+  /** How often in the last ten minutes an embedded database was closed to make room for another. */
+  get evictions(): number {
+    this.#evictedAtMs = this.#evictedAtMs.filter((ms) => ms > Date.now() - evictionsWindowMs)
+    return this.#evictedAtMs.length
+  }
+
+  /** Those that follow the log. */
   opened(): Database[] {
     return [...this.#tables.values()].flatMap(({ current }) => current ?? [])
   }
@@ -57,14 +73,23 @@ export class Databases {
   ask<Asked extends Request>(
     tenant: number,
     request: Asked,
-    { position = -1, waitMsMax = waitMsDefault, isWhole = false, ...limits }: AskOptions = {},
+    options: AskOptions = {},
   ): Promise<Answers[Asked['kind']]> {
+    return this.use(tenant, options, (database) => database.ask(request, options))
+  }
+
+  /** Runs work on a tenant's live database, and again if that ends in between. */
+  use<Value>(
+    tenant: number,
+    { position = -1, waitMsMax = waitMsDefault, isWhole = false, relations = [] }: AskOptions,
+    work: (database: Database) => Promise<Value>,
+  ): Promise<Value> {
     const deadlineMs = Date.now() + waitMsMax
     return this.#use(tenant, deadlineMs, async (tables) => {
       const database = await tables.open()
       await database.reach(position, deadlineMs)
-      await database.backfilled(isWhole ? null : wordsOf(request), deadlineMs)
-      return database.ask(request, limits)
+      await database.backfilled(isWhole ? null : relations, deadlineMs)
+      return work(database)
     })
   }
 
@@ -112,6 +137,7 @@ export class Databases {
   async close(): Promise<void> {
     this.#isClosed = true
     await Promise.all([...this.#tables.values()].map((tables) => tables.close()))
+    await this.backend.close()
   }
 
   async #use<Value>(
@@ -120,18 +146,18 @@ export class Databases {
     work: (tables: TenantTables) => Promise<Value>,
   ): Promise<Value> {
     const tables = this.#of(tenant)
-    while (!this.#admitted.has(tables) && this.#admitted.size >= this.#openMax)
+    while (!this.#admitted.has(tables) && this.#admitted.size >= this.backend.openMax)
       await this.#makeRoom(deadlineMs)
     const use = this.#admitted.get(tables) ?? { requests: 0 }
     this.#admitted.delete(tables)
     this.#admitted.set(tables, use)
     use.requests += 1
     try {
-      for (let attempt = 1; attempt <= attemptsMax && !this.#isClosed; attempt += 1) {
+      for (let attempt = 1; !this.#isClosed; attempt += 1) {
         try {
           return await work(tables)
         } catch (error) {
-          if (!(error instanceof DatabaseEnded)) throw error
+          if (!(error instanceof DatabaseEnded) || attempt === attemptsMax) throw error
         }
       }
       throw new DatabaseEnded(tenant)
@@ -145,12 +171,11 @@ export class Databases {
     const [idle] = [...this.#admitted].find(([, { requests }]) => requests === 0) ?? []
     if (idle !== undefined) {
       this.#admitted.delete(idle)
+      if (this.backend instanceof EmbeddedBackend)
+        this.#evictedAtMs = [...this.#evictedAtMs.slice(-999), Date.now()]
       await idle.close()
     } else if (Date.now() < deadlineMs) await this.#released.next(1000)
-    else {
-      const message = `projections.cache_size has room for the tables of ${this.#openMax} tenants, and all are in use; raise it, or try again`
-      throw new CratonError('unavailable', message)
-    }
+    else throw new CratonError('unavailable', this.backend.whenFull)
   }
 
   #of(tenant: number): TenantTables {
@@ -161,10 +186,11 @@ export class Databases {
         tenant,
         log,
         logger,
-        store: new EmbeddedStore(path.join(config.storage.data_dir, 'projections'), {
+        store: new DirectoryStore(path.join(config.storage.data_dir, 'projections'), {
           tenant,
           log,
           logger,
+          backend: this.backend,
           key: () => tenants.rawKey(tenant),
         }),
       })
@@ -173,10 +199,6 @@ export class Databases {
   }
 }
 
-/** Every name that a query may mean. */
-function wordsOf(request: Request): string[] {
-  if (!('asOf' in request)) return []
-  return [...request.sql.matchAll(/"((?:[^"]|"")+)"|[\p{L}\d_$]+/gu)].map(
-    ([word, quoted]) => quoted?.replaceAll('""', '"') ?? word.toLowerCase(),
-  )
-}
+/** The tenant's name, if PostgreSQL takes it as that of a database. */
+const databaseName = ({ id, name }: { id: number; name: string }): string =>
+  /^\w[\w.-]{0,62}$/.test(name) ? name : String(id)

@@ -1,60 +1,134 @@
 import { CratonError } from '../../core/errors.js'
 import { parseHead } from '../../core/record.js'
-import type { Answers, Query, Request } from '../../sql/messages.js'
+import type { AsOf } from '../../sql/client-statement.js'
+import { syntaxError } from '../../sql/client-statement.js'
+import { resultBytesMax, sqlError, tooLarge, warningFrame } from '../../sql/frames.js'
+import { readBinding, readTypes, writeTypes } from '../../sql/parameters.js'
+import type { Emit, Read } from '../../sql/reading.js'
+import { aheadOf } from '../../sql/reading.js'
+import { isName, tokenize } from '../../sql/tokens.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { Services } from '../services.js'
-import type { Limits } from './database.js'
+import type { ReadLimits, SqlConnection, Use } from './backend.js'
 
-interface QueryOptions extends Pick<Limits, 'signal' | 'isAbandoned'> {
-  /** The tables must show the log up to here. */
-  readonly position: number
+/** The parameters of a statement, as the protocol carries them. */
+export type Arguments = Pick<Read, 'types' | 'values'>
+
+export interface ReadOptions extends Omit<ReadLimits, 'runMsMax'> {
+  /** Whether the statement must see every acknowledged event. */
+  readonly isCurrent: boolean
+  /** The session's own limit. */
+  readonly timeoutMs: number
+}
+
+interface Reader {
+  readonly tenant: number
+  readonly connection: SqlConnection
+  /** The position up to which the tables must show the log. */
+  readonly position: () => Promise<number>
   readonly traceparent?: unknown
 }
 
-const asOfPattern =
-  /\sAS\s+OF\s+(?:POSITION\s+(\d{1,15})|(?:TIMESTAMP|SYSTEM\s+TIME)\s+'([^']+)')[\s;]*$/i
 const timePattern =
   /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))? ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)?$/i
+const [bigint, timestamp, timestamptz] = [20, 1114, 1184]
+const integers = new Set([bigint, 21, 23])
+const postgresEpochMs = Date.UTC(2000, 0, 1)
 
-/** Answers the SQL of a client, which may end in `AS OF POSITION n` or `AS OF TIMESTAMP 't'`. */
-export async function runQuery<Asked extends Query>(
+/** Runs one statement of a client, and adds the warnings about the tables that it names. */
+export async function runRead(
   { config, databases, metrics, replica, tracer }: Services,
-  tenant: number,
-  query: Asked,
-  { position, traceparent, ...limits }: QueryOptions,
-): Promise<Answers[Asked['kind']]> {
+  { tenant, connection, position, traceparent }: Reader,
+  { read, options }: { readonly read: Read; readonly options: ReadOptions },
+  emit: Emit,
+): Promise<void> {
   const end = metrics.querySeconds.startTimer()
   const span = tracer.start('craton.query', traceparent)
+  const { isCurrent, timeoutMs, ...limits } = options
+  const names = new Set(
+    tokenize(`${read.before ?? ''}\n${read.sql}`)
+      .filter(isName)
+      .map(({ value }) => value),
+  )
+  const relations = options.isPinned ? null : [...names]
+  let wanted: Promise<number> | undefined
+  const use: Use = async (work) => {
+    wanted ??= isCurrent ? position() : Promise.resolve(-1)
+    const [newest, asOf] = [await wanted, read.asOf ?? -1]
+    if (asOf >= replica.log.size) throw aheadOf(asOf, replica.log.size - 1)
+    return databases.use(tenant, { position: Math.max(newest, asOf), relations }, work)
+  }
   try {
-    const { sql, asOf } = splitAsOf(query.sql, replica.log)
-    const request: Request = { ...query, sql, asOf }
-    const answer = await databases.ask(tenant, request, {
-      position: Math.max(position, Math.min(asOf ?? -1, replica.log.size - 1)),
-      runMsMax: config.projections.query_timeout,
-      ...limits,
-    })
-    return answer as Answers[Asked['kind']]
+    const runMsMax = Math.min(config.projections.query_timeout, timeoutMs)
+    const warnings = await connection.read(use, read, { ...limits, runMsMax, relations }, emit)
+    const own = warnings.filter((warning) => warning.relations.some((name) => names.has(name)))
+    if (own.length > 0) await emit(own.map(({ message }) => warningFrame(message)))
   } finally {
     span?.end()
     end()
   }
 }
 
-function splitAsOf(sql: string, log: EventLog): { sql: string; asOf: number | null } {
-  const match = asOfPattern.exec(sql)
-  if (match === null || endsInComment(sql.slice(0, match.index + 1))) return { sql, asOf: null }
-  const [, position, time = ''] = match
-  const asOf = position === undefined ? lastAt(log, readTime(time)) : Number(position)
-  return { sql: sql.slice(0, match.index), asOf }
+/** The whole answer to a statement. @throws limit_exceeded for one that is too large to be held. */
+export async function collect(run: (emit: Emit) => Promise<void>): Promise<Buffer[]> {
+  const parts: (readonly Buffer[])[] = []
+  let bytes = 0
+  await run((messages) => {
+    for (const { length } of messages) bytes += length
+    if (bytes > resultBytesMax) parts.length = 0
+    else parts.push(messages)
+  })
+  if (bytes > resultBytesMax) throw tooLarge()
+  return parts.flat()
 }
 
-const endsInComment = (sql: string): boolean =>
-  sql
-    .slice(sql.lastIndexOf('\n') + 1)
-    .replace(/'[^']*'|"[^"]*"/g, '')
-    .includes('--')
+/** Resolves an `AS OF` clause. Its parameter does not occur in the SQL that PostgreSQL gets, so it is given a type here. */
+export function withArguments(
+  asOf: AsOf | null,
+  bound: Arguments,
+  positionOf: (unit: AsOf['unit'], value: string) => number,
+): Arguments & Pick<Read, 'asOf'> {
+  if (asOf === null) return { ...bound, asOf }
+  const { unit, value } = asOf
+  if (value.kind === 'number' || value.kind === 'string')
+    return { ...bound, asOf: positionOf(unit, value.value) }
+  if (value.kind !== 'parameter') throw syntaxError(value)
+  const index = Number(value.value.slice(1)) - 1
+  const missing = sqlError('42P02', `there is no parameter ${value.value}`)
+  if (bound.types === undefined || bound.values === undefined || index < 0 || index >= 0xffff)
+    throw missing
+  const given = readTypes(bound.types)
+  const type = (given[index] ?? 0) || (unit === 'position' ? bigint : timestamptz)
+  const length = Math.max(given.length, index + 1)
+  const types = writeTypes(
+    Array.from({ length }, (_, at) => (at === index ? type : (given[at] ?? 0))),
+  )
+  if (bound.values === null) return { ...bound, types, asOf: null }
+  const { isBinary = false, bytes } = readBinding(bound.values).parameters[index] ?? {}
+  if (bytes === undefined) throw missing
+  if (bytes === null) throw sqlError('22004', `the parameter ${value.value} of AS OF is null`)
+  return {
+    ...bound,
+    types,
+    asOf: positionOf(unit, isBinary ? fromBinary(bytes, type) : bytes.toString()),
+  }
+}
 
-/** A time without a zone is UTC, as everywhere in these tables, whatever the zone of the machine. */
+/** The position that `AS OF POSITION` or `AS OF TIMESTAMP` names. */
+export function positionIn(log: EventLog, unit: AsOf['unit'], value: string): number {
+  if (unit === 'time') return lastAt(log, readTime(value))
+  if (/^\d{1,15}$/.test(value)) return Number(value)
+  throw sqlError('22023', `AS OF POSITION needs a whole number from 0 on, not "${value}"`)
+}
+
+function fromBinary(bytes: Buffer, type: number): string {
+  if (bytes.length === 8 && (type === timestamp || type === timestamptz))
+    return new Date(postgresEpochMs + Number(bytes.readBigInt64BE() / 1000n)).toJSON()
+  if (!integers.has(type) || ![2, 4, 8].includes(bytes.length)) return bytes.toString()
+  return String(bytes.length === 8 ? bytes.readBigInt64BE() : bytes.readIntBE(0, bytes.length))
+}
+
+/** A time without a zone is UTC, whatever the zone of the session or the machine. */
 function readTime(time: string): string {
   const [, day = '', clock = '00:00', hours = '+00', minutes = '00'] = timePattern.exec(time) ?? []
   const date = new Date(`${day}T${clock}${hours}:${minutes}`)

@@ -41,6 +41,8 @@ export function healthChecks(
       return { status: 'ok' }
     },
     projections: () => {
+      const { fault } = databases.backend
+      if (fault !== null) return { status: 'degraded', message: fault }
       const failed = databases
         .opened()
         .flatMap(({ tenant, failed: tables }) =>

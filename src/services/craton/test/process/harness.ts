@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { freePorts, TestProcess, until as eventually } from 'clustor/testing'
 import type { Ended } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
+import { PostgresServer } from './postgres-server.js'
 
 /** The package, as it is installed here. */
 export const installed = fileURLToPath(new URL('../../../', import.meta.url))
@@ -41,6 +42,7 @@ export async function until(what: string, holds: () => Promise<boolean> | boolea
 export class Bench {
   readonly directory: string
   readonly #servers: TestProcess[] = []
+  #postgres: Promise<PostgresServer> | undefined
 
   static async create(t: Owner): Promise<Bench> {
     const bench = new Bench(await mkdtemp(path.join(tmpdir(), 'craton-')))
@@ -50,6 +52,11 @@ export class Bench {
 
   private constructor(directory: string) {
     this.directory = directory
+  }
+
+  /** A PostgreSQL server, started by the first call. */
+  postgres(): Promise<PostgresServer> {
+    return (this.#postgres ??= PostgresServer.create(this.directory))
   }
 
   /** Starts a server, and resolves when it answers. @param folder of the package that it is from. */
@@ -88,9 +95,13 @@ export class Bench {
 
   async #remove(): Promise<void> {
     await Promise.all(this.#servers.map((server) => server.kill()))
+    await (await this.#postgres)?.stop()
     await rm(this.directory, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 })
   }
 }
+
+/** Whether `startServer` keeps the tables on a PostgreSQL server: `CRATON_TEST_BACKEND=server`. */
+export const isOnServer = process.env['CRATON_TEST_BACKEND'] === 'server'
 
 /** A node alone, and its client. */
 interface Started {
@@ -115,6 +126,7 @@ export async function startServer(
     CRATON_SERVER_CLUSTER_ADDRESS: `127.0.0.1:${cluster}`,
     CRATON_SERVER_HTTP_ADDRESS: `127.0.0.1:${front}`,
     CRATON_TELEMETRY_METRICS_ADDRESS: `127.0.0.1:${metrics}`,
+    ...(isOnServer ? { CRATON_PROJECTIONS_POSTGRES_URL: (await bench.postgres()).url } : {}),
     ...environment,
   }
   const server = await bench.start(args, settings)

@@ -1,5 +1,4 @@
 import { execFile } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { promisify } from 'node:util'
@@ -9,9 +8,9 @@ import test from 'ava'
 import { freePorts } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
 import { Bench, data, installed } from './harness.js'
+import { hasPostgres } from './postgres-server.js'
 
 const execute = promisify(execFile)
-const programs = '/usr/lib/postgresql/15/bin'
 
 const migration = `CREATE TABLE quakes (id text PRIMARY KEY, mag float8, place text, at timestamptz);
 CREATE RULE quakes AS ON INSERT TO events WHERE NEW.type = 'Quake' DO ALSO INSERT INTO quakes
@@ -59,7 +58,7 @@ const toLines = (csv: string): string =>
     })
     .join('\n')
 
-const judged = existsSync(programs) ? test : test.skip
+const judged = hasPostgres ? test : test.skip
 
 judged(
   'migrations and questions have the answers of PostgreSQL 15, now and as of a position (needs postgresql)',
@@ -78,8 +77,8 @@ judged('so they have over ten thousand reports of bird strikes (needs postgresql
 /** Asks craton and PostgreSQL the same about the events of a file. */
 async function compare(t: ExecutionContext, file: string): Promise<void> {
   const bench = await Bench.create(t)
-  const [api = 0, cluster = 0, sql = 0, postgres = 0] = await freePorts(4)
-  const judge = startPostgres(t, bench.directory, postgres)
+  const [api = 0, cluster = 0, sql = 0] = await freePorts(3)
+  const judge = bench.postgres()
   await bench.start(
     [
       '--data-dir',
@@ -109,7 +108,7 @@ async function compare(t: ExecutionContext, file: string): Promise<void> {
     'net',
   ])
   await client.migrate('001_quakes.sql', migration)
-  await judge
+  const { port: postgres } = await judge
 
   const lines = (await readFile(file, 'utf8')).trim().split('\n')
   const last = lines.length - 1
@@ -140,37 +139,3 @@ async function psql(port: number, args: readonly string[]): Promise<string> {
 
 const ask = (port: number, database: string, question: string): Promise<string> =>
   psql(port, ['-At', database, '-c', question])
-
-/** PostgreSQL refuses to run as root. */
-async function startPostgres(
-  t: { teardown(end: () => Promise<void>): void },
-  folder: string,
-  port: number,
-): Promise<void> {
-  const directory = path.join(folder, 'judge')
-  const isRoot = process.getuid?.() === 0
-  const run = async (program: string, args: readonly string[]): Promise<void> => {
-    const command = [path.join(programs, program), ...args]
-    if (isRoot) await execute('runuser', ['-u', 'postgres', '--', ...command])
-    else await execute(command[0] ?? '', command.slice(1))
-  }
-  if (isRoot) {
-    await execute('install', ['-d', '-o', 'postgres', directory])
-    await execute('chmod', ['a+rx', folder])
-  }
-  await run('initdb', [
-    '-D',
-    directory,
-    '-U',
-    'postgres',
-    '-A',
-    'trust',
-    '-E',
-    'UTF8',
-    '--locale=C',
-    '-N',
-  ])
-  const settings = `-p ${port} -c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off -c timezone=UTC`
-  await run('pg_ctl', ['-D', directory, '-o', settings, '-l', `${directory}/log`, '-w', 'start'])
-  t.teardown(() => run('pg_ctl', ['-D', directory, '-m', 'immediate', 'stop']))
-}

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import type { ExecutionContext } from 'ava'
 import test from 'ava'
 import { CratonClient } from '../../index.js'
-import { Bench, startServer, wholeFile } from './harness.js'
+import { Bench, isOnServer, startServer, wholeFile } from './harness.js'
 
 const execute = promisify(execFile)
 // Opening tables takes seconds, so the tests share a server; each has tables of its own.
@@ -216,19 +216,25 @@ test('Ctrl-C in psql cancels its query', async (t) => {
   await t.throwsAsync(asking, { message: /cancelled: its client asked/ })
 })
 
-test('tenants take turns when cache_size has room for one, and damaged tables are made again [30]', async (t) => {
-  await client.call('POST', '/v1/tenants', { id: 2, name: 'shop' })
-  const shop = new CratonClient({ endpoints: [endpoint], tenant: 'shop' })
-  const { rows } = await client.sql('SELECT count(*) FROM events')
+// A server has no `cache_size`, and no files of this node.
+const embedded = isOnServer ? () => undefined : test
 
-  t.deepEqual((await shop.sql('SELECT stream FROM events')).rows, [['$tenants']])
-  shop.close()
-  const metrics = await (await client.request('GET', '/metrics')).text()
-  t.deepEqual(metrics.match(/(?<=applied_position\{tenant=")\d+/g), ['2'])
-  await writeFile(
-    path.join(directory, 'projections/tenant_001/data/global/pg_control'),
-    'x'.repeat(9000),
-  )
+embedded(
+  'tenants take turns when cache_size has room for one, and damaged tables are made again [30]',
+  async (t) => {
+    await client.call('POST', '/v1/tenants', { id: 2, name: 'shop' })
+    const shop = new CratonClient({ endpoints: [endpoint], tenant: 'shop' })
+    const { rows } = await client.sql('SELECT count(*) FROM events')
 
-  await expectRows(t, 'SELECT count(*) FROM events', ...rows)
-})
+    t.deepEqual((await shop.sql('SELECT stream FROM events')).rows, [['$tenants']])
+    shop.close()
+    const metrics = await (await client.request('GET', '/metrics')).text()
+    t.deepEqual(metrics.match(/(?<=applied_position\{tenant=")\d+/g), ['2'])
+    await writeFile(
+      path.join(directory, 'projections/tenant_001/data/global/pg_control'),
+      'x'.repeat(9000),
+    )
+
+    await expectRows(t, 'SELECT count(*) FROM events', ...rows)
+  },
+)

@@ -1,18 +1,24 @@
+import { randomUUID } from 'node:crypto'
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { Preview } from '../../sql/messages.js'
+import type { Backend } from './backend.js'
 import type { DatabaseParts } from './database.js'
 import { Database } from './database.js'
 import type { Slot, TableStore } from './table-store.js'
 
 const markFile = 'last-erasure'
+const generationFile = 'generation'
+/** In the order in which a directory passes through them, so that a search does not miss one that is renamed. */
+const slots: readonly Slot[] = ['preview', 'next', 'live']
 
 interface StoreParts extends DatabaseParts {
+  readonly backend: Backend
   readonly key: () => Promise<Buffer>
 }
 
-/** A tenant's databases as directories that PGlite opens. */
-export class EmbeddedStore implements TableStore {
+/** A tenant's databases as directories. With a PostgreSQL server, a directory holds only the mark and the generation that names its database. */
+export class DirectoryStore implements TableStore {
   readonly #live: string
   readonly #parts: StoreParts
 
@@ -28,11 +34,20 @@ export class EmbeddedStore implements TableStore {
       await mkdir(directory, { recursive: true })
       await writeFile(path.join(directory, markFile), mark)
     }
-    return new Database(directory, await this.#parts.key(), { ...this.#parts, preview })
+    const { backend, tenant } = this.#parts
+    const known = await this.#read(slot, generationFile)
+    const generation = known ?? randomUUID()
+    if (known === null)
+      await writeFile(path.join(directory, generationFile), generation, { flush: true })
+    const key = await this.#parts.key()
+    return new Database(await backend.start({ tenant, directory, generation }), key, {
+      ...this.#parts,
+      preview,
+    })
   }
 
   readMark(slot: Slot): Promise<string | null> {
-    return readFile(path.join(this.#directoryOf(slot), markFile), 'utf8').catch(() => null)
+    return this.#read(slot, markFile)
   }
 
   async swap(): Promise<void> {
@@ -44,6 +59,15 @@ export class EmbeddedStore implements TableStore {
   async drop(slot: Slot): Promise<void> {
     await rm(path.join(this.#directoryOf(slot), markFile), { force: true })
     await rm(this.#directoryOf(slot), { recursive: true, force: true })
+    await this.#parts.backend.sweep(this.#parts.tenant, async () => {
+      const kept = []
+      for (const other of slots) kept.push(await this.#read(other, generationFile))
+      return kept.filter((generation) => generation !== null)
+    })
+  }
+
+  #read(slot: Slot, file: string): Promise<string | null> {
+    return readFile(path.join(this.#directoryOf(slot), file), 'utf8').catch(() => null)
   }
 
   #directoryOf(slot: Slot): string {

@@ -1,0 +1,27 @@
+import type { Reason } from 'clustor/admin'
+import type { Services } from '../services.js'
+
+/** From so many evictions in ten minutes on, tenants are taking turns. */
+const evictionsMany = 10
+
+/** What `why` says about the place where the tables are kept. */
+export function backendReasons({ databases: { backend, evictions } }: Services): Reason[] {
+  const unusable = {
+    code: 'postgres-unavailable',
+    subject: 'projections.postgres_url',
+    sentence: `SQL is not answered: ${backend.fault ?? ''}.`,
+    help: 'Start the server, or correct `projections.postgres_url`. Tables that it has lost are rebuilt from the log.',
+    canWait: true,
+  }
+  const evicted = {
+    code: 'tenants-evicted',
+    subject: 'projections.cache_size',
+    sentence: `Queries are slow, because tables were closed ${evictions} times in ten minutes to make room for another tenant's; ${backend.openMax} fit.`,
+    help: 'Keep the tables on a PostgreSQL server with `projections.postgres_url`, or raise `projections.cache_size` by 256 MB for each tenant.',
+    canWait: true,
+  }
+  return [
+    ...(backend.fault === null ? [] : [unusable]),
+    ...(evictions < evictionsMany ? [] : [evicted]),
+  ]
+}

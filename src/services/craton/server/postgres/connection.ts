@@ -1,0 +1,213 @@
+import { CratonError } from '../../core/errors.js'
+import { refuseQualified } from '../../sql/eras.js'
+import { fieldOf, only, snapshotLost } from '../../sql/frames.js'
+import type { Era, TableWarning } from '../../sql/messages.js'
+import type { Emit, Enclosure, Read } from '../../sql/reading.js'
+import { aheadOf, runRead, settingsSql } from '../../sql/reading.js'
+import type { ReadLimits, SqlConnection, Use } from '../tables/backend.js'
+import type { Database } from '../tables/database.js'
+import { cancelled, watchLimits } from '../tables/database.js'
+import type { PostgresCluster } from './cluster.js'
+import type { ServerHost } from './host.js'
+import { isMissing } from './host.js'
+import type { Wire } from './wire.js'
+import { WireLost } from './wire.js'
+import type { WirePool } from './wire-pool.js'
+
+/** An open transaction on the server. */
+interface Snapshot {
+  readonly wire: Wire
+  readonly pid: number
+  readonly generation: string
+  readonly position: number
+  readonly warnings: readonly TableWarning[]
+}
+
+/** A statement that ignores its cancellation for so long loses its connection. */
+const cancelMsMax = 5000
+const adminShutdown = '57P01'
+const backToSavepoint = 'ROLLBACK TO statement; RELEASE statement'
+
+/** A client's own connection to the server, as its tenant's reader. It is opened again when the database was replaced or lost. */
+export class ServerConnection implements SqlConnection {
+  readonly #cluster: PostgresCluster
+  readonly #pool: WirePool
+  #wire: Wire | null = null
+  #pin: Snapshot | null = null
+
+  constructor(cluster: PostgresCluster, pool: WirePool) {
+    this.#cluster = cluster
+    this.#pool = pool
+  }
+
+  async read(
+    use: Use,
+    read: Read,
+    limits: ReadLimits,
+    emit: Emit,
+  ): Promise<readonly TableWarning[]> {
+    for (let isFirst = true; ; isFirst = false) {
+      const sent = { isAny: false }
+      try {
+        return await this.#read(use, read, limits, (messages) => {
+          sent.isAny = true
+          return emit(messages)
+        })
+      } catch (error) {
+        await this.#settle()
+        if (!(error instanceof WireLost)) throw error
+        if (this.#pin !== null) throw snapshotLost()
+        // A migration or a swap of the database has ended the statement.
+        if (error.sqlstate !== adminShutdown || sent.isAny || !isFirst)
+          throw this.#cluster.unavailable(error)
+      }
+    }
+  }
+
+  async unpin(): Promise<void> {
+    const pin = this.#pin
+    this.#pin = null
+    await pin?.wire.query('COMMIT').catch(() => {
+      pin.wire.close()
+    })
+  }
+
+  async closeCursor(name: string): Promise<void> {
+    const close =
+      this.#pin === null ? `CLOSE ${name}` : `SAVEPOINT statement; CLOSE ${name}; RELEASE statement`
+    await this.#wire?.query(close).catch(async () => {
+      if (this.#pin !== null) await this.#wire?.query(backToSavepoint).catch(() => undefined)
+    })
+  }
+
+  close(): void {
+    if (this.#wire !== null) this.#pool.give(this.#wire)
+    this.#wire = null
+  }
+
+  async #read(
+    use: Use,
+    read: Read,
+    limits: ReadLimits,
+    emit: Emit,
+  ): Promise<readonly TableWarning[]> {
+    const { snapshot, era } = await this.#prepare(use, read, limits)
+    if (limits.isPinned) this.#pin = snapshot
+    if (read.asOf !== null && read.asOf > snapshot.position)
+      throw aheadOf(read.asOf, snapshot.position)
+    if (era !== null) refuseQualified(`${read.before ?? ''}\n${read.sql}`, era)
+    // Taking a new lock makes a transaction notice a schema that was created after it began.
+    const notice =
+      era === null
+        ? ''
+        : `LOCK craton.seeds IN ACCESS SHARE MODE; SELECT '${era.schema}'::regnamespace;`
+    const begin = notice + settingsSql(read, era?.schema ?? null)
+    const enclosure: Enclosure =
+      this.#pin === null
+        ? { begin, commit: 'COMMIT', rollback: 'ROLLBACK' }
+        : {
+            begin: `SAVEPOINT statement; ${begin}`,
+            commit: 'RELEASE statement',
+            rollback: backToSavepoint,
+          }
+    await this.#run(
+      snapshot,
+      limits,
+      (take) => runRead(snapshot.wire.exchange, read, enclosure, take),
+      emit,
+    )
+    await this.#settle()
+    return snapshot.warnings
+  }
+
+  async #prepare(
+    use: Use,
+    { asOf }: Read,
+    limits: ReadLimits,
+  ): Promise<{ snapshot: Snapshot; era: Era | null }> {
+    const pin = this.#pin
+    if (pin?.wire.isOpen === false) throw snapshotLost()
+    if (pin !== null && asOf === null) return { snapshot: pin, era: null }
+    return use(async (database) => {
+      if (pin !== null && pin.generation !== database.host.generation) throw snapshotLost()
+      if (limits.isAbandoned?.() === true) throw cancelled('its client has left')
+      const wire = pin?.wire ?? (await this.#connect(database.host as ServerHost))
+      // Between two requests of the owner, the tables and `events` are at the same position.
+      return database.inTurn(
+        async (ask) => {
+          const era = asOf === null ? null : await ask({ kind: 'era', position: asOf })
+          return { era, snapshot: pin ?? (await begin(wire, database)) }
+        },
+        { relations: pin === null ? (limits.relations ?? null) : [] },
+      )
+    })
+  }
+
+  async #connect(host: ServerHost): Promise<Wire> {
+    const { reader } = host.logins
+    if (this.#wire?.isOpen === true && this.#wire.database === reader.database) return this.#wire
+    this.close()
+    this.#wire = await this.#pool.take(reader).catch((error: unknown) => {
+      if (!isMissing(error)) throw this.#cluster.unavailable(error)
+      host.lose(error)
+      throw host.whyEnded()
+    })
+    return this.#wire
+  }
+
+  async #run(
+    { wire, pid }: Snapshot,
+    limits: ReadLimits,
+    work: (emit: Emit) => Promise<void>,
+    emit: Emit,
+  ): Promise<void> {
+    if (limits.signal?.aborted === true) throw cancelled('its client asked for that')
+    const stop: { reason?: CratonError; sent?: Promise<unknown>; timer?: NodeJS.Timeout } = {}
+    const unwatch = watchLimits(limits, (reason) => {
+      stop.reason ??= reason
+      stop.sent ??= this.#cluster.cancel(pid).catch(() => undefined)
+      stop.timer ??= setTimeout(() => {
+        wire.close()
+      }, cancelMsMax)
+    })
+    try {
+      await work((messages) => {
+        const isCancelled = only('E', messages).some((error) => fieldOf(error, 'C') === '57014')
+        if (isCancelled && stop.reason !== undefined) throw stop.reason
+        return emit(messages)
+      })
+    } catch (error) {
+      if (error !== stop.reason) wire.close()
+      throw stop.reason ?? error
+    } finally {
+      unwatch()
+      clearTimeout(stop.timer)
+      // A late signal must not hit the next statement.
+      await stop.sent
+    }
+  }
+
+  /** Leaves the connection ready for the next statement, or closed. */
+  async #settle(): Promise<void> {
+    if (this.#pin === null && this.#wire?.status !== 'I')
+      await this.#wire?.query('ROLLBACK').catch(() => undefined)
+    if (this.#wire?.status !== (this.#pin === null ? 'I' : 'T')) this.#wire?.close()
+  }
+}
+
+/** The lock on `events` holds back a migration until the transaction ends. @throws DatabaseEnded unless the server has what it was sent. */
+async function begin(wire: Wire, database: Database): Promise<Snapshot> {
+  const host = database.host as ServerHost
+  try {
+    const [stored, pid] =
+      await wire.query(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; LOCK events IN ACCESS SHARE MODE;
+      SELECT stored, pg_backend_pid() FROM craton.progress`)
+    if (Number(stored ?? NaN) !== host.stored) throw new Error('it has lost events')
+    const { position, warnings } = database
+    return { wire, pid: Number(pid), generation: host.generation, position, warnings }
+  } catch (error) {
+    wire.close()
+    host.lose(error instanceof CratonError ? new Error(error.message) : error)
+    throw host.whyEnded()
+  }
+}

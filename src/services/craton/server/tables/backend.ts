@@ -1,0 +1,62 @@
+import type { CratonError } from '../../core/errors.js'
+import type { Reply, Request, TableWarning } from '../../sql/messages.js'
+import type { Emit, Read } from '../../sql/reading.js'
+import type { Database, Limits } from './database.js'
+
+/** One database of a tenant. */
+export interface Location {
+  readonly tenant: number
+  readonly directory: string
+  /** Random, and new whenever the database is built again. */
+  readonly generation: string
+}
+
+/** What answers the requests to one open database: a process with PGlite, or a connection to a server. */
+export interface Host {
+  readonly generation: string
+  /** Resolves when it takes no more requests. */
+  readonly ended: Promise<void>
+  /** One request at a time. @returns null when the host has ended. */
+  exchange(request: Request): Promise<Reply | null>
+  /** The error for the request that was under way when it ended. */
+  whyEnded(): CratonError
+  /** Ends it after a `close` request has succeeded. */
+  release(): void
+  kill(): void
+}
+
+/** Runs work on the tenant's live database, once that shows what the statement must see. Work that throws DatabaseEnded is repeated. */
+export type Use = <Value>(work: (database: Database) => Promise<Value>) => Promise<Value>
+
+export interface ReadLimits extends Limits {
+  /** The statement sees the position of the first such statement since `unpin`. */
+  readonly isPinned: boolean
+}
+
+/** One client's way to its tenant's tables. One call at a time. */
+export interface SqlConnection {
+  /** @returns the warnings about the tables as the statement saw them. */
+  read(use: Use, read: Read, limits: ReadLimits, emit: Emit): Promise<readonly TableWarning[]>
+  unpin(): Promise<void>
+  /** Does nothing when the cursor has gone with its database. */
+  closeCursor(name: string): Promise<void>
+  close(): void
+}
+
+/** Where the tables of all tenants are: in PGlite, or on a PostgreSQL server. */
+export interface Backend {
+  /** How many tenants' databases may be open at a time. */
+  readonly openMax: number
+  /** The error when all of them are in use. */
+  readonly whenFull: string
+  /** Why no tables can be reached; null when they can. */
+  readonly fault: string | null
+  /** The version of PostgreSQL that a client is told. */
+  version(application: string | undefined): Promise<string>
+  start(location: Location): Promise<Host>
+  /** Deletes what the tenant has outside its directories, except for the generations that `kept` returns. */
+  sweep(tenant: number, kept: () => Promise<string[]>): Promise<void>
+  /** @param isSession false for a single statement. */
+  connect(isSession: boolean): SqlConnection
+  close(): Promise<void>
+}
