@@ -3,9 +3,11 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { freePorts } from 'clustor/testing'
 import { CratonClient } from '../index.js'
 import type { Load, Sample, Store } from './load.js'
 import { runHttpClients } from './load.js'
+import { pidOf, startPostgres, stopPostgres } from './postgres.js'
 import { cpuSecondsOf } from './processes.js'
 
 const program = fileURLToPath(new URL('../../bin/craton-server.mjs', import.meta.url))
@@ -17,21 +19,33 @@ CREATE RULE quakes AS ON INSERT TO events WHERE NEW.type = 'Quake' DO ALSO INSER
 
 /** One craton server as it comes: encrypted, synced, with receipts. */
 export class CratonStore implements Store {
-  readonly name = 'craton'
+  readonly name: string
+  readonly client: CratonClient
   readonly #server: ChildProcess
-  readonly #client: CratonClient
   readonly #port: number
+  readonly #postgres: { readonly folder: string; readonly pid: number } | null
 
-  static async start(
-    directory: string,
-    [port = 0, cluster = 0, sql = 0, metrics = 0]: readonly number[],
-  ): Promise<CratonStore> {
-    const folder = path.join(directory, 'craton')
-    const args = ['--data-dir', folder, '--bind', `127.0.0.1:${port}`, '--log-level', 'error']
+  /** @param serverSettings of a PostgreSQL server for the tables; null for the embedded one. */
+  static async start(directory: string, serverSettings: string | null): Promise<CratonStore> {
+    const folder = serverSettings === null ? null : await startPostgres(directory, serverSettings)
+    const [port = 0, cluster = 0, sql = 0, metrics = 0] = await freePorts(4)
+    const args = [
+      '--data-dir',
+      path.join(directory, 'craton'),
+      '--bind',
+      `127.0.0.1:${port}`,
+      '--log-level',
+      'error',
+    ]
     const environment = {
       CRATON_SERVER_CLUSTER_ADDRESS: `127.0.0.1:${cluster}`,
       CRATON_SERVER_HTTP_ADDRESS: `127.0.0.1:${sql}`,
       CRATON_TELEMETRY_METRICS_ADDRESS: `127.0.0.1:${metrics}`,
+      ...(folder === null
+        ? {}
+        : {
+            CRATON_PROJECTIONS_POSTGRES_URL: `postgresql://postgres@localhost/postgres?host=${folder}`,
+          }),
     }
     const server = spawn(process.execPath, [...nodeFlags(), program, ...args], {
       env: { ...process.env, ...environment },
@@ -39,35 +53,53 @@ export class CratonStore implements Store {
     })
     await Promise.race([once(server.stdout, 'data'), once(server, 'exit').then(failed)])
     server.stdout.resume()
-    const client = new CratonClient({ endpoints: [`http://127.0.0.1:${port}`] })
-    await client.migrate('001_quakes.sql', migration)
-    return new CratonStore(server, client, port)
+    const store = new CratonStore(
+      server,
+      port,
+      folder === null ? null : { folder, pid: await pidOf(folder) },
+    )
+    await store.client.migrate('001_quakes.sql', migration)
+    return store
   }
 
-  private constructor(server: ChildProcess, client: CratonClient, port: number) {
+  private constructor(
+    server: ChildProcess,
+    port: number,
+    postgres: { folder: string; pid: number } | null,
+  ) {
+    this.name = postgres === null ? 'craton, embedded' : 'craton, with a server'
+    this.client = new CratonClient({ endpoints: [`http://127.0.0.1:${port}`], timeoutMs: 600_000 })
     this.#server = server
-    this.#client = client
     this.#port = port
+    this.#postgres = postgres
+  }
+
+  /** Of the node, and of PostgreSQL in either place. */
+  get cpuSeconds(): number {
+    return (
+      cpuSecondsOf(this.#server.pid ?? 0) +
+      (this.#postgres === null ? 0 : cpuSecondsOf(this.#postgres.pid))
+    )
   }
 
   async run(load: Load): Promise<Sample> {
-    const pid = this.#server.pid ?? 0
-    const [cpuBefore, startMs] = [cpuSecondsOf(pid), performance.now()]
+    const [cpuBefore, startMs] = [this.cpuSeconds, performance.now()]
     const sample = await runHttpClients(this.#port, load)
     // A linearizable query waits until the tables have every event.
-    await this.#client.sql('SELECT 1')
+    await this.client.sql('SELECT 1')
     return {
       ...sample,
       caughtUpSeconds: (performance.now() - startMs) / 1000,
-      cpuSeconds: cpuSecondsOf(pid) - cpuBefore,
+      cpuSeconds: this.cpuSeconds - cpuBefore,
     }
   }
 
   async stop(): Promise<void> {
-    this.#client.close()
+    this.client.close()
     const ended = once(this.#server, 'exit')
     this.#server.kill('SIGTERM')
     await ended
+    if (this.#postgres !== null) await stopPostgres(this.#postgres.folder)
   }
 }
 

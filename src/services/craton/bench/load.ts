@@ -1,5 +1,8 @@
+import { chmod, mkdtemp, rm } from 'node:fs/promises'
 import { createConnection } from 'node:net'
 import type { Socket } from 'node:net'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
 
 /** A load of clients that each wait for their answer before they write again. */
 export interface Load {
@@ -25,6 +28,27 @@ export interface Store {
   readonly name: string
   run(load: Load): Promise<Sample>
   stop(): Promise<void>
+}
+
+/** Runs work on a store in a directory of its own, and removes both. */
+export async function withStore<Started extends Store, Value>(
+  start: (directory: string) => Promise<Started>,
+  work: (store: Started, directory: string) => Promise<Value>,
+): Promise<Value> {
+  const directory = await mkdtemp(path.join(tmpdir(), 'craton-bench-'))
+  await chmod(directory, 0o755)
+  const store = await start(directory)
+  try {
+    return await work(store, directory)
+  } finally {
+    await store.stop()
+    await rm(directory, { recursive: true, force: true })
+  }
+}
+
+export function median(values: readonly number[]): number {
+  const sorted = [...values].sort((one, other) => one - other)
+  return sorted[sorted.length >> 1] ?? 0
 }
 
 /** Sends appends over HTTP, a connection for each client. Plain sockets, because a client library would take more of the two
@@ -93,8 +117,8 @@ class HttpConnection {
   }
 
   /** @returns false when the server had too much to do; the moment to come back has come then. */
-  post(path: string, body: string): Promise<boolean> {
-    const head = `POST ${path} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n`
+  post(route: string, body: string): Promise<boolean> {
+    const head = `POST ${route} HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n`
     this.#socket.write(`${head}content-length: ${Buffer.byteLength(body)}\r\n\r\n${body}`)
     return new Promise((resolve, reject) => {
       this.#answered = resolve

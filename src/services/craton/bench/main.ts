@@ -1,11 +1,8 @@
 // craton beside PostgreSQL 15 with Message DB, in interleaved rounds: `node dist/bench/main.js [rounds] [seconds]`. It needs Debian's
 // postgresql-15, and installs Message DB with npm.
-import { chmod, mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
-import { freePorts } from 'clustor/testing'
 import { CratonStore } from './craton.js'
 import type { Sample, Store } from './load.js'
+import { median, withStore } from './load.js'
 import { PostgresStore } from './postgres.js'
 
 const rounds = Number(process.argv[2] ?? 3)
@@ -18,7 +15,8 @@ const loads = [
 ]
 
 const starts: readonly ((directory: string) => Promise<Store>)[] = [
-  async (directory) => CratonStore.start(directory, await freePorts(4)),
+  (directory) => CratonStore.start(directory, null),
+  (directory) => CratonStore.start(directory, ''),
   (directory) => PostgresStore.start(directory, { isOneCategory: false }),
   (directory) => PostgresStore.start(directory, { isOneCategory: true }),
 ]
@@ -26,25 +24,18 @@ const starts: readonly ((directory: string) => Promise<Store>)[] = [
 const samples = new Map<string, Sample[]>()
 for (let round = 0; round < rounds; round += 1) {
   // Every other round runs in the opposite order, so that no store always has the warm machine.
-  for (const start of round % 2 === 0 ? starts : [...starts].reverse()) await measure(start)
+  for (const start of round % 2 === 0 ? starts : [...starts].reverse())
+    await withStore(start, measure)
 }
 report()
 
-async function measure(start: (directory: string) => Promise<Store>): Promise<void> {
-  const directory = await mkdtemp(path.join(tmpdir(), 'craton-bench-'))
-  await chmod(directory, 0o755)
-  const store = await start(directory)
-  try {
-    // A server that has just started runs code that is not compiled yet.
-    await store.run({ clients: 8, batch: 100, seconds: 4 })
-    await store.run({ clients: 64, batch: 1, seconds: 2 })
-    for (const load of loads) {
-      const key = `${load.name}|${store.name}`
-      samples.set(key, [...(samples.get(key) ?? []), await store.run({ ...load, seconds })])
-    }
-  } finally {
-    await store.stop()
-    await rm(directory, { recursive: true, force: true })
+async function measure(store: Store): Promise<void> {
+  // A server that has just started runs code that is not compiled yet.
+  await store.run({ clients: 8, batch: 100, seconds: 4 })
+  await store.run({ clients: 64, batch: 1, seconds: 2 })
+  for (const load of loads) {
+    const key = `${load.name}|${store.name}`
+    samples.set(key, [...(samples.get(key) ?? []), await store.run({ ...load, seconds })])
   }
 }
 
@@ -64,9 +55,4 @@ function describe(runs: readonly Sample[]): string {
   const cpu = median(runs.map((run) => (run.cpuSeconds * 1e6) / run.events))
   const p50 = median(runs.map((run) => run.p50Ms))
   return `${rate.toFixed(0).padStart(7)} events/s, ${kept.toFixed(0).padStart(7)} with their tables, ${cpu.toFixed(0).padStart(5)} µs of processor time each, p50 ${p50.toFixed(2)} ms`
-}
-
-function median(values: readonly number[]): number {
-  const sorted = [...values].sort((one, other) => one - other)
-  return sorted[sorted.length >> 1] ?? 0
 }

@@ -35,11 +35,7 @@ export class PostgresStore implements Store {
     { isOneCategory }: { readonly isOneCategory: boolean },
   ): Promise<PostgresStore> {
     const messageDb = await installMessageDb()
-    const folder = path.join(directory, 'postgres')
-    await execute('install', ['-d', ...(isRoot ? ['-o', 'postgres'] : []), folder])
-    await run('initdb', ['-D', folder, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C'])
-    const settings = `-c listen_addresses= -c unix_socket_directories=${folder} -c shared_buffers=1GB -c max_wal_size=4GB`
-    await run('pg_ctl', ['-D', folder, '-o', settings, '-l', `${folder}/log`, '-w', 'start'])
+    const folder = await startPostgres(directory)
     const store = new PostgresStore(folder, isOneCategory)
     const { environment } = store
     await execute('bash', [path.join(messageDb, 'database', 'install.sh')], { env: environment })
@@ -67,7 +63,7 @@ export class PostgresStore implements Store {
       path.join(folder, 'write.sql'),
       `SELECT count(${write}) FROM generate_series(1, ${batch});`,
     )
-    const pid = Number((await readFile(`${this.#directory}/postmaster.pid`, 'utf8')).split('\n')[0])
+    const pid = await pidOf(this.#directory)
     const [cpuBefore, startMs] = [cpuSecondsOf(pid), performance.now()]
     await execute(
       'pgbench',
@@ -97,9 +93,25 @@ export class PostgresStore implements Store {
   }
 
   async stop(): Promise<void> {
-    await run('pg_ctl', ['-D', this.#directory, '-m', 'fast', '-w', 'stop'])
+    await stopPostgres(this.#directory)
   }
 }
+
+/** @returns the data directory, which also has the server's socket. */
+export async function startPostgres(directory: string, more = ''): Promise<string> {
+  const folder = path.join(directory, 'postgres')
+  await execute('install', ['-d', ...(isRoot ? ['-o', 'postgres'] : []), folder])
+  await run('initdb', ['-D', folder, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C'])
+  const settings = `-c listen_addresses= -c unix_socket_directories=${folder} -c shared_buffers=1GB -c max_wal_size=4GB ${more}`
+  await run('pg_ctl', ['-D', folder, '-o', settings, '-l', `${folder}/log`, '-w', 'start'])
+  return folder
+}
+
+export const stopPostgres = (folder: string): Promise<void> =>
+  run('pg_ctl', ['-D', folder, '-m', 'immediate', '-w', 'stop'])
+
+export const pidOf = async (folder: string): Promise<number> =>
+  Number.parseInt(await readFile(`${folder}/postmaster.pid`, 'utf8'))
 
 /** pgbench's log has a line for each transaction, its microseconds third. */
 async function readLatencies(folder: string): Promise<number[]> {

@@ -82,13 +82,7 @@ served(
     const [session, before] = [await connect(), await database()]
     await session.query(`SET app.kept = 'yes'`)
 
-    const erased = await bench.run('craton-admin', [
-      '-s',
-      endpoint,
-      'erase',
-      'erase',
-      'ann', '--yes',
-    ])
+    const erased = await bench.run('craton-admin', ['-s', endpoint, 'erase', 'ann', '--yes'])
 
     t.is(erased.code, 0, erased.stderr)
     await until(
