@@ -1,5 +1,5 @@
 /** The lifetime of a node in a server process (docs/guide/production.md). */
-import type { ClustorError } from '../base/errors.js'
+import { ClustorError } from '../base/errors.js'
 import type { Node } from './node.js'
 import { setAside } from './recovery/set-aside.js'
 
@@ -74,7 +74,15 @@ async function runOnce(open: RunNodeOptions['open'], stopped: Promise<StopMode>)
       stopped.then((kind): Ending => ({ kind })),
       program.node.whenLeftBehind().then((reason): Ending => ({ kind: 'left-behind', reason })),
     ])
-    const early = await Promise.race([ended, program.start().then(() => null)])
+    const started = program.start().then(
+      () => null,
+      (error: unknown) => {
+        // A node with an old copy of its data is left behind as soon as the others can do without it.
+        if (error instanceof ClustorError && error.code === 'ERR_LOG_ROLLED_BACK') return ended
+        throw error
+      },
+    )
+    const early = await Promise.race([ended, started])
     if (early !== null) return early
     const ending = await ended
     if (ending.kind === 'drain') await (program.drain?.() ?? program.node.drain())

@@ -63,7 +63,11 @@ export const cratonScenario: Scenario = {
     return { events, table }
   },
 
-  write: (site) => append(site, 'new'),
+  /** Releases had no `_control`: finalizing adopts it. */
+  async write(site) {
+    await site.run(`craton-admin -s ${urlOf(site)} cluster finalize`)
+    await append(site, 'new')
+  },
 }
 
 async function append(site: Site, label: string): Promise<void> {

@@ -33,6 +33,7 @@ export const examples: readonly string[] = [
   'craton-admin node status',
   'craton-admin cluster status',
   'craton-admin cluster wait-healthy --timeout 60',
+  'craton-admin cluster finalize',
   'craton-admin cluster ping --peers 127.0.0.1:7001',
   'craton-admin metrics | grep consensus_duration',
   'craton-admin diagnostics export --output craton-diag.tar.gz',

@@ -1,4 +1,5 @@
 import path from 'node:path'
+import type { StopMode } from 'clustor'
 import { reloadCertificatesOnHangUp } from 'clustor/service'
 import { Command, Option } from 'commander'
 import { version } from '../core/version.js'
@@ -8,6 +9,8 @@ import { loadConfig } from '../server/config/config.js'
 import { checkAccess } from '../server/api/api-keys.js'
 import { Members } from '../server/cluster/members.js'
 import { credentialsOf } from '../server/config/credentials.js'
+import type { Addresses } from '../server/server.js'
+import type { Services } from '../server/services.js'
 import { Logger } from '../server/telemetry/log.js'
 import { finishHelp } from './help.js'
 
@@ -90,28 +93,38 @@ async function serve(config: Config, isForced: boolean): Promise<void> {
   process.removeAllListeners('warning').on('warning', ({ name, message }) => {
     logger.warn({ name }, message)
   })
-  const { startServer } = await import('../server/server.js')
-  const server = await startServer(config, {
+  const { runServer } = await import('../server/server.js')
+  let stop: (mode: StopMode) => void = () => undefined
+  const drain = (): void => stop('drain')
+  let hasServed = false
+  await runServer(config, {
     isForced,
+    stopped: new Promise((resolve) => (stop = resolve)),
+    onServing: (services, addresses) => {
+      if (hasServed) return
+      hasServed = true
+      process.once('SIGINT', drain).once('SIGTERM', drain)
+      printAddresses(services, addresses)
+    },
     onFault: (error) => {
       console.error(error)
       process.exit(1)
     },
   })
-  const { api, front, metrics } = server.addresses
-  const isFirstTry =
-    server.services.replica.log.size === 0 && api === configKeys.server.bind_address.default
+  process.exit(0)
+}
+
+function printAddresses(
+  { config, replica, notary }: Services,
+  { api, front, metrics }: Addresses,
+): void {
+  const isFirstTry = replica.log.size === 0 && api === configKeys.server.bind_address.default
   const [host = '', port = ''] = front.split(':')
   console.log(`craton ${version} serves ${config.storage.data_dir}
   API      ${config.security.tls_cert === '' ? 'http' : 'https'}://${api}
   SQL      psql -h ${host} -p ${port} default
   health   http://${front}/ready
   metrics  http://${metrics}/metrics
-  console  http://${server.services.replica.consoleAddress}/console
-  log key  ${server.services.notary.verifier}${isFirstTry ? firstSteps : ''}`)
-  const stop = (): void => {
-    server.close().then(() => process.exit(0), console.error)
-  }
-  process.once('SIGINT', stop)
-  process.once('SIGTERM', stop)
+  console  http://${replica.consoleAddress}/console
+  log key  ${notary.verifier}${isFirstTry ? firstSteps : ''}`)
 }

@@ -1,15 +1,13 @@
-import type { Server } from 'node:net'
-import type { Config } from './config/config.js'
-import { beginRecovery, endRecovery } from './cluster/force-recover.js'
-import { listenOnSocket } from './api/admin-socket.js'
-import { listen } from './api/listen.js'
-import { createApi } from './api/http.js'
-import { IdentityKeeper } from './events/identity-keeper.js'
-import { Logger } from './telemetry/log.js'
-import { createServices } from './create-services.js'
-import type { Services } from './services.js'
-import { watchConsensus } from './cluster/watch-consensus.js'
+import { runNode } from 'clustor'
+import type { StopMode } from 'clustor'
+import { putAside } from '../store/aside.js'
 import { ProbePorts } from './api/probe-ports.js'
+import { engineDirectory } from './cluster/engine.js'
+import { beginRecovery, endRecovery } from './cluster/force-recover.js'
+import type { Config } from './config/config.js'
+import { ServerProgram } from './program.js'
+import type { Services } from './services.js'
+import { Logger } from './telemetry/log.js'
 
 /** Where a server listens, by what for. */
 export interface Addresses {
@@ -19,96 +17,53 @@ export interface Addresses {
   readonly metrics: string
 }
 
-/** A node of craton, running. */
-export interface RunningServer {
-  readonly services: Services
-  readonly addresses: Addresses
-  /** Ends all that runs; everything that was answered is on the disk. */
-  close(): Promise<void>
-}
-
-/** How to start a node. */
-export interface StartOptions {
+/** How to run a node. */
+export interface RunOptions {
   /** The majority is lost for good, and this node goes on alone. */
   readonly isForced: boolean
+  readonly stopped: Promise<StopMode>
+  /** Called when the node serves: once, and again whenever it has rejoined its cluster. */
+  readonly onServing: (services: Services, addresses: Addresses) => void
   /** Hears that the server cannot go on. */
   readonly onFault: (error: unknown) => void
 }
 
-export async function startServer(
-  config: Config,
-  { isForced, onFault }: StartOptions,
-): Promise<RunningServer> {
+/** Runs a node until it is stopped. Everything that was answered is on the disk then. */
+export async function runServer(config: Config, options: RunOptions): Promise<void> {
+  const { data_dir: directory, sync_mode } = config.storage
   const logger = new Logger('craton_server', config.telemetry.log_level)
+  if (sync_mode === 'async') {
+    const message =
+      'Appends are answered before the disk has them: a power failure may lose the last ones'
+    logger.warn({ sync_mode }, message)
+  }
   const probes = new ProbePorts(config)
   try {
     const probeAddresses = await probes.listen()
-    const hasRecovered = await beginRecovery(config, logger, { isForced })
-    const services = await createServices(config, logger, hasRecovered)
-    if (hasRecovered) endRecovery(config)
-    const { api, close } = await serve(services, probes, onFault)
-    return { services, addresses: { api, ...probeAddresses }, close }
-  } catch (error) {
+    let hasRecovered = await beginRecovery(config, logger, options)
+    const onServing = (services: Services, api: string): void => {
+      if (hasRecovered) endRecovery(config)
+      hasRecovered = false
+      options.onServing(services, { api, ...probeAddresses })
+    }
+    const setAside = (): Promise<string> => Promise.resolve(putAside(directory) ?? directory)
+    const onRejoin = ({ message: reason }: { readonly message: string }, aside: string): void => {
+      const message =
+        'The cluster went on without this node; its files were put aside, and it rejoins'
+      logger.warn({ aside, reason }, message)
+    }
+    const rejoin = async (): Promise<void> => {
+      onRejoin({ message: 'its Raft log was lost' }, await setAside())
+    }
+    const common = { config, logger, probes, rejoin, onServing, onFault: options.onFault }
+    await runNode({
+      dataDir: engineDirectory(config),
+      stopped: options.stopped,
+      open: (run) => ServerProgram.open({ ...common, hasRecovered, run }),
+      setAside,
+      onRejoin,
+    })
+  } finally {
     probes.close()
-    throw error
   }
-}
-
-async function serve(
-  services: Services,
-  probes: ProbePorts,
-  onFault: StartOptions['onFault'],
-): Promise<{ readonly api: string; readonly close: () => Promise<void> }> {
-  const { config } = services
-  let identity: IdentityKeeper | null = null
-  const api = await createApi(services)
-  await api.ready()
-  const socket = await listenOnSocket(config.storage.data_dir, (request, response) => {
-    api.routing(request, response)
-  })
-  const close = async (): Promise<void> => {
-    await services.replica.handOver()
-    probes.close()
-    socket?.close()
-    socket?.closeAllConnections()
-    await api.close()
-    await services.databases.close()
-    await identity?.stop()
-    await services.replica.close()
-    await services.tracer.close()
-  }
-  try {
-    const address = await listen(api.server, 'server.bind_address', config.server.bind_address)
-    probes.serve(services)
-    api.server.keepAliveTimeout = config.server.idle_timeout
-    for (const server of [api.server, probes.front]) countConnections(server, services)
-    identity = new IdentityKeeper(services, address)
-    await identity.write()
-    identity.run().catch(onFault)
-    services.eraser.run().catch(onFault)
-    watchConsensus(services).catch(onFault)
-    return { api: address, close }
-  } catch (error) {
-    await close()
-    throw error
-  }
-}
-
-function countConnections(server: Server, { metrics, config, logger }: Services): void {
-  server.maxConnections = config.server.max_connections
-  let quietUntilMs = 0
-  server.on('drop', () => {
-    metrics.errors.inc({ type: 'max_connections' })
-    if (performance.now() < quietUntilMs) return
-    quietUntilMs = performance.now() + 10_000
-    logger.warn(
-      { max: server.maxConnections },
-      'A connection was refused: server.max_connections are open',
-    )
-  })
-  server.on('connection', (socket) => {
-    metrics.connections.inc()
-    metrics.connectionsActive.inc()
-    socket.once('close', () => metrics.connectionsActive.dec())
-  })
 }

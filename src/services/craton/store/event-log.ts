@@ -26,6 +26,8 @@ interface Synced extends LogEnd {
 export interface EventLogOptions {
   /** Brings segments that a snapshot names and this node lacks. */
   readonly fetchSegment: FetchSegment
+  /** The engine's log has begun anew, so the records here belong to no log. They are left as they are. */
+  readonly onOrphaned?: () => void
   /** The data directory: `log/` and `meta/` are in it. */
   readonly directory: string
   /** Entries after which files and state are synced, when that is before a second has gone. */
@@ -57,6 +59,7 @@ export class EventLog implements StateMachine, Log {
   /** Notified when more is durable here. */
   readonly synced = new Signal()
   readonly #options: EventLogOptions
+  readonly #ownPayloads = new WeakSet<Uint8Array>()
   #segments: Segments
   #tree: TreeFiles
   #synced: Synced
@@ -122,6 +125,18 @@ export class EventLog implements StateMachine, Log {
 
   get counters(): { readonly bytesAppended: number; readonly checkpoints: number } {
     return { bytesAppended: this.#bytesAppended, checkpoints: this.#checkpoints }
+  }
+
+  /** Marks a payload that this process is about to propose. */
+  asOwn(payload: Buffer): Buffer {
+    this.#ownPayloads.add(payload)
+    return payload
+  }
+
+  /** An entry from a client of the engine would bypass authorization, and stop every replica if it is not a command. */
+  admit(payload: Uint8Array): void {
+    if (this.#ownPayloads.has(payload)) return
+    throw new Error('craton writes its log itself: append events through its API')
   }
 
   apply(batch: CommittedBatch): Applied | Promise<Applied> {
@@ -234,7 +249,12 @@ export class EventLog implements StateMachine, Log {
     { index }: Pick<SnapshotMoment, 'index'>,
   ): Promise<void> {
     const lines = readSnapshot(chunks)
-    const head = (await lines.next()).value as SnapshotHead
+    const head = (await lines.next()).value as SnapshotHead | undefined
+    if (head === undefined) {
+      // The engine asks for an empty state, but these may be the only copy of the records.
+      this.#options.onOrphaned?.()
+      throw orphaned(this.#options.directory)
+    }
     this.#synced = nothing
     await this.state.clear()
     this.#closeFiles()
@@ -364,6 +384,12 @@ export class EventLog implements StateMachine, Log {
     )
   }
 }
+
+const orphaned = (directory: string): CratonError =>
+  new CratonError(
+    'log_damaged',
+    `${directory} holds events, but their Raft log in ${path.join(directory, 'wal')} is missing. Nothing was changed: put that folder back, or restore a backup`,
+  )
 
 const diskFull = ({ message }: Error): CratonError =>
   new CratonError(

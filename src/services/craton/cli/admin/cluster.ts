@@ -22,7 +22,9 @@ export function addClusterCommands(program: Command): void {
     .command('status')
     .description('show the status of a node')
     .action((_options, command: Command) => status(common(command)))
-  const cluster = program.command('cluster').description('inspect the cluster')
+  const cluster = program
+    .command('cluster')
+    .description('inspect the cluster, and finish an upgrade')
   cluster
     .command('status')
     .description(
@@ -34,6 +36,10 @@ export function addClusterCommands(program: Command): void {
     .description('wait until every node is reachable and has caught up')
     .option('--timeout <DURATION>', 'how long to wait: seconds, or such as 5min', '300')
     .action(waitHealthy)
+  cluster
+    .command('finalize')
+    .description('finish an upgrade once every node runs the new version; rules out a downgrade')
+    .action(finalize)
   cluster
     .command('ping')
     .description('test connections from this machine to other nodes')
@@ -114,6 +120,16 @@ async function waitHealthy(
     await setTimeout(500)
   } while (performance.now() < deadline)
   throw new CratonError('unavailable', `not healthy after ${timeoutMs / 1000} s: ${problem}`)
+}
+
+async function finalize(_options: unknown, command: Command): Promise<void> {
+  const options = common(command)
+  const answer = await connect(options).call<{ gates: string[] }>('POST', '/v1/cluster/finalize')
+  print(options, answer, () =>
+    answer.gates.length === 0
+      ? 'nothing to finalize'
+      : 'the upgrade is finalized; earlier versions can no longer run in this cluster',
+  )
 }
 
 async function ping({ peers }: { readonly peers: string }, command: Command): Promise<void> {

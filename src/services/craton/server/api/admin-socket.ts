@@ -8,13 +8,15 @@ export const adminSocketName = 'admin.sock'
 const pathBytesMax = process.platform === 'darwin' ? 103 : 107
 
 /** Serves the API on a socket in the data directory: whoever may open it owns the node, and needs neither key nor certificate.
- *  @returns null when the path is too long for a socket. */
+ *  @throws when the path is too long for a socket, or the file system has no sockets. */
 export async function listenOnSocket(
   dataDirectory: string,
   handle: RequestListener,
-): Promise<Server | null> {
+): Promise<Server> {
   const file = path.join(dataDirectory, adminSocketName)
-  if (Buffer.byteLength(file) > pathBytesMax) return null
+  if (Buffer.byteLength(file) > pathBytesMax) {
+    throw new Error(`the path ${file} is longer than ${pathBytesMax} bytes`)
+  }
   rmSync(file, { force: true })
   const server = createServer(handle)
   await new Promise<void>((resolve, reject) => {

@@ -221,6 +221,10 @@ export const operations: Readonly<Record<string, Operation>> = {
   },
   'GET /v1/status': { summary: 'How this node is.', answer: { type: 'object' } },
   'GET /v1/cluster': { summary: 'How all nodes are.', answer: { type: 'object' } },
+  'POST /v1/cluster/finalize': {
+    summary: 'Finishes an upgrade: opens the new feature gates, which rules out a downgrade.',
+    answer: object({ gates: list(text) }),
+  },
   'GET /v1/jobs/:job': {
     summary: 'Whether an erasure is done on all nodes.',
     answer: object({

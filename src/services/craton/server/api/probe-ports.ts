@@ -46,7 +46,8 @@ export class ProbePorts {
     }
   }
 
-  serve(services: Services): void {
+  /** @param services null while the node rejoins its cluster. */
+  serve(services: Services | null): void {
     this.#services = services
   }
 

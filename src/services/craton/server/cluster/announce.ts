@@ -11,6 +11,12 @@ export function announceApi(node: Node, members: Members): () => void {
     },
   })
   const timer = setInterval(() => {
+    const { peers, partitions } = node.status()
+    const voters = partitions.flatMap((partition) => partition.voters)
+    // A node that is gone, and that neither votes nor is configured, has been given up.
+    members.follow(
+      peers.filter(({ state, replica }) => state === 'connected' || voters.includes(replica)),
+    )
     for (const { name } of members.others) channel.send(name, Buffer.from(members.self.apiAddress))
   }, announceMs)
   return () => {

@@ -1,9 +1,10 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
-import { forceRecovery } from 'clustor'
+import { forceNodeRecovery, inspectSurvivor } from 'clustor'
 import { CratonError } from '../../core/errors.js'
 import type { Config } from '../config/config.js'
 import type { Logger } from '../telemetry/log.js'
+import { engineDirectory, partitionName } from './engine.js'
 import { Members } from './members.js'
 import { Peers } from './peers.js'
 import type { NodeStatus } from './status.js'
@@ -13,6 +14,8 @@ const askMs = 2000
 
 /** What the marker says until the log has its new origin; then it says when that was. */
 const pending = 'pending'
+/** The marker while the engine's partitions are forced, one after the other. */
+const forcing = 'forcing'
 
 const markerOf = ({ storage }: Config): string =>
   path.join(storage.data_dir, 'meta', 'force-recovered')
@@ -28,6 +31,7 @@ export async function beginRecovery(
   const marker = markerOf(config)
   const when = existsSync(marker) ? readFileSync(marker, 'utf8').trim() : null
   if (when === pending) return true
+  if (when === forcing) return force(config, logger)
   if (!isForced) {
     if (when !== null) rmSync(marker)
     return false
@@ -40,8 +44,21 @@ export async function beginRecovery(
     return false
   }
   await refuseWithQuorum(config)
-  const { epoch, index } = await forceRecovery(path.join(config.storage.data_dir, 'wal', 'craton'))
-  writeDurably(marker, pending)
+  // A recovery that cannot begin must leave no marker, which would force a later start.
+  const { locked } = await inspectSurvivor(path.join(engineDirectory(config), partitionName))
+  if (locked) {
+    throw new CratonError(
+      'unavailable',
+      `${config.storage.data_dir} is in use: stop its node first`,
+    )
+  }
+  writeDurably(marker, forcing)
+  return force(config, logger)
+}
+
+async function force(config: Config, logger: Logger): Promise<true> {
+  const { epoch, index } = (await forceNodeRecovery(engineDirectory(config)))[partitionName] ?? {}
+  writeDurably(markerOf(config), pending)
   logger.warn(
     { epoch, index },
     'Forced recovery complete; this node is the only voter. Start the others so that they join it',

@@ -1,5 +1,6 @@
 import { randomBytes, randomUUID } from 'node:crypto'
 import { ClustorError } from 'clustor'
+import { CratonError } from '../../core/errors.js'
 import type { Command, Founding } from '../../core/command.js'
 import { canonicalText } from '../../core/event.js'
 import { textHash } from '../../core/record.js'
@@ -29,6 +30,7 @@ export async function agreeOnFounding(
   const { state } = replica.log
   let isForced = hasRecovered
   for (;;) {
+    if (replica.isClosed) throw new CratonError('unavailable', 'the node was closed')
     const founding = readFounding(state)
     const { size } = replica.log
     const isRestored = state.get(restoredKey) !== undefined

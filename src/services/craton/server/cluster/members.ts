@@ -16,10 +16,11 @@ export interface Member {
   seenMs: number | null
 }
 
-/** The nodes of a cluster as the configuration of one of them tells. */
+/** The nodes of a cluster, by craton's numbers and with the addresses of their APIs. */
 export class Members {
   readonly self: Member
-  readonly all: readonly Member[]
+  readonly #configured: readonly Member[]
+  #all: readonly Member[]
   /** Keeps what the others told, since a node asks them about a forced recovery before it connects. */
   readonly #file: string
 
@@ -46,7 +47,21 @@ export class Members {
     const others = ids.filter((id) => id !== own)
     this.self = member(own, server.cluster_address, server.bind_address)
     const rest = peers.map((address, order) => member(others[order] ?? 0, address, told[address]))
-    this.all = [this.self, ...rest].sort((one, other) => one.id - other.id)
+    this.#configured = [this.self, ...rest].sort(byId)
+    this.#all = this.#configured
+  }
+
+  get all(): readonly Member[] {
+    return this.#all
+  }
+
+  /** Adds the engine's peers that the configuration lacks, such as a node that has joined since this one started. */
+  follow(peers: readonly { readonly node: string; readonly address: string }[]): void {
+    const added = peers
+      .filter(({ node }) => /^n\d+$/.test(node))
+      .filter(({ node }) => !this.#configured.some(({ name }) => name === node))
+      .map(({ node, address }) => this.byName(node) ?? member(Number(node.slice(1)), address))
+    this.#all = [...this.#configured, ...added].sort(byId)
   }
 
   get others(): readonly Member[] {
@@ -74,12 +89,11 @@ export class Members {
     writeDurably(this.#file, JSON.stringify(Object.fromEntries(told)))
   }
 
-  /** The engine's own clients are not used, so its port for them is any free one of this machine. */
   forEngine(): Record<string, MemberAddresses> {
     return Object.fromEntries(
-      this.all.map(({ id, name, clusterAddress }) => [
+      this.#configured.map(({ id, name, clusterAddress }) => [
         name,
-        { listen: clusterAddress, clientListen: '127.0.0.1:0', replica: id },
+        { listen: clusterAddress, replica: id },
       ]),
     )
   }
@@ -94,6 +108,8 @@ function member(id: number, clusterAddress: string, apiAddress?: string): Member
     seenMs: null,
   }
 }
+
+const byId = (one: Member, other: Member): number => one.id - other.id
 
 function portBelow(address: string): string {
   const colon = address.lastIndexOf(':')

@@ -1,42 +1,21 @@
 import { randomUUID } from 'node:crypto'
-import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import type { NodeOptions, Partition, PartitionStatus, ProposeResult } from 'clustor'
+import type { Node, Partition, PartitionStatus, ProposeResult } from 'clustor'
 import type { HealthChecks, ConsolePages, Explanations } from 'clustor/admin'
-import { ClustorError, Node } from 'clustor'
+import { ClustorError } from 'clustor'
 import type { Command, Outcome } from '../../core/command.js'
 import { encodeCommand } from '../../core/command.js'
 import type { ErrorCode } from '../../core/errors.js'
 import { CratonError } from '../../core/errors.js'
-import { EventLog } from '../../store/event-log.js'
-import { trustsLoopback } from '../config/config.js'
-import type { Config } from '../config/config.js'
-import { credentialsOf } from '../config/credentials.js'
-import { segmentFetcher } from './fetch-segment.js'
-import type { Logger } from '../telemetry/log.js'
-import { cratonGates } from './gates.js'
-import type { Members } from './members.js'
+import type { EventLog } from '../../store/event-log.js'
+import { partitionName, walSegmentBytes } from './engine.js'
 import type { Metrics } from '../telemetry/metrics.js'
-import type { Peers } from './peers.js'
 import { LargeProposals, patiently } from './propose-parts.js'
 import type { OpenSpan } from '../telemetry/tracer.js'
-import { announceApi } from './announce.js'
 
-const partitionName = 'craton'
-/** Small, so that an erasure need not write much to fill one. */
-const walSegmentBytes = 8 * 1024 * 1024
 /** Less than what makes a command travel in parts. */
 const paddingBytes = 1000 * 1000
 const leadershipMsMax = 20
-
-/** What a replica is made of. */
-export interface ReplicaParts {
-  readonly config: Config
-  readonly members: Members
-  readonly peers: Peers
-  readonly metrics: Metrics
-  readonly logger: Logger
-}
 
 export interface ProposeOptions {
   /** An overloaded leader sends it back to the client. What craton writes itself, often as a part of something larger, waits for room. */
@@ -50,68 +29,27 @@ export class Replica {
   readonly node: Node
   readonly #partition: Partition<EventLog>
   readonly #metrics: Metrics
-  readonly #endAnnouncing: () => void
+  readonly #openGates = new Set<string>()
   readonly #large = new LargeProposals()
   #isClosed = false
   #leadership: Pick<PartitionStatus, 'role' | 'leader'> = { role: 'follower', leader: null }
   #leadershipMs = -Infinity
 
-  static async open({ config, members, peers, metrics, logger }: ReplicaParts): Promise<Replica> {
-    const { storage, server, consensus, projections } = config
-    const node = await Node.open({
-      cluster: server.cluster_name,
-      nodeId: members.self.name,
-      dataDir: path.join(storage.data_dir, 'wal'),
-      members: members.forEngine(),
-      electionTimeoutMsMin: consensus.election_timeout_min,
-      electionTimeoutMsMax: consensus.election_timeout_max,
-      heartbeatMs: consensus.heartbeat_interval,
-      appendEntriesMax: consensus.max_entries_per_rpc,
-      // What an erasure removes must not stay in a spare file or an older snapshot.
-      segmentBytes: walSegmentBytes,
-      sparesMax: 0,
-      snapshotsKept: 1,
-      logKeepBytes: 0,
-      answerBeforeSync: storage.sync_mode === 'async',
-      ...nodeTls(config),
-      gates: cratonGates,
-      logger,
-      registry: metrics.registry,
-      // For the console, and on this machine only.
-      admin: { localRole: trustsLoopback(config) ? 'admin' : 'observer' },
+  /** Resolves when the node has found its cluster and opened the log. @throws why the log cannot be opened. */
+  static async of(node: Node, metrics: Metrics): Promise<Replica> {
+    await node.ready().catch((error: unknown) => {
+      // The engine wraps what `EventLog.open` throws, and the exit code depends on that.
+      const { cause } = error as Error
+      throw cause instanceof CratonError ? cause : error
     })
-    const endAnnouncing = announceApi(node, members)
-    try {
-      const log = {
-        directory: storage.data_dir,
-        checkpointInterval: projections.checkpoint_interval,
-        fetchSegment: segmentFetcher(members, peers),
-      }
-      // The server starts only when the cluster is founded, and fails if its log cannot be opened.
-      await node.ready()
-      const partition = await node.openPartition(partitionName, {
-        stateMachine: () => EventLog.open(log),
-      })
-      const { value: machine } = partition.readLocal((opened) => opened)
-      return new Replica(node, partition, machine, { metrics, endAnnouncing })
-    } catch (error) {
-      endAnnouncing()
-      await node.close()
-      throw error
-    }
+    return new Replica(node, await node.whenOpen<EventLog>(partitionName), metrics)
   }
 
-  private constructor(
-    node: Node,
-    partition: Partition<EventLog>,
-    log: EventLog,
-    { metrics, endAnnouncing }: { readonly metrics: Metrics; readonly endAnnouncing: () => void },
-  ) {
-    this.#endAnnouncing = endAnnouncing
+  private constructor(node: Node, partition: Partition<EventLog>, metrics: Metrics) {
     this.#metrics = metrics
     this.node = node
     this.#partition = partition
-    this.log = log
+    this.log = partition.readLocal((machine) => machine).value
   }
 
   /** Where the console answers, `host:port`. */
@@ -133,7 +71,12 @@ export class Replica {
 
   /** Whether every node can read the entries behind one of `cratonGates`. */
   usesGate(gate: string): boolean {
-    return this.node.usesGate(gate)
+    if (this.node.hasControl && !this.#openGates.has(gate)) {
+      // Unlike `node.usesGate`, this holds right after a restart, while `_control` is still replayed.
+      const open = this.node.control.features().filter(({ isEnabled }) => isEnabled)
+      for (const feature of open) this.#openGates.add(feature.gate)
+    }
+    return this.#openGates.has(gate)
   }
 
   status(): PartitionStatus {
@@ -174,16 +117,12 @@ export class Replica {
     await this.#partition.snapshots.compact()
   }
 
-  /** Lets another node lead before this one stops, so that writes go on without an election. */
-  handOver(): Promise<void> {
-    return this.node.drain()
-  }
-
   /** Replicates a command. @throws ERR_NOT_LEADER and what else the engine says. */
   async propose(command: Command, options: ProposeOptions = {}): Promise<Outcome> {
     const { isRefusable = false, span } = options
     const startMs = performance.now()
-    const once = (payload: Buffer): Promise<ProposeResult> => this.#partition.propose(payload)
+    const once = (payload: Buffer): Promise<ProposeResult> =>
+      this.#partition.propose(this.log.asOwn(payload))
     const propose = isRefusable ? once : patiently(once)
     const payloads = encodeCommand(command, randomUUID())
     const [first = Buffer.alloc(0)] = payloads
@@ -217,16 +156,9 @@ export class Replica {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    this.#endAnnouncing()
     await this.node.close()
     await this.log.close()
   }
-}
-
-/** The certificates of this node, for the other nodes too. */
-function nodeTls(config: Config): Pick<NodeOptions, 'credentials'> {
-  const credentials = credentialsOf(config)
-  return credentials?.files.caFile === undefined ? {} : { credentials }
 }
 
 /** Refusals of the engine that are more than a cluster that cannot answer. */

@@ -21,6 +21,7 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
     app.get('/v1/status', operate, () => ({ ...nodeStatus(services), version }))
     app.get('/status', { config: { access: 'public' } }, () => nodeStatus(services))
     app.get('/v1/cluster', operate, () => clusterStatus(services))
+    app.post('/v1/cluster/finalize', () => replica.node.cluster.finalizeUpgrade())
     app.get('/v1/configuration', () => withoutSecrets(services.config))
     app.get('/v1/master-key', audited, ({ raw, headers }, reply) => {
       refuseForeignCaller(services.gate.callerOf(raw.socket, headers))

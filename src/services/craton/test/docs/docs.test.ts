@@ -21,6 +21,7 @@ test('all 124 items of the guide are in the table, each with a place and a test 
   for (const [number, item = '', where = '', file = ''] of rows) {
     t.regex(where, /^(`craton-(server|admin|backup|restore)[^`]*`|\[.+\]\(.+\))$/, number)
     if (file === '`npm run test:deb -- craton`') t.regex(item, /systemctl|dpkg/)
+    else if (file === '`safety-lifecycle` of clustor') t.regex(item, /procedure/)
     else t.true(itemsOf(file).includes(Number(number)), item)
   }
 })

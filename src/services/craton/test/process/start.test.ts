@@ -1,6 +1,7 @@
-import { readFile, rm, truncate, writeFile } from 'node:fs/promises'
+import { readFile, rename, rm, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
+import { Client } from 'clustor/client'
 import { version } from '../../core/version.js'
 import { CratonClient } from '../../index.js'
 import { portPairs } from './cluster.js'
@@ -91,6 +92,10 @@ test('a node that does not start says why, with an exit code for each kind of re
   await rm(key)
   await bench.run('craton-admin', ['keys', 'create', key])
   await refused(73, /another master key than .*master\.key; copy that file/)
+  const wal = path.join(directory, 'wal')
+  await rename(wal, `${wal}.away`)
+  await refused(65, /holds events, but their Raft log .* is missing/)
+  // The state still knows how long the segment was.
   await truncate(path.join(directory, 'log/current.segment'), 10)
   await refused(65, /current\.segment has 10 bytes/)
 })
@@ -162,4 +167,25 @@ test('a cluster that does not form lives, is not ready, and says why; then its n
     })
     client.close()
   }
+})
+
+test('the engine has no client port, and refuses an entry from its own socket', async (t) => {
+  const bench = await Bench.create(t)
+  const directory = path.join(bench.directory, 'c')
+  const { client } = await startServer(t, bench, directory)
+  await using engine = await Client.connect({ endpoints: [`unix:${directory}/wal/admin.sock`] })
+
+  t.like(await engine.status(), { clientListen: '' })
+  await t.throwsAsync(engine.propose('craton', 'hello'), { message: /writes its log itself/ })
+  await engine.operate(null, { operation: 'createPartition', partition: 'x', machine: 'craton' })
+  t.like(await client.append({ events: [{ subject: 'a', type: 'Added' }] }), { position: '0' })
+})
+
+test('a node whose directory is too deep for its admin socket says so, and serves', async (t) => {
+  const bench = await Bench.create(t)
+  const directory = path.join(bench.directory, 'c'.repeat(110))
+  const { client, server } = await startServer(t, bench, directory, { CRATON_LOG_LEVEL: 'warn' })
+
+  await server.printed(/n1 has no admin socket: the path .* is longer than/, 'stderr')
+  t.like(await client.append({ events: [{ subject: 'a', type: 'Added' }] }), { position: '0' })
 })

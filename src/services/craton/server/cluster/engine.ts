@@ -1,0 +1,96 @@
+import path from 'node:path'
+import { Node } from 'clustor'
+import type { MachineFactory, NodeOptions, StateMachine } from 'clustor'
+import { EventLog } from '../../store/event-log.js'
+import { trustsLoopback } from '../config/config.js'
+import type { Config } from '../config/config.js'
+import { credentialsOf } from '../config/credentials.js'
+import type { Logger } from '../telemetry/log.js'
+import type { Metrics } from '../telemetry/metrics.js'
+import { segmentFetcher } from './fetch-segment.js'
+import { cratonGates } from './gates.js'
+import type { Members } from './members.js'
+import type { Peers } from './peers.js'
+
+export const partitionName = 'craton'
+/** Small, so that an erasure need not write much to fill one. */
+export const walSegmentBytes = 8 * 1024 * 1024
+
+/** The data directory of the engine's node. */
+export const engineDirectory = ({ storage }: Config): string => path.join(storage.data_dir, 'wal')
+
+export interface EngineParts {
+  readonly config: Config
+  readonly members: Members
+  readonly peers: Peers
+  readonly metrics: Metrics
+  readonly logger: Logger
+}
+
+interface LogEvents {
+  /** The engine has opened the event log, which it does again after a fault of its own log. */
+  readonly onOpened: () => void
+  /** See EventLogOptions. */
+  readonly onOrphaned: () => void
+}
+
+/** Opens the engine's node, which then looks for its cluster. */
+export function openEngine(parts: EngineParts, { onOpened, onOrphaned }: LogEvents): Promise<Node> {
+  const { config, members, peers, metrics, logger } = parts
+  const { storage, server, consensus, projections } = config
+  const craton: MachineFactory = async ({ partition }) => {
+    if (partition !== partitionName) return unusedPartition
+    const log = await EventLog.open({
+      directory: storage.data_dir,
+      checkpointInterval: projections.checkpoint_interval,
+      fetchSegment: segmentFetcher(members, peers),
+      onOrphaned,
+    })
+    onOpened()
+    return log
+  }
+  return Node.open({
+    cluster: server.cluster_name,
+    nodeId: members.self.name,
+    dataDir: engineDirectory(config),
+    members: members.forEngine(),
+    clientListen: 'none',
+    machines: { craton },
+    partitions: [partitionName],
+    gates: cratonGates,
+    adopt: true,
+    // The records and the state are outside the engine's directory, and must be set aside with its log.
+    rejoinWhenStale: true,
+    // Every node votes: seven tolerate the loss of three.
+    votersMax: Number.MAX_SAFE_INTEGER,
+    electionTimeoutMsMin: consensus.election_timeout_min,
+    electionTimeoutMsMax: consensus.election_timeout_max,
+    heartbeatMs: consensus.heartbeat_interval,
+    appendEntriesMax: consensus.max_entries_per_rpc,
+    // What an erasure removes must not stay in a spare file or an older snapshot.
+    segmentBytes: walSegmentBytes,
+    sparesMax: 0,
+    snapshotsKept: 1,
+    logKeepBytes: 0,
+    answerBeforeSync: storage.sync_mode === 'async',
+    ...nodeTls(config),
+    logger,
+    registry: metrics.registry,
+    // For the console, and on this machine only.
+    admin: { localRole: trustsLoopback(config) ? 'admin' : 'observer' },
+  })
+}
+
+/** Runs in a partition made by `clustor partitions create`, which must not open the one event log a second time. */
+const unusedPartition: StateMachine = {
+  admit: () => {
+    throw new Error(`craton uses only the partition ${partitionName}: delete this one`)
+  },
+  apply: (batch) => batch.map(() => undefined),
+}
+
+/** The certificates of this node, for the other nodes too. */
+function nodeTls(config: Config): Pick<NodeOptions, 'credentials'> {
+  const credentials = credentialsOf(config)
+  return credentials?.files.caFile === undefined ? {} : { credentials }
+}

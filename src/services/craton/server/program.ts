@@ -1,0 +1,179 @@
+import type { Server, Socket } from 'node:net'
+import type { Node, NodeProgram, NodeRun } from 'clustor'
+import { listenOnSocket } from './api/admin-socket.js'
+import { checkAccess } from './api/api-keys.js'
+import { createApi } from './api/http.js'
+import { listen } from './api/listen.js'
+import type { ProbePorts } from './api/probe-ports.js'
+import { announceApi } from './cluster/announce.js'
+import { openEngine } from './cluster/engine.js'
+import { Members } from './cluster/members.js'
+import { Peers } from './cluster/peers.js'
+import { awaitPeer } from './cluster/ping.js'
+import { Replica } from './cluster/replica.js'
+import { watchConsensus } from './cluster/watch-consensus.js'
+import type { Config } from './config/config.js'
+import { createServices } from './create-services.js'
+import type { ServiceParts } from './create-services.js'
+import { IdentityKeeper } from './events/identity-keeper.js'
+import type { Services } from './services.js'
+import type { Logger } from './telemetry/log.js'
+import { Metrics } from './telemetry/metrics.js'
+import { Tracer } from './telemetry/tracer.js'
+
+export interface ProgramOptions {
+  readonly config: Config
+  readonly logger: Logger
+  readonly probes: ProbePorts
+  /** This node has just left its cluster to go on alone. */
+  readonly hasRecovered: boolean
+  readonly run: NodeRun
+  /** Sets the files of the closed node aside, so that it joins its cluster anew. */
+  readonly rejoin: () => Promise<void>
+  readonly onServing: (services: Services, apiAddress: string) => void
+  readonly onFault: (error: unknown) => void
+}
+
+type Parts = ProgramOptions & ServiceParts
+
+/** One run of a node, from opening the engine to closing it. A node that rejoins its cluster begins another. */
+export class ServerProgram implements NodeProgram {
+  readonly node: Node
+  readonly #parts: Parts
+  /** Run in reverse order by `close`. */
+  readonly #cleanups: (() => unknown)[] = []
+  #starting: Promise<void> = Promise.resolve()
+  #replica: Replica | null = null
+  #isServing = false
+  #isClosing = false
+
+  static async open(options: ProgramOptions): Promise<ServerProgram> {
+    const { config, logger, run } = options
+    const parts = {
+      ...options,
+      members: new Members(config),
+      metrics: new Metrics(),
+      keys: checkAccess(config),
+      peers: new Peers(config),
+      tracer: await Tracer.open(config, logger),
+    }
+    for (const member of parts.members.others) {
+      awaitPeer(member, logger).catch((error: unknown) => {
+        logger.error({ peer: member.id }, String(error))
+      })
+    }
+    let program: ServerProgram | null = null
+    const node = await openEngine(parts, {
+      onOpened: () => {
+        // The services hold on to the event log that was open before.
+        if (program !== null && program.#replica !== null) run.restart()
+      },
+      onOrphaned: () => {
+        if (parts.members.others.length > 0) run.restart(options.rejoin)
+      },
+    })
+    return (program = new ServerProgram(node, parts))
+  }
+
+  private constructor(node: Node, parts: Parts) {
+    this.node = node
+    this.#parts = parts
+    this.#cleanups.push(
+      () => parts.tracer.close(),
+      () => parts.peers.close(),
+      () => this.#closeEngine(),
+      announceApi(node, parts.members),
+    )
+  }
+
+  start(): Promise<void> {
+    return (this.#starting = this.#start())
+  }
+
+  async close(): Promise<void> {
+    this.#isClosing = true
+    // A start that still waits for the cluster ends when the engine closes.
+    if (!this.#isServing) await this.#closeEngine()
+    await this.#starting.catch(() => undefined)
+    for (const cleanup of this.#cleanups.toReversed()) await cleanup()
+  }
+
+  #closeEngine(): Promise<void> {
+    return this.#replica?.close() ?? this.node.close()
+  }
+
+  async #start(): Promise<void> {
+    const { config, probes, metrics, onServing } = this.#parts
+    this.#replica = await Replica.of(this.node, metrics)
+    const services = await createServices(this.#parts, this.#replica)
+    let identity: IdentityKeeper | null = null
+    this.#cleanups.push(
+      () => identity?.stop(),
+      () => services.databases.close(),
+    )
+    const address = await this.#listen(services)
+    probes.serve(services)
+    this.#cleanups.push(() => probes.serve(null), countConnections(probes.front, services))
+    identity = new IdentityKeeper(services, address)
+    await identity.write()
+    for (const task of [identity.run(), services.eraser.run(), watchConsensus(services)]) {
+      task.catch((error: unknown) => {
+        if (!this.#isClosing) this.#parts.onFault(error)
+      })
+    }
+    if (!this.node.hasControl) {
+      const message = 'Once every node is upgraded, run craton-admin cluster finalize'
+      services.logger.warn({ cluster: config.server.cluster_name }, message)
+    }
+    this.#isServing = true
+    onServing(services, address)
+  }
+
+  /** @returns the address of the API. */
+  async #listen(services: Services): Promise<string> {
+    const { storage, server } = services.config
+    const api = await createApi(services)
+    await api.ready()
+    this.#cleanups.push(() => api.close())
+    const socket = await listenOnSocket(storage.data_dir, (request, response) => {
+      api.routing(request, response)
+    }).catch((error: unknown) => reportMissingSocket(services, error))
+    this.#cleanups.push(() => socket?.close().closeAllConnections())
+    api.server.keepAliveTimeout = server.idle_timeout
+    countConnections(api.server, services)
+    return listen(api.server, 'server.bind_address', server.bind_address)
+  }
+}
+
+/** The node serves without the socket: its owner can still come through the API's port. */
+function reportMissingSocket({ logger, replica, members }: Services, error: unknown): null {
+  const sentence = `${members.self.name} has no admin socket: ${(error as Error).message}.`
+  const help =
+    'Give craton-admin --server and credentials, or use a data directory with a shorter path on a local file system.'
+  logger.warn({ help }, sentence)
+  const reason = { code: 'admin-socket-missing', subject: members.self.name, sentence, help }
+  replica.why.add('craton-socket', () => [{ ...reason, canWait: true }])
+  return null
+}
+
+/** @returns what ends the counting. */
+function countConnections(server: Server, { metrics, config, logger }: Services): () => void {
+  server.maxConnections = config.server.max_connections
+  let quietUntilMs = 0
+  const onDrop = (): void => {
+    metrics.errors.inc({ type: 'max_connections' })
+    if (performance.now() < quietUntilMs) return
+    quietUntilMs = performance.now() + 10_000
+    logger.warn(
+      { max: server.maxConnections },
+      'A connection was refused: server.max_connections are open',
+    )
+  }
+  const onConnection = (socket: Socket): void => {
+    metrics.connections.inc()
+    metrics.connectionsActive.inc()
+    socket.once('close', () => metrics.connectionsActive.dec())
+  }
+  server.on('drop', onDrop).on('connection', onConnection)
+  return () => server.off('drop', onDrop).off('connection', onConnection)
+}
