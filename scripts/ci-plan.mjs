@@ -25,8 +25,7 @@ const safetyFiles = {
     'safety-.*|backup-s3|cli-repair|full-leader|history|members|placement|recover|repair|replacement-under-load|restore|stop|survivors|upgrade',
   'test/packaging': 'upgrade',
   'test/releases/process': '.*',
-  'src/services/craton/test/process':
-    'backup|cluster|erasure|quorum|rebuild|recovery|repair|upgrade',
+  'src/services/craton/test/process': 'backup|cluster|erasure|quorum|rebuild|recovery|repair',
   'src/services/ceptra/test/process': 'failover|recovery|versions',
   'src/services/caxton/test/process': 'partition|runbook|upgrade',
 }
@@ -54,6 +53,7 @@ const fileSeconds = {
   'test/process/help.test.ts': 90,
   'test/process/log-kill.test.ts': 190,
   'test/process/procedures.test.ts': 90,
+  'test/process/safety-lifecycle.test.ts': 120,
   'test/process/typed-pages.test.ts': 300,
 }
 const defaultSeconds = 25

@@ -4,7 +4,6 @@ import { open } from 'node:fs/promises'
 import test from 'ava'
 
 import type { MemberRow, NodeRow } from '../../src/client.js'
-import type { Survivor } from '../../src/index.js'
 import { clustor } from '../cluster/command.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 
@@ -77,37 +76,6 @@ test('a dead node is removed, and one that comes back at other ports is found', 
     rows.map(({ node, listen }) => [node, listen]),
     (['n2', 'n3'] as const).map((name) => [name, nodes.listenOf(name)]),
   )
-})
-
-test('after a recovery by force the others put their data aside and rejoin', async (t) => {
-  const nodes = await StartedNodes.create(t)
-  await Promise.all(founders.map((name) => nodes.start(name, founders)))
-  await nodes.ask(founders, writeRows)
-  for (const name of founders) await nodes.kill(name)
-  nodes.wipe('n3')
-  const compared = await clustor([
-    'recover',
-    'compare',
-    nodes.dataDir('n1'),
-    nodes.dataDir('n2'),
-    '--json',
-  ])
-  const ranked = compared.stdout.trim().split('\n')
-  const best = ranked
-    .map((line) => JSON.parse(line) as Survivor)
-    .find(({ partition }) => partition === 'default')
-  const survivor = best?.directory.includes('n1') === true ? 'n1' : 'n2'
-  const other = survivor === 'n1' ? 'n2' : 'n1'
-
-  const forced = await clustor(['recover', 'force', nodes.dataDir(survivor), '--yes'])
-  t.is(forced.code, 0, forced.stderr)
-  await nodes.start(survivor, founders)
-  await Promise.all([nodes.start(other, founders), nodes.start('n3', founders)])
-
-  await nodes.untilVoters(survivor, 3)
-  await nodes.kill(survivor)
-  t.is(await nodes.ask([other, 'n3'], countRows), rowCount)
-  t.true(readdirSync(nodes.dataDir(other)).some((name) => name.startsWith('damaged-')))
 })
 
 test('a data directory that was put back to an earlier state is refused, and its node rejoins', async (t) => {

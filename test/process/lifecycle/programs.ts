@@ -1,0 +1,107 @@
+import path from 'node:path'
+
+import { Client } from '../../../src/client.js'
+import { createAuthority, issueCertificate } from '../../../src/security.js'
+import { until } from '../../../src/testing.js'
+import { addressOf, call } from './program.js'
+import type { NodePlace, Program } from './program.js'
+
+const connect = (node: NodePlace): Promise<Client> =>
+  Client.connect({ endpoints: [addressOf(node)], requestTimeoutMs: 5_000 })
+
+export const clustor: Program = {
+  name: 'clustor',
+  engineDirectory: '.',
+  partition: 'default',
+  launch: ({ name }, members) => {
+    const table = members.map((each) => `${each.name}=${addressOf(each, 1)}/${addressOf(each)}`)
+    const flags = `--members=${table.join()} --admin-listen=none --segment-bytes=1MiB`
+    return { line: `clustor start --cluster=shop --node-id=${name} --data-dir=${name} ${flags}` }
+  },
+  async write(node, key) {
+    await using client = await connect(node)
+    await client.keyValue('default').put(key, key)
+  },
+  async count(node) {
+    await using client = await connect(node)
+    const keys: string[] = []
+    for await (const { key } of client.keyValue('default').scan()) keys.push(key)
+    return keys.length
+  },
+  async force(survivor) {
+    await survivor.run(`clustor recover force ${survivor.name} --yes`)
+    survivor.start()
+  },
+}
+
+export const craton: Program = {
+  name: 'craton',
+  engineDirectory: 'wal',
+  partition: 'craton',
+  launch: (node, members) => {
+    const peers = members.filter((each) => each !== node).map((each) => addressOf(each, 1))
+    return {
+      line: `craton-server --node-id ${node.number} --data-dir ${node.name} --bind ${addressOf(node)} --cluster-peers ${peers.join()}`,
+      env: {
+        CRATON_SERVER_CLUSTER_ADDRESS: addressOf(node, 1),
+        CRATON_SERVER_HTTP_ADDRESS: addressOf(node, 2),
+        CRATON_TELEMETRY_METRICS_ADDRESS: addressOf(node, 3),
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '600ms',
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '1200ms',
+      },
+    }
+  },
+  async write(node, id) {
+    await call(node, '/v1/tenants/1/events', { events: [{ subject: 'a', type: 'Added', id }] })
+  },
+  async count(node) {
+    const route = '/v1/tenants/1/events?limit=10000'
+    const { events } = await call<{ events: { type: string }[] }>(node, route)
+    return events.filter(({ type }) => type === 'Added').length
+  },
+  force(survivor) {
+    survivor.start('--force-recover')
+    return Promise.resolve()
+  },
+}
+
+export const ceptra: Program = {
+  name: 'ceptra',
+  engineDirectory: '.',
+  partition: 'p0',
+  async prepare(directory, nodes) {
+    const authority = path.join(directory, 'ca')
+    await createAuthority(authority, { cluster: 'shop', days: 2 })
+    for (const { name } of nodes) {
+      await issueCertificate(authority, path.join(directory, `${name}-identity`), {
+        identity: { cluster: 'shop', kind: 'node', name, tenant: null },
+        hosts: ['127.0.0.1'],
+        validMs: 86_400_000,
+      })
+    }
+  },
+  launch: (node, members) => ({
+    line: 'ceptra start',
+    env: {
+      CEPTRA_ADMIN_BIND: addressOf(node),
+      CEPTRA_RAFT_BIND: addressOf(node, 1),
+      CEPTRA_CONTROL_PLANE_URL: `http://${addressOf(node)}`,
+      CEPTRA_PEER_RAFT_ADDRS: members.map((each) => `${each.name}=${addressOf(each, 1)}`).join(),
+      CEPTRA_DATA_DIR: node.name,
+      CEPTRA_TLS_IDENTITY_CERT: `${node.name}-identity/cert.pem`,
+      CEPTRA_TLS_IDENTITY_KEY: `${node.name}-identity/key.pem`,
+      CEPTRA_TLS_TRUST_BUNDLE: `${node.name}-identity/ca.pem`,
+    },
+  }),
+  async write(node, id) {
+    await call(node, '/append', [{ id }])
+  },
+  async count(node) {
+    const { partitions } = await call<{ partitions: { taken: number }[] }>(node, '/v1/state')
+    return partitions.reduce((sum, { taken }) => sum + taken, 0)
+  },
+  async force(survivor) {
+    survivor.start()
+    await until(() => call(survivor, '/admin/force-recovery', {}))
+  },
+}
