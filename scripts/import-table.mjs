@@ -117,7 +117,7 @@ export const rooms = {
   },
   service: {
     pure: false,
-    imports: ['base', 'config', 'security'],
+    imports: ['base', 'config', 'os', 'security'],
     importsFiles: ['src/transport/plain-connections.ts'],
     packages: ['commander', 'csv-parse', 'iconv-lite'],
   },

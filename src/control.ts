@@ -23,3 +23,4 @@ export type {
 } from './control-plane/feeds.js'
 export type { ControlFeeds } from './node/control/control-feeds.js'
 export type { Credits, Throttle, ThrottleReason } from './flow/throttle.js'
+export { votersMax } from './control-plane/wanted-members.js'

@@ -1,4 +1,5 @@
 /** `clustor/service`: what programs that are built on clustor share. It loads neither the addon nor an HTTP server. */
+export { replaceFile } from './os/replace-file.js'
 export type { CallGuard, GuardedCall } from './security/call-guard.js'
 export { anybody, Gate, isOnLoopback } from './security/gate.js'
 export type { GateOptions, GateRequest } from './security/gate.js'

@@ -152,7 +152,7 @@ function partitionRoutes(host: Host, app: FastifyInstance): void {
     const prefer = body.prefer ?? 'majority'
     if (prefer !== 'majority') {
       throw new CaxtonError('ERR_PREFER', 409, `the log of ${prefer} cannot win over a majority`, {
-        help: 'when the majority is lost for good: clustor recover force, on the most advanced node',
+        help: 'if the majority is lost permanently, run caxton server force-recover on the most advanced node',
       })
     }
     const replayed = await host.reports.gather('replay-outbox', {}, { timeoutMs: 60_000 })

@@ -2,7 +2,13 @@ import type { FastifyInstance } from 'fastify'
 import { rebalance } from '../control/balance.js'
 import type { Job } from '../control/job.js'
 import { addNode, isolateNode, rebuildNode, rejoinNode, removeNode } from '../control/nodes.js'
-import { planOf, resume, rollBack, startRolling } from '../control/rolling-orders.js'
+import {
+  finalizeUpgrade,
+  planOf,
+  resume,
+  rollBack,
+  startRolling,
+} from '../control/rolling-orders.js'
 import { statusOfPlan } from '../control/rolling.js'
 import type { RollingPlan } from '../control/rolling.js'
 import { durationMs } from '../config/config.js'
@@ -55,6 +61,7 @@ function rollingRoutes(host: Host, app: FastifyInstance): void {
     },
   )
   app.post('/v1/upgrade/resume', async () => shown(await resume(host)))
+  app.post('/v1/upgrade/finalize', () => finalizeUpgrade(host))
   app.post('/v1/upgrade/rollback', async () => shown(await rollBack(host)))
   app.post<{ Body: { reason?: string } }>('/v1/cluster/rolling-restart', async ({ body }) => {
     const given = { kind: 'restart', reason: body.reason ?? '', version } as const
@@ -76,7 +83,7 @@ async function* stopAll(host: Host): Job {
   }
   yield { node: host.id, step: 'stop', result: 'on standby' }
   setTimeout(() => {
-    host.life.standBy().catch(console.error)
+    host.life.standBy()
   }, 200)
 }
 

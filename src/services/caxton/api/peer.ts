@@ -36,14 +36,14 @@ export function peerRoutes(host: Host, app: FastifyInstance): void {
   app.post<{ Body: HookRequest }>('/v1/peer/hook', ({ body }) => runHook(host.config.values, body))
   app.post('/v1/peer/stand-by', () => {
     setTimeout(() => {
-      host.life.standBy().catch(console.error)
+      host.life.standBy()
     }, 100)
     return {}
   })
   app.post('/v1/peer/rebuild', (_request, reply) => {
     // The listener that answers closes with the node: tell first where the old files will be.
     setTimeout(() => {
-      host.life.rebuild().catch(console.error)
+      host.life.rebuild()
     }, 100)
     return reply.send({ kept: 'damaged-… in its data directory' })
   })

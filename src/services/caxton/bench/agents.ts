@@ -136,13 +136,11 @@ async function openAgents(folder: string, defer: Defer): Promise<Record<string, 
     'metrics.listen': anyPort,
     'coordination.cluster.bind_addr': anyPort,
   })
-  const host = new Host(
-    config,
-    {},
-    { standBy: () => Promise.resolve(), rebuild: () => Promise.resolve('') },
-  )
+  const life = { standBy: () => undefined, rebuild: () => undefined }
+  const host = new Host(config, { founders: {}, options: {} }, life)
   await host.open([], new Registry())
   defer(() => host.close())
+  await host.start()
   const wasm = await readFile(new URL('../../examples/echo/echo.wasm', import.meta.url), 'base64')
   const script = btoa('export default ({ content }) => content')
   const agents = [

@@ -179,6 +179,15 @@ function restarts(cluster: Command): void {
     .command('status')
     .description('show the phase, the progress and the health of the canary')
     .action(showUpgrade)
+  upgrade
+    .command('finalize')
+    .description('switch on the formats of this version; no rollback is possible afterwards')
+    .action(async (_flags: unknown, command: Command) => {
+      const answer = await ApiClient.of(command).post<{ gates: string[] }>('/v1/upgrade/finalize')
+      print(command, answer, ({ gates }) => {
+        console.log(gates.length === 0 ? 'nothing to finalize' : `finalized: ${gates.join(', ')}`)
+      })
+    })
   const orders = { rollback: 'return to the previous version', resume: 'continue a paused upgrade' }
   for (const [name, description] of Object.entries(orders)) {
     upgrade

@@ -1,15 +1,16 @@
+import type { ClustorError } from 'clustor'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
+import { withClusterPort } from '../config/discovery.js'
 import type { Members } from '../config/members.js'
 import type { NodeRecord } from '../state/types.js'
 import type { Job, JobRow } from './job.js'
 import { waitUntil } from './job.js'
-import { changeMember } from './raft-member.js'
+import { changeMember, excludeIsolated } from './raft-member.js'
 import { verifyCluster } from './verify.js'
 
 const moveTimeoutMs = 60_000
 const joinTimeoutMs = 120_000
-const usualPort = 7946
 
 const agentsOn = (host: Host, node: string): number =>
   host.machine.agents().filter((agent) => agent.node === node).length
@@ -40,7 +41,7 @@ export async function drain(host: Host, node: string, to: NodeRecord['fence']): 
 
 /** Invites a waiting node, and sees it through until it has a vote. */
 export async function* addNode(host: Host, address: string): Job {
-  const { node } = await invite(host, /:\d+$/.test(address) ? address : `${address}:${usualPort}`)
+  const { node } = await invite(host, withClusterPort(address))
   yield { node, step: 'invite', result: 'accepted' }
   const isThere = await waitUntil(
     () =>
@@ -50,10 +51,11 @@ export async function* addNode(host: Host, address: string): Job {
         .some(({ id, status, meta }) => id === node && status === 'alive' && meta !== null),
     joinTimeoutMs,
   )
+  if (host.node.hasControl) await excludeIsolated(host)
   yield { node, step: 'join', result: isThere ? 'joined' : 'not seen yet; see its log' }
 }
 
-/** Who belongs to the cluster, for a node that is to find it. */
+/** Who belongs to the cluster, for a node of an earlier release that is to find it. */
 export function membersOf({ machine }: Host): Members {
   return Object.fromEntries(
     [...machine.nodes].map(([id, { api, cluster }]) => [
@@ -63,19 +65,20 @@ export function membersOf({ machine }: Host): Members {
   )
 }
 
-async function invite(host: Host, name: string): Promise<{ node: string }> {
-  const scheme = host.credentials === null ? 'http' : 'https'
-  const address = `${scheme}://${name}`
-  return host.peers
-    .callAddress<{ node: string }>(name, address, 'invite', { members: membersOf(host) })
-    .catch((error: unknown) => {
-      throw new CaxtonError(
-        'ERR_NOT_INVITED',
-        503,
-        `nobody waits for an invitation at ${address}: ${(error as Error).message}`,
-        { help: `on ${name}, start a node with an empty directory: caxton server start` },
-      )
-    })
+function invite(host: Host, address: string): Promise<{ readonly node: string }> {
+  return host.node.cluster.addNode({ address }).catch((error: unknown) => {
+    const { code, message } = error as ClustorError
+    if (code !== 'ERR_NODE_UNKNOWN') throw error
+    const cause = ((error as Error).cause as Error | undefined)?.message ?? message
+    throw new CaxtonError(
+      'ERR_NOT_INVITED',
+      503,
+      `nobody waits for an invitation at ${address}: ${cause}`,
+      {
+        help: `on ${address}, start a node with an empty directory: caxton server start`,
+      },
+    )
+  })
 }
 
 export async function* removeNode(host: Host, node: string, { force }: { force: boolean }): Job {

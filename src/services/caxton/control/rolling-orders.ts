@@ -1,6 +1,7 @@
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { hookTimeoutMs } from './hooks.js'
+import { excludeIsolated } from './raft-member.js'
 import { rollbackOf } from './rolling.js'
 import type { RollingPlan } from './rolling.js'
 
@@ -78,8 +79,30 @@ export async function rollBack(host: Host): Promise<RollingPlan> {
   const plan = planOf(host)
   if (plan?.kind !== 'upgrade')
     throw new CaxtonError('ERR_NO_UPGRADE', 409, 'there is no upgrade to roll back', { help })
+  if (plan.isFinalized === true) {
+    throw new CaxtonError(
+      'ERR_NO_UPGRADE',
+      409,
+      `the upgrade was finalized, so ${plan.previous} can no longer read the data`,
+      {
+        help: 'to go back, restore a backup from before the upgrade into a new cluster',
+      },
+    )
+  }
   if (!plan.isRollback) return storePlan(host, rollbackOf(plan, Date.now()))
   return plan.state === 'paused' ? resume(host) : plan
+}
+
+/** Switches on the formats of this version. No earlier version can run afterwards. */
+export async function finalizeUpgrade(host: Host): Promise<{ readonly gates: readonly string[] }> {
+  const plan = planOf(host)
+  if (plan?.state === 'running' || (plan?.state === 'paused' && plan.kind === 'upgrade'))
+    throw new CaxtonError('ERR_ROLLING', 409, `a rolling ${plan.kind} has not finished`, { help })
+  const finalized = await host.node.cluster.finalizeUpgrade()
+  await excludeIsolated(host)
+  if (plan?.kind === 'upgrade' && finalized.gates.length > 0)
+    await storePlan(host, { ...plan, isFinalized: true })
+  return finalized
 }
 
 /** The observation of a canary begins anew. */

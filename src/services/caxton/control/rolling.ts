@@ -19,6 +19,8 @@ export interface RollingPlan {
   readonly canaryDurationMs: number
   readonly state: 'running' | 'paused' | 'completed' | 'rolled-back'
   readonly isRollback: boolean
+  /** The previous version can no longer run. */
+  readonly isFinalized?: true
   /** What the last steps did. */
   readonly steps: readonly {
     readonly node: string

@@ -28,14 +28,17 @@ import { adminRequestsMax } from '../network/client-limit.js'
 import { callerByKey, legacyAccessOf, recordAccessRules } from '../api/access.js'
 import type { MemberMeta } from '../membership/member.js'
 import { Gossip } from '../membership/gossip.js'
-import { advertisedApi, advertisedCluster, memberTable } from '../config/members.js'
-import type { Members } from '../config/members.js'
+import { advertisedApi, advertisedCluster } from '../config/members.js'
+import type { Discovery } from '../config/discovery.js'
 import { Peers } from '../network/peers.js'
 import { Reports } from '../network/reports.js'
 import { fetchGranted } from '../agents/fetch.js'
 import { Delivery } from './delivery.js'
+import { waitForFounders } from './first-start.js'
 
 const partitionName = 'caxton'
+/** Every node votes, unless it is isolated. */
+const everyNode = Number.MAX_SAFE_INTEGER
 /** The most that the engine allows: the deployment of a large app must fit. */
 const proposalBytesMax = 3 * 1024 * 1024
 /** More patient than the engine's default: this thread also serves the API, and agents move only after 12 s anyway. */
@@ -44,9 +47,9 @@ const elections = { heartbeatMs: 100, electionTimeoutMsMin: 500, electionTimeout
 /** What a node can have done to itself as a whole. */
 export interface Life {
   /** Closes everything but a small listener. */
-  readonly standBy: () => Promise<void>
-  /** Puts the log aside and opens again, empty. @returns where the old one is. */
-  readonly rebuild: () => Promise<string>
+  readonly standBy: () => void
+  /** Puts the log aside and opens again, empty. */
+  readonly rebuild: () => void
 }
 
 /** One node of a cluster: its part of the replicated state, and the agents that were placed here. The routes of its API are made
@@ -55,8 +58,7 @@ export class Host {
   readonly id: string
   readonly config: Config
   readonly directory: string
-  /** With whom this node found the cluster, or joined it. */
-  readonly members: Members
+  readonly discovery: Discovery
   readonly life: Life
   readonly startedAt = Date.now()
   readonly events = new EventBoard()
@@ -85,10 +87,11 @@ export class Host {
   #doors: readonly SharedPort[] = []
   readonly #listeners: ((events: readonly AppliedEvent[]) => void)[] = []
   readonly #ended: EndedNodes
+  readonly #closed = new AbortController()
 
-  constructor(config: Config, members: Members, life: Life) {
+  constructor(config: Config, discovery: Discovery, life: Life) {
     const { values } = config
-    this.members = members
+    this.discovery = discovery
     this.life = life
     this.config = config
     this.id = values['node.id']
@@ -122,7 +125,14 @@ export class Host {
       cluster: values['coordination.cluster.name'],
       nodeId: this.id,
       dataDir: path.join(this.directory, 'raft'),
-      ...memberTable(values, this.members),
+      ...this.discovery.options,
+      listen: values['coordination.cluster.bind_addr'],
+      clientListen: 'none',
+      machines: { [partitionName]: () => this.#newMachine() },
+      partitions: [partitionName],
+      adopt: true,
+      rejoinWhenStale: true,
+      votersMax: everyNode,
       ...(this.credentials === null ? {} : { credentials: this.credentials }),
       admin: {
         // With certificates both have doors of their own, which tell TLS from plain requests.
@@ -141,17 +151,19 @@ export class Host {
       onProblem: reportProblem,
     })
     await this.#openDoors()
-    // The host starts only when the cluster is founded, and fails if its log cannot be opened.
+  }
+
+  /** Resolves when the node belongs to a cluster and runs agents. @throws if its log cannot be opened, or it closes first. */
+  async start(): Promise<void> {
+    if (this.discovery.options.join === 'invitation' && this.node.status().replica === 0) {
+      const address = advertisedCluster(this.config.values)
+      console.log(`${this.id} waits for an invitation: caxton cluster add-node ${address}`)
+    }
     await this.node.ready()
-    this.partition = await this.node.openPartition(partitionName, {
-      stateMachine: () => {
-        const machine = new AgentMachine()
-        // From the first entry on: what is applied while the node opens belongs to the trace too.
-        machine.onApplied = (events) => this.#hear(events)
-        this.#machine = machine
-        return machine
-      },
-    })
+    this.partition = await this.node.whenOpen<AgentMachine>(partitionName)
+    if (Object.keys(this.discovery.founders).length === 0)
+      await waitForFounders(this.partition, this.config.values, this.#closed.signal)
+    this.#closed.signal.throwIfAborted()
     this.#begin()
   }
 
@@ -179,7 +191,7 @@ export class Host {
 
   /** All nodes that the cluster knows, founders too that were never here. */
   nodes(): { readonly id: string; readonly address: string }[] {
-    const founders = Object.keys(this.members)
+    const founders = Object.keys(this.discovery.founders)
     const names = new Set([this.id, ...founders, ...this.machine.nodes.keys()])
     return [...names]
       .filter((id) => !this.machine.removed.has(id))
@@ -197,12 +209,13 @@ export class Host {
   /** Where a node's API answers. */
   addressOf(name: string): string | null {
     const known = this.isOpen ? this.machine.nodes.get(name)?.api : undefined
-    const founder = this.members[name]?.api
+    const founder = this.discovery.founders[name]?.api
     const scheme = this.credentials === null ? 'http' : 'https'
     return known ?? (founder === undefined ? null : `${scheme}://${founder}`)
   }
 
   async close(): Promise<void> {
+    this.#closed.abort()
     if (this.isOpen) {
       this.isOpen = false
       this.delivery.close()
@@ -214,6 +227,7 @@ export class Host {
     this.measures.close()
     await this.pool.close()
     await this.node.close()
+    this.credentials?.close()
     await this.outbox.close()
     await this.trace.close()
   }
@@ -227,6 +241,14 @@ export class Host {
     this.#doors = await Promise.all(
       [api, metrics].map((listen) => new SharedPort({ credentials, onHttp }).listen(listen)),
     )
+  }
+
+  #newMachine(): AgentMachine {
+    const machine = new AgentMachine()
+    // From the first entry on: what is applied while the node opens belongs to the trace too.
+    machine.onApplied = (events) => this.#hear(events)
+    this.#machine = machine
+    return machine
   }
 
   #begin(): void {
@@ -303,5 +325,7 @@ const startupMs = 10_000
 function reportProblem({ code, message }: ClustorError): void {
   const isStarting = process.uptime() * 1_000 < startupMs
   if (isStarting && (code === 'ERR_CONNECTION_LOST' || code === 'ERR_PARTITION_UNKNOWN')) return
+  // `start` has printed caxton's own command for it.
+  if (code === 'ERR_UNAVAILABLE' && message.includes('needs an invitation')) return
   console.error(`${code}: ${message}`)
 }

@@ -3,6 +3,7 @@ import { ClustorError } from 'clustor'
 import type { LogIndex, Partition } from 'clustor'
 import type { Answer, CodePart, Command } from '../state/commands.js'
 import { decodeAnswers, encodeCode, encodeEntry, writeCommand } from '../state/codec.js'
+import { ownPayloads } from '../state/own-entries.js'
 import { pieceCharacters, splitCommand } from '../state/pieces.js'
 import type { AgentMachine } from '../state/machine.js'
 import { CaxtonError, noLeader } from '../base/errors.js'
@@ -147,6 +148,7 @@ export class Proposals {
   }
 
   async #here(payload: Buffer): Promise<Proposed> {
+    ownPayloads.add(payload)
     const { index, result } = await this.#partition.propose(payload)
     return { index, answers: decodeAnswers(result as Uint8Array) }
   }

@@ -21,7 +21,7 @@ interface IdleOptions {
   readonly routes: Readonly<Record<string, Handler>>
 }
 
-/** Answers on a node's API address while the node itself is closed: it waits for others, or for being started again. */
+/** Answers on a node's API address while the node itself is on standby. */
 export class IdleListener {
   readonly #server: Server
   readonly #state: string

@@ -1,3 +1,4 @@
+import { savePeers } from '../config/discovery.js'
 import { catalogPrefix } from '../control/backup.js'
 import { Healing } from '../control/healing.js'
 import { addReports } from '../control/reports.js'
@@ -19,8 +20,18 @@ export function beginDuties(host: Host): () => void {
   const retirePeers = (): void => {
     for (const replica of host.machine.retired) host.node.retirePeer(replica)
   }
+  let saved = Promise.resolve()
+  const rememberPeers = (): void => {
+    const addresses = [...host.machine.nodes.values()].map(({ cluster }) => cluster)
+    if (addresses.length === 0) return
+    saved = saved
+      .then(() => savePeers(host.config.values, addresses))
+      .catch(warn('The addresses of the peers were not saved'))
+  }
   retirePeers()
+  rememberPeers()
   host.listen((events) => {
+    if (events.some(changesNodes)) rememberPeers()
     if (events.some(({ kind }) => kind === 'changed' || kind === 'restored')) retirePeers()
     if (events.some(changesCatalog))
       saveCatalog(host).catch(warn('The list of backups was not saved'))
@@ -35,3 +46,7 @@ export function beginDuties(host: Host): () => void {
 const changesCatalog = (event: AppliedEvent): boolean =>
   event.kind === 'restored' ||
   (event.kind === 'changed' && event.key?.startsWith(catalogPrefix) === true)
+
+const changesNodes = (event: AppliedEvent): boolean =>
+  event.kind === 'restored' ||
+  (event.kind === 'changed' && (event.what === 'node' || event.what === 'fence'))

@@ -5,7 +5,8 @@ import type { Resident } from './agents.js'
 import type { Answer, CodePart, Command, Turn } from './commands.js'
 import { weightOf } from '../base/json.js'
 import { keepAnswer } from './call-answers.js'
-import { accepted, committed, decodeEntry, encodeAnswers, readCommand } from './codec.js'
+import { accepted, committed, encodeAnswers, readCommand } from './codec.js'
+import { ownPayloads, tryDecodeEntry } from './own-entries.js'
 import { Pieces } from './pieces.js'
 import { CodeStore } from './code-store.js'
 import type { Uploads } from './code-store.js'
@@ -37,6 +38,12 @@ export class AgentMachine implements StateMachine {
   readonly #pieces = new Pieces()
   #events: AppliedEvent[] = []
   #index = 0
+
+  /** Refuses what this process did not propose: a foreign entry could stop every replica. */
+  admit(payload: Uint8Array): void {
+    if (!ownPayloads.has(payload))
+      throw new Error('caxton writes its log itself: send messages to POST /v1/messages')
+  }
 
   apply(batch: CommittedBatch): Buffer[] {
     const answers = batch.map((entry) => encodeAnswers(this.#applyEntry(entry)))
@@ -174,7 +181,9 @@ export class AgentMachine implements StateMachine {
 
   #applyEntry({ payload, index }: CommittedEntry): Answer[] {
     this.#index = index
-    const entry = decodeEntry(payload)
+    const entry = tryDecodeEntry(payload)
+    // Earlier releases admitted foreign entries, and stopped at them.
+    if (entry === null) return []
     return Array.isArray(entry) ? entry.map((one) => this.#execute(one)) : [this.#storeCode(entry)]
   }
 

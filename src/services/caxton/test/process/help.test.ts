@@ -70,6 +70,8 @@ const steps: readonly Step[] = [
   ['cluster upgrade resume', /Observing the canary/, { before: crashCanary }],
   ['cluster upgrade rollback', /Rolling back/],
   ['backup create', /created/, { before: says('/v1/upgrade', /Rolled back/) }],
+  ['cluster upgrade finalize', /nothing to finalize/],
+  ['server force-recover', /error: .*(running|locked|in use)/, { code: 1 }],
   ['backup list', /backup-\d/],
   ['backup verify', /verified/],
   ['cluster stop', /node-1 +stop +on standby/],

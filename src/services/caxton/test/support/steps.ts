@@ -33,7 +33,7 @@ export const says =
 export async function startEmptyNode(site: Site): Promise<void> {
   site.start('new-node')
   await until(
-    async () => (await site.shell('node-1', 'curl -s new-node:7946/healthz')).output,
+    async () => (await site.shell('node-1', 'curl -s new-node:8080/healthz')).output,
     /ok/,
   )
 }
