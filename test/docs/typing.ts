@@ -35,11 +35,11 @@ interface Typing {
 }
 
 /** Types blocks into a shell.
- *  @returns also every command that ran, and a report that explains a failure. */
+ *  @returns also a report that explains a failure. */
 export async function type(
   t: ExecutionContext,
   { script, blocks, isolation, timeoutMs = 5 * 60_000 }: Typing,
-): Promise<Ended & { typed: string[]; report: string }> {
+): Promise<Ended & { report: string }> {
   const cwd = temporaryDirectory(t)
   mkdirSync(path.join(cwd, 'blocks'))
   for (const [at, { language, text }] of blocks.entries()) {
@@ -58,5 +58,5 @@ export async function type(
     'The last commands:',
     ...typed.slice(-6),
   ]
-  return { ...end, typed, report: report.join('\n') }
+  return { ...end, report: report.join('\n') }
 }

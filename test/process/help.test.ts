@@ -1,13 +1,12 @@
 import { examples } from '../../src/cli/examples.js'
-import { isOfCheckout } from '../docs/inline.js'
 import { asUser, type } from '../docs/typing.js'
 import { testNeeding } from '../support/needs.js'
 
 testNeeding(asUser.needs, asUser.isPossible, "the examples in clustor's help work", async (t) => {
-  // The benchmarks are left to `npm run test:checkout`.
+  // The benchmarks take minutes each.
   const text = Object.values(examples)
     .flat()
-    .filter((line) => !isOfCheckout(line))
+    .filter((line) => !/^(\w+=\S+ )*clustor bench /.test(line))
     .join('\n')
 
   const { code, report } = await type(t, {

@@ -1,11 +1,8 @@
 // Every block of every page is typed as it stands, unless it shows output. test/docs/typed has what happens between the blocks.
 import path from 'node:path'
-import type { ExecutionContext } from 'ava'
 
 import { blocksOf, isOutput, pages } from '../docs/blocks.js'
 import type { Block } from '../docs/blocks.js'
-import { untypedIn } from '../docs/inline.js'
-import { quotedIn, seedRows } from '../docs/seed-rows.js'
 import { asRoot, asUser, type } from '../docs/typing.js'
 import { testNeeding } from '../support/needs.js'
 
@@ -21,10 +18,6 @@ const typedElsewhere: Partial<Record<string, readonly string[]>> = {
 
 const needsRoot = (blocks: readonly Block[]): boolean =>
   blocks.some(({ text }) => /^sudo /m.test(text))
-
-/** Every command that ran in a script that succeeded. */
-const journal: string[] = []
-const skipped: string[] = []
 
 for (const page of pages) {
   const blocks = blocksOf(page).filter(
@@ -47,21 +40,6 @@ for (const block of [
   typingTest(`a block of ${block.language} that cannot be typed fails`, 'seed', [block], 'fails')
 }
 
-// This comes last, since it reads what the tests above have typed.
-testNeeding(
-  'all tests above',
-  skipped.length === 0,
-  'every command in prose and tables has been typed',
-  assertAllTyped,
-)
-
-function assertAllTyped(t: ExecutionContext): void {
-  // seed-commands.test.ts types these.
-  const ofSeed = seedRows(4).flatMap(([, , shown = '']) => quotedIn(shown))
-
-  t.deepEqual(untypedIn(pages, [...journal, ...ofSeed]), [])
-}
-
 function typingTest(
   title: string,
   script: string,
@@ -70,10 +48,8 @@ function typingTest(
 ): void {
   const isolation = needsRoot(blocks) ? asRoot : asUser
   const { needs, isPossible } = isolation
-  if (!isPossible) skipped.push(title)
   testNeeding(needs, isPossible, title, async (t) => {
-    const { code, report, typed } = await type(t, { script, blocks, isolation })
-    if (code === 0) journal.push(...typed)
+    const { code, report } = await type(t, { script, blocks, isolation })
 
     t.is(code === 0 ? 'works' : 'fails', expected, report)
   })

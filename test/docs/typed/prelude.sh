@@ -57,7 +57,7 @@ npm() {
   case $* in
     start) clustor dev ;;
     'run package:deb'*) node "$ROOT/scripts/package-deb.mjs" "${@:4}" --out "$PWD/artifacts" ;;
-    install | test | 'run build') echo "left to npm run test:checkout: npm $*" ;;
+    install | test | 'run build') echo "not run here: npm $*" ;;
     *) command npm --prefix "$ROOT" "$@" ;;
   esac
 }
@@ -108,7 +108,7 @@ type_until() {
   until grep -qF -- "$1" "${blocks[0]}"; do type_next; done
 }
 
-# The test looks here for the commands of the prose.
+# A failure is reported with the last commands.
 exec {BASH_XTRACEFD}>>journal
 PS4=
 set -x

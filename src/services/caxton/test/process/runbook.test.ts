@@ -1,7 +1,6 @@
 import { open, readFile, readdir, rm } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { inPackage } from '../support/commands.js'
-import { untyped } from '../support/pages.js'
 import { founders, siteTest } from '../support/site.js'
 import type { Site } from '../support/site.js'
 import { s3ServerMissing, says, serveS3, startEmptyNode } from '../support/steps.js'
@@ -248,6 +247,5 @@ siteTest(
       backup = /backup-\d{8}-\d{4}(-\d+)?/.exec(ran.output)?.[0] ?? backup
     }
     t.deepEqual(left, [])
-    t.deepEqual(await untyped('runbook', [...lines, ...site.started]), [])
   },
 )

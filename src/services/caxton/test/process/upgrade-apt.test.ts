@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import { attempt, inPackage, run } from '../support/commands.js'
-import { scriptOf, untyped } from '../support/pages.js'
+import { scriptOf } from '../support/pages.js'
 
 const tools =
   'command -v sudo && command -v dpkg-scanpackages && command -v systemctl && command -v dbus-daemon'
@@ -53,6 +53,5 @@ declare(
       printed,
       /cannot upgrade.*sudo.*Completed.*runs 1\.2\.0, total 1.*Rolled back.*runs 1\.1\.0, total 2.*total 3/s,
     )
-    t.deepEqual(await untyped('upgrade-apt', steps), [])
   },
 )

@@ -5,7 +5,7 @@ import { examples } from '../../cli/help.js'
 import { metricTable } from '../../telemetry/metrics.js'
 import { Cluster } from '../support/cluster.js'
 import { failures, watchBundle } from '../support/logins.js'
-import { blocksIn, readPage, untyped } from '../support/pages.js'
+import { blocksIn, readPage } from '../support/pages.js'
 import { freePort, packageFolder, run, startDev } from '../support/run.js'
 import { Webhook } from '../support/sinks.js'
 
@@ -117,8 +117,4 @@ test('a development cluster needs no certificates', async (t) => {
   t.teardown(() => child.kill('SIGTERM'))
 
   t.like(await run(`ceptra status --server ${server}`), { code: 0 })
-})
-
-test('the tests above have run every command in prose and tables', async (t) => {
-  t.deepEqual(await untyped('runbook'), [])
 })

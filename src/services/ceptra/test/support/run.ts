@@ -12,9 +12,6 @@ const prelude = Object.entries(commands).map(
   ([name, file]) => `${name}() { node "${file}" "$@"; }\n`,
 )
 
-/** What has run successfully in this test file, with the address that the pages use. */
-export const journal: string[] = []
-
 /** Runs lines of shell to their end, with the commands and tools as an installation has them. */
 export async function run(
   script: string,
@@ -23,7 +20,6 @@ export async function run(
   const PATH = `${packageFolder}tools:${process.env['PATH'] ?? ''}`
   const flags = ['--norc', '-e', '-o', 'pipefail', '-c', prelude.join('') + script]
   const ended = await TestProcess.run(['bash', ...flags], { env: { PATH, ...env }, cwd })
-  if (ended.code === 0) journal.push(script.replaceAll(/127\.0\.0\.1:\d+/g, '127.0.0.1:26020'))
   return ended
 }
 
@@ -38,7 +34,6 @@ export async function startDev(): Promise<{
     echo: true,
   })
   await child.printed(/ceptra load/)
-  journal.push('ceptra dev')
   return { server: `http://127.0.0.1:${port}`, child }
 }
 
