@@ -5,7 +5,7 @@ import test from 'ava'
 import { until } from '../../src/testing.js'
 import { Build } from '../releases/build.js'
 import { currentBuild, ProgramCluster } from './lifecycle/cluster.js'
-import { ceptra, clustor, craton } from './lifecycle/programs.js'
+import { caxton, ceptra, clustor, craton } from './lifecycle/programs.js'
 
 const release = process.env['RELEASE_CHECKOUT']
 const olderBuild = release === undefined ? currentBuild : new Build(release)
@@ -33,7 +33,7 @@ async function upgrade(cluster: ProgramCluster): Promise<void> {
   await cluster.untilControlSettled()
 }
 
-for (const program of [clustor, craton, ceptra]) {
+for (const program of [clustor, craton, ceptra, caxton]) {
   test.serial(
     `${program.name} keeps every write through an upgrade, a join, a replacement and a forced recovery`,
     async (t) => {

@@ -1,3 +1,4 @@
+import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
 import { Client } from '../../../src/client.js'
@@ -103,5 +104,51 @@ export const ceptra: Program = {
   async force(survivor) {
     survivor.start()
     await until(() => call(survivor, '/admin/force-recovery', {}))
+  },
+}
+
+const counter = `export default ({ content }, ctx) => {
+  ctx.state.set('total', (ctx.state.get('total') ?? 0) + content)
+  return ctx.state.get('total')
+}`
+
+async function askCounter(node: NodePlace, message: object): Promise<number> {
+  const { agents } = await call<{ agents: unknown[] }>(node, '/v1/agents')
+  if (agents.length === 0)
+    await call(node, '/v1/agents', { agents: [{ name: 'counter', code: btoa(counter) }] })
+  const question = { receiver: 'counter', timeout_ms: 5_000, ...message }
+  return (await call<{ content: number }>(node, '/v1/ask', question)).content
+}
+
+export const caxton: Program = {
+  name: 'caxton',
+  engineDirectory: 'raft',
+  partition: 'caxton',
+  async prepare(directory, nodes) {
+    const founders = nodes.slice(0, 3)
+    const members = Object.fromEntries(
+      founders.map((each) => [each.name, { api: addressOf(each), cluster: addressOf(each, 1) }]),
+    )
+    for (const node of nodes) {
+      const found = founders.includes(node)
+        ? { members }
+        : { seeds: founders.map((each) => addressOf(each, 1)) }
+      const settings = {
+        node: { id: node.name, data_dir: node.name, workers: 1 },
+        api: { listen: addressOf(node) },
+        metrics: { listen: addressOf(node, 2) },
+        coordination: { cluster: { bind_addr: addressOf(node, 1), ...found } },
+      }
+      await writeFile(path.join(directory, `${node.name}.yaml`), JSON.stringify(settings))
+    }
+  },
+  launch: ({ name }) => ({ line: `caxton server start --config ${name}.yaml` }),
+  async write(node, id) {
+    await askCounter(node, { message_id: id, content: 1 })
+  },
+  count: (node) => askCounter(node, { content: 0 }),
+  async force(survivor) {
+    await survivor.run(`caxton server force-recover --config ${survivor.name}.yaml --yes`)
+    survivor.start()
   },
 }

@@ -16,7 +16,8 @@ export async function waitForFounders(
   signal: AbortSignal,
 ): Promise<void> {
   const expected = settings['coordination.cluster.bootstrap_expect']
-  for (let isTold = false; ; await delay(pollMs, undefined, { signal })) {
+  for (let round = 0, isTold = false; ; round += 1) {
+    if (round > 0) await delay(pollMs, undefined, { signal })
     if (partition.readLocal(({ nodes }) => nodes.size).value > 0) return
     const { replica, role, configuration } = partition.status()
     // The seed knows no API address yet, so it could not forward its registration to another leader.

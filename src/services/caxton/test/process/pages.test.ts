@@ -113,5 +113,5 @@ test('the commands in the prose of the README work', async (t) => {
     await fetch(`${env.CAXTON_SERVER?.split(',')[0]}/v1/agents/desk`)
   ).json()) as { node: string }
   await type(`kill -9 ${new RegExp(`${node} +pid (\\d+)`).exec(dev?.stdout ?? '')?.[1]}`)
-  await type('caxton ask desk status # → buy a larger disk')
+  await t.notThrowsAsync(type('caxton ask desk status # → buy a larger disk'))
 })
