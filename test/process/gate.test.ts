@@ -32,6 +32,12 @@ const strictRules: readonly Row[] = [
   ['admin/ann', 'ok ok ok ok', { origin: 'https://n1.test', host: 'n1.test' }],
 ]
 
+/** After `checkRolesAndRevocation`, under either set of rules. */
+const assignedRules: readonly Row[] = [
+  ['DNS:app.example', 'ok 403 403 403'],
+  ['client/gone', '401 401 401 401'],
+]
+
 async function check(
   t: ExecutionContext,
   [site, program]: readonly [GateSite, Program],
@@ -46,9 +52,17 @@ async function check(
   }
 }
 
-async function revoke(site: GateSite, caller: string): Promise<string> {
-  const { serial } = await readCertificate(filesIn(await site.identity(caller)).certFile, 0)
-  return site.clustor('security', 'revoke', serial)
+async function checkRolesAndRevocation(
+  t: ExecutionContext,
+  site: GateSite,
+  program: Program,
+): Promise<void> {
+  const { serial } = await readCertificate(filesIn(await site.identity('client/gone')).certFile, 0)
+
+  t.regex(await site.clustor('roles', 'set', 'app.example', 'observer'), /now has the role/)
+  t.regex(await site.clustor('security', 'revoke', serial), /is revoked/)
+
+  await check(t, [site, program], assignedRules)
 }
 
 for (const program of [clustor, ceptra, craton, caxton]) {
@@ -66,18 +80,7 @@ for (const program of [clustor, ceptra, craton, caxton]) {
       t.notRegex(audit, /secret-name/)
       t.notRegex(await site.clustor('why'), /earlier release/)
 
-      if (program === clustor || program === ceptra) {
-        t.log(await site.clustor('roles', 'set', 'web.example', 'client'))
-        t.log(await revoke(site, 'client/till'))
-        await check(
-          t,
-          [site, program],
-          [
-            [web, 'ok ok 403 403'],
-            ['client/till', '401 401 401 401'],
-          ],
-        )
-      }
+      await checkRolesAndRevocation(t, site, program)
 
       const serial = await site.renew()
       server.child.kill('SIGHUP')
@@ -121,8 +124,12 @@ for (const [program, rows] of legacyRules) {
       await check(t, [site, program], [...rows, ...strictRules.slice(7)])
       t.regex(await site.clustor('why'), /earlier\s+release.*spiffe:\/\/staging\/admin\/x/s)
 
+      t.log(await site.clustor('upgrade', 'finalize'))
+      await checkRolesAndRevocation(t, site, program)
+      await check(t, [site, program], rows)
+
       await site.start('strict')
-      await check(t, [site, program], strictRules)
+      await check(t, [site, program], [...strictRules, ...assignedRules])
     },
   )
 }
