@@ -15,9 +15,12 @@ export class MasterKeys implements MasterKey {
     this.#previous = previous
   }
 
-  /** Why a key could not be wrapped or unwrapped; null if every failed call has since succeeded. */
-  get problem(): string | null {
-    return [...this.#failures.values()].at(-1) ?? null
+  /** Why a key could not be wrapped or unwrapped; null if every failed call has since succeeded.
+   *  @param stored the wrapped keys in use; a failure with one that was replaced since does not count. */
+  problem(stored: () => readonly string[]): string | null {
+    if (this.#failures.size === 0) return null
+    const failures = ['', ...stored()].map((subject) => this.#failures.get(subject))
+    return failures.find((failure) => failure !== undefined) ?? null
   }
 
   wrap(key: Buffer): Promise<string> {

@@ -1,7 +1,7 @@
 import { addConsolePage } from './console/page.js'
 import { Databases } from './tables/databases.js'
 import { Eraser } from './events/eraser.js'
-import { agreeOnFounding } from './cluster/founding.js'
+import { agreeOnFounding, unwrapSigningKey } from './cluster/founding.js'
 import type { checkAccess } from './api/api-keys.js'
 import { Callers } from './api/callers.js'
 import { healthChecks } from './telemetry/health.js'
@@ -34,7 +34,7 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
     hasRecovered,
     openMaster: (known) => openMasterKey(config, { members, peers, usesGate }, known),
   })
-  const signingKey = await master.unwrap(founding.signingKey)
+  const signingKey = await unwrapSigningKey(replica, master, founding)
   const gate = new Callers({ config, keys, metrics, node: replica.node, founding })
   peers.token = gate.trustNodes(signingKey)
   const tenants = new Tenants(replica.log.state, master)

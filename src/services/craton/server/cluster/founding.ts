@@ -11,6 +11,7 @@ import { TenantKeys, withSalt } from '../../keys/tenant-keys.js'
 import type { Replica } from './replica.js'
 
 const keyBytes = 32
+const catchUpMs = 10_000
 
 /** What agreeing needs of the node. */
 export interface FoundingParts {
@@ -49,6 +50,30 @@ export async function agreeOnFounding(
       )
       isForced = false
     }
+  }
+}
+
+/** A node that replays its log, or was down, may not have applied a rewrap yet, and the earlier master key may be gone.
+ *  @throws unavailable if the key cannot be unwrapped after the node has caught up, or has tried to for 10 s. */
+export async function unwrapSigningKey(
+  replica: Replica,
+  master: MasterKey,
+  { signingKey }: Founding,
+): Promise<Buffer> {
+  try {
+    return await master.unwrap(signingKey)
+  } catch (error) {
+    const endMs = performance.now() + catchUpMs
+    const hasCaughtUp = (): Promise<boolean> =>
+      replica.barrier().then(
+        () => true,
+        () => false,
+      )
+    while (!replica.isClosed && !(await hasCaughtUp()) && performance.now() < endMs)
+      await replica.changed(100)
+    const newest = readFounding(replica.log.state)?.signingKey ?? signingKey
+    if (newest === signingKey) throw error
+    return master.unwrap(newest)
   }
 }
 

@@ -2,12 +2,14 @@ import type { Reason } from 'clustor/admin'
 import type { Services } from '../services.js'
 
 /** Reports failed calls to the key service and the trace collector in `why`, and those to the key service in `/ready`. */
-export function reportOutsideServices({ replica, master, tracer }: Services): void {
-  replica.health.add('master_key', () =>
-    master.problem === null ? { status: 'ok' } : { status: 'degraded', message: master.problem },
-  )
+export function reportOutsideServices({ replica, master, tenants, tracer }: Services): void {
+  const keyProblem = (): string | null => master.problem(() => tenants.list().map(({ key }) => key))
+  replica.health.add('master_key', () => {
+    const message = keyProblem()
+    return message === null ? { status: 'ok' } : { status: 'degraded', message }
+  })
   replica.why.add('craton-services', () => [
-    ...keyReasons(master.problem),
+    ...keyReasons(keyProblem()),
     ...traceReasons(tracer.problem),
   ])
 }

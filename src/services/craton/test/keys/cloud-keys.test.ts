@@ -147,11 +147,14 @@ test('without the permission to list versions, the error names the setting that 
   const master = new MasterKeys(open(''), null)
 
   await t.throwsAsync(master.unwrap(wrapped), { message: /previous_kms_key_id/ })
-  t.regex(master.problem ?? '', /rotated/)
+  t.regex(master.problem(() => [wrapped]) ?? '', /rotated/)
   t.deepEqual(await new MasterKeys(open(''), open('/1')).unwrap(wrapped), key)
   vault.mayList = true
   await master.unwrap(wrapped)
-  t.is(master.problem, null)
+  t.is(
+    master.problem(() => [wrapped]),
+    null,
+  )
 })
 
 test("the vendors' libraries get the token of the machine, and reuse it", async (t) => {
