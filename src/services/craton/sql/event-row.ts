@@ -19,7 +19,8 @@ export function toEventRow(
   const bytes = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : null
   // What is no valid base64 stays among the attributes, as it was sent.
   const isBinary = bytes !== null && bytes.toString('base64') === base64
-  const attributes = toJson(isBinary ? others : rest)
+  const extensions = isBinary ? others : rest
+  const attributes = toJson(Object.keys(extensions).length === 0 ? null : extensions)
   const binary = isBinary ? `\\\\x${bytes.toString('hex')}` : '\\N'
   return `${record.position}\t${escape(subject)}\t${record.version}\t${escape(type)}\t${when}\t${escape(id)}\t${toJson(data)}\t${escape(source)}\t${attributes}\t${binary}\n`
 }

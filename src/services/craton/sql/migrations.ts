@@ -20,6 +20,9 @@ import { migrationStatements } from './statements.js'
 /** New rules are tried on so many events. A later one that they cannot take stops their table, as one that is still to come would. */
 const eventsTried = 2000
 
+/** Statements that change neither the columns nor the rows of an existing table. */
+const addingStatement = /^(Create|CreateSeq|CreateEnum|CreateFunction|Rule|Index|View|Comment)Stmt$/
+
 /** Runs a migration and takes it back. @throws what PostgreSQL says about it; already_exists for a known name with other contents. */
 export async function checkMigration(
   database: Engine,
@@ -140,12 +143,17 @@ async function migrate(runner: Runner, migration: Migration, position: number): 
   await runner.exec('LOCK events')
   const rulesBefore = await readRules(runner)
   const tablesBefore = await readTables(runner)
-  const digests = await Promise.all(tablesBefore.map((table) => digestOf(runner, table)))
+  const statements = migrationStatements(migration.sql)
+  // Reading every table takes long, and queries wait for it.
+  const onlyAdds = statements.every(({ kind }) => addingStatement.test(kind))
+  const identify = async (table: Table): Promise<string> =>
+    onlyAdds ? String(table.oid) : digestOf(runner, table)
+  const digests = await Promise.all(tablesBefore.map(identify))
   await disarmRules(runner)
   await suspendHistories(runner, tablesBefore)
 
   await runner.exec(`SELECT craton.load_sequences(); ${asMigration(position)}`)
-  await runGuarded(runner, migrationStatements(migration.sql))
+  await runGuarded(runner, statements)
   await runner.exec(`${asMigration(position)}; SET LOCAL craton.rule = '$seeds'`)
 
   const tables = await readTables(runner)
@@ -156,7 +164,7 @@ async function migrate(runner: Runner, migration: Migration, position: number): 
   const names = withDependencies(allTargets(changed), rules)
   await backfillFromStart(runner, tables, names, position)
   for (const table of tables) {
-    if (!names.includes(table.name) && !digests.includes(await digestOf(runner, table)))
+    if (!names.includes(table.name) && !digests.includes(await identify(table)))
       await beginHistory(runner, table, position)
     await resumeHistory(runner, table)
   }

@@ -13,8 +13,8 @@ import { armRules, project, storeEvents, vacuum } from './projections.js'
 import { readBuckets, readDigests } from './row-changes.js'
 import { loadParser } from './statements.js'
 
-/** Events of one step of a backfill, which queries wait for. More than a request brings, so that it catches up. */
-const backfilledAtOnce = 2000
+/** Events of one step of a backfill, which queries wait for. A step also covers as many as its request brought, so that it catches up. */
+const backfilledAtOnce = 500
 /** Tables are vacuumed after so many events, or when the log has grown by a fifth if that is more. */
 const vacuumEventsMin = 100_000
 
@@ -73,9 +73,11 @@ export class TenantDatabase {
   /** Takes fewer records than it is given while a backfill must end first. */
   async #take({ records, upTo, erasure }: RequestOf<'take'>): Promise<Progress> {
     if (erasure !== null && erasure.position !== this.#erasure) await this.#noteErasure(erasure)
+    const before = this.#position
     if (this.#backfill === null || this.#backfill === 'beside')
       await this.#takeRecords(records, upTo)
-    await this.#continueBackfill(this.#backfill === 'at-once' ? Infinity : backfilledAtOnce)
+    const step = backfilledAtOnce + this.#position - before
+    await this.#continueBackfill(this.#backfill === 'at-once' ? Infinity : step)
     return this.progress
   }
 

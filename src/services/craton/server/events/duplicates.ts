@@ -4,6 +4,7 @@ import { canonicalJson } from '../../core/canonical.js'
 import type { CursorMove } from '../../core/command.js'
 import { CratonError } from '../../core/errors.js'
 import type { CloudEvent } from '../../core/event.js'
+import { parseHead } from '../../core/record.js'
 import { readCursor } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { EventLog } from '../../store/event-log.js'
@@ -25,9 +26,14 @@ export function assertSameAppend(log: EventLog, repeated: Repeated): void {
   const { tenant, tenantKeys, sent, positions, cursor } = repeated
   for (const [order, position] of positions.entries()) {
     const [record] = log.read(position, 1)
-    const stored = record === undefined ? null : openRecord(log.state, record, tenant, tenantKeys)
+    if (record === undefined)
+      throw new CratonError('log_damaged', `position ${position} is missing`)
+    const stored = openRecord(log.state, record, tenant, tenantKeys)
     const event = sent[order] ?? {}
-    const difference = stored === null ? 'subject' : firstDifference(event, stored.event)
+    const difference =
+      stored === null
+        ? 'subject'
+        : firstDifference(event, stored.event, parseHead(record.head).time)
     if (difference === undefined) continue
     throw new CratonError(
       'id_conflict',
@@ -43,10 +49,18 @@ export function assertSameAppend(log: EventLog, repeated: Repeated): void {
   )
 }
 
-/** The source is part of the id, and a time that was not sent is the server's, which differs with each attempt. */
-function firstDifference(sent: Partial<CloudEvent>, stored: CloudEvent): string | undefined {
+/** The source is part of the id. A time that was not sent is the server's and differs with each attempt, so it matches any that the
+ *  server could have set: one in its format, no later than the record. */
+function firstDifference(
+  sent: Partial<CloudEvent>,
+  stored: CloudEvent,
+  recordTime: string,
+): string | undefined {
   const { specversion, source, time } = stored
-  const one = new Map(Object.entries({ specversion, source, time, ...sent }))
+  const mayBeDefault = time <= recordTime && new Date(time).toISOString() === time
+  const one = new Map(
+    Object.entries({ specversion, source, ...(mayBeDefault && { time }), ...sent }),
+  )
   const other = new Map(Object.entries(stored))
   return ['subject', ...one.keys(), ...other.keys()].find(
     (name) => canonicalJson(one.get(name)) !== canonicalJson(other.get(name)),

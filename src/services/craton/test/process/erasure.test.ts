@@ -56,6 +56,7 @@ test('an erased person is on no node, in no history and in no backup, not even b
   await until('the backup', async () => (await filesWith(backup, wrapped)).length === 0)
   await cluster.startNode(3)
   t.regex((await erasing).stderr, /waiting: .*node 3 does not answer/)
+  t.regex((await erasing).stdout, /no row of a projection changes/)
   await bench.run('craton-backup', ['forget', '--data-dir', directory, `${daily}.keys`])
 
   for (const bytes of [secret, 'patient-1', wrapped, tablesKey])

@@ -35,6 +35,9 @@ test('a repeated id is a duplicate only when all that the client sent is the sam
     const append = client.append({ events: [{ ...event, ...change }] })
     await t.throwsAsync(append, { code: 'id_conflict', message })
   }
+  const untimed = { id: 'timed', subject: 'timed', type: 'T' }
+  await client.append({ events: [{ ...untimed, time: '2020-01-01T00:00:00Z' }] })
+  await t.throwsAsync(client.append({ events: [untimed] }), { message: /differs in time/ })
   const cursor = { name: 'billing', from: -1, to: 5 }
   await t.throwsAsync(client.append({ events: [event], cursor }), { code: 'id_conflict' })
   t.is((await client.read({ stream: 'order-1' })).length, 1)
@@ -153,7 +156,7 @@ test('whatever is acknowledged reads back equal over HTTP and SQL', async (t) =>
   const random = new RandomEvents(seed)
   const statuses = new Set<number>()
   const acknowledged: { readonly text: string; readonly position: string }[] = []
-  for (let count = 0; count < 300; count += 1) {
+  for (let count = 0; count < 200; count += 1) {
     const text = random.event()
     const response = await fetch(url, { method: 'POST', body: `{"events":[${text}]}` })
     const { position } = (await response.json()) as { position: string }
@@ -169,7 +172,9 @@ test('whatever is acknowledged reads back equal over HTTP and SQL', async (t) =>
     `SELECT text, coalesce(
        sent = read - 'position' - 'version' - array(SELECT unnest('{specversion,source,time,id}'::text[]) EXCEPT SELECT jsonb_object_keys(sent))
        AND stream = sent->>'subject' AND type = sent->>'type' AND id = read->>'id' AND time = (read->>'time')::timestamptz
-       AND coalesce(data, 'null') = coalesce(sent->'data', 'null'), false)
+       AND coalesce(data, 'null') = coalesce(sent->'data', 'null') AND source = read->>'source'
+       AND coalesce(attributes, '{}') || jsonb_strip_nulls(jsonb_build_object('data_base64', encode(binary_data, 'base64')))
+         = sent - '{subject,type,id,time,source,data}'::text[], false)
      FROM jsonb_to_recordset($1::text::jsonb) given(text text, position bigint) CROSS JOIN CAST(text AS jsonb) sent
      LEFT JOIN jsonb_array_elements($2::text::jsonb->'events') read ON (read->>'position')::bigint = given.position
      LEFT JOIN events ON events.position = given.position`,

@@ -190,7 +190,7 @@ test.serial(
     events.migrate(
       `CREATE TABLE one (n int PRIMARY KEY); ${rule('one', 'INSERT INTO one VALUES (NEW.position)')}`,
     )
-    for (let n = 0; n < 4500; n += 1) events.add('a', n % 50 === 0 ? 'two' : 'other')
+    for (let n = 0; n < 1800; n += 1) events.add('a', n % 20 === 0 ? 'two' : 'other')
     const tables = await Tables.build(events)
     const counts = 'SELECT (SELECT count(*) FROM one), (SELECT count(*) FROM two)'
 
@@ -201,7 +201,7 @@ test.serial(
     events.add('a', 'one')
     const last = events.add('a', 'two')
     t.like(await tables.step(), { position: last, backfilling: ['two', 'seen'] })
-    t.deepEqual(await tables.rows(counts), ['(1,80)'])
+    t.deepEqual(await tables.rows(counts), ['(1,75)'])
     t.deepEqual((await tables.step()).backfilling, [])
     t.deepEqual(await tables.rows(counts), ['(1,91)'])
 
