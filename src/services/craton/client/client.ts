@@ -7,6 +7,7 @@ import type { ErasureReport } from '../core/erasure-report.js'
 import type { ErrorCode } from '../core/errors.js'
 import { CratonError, errorTable } from '../core/errors.js'
 import type { CloudEvent } from '../core/event.js'
+import { parseKeepingDigits } from '../core/json.js'
 import type { SqlResult, Projection, Schema } from '../sql/messages.js'
 import { exactJson } from './exact-json.js'
 import type { TlsOptions } from './transport.js'
@@ -165,13 +166,12 @@ export class CratonClient {
     return Number((await this.#json<{ position: string }>('GET', path)).position)
   }
 
-  sql(sql: string, params: readonly unknown[] = []): Promise<SqlResult> {
-    return this.#json(
-      'POST',
-      this.#tenant('/sql'),
-      { sql, params: params.map((value) => value ?? null) },
-      this.#options.timeoutMs ?? longMs,
-    )
+  /** A number that a double cannot hold is a string, also inside `jsonb`. */
+  async sql(sql: string, params: readonly unknown[] = []): Promise<SqlResult> {
+    const body = { sql, params: params.map((value) => value ?? null) }
+    const timeoutMs = this.#options.timeoutMs ?? longMs
+    const answer = await this.request('POST', this.#tenant('/sql'), body, { timeoutMs })
+    return parseKeepingDigits(await answer.text()) as SqlResult
   }
 
   migrate(

@@ -33,6 +33,16 @@ export function parseJson(text: string, limits?: JsonLimits): unknown {
   return value
 }
 
+/** Parses JSON from the server. A number that a double cannot hold becomes a string of its digits. */
+export function parseKeepingDigits(text: string): unknown {
+  if (!/[\d.]{16}|\de[+-]?\d{3}/i.test(text)) return JSON.parse(text)
+  const quoted = text.replace(
+    /"[^"\\]*(?:\\.[^"\\]*)*"|-?(\d[\d.eE+-]*)/g,
+    (token, digits?: string) => (digits === undefined || isExact(digits) ? token : `"${token}"`),
+  )
+  return JSON.parse(quoted)
+}
+
 /** Refuses a repeated key and excessive nesting, but no number. @param text valid JSON. @throws invalid_request. */
 export function checkStructure(text: string): void {
   const problem = new Scanner(text, undefined, { checksNumbers: false }).scan()

@@ -1,13 +1,12 @@
 // Every node runs the rules for itself, and again in each rebuild. So a migration is rewritten to call functions of the schema `craton`
 // in place of the clock and the random generator. In a rule or a migration they derive their value from the event; in a query, as
 // through a view, they are PostgreSQL's own.
-import { scanSync } from 'libpg-query'
 import type { Runner } from './database.js'
 import { selectValue } from './database.js'
 import { literal } from './quoting.js'
+import { tokenize } from './tokens.js'
 
 interface Token {
-  /** Offsets in bytes. */
   readonly start: number
   readonly end: number
   readonly text: string
@@ -219,33 +218,21 @@ function tokenLists({ sql, kind }: MigrationStatement): Token[][] {
 }
 
 function rewrite(sql: string, edit: Edit): string {
-  const bytes = Buffer.from(sql)
   const tokens = scan(sql)
   let result = ''
   let copied = 0
   for (let at = 0; at < tokens.length; at += 1) {
     const change = edit(tokens, at)
     if (change === null) continue
-    result += `${bytes.toString('utf8', copied, tokens[at]?.start)} ${change.text}`
+    result += `${sql.slice(copied, tokens[at]?.start)} ${change.text}`
     at = change.last
     copied = tokens[at]?.end ?? 0
   }
-  return result + bytes.toString('utf8', copied)
+  return result + sql.slice(copied)
 }
 
-/** The tokens without comments. Text that is no SQL has none: PostgreSQL will say what is wrong with it. */
-function scan(sql: string): Token[] {
-  const bytes = Buffer.from(sql)
-  try {
-    // The scanner answers in JSON, and escapes only some control characters.
-    const { tokens } = scanSync(sql.replace(/[^\t\n\r -\uffff]/g, ' '))
-    return tokens
-      .filter(({ tokenName }) => !tokenName.endsWith('_COMMENT'))
-      .map(({ start, end }) => {
-        const text = bytes.toString('utf8', start, end)
-        return { start, end, text, word: /^"(\w+)"$/.exec(text)?.[1] ?? text.toLowerCase() }
-      })
-  } catch {
-    return []
-  }
-}
+const scan = (sql: string): Token[] =>
+  tokenize(sql).map(({ kind, value, start, end }) => {
+    const text = sql.slice(start, end)
+    return { start, end, text, word: kind === 'quoted' ? value : text.toLowerCase() }
+  })

@@ -3,7 +3,8 @@
 import type { Table } from './catalog.js'
 import type { Runner } from './database.js'
 import { errorOf, selectValue } from './database.js'
-import { eventsSoFar, literal, quote, quoteAll } from './setup.js'
+import { literal, quote, quoteAll } from './quoting.js'
+import { eventsSoFar } from './setup.js'
 
 interface History {
   readonly id: number

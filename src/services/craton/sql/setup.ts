@@ -3,8 +3,6 @@ import { parkingSql } from './parking.js'
 import { projectorSql } from './projector.js'
 import { sequencesSql } from './sequences.js'
 
-export { literal, quote, quoteAll } from './quoting.js'
-
 /** What a tenant's database begins with. Migrations make their tables beside `events`, in `public`. The other schemas are ours: `craton`
  *  has the bookkeeping, `feed` the rules that run, `history` every version of a row, and `as_of` the tables as they were. */
 export const setupSql = `

@@ -90,6 +90,7 @@ async function sql(
 ): Promise<void> {
   const options = common(command)
   const answer = await connect(options).sql(text, params)
+  for (const warning of answer.warnings ?? []) console.error(`warning: ${warning}`)
   const cell = (value: unknown): string =>
     value === null ? '' : typeof value === 'string' ? value : JSON.stringify(value)
   print(options, answer, () => table([answer.names, ...answer.rows.map((row) => row.map(cell))]))

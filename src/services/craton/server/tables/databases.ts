@@ -136,7 +136,7 @@ export class Databases {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    await Promise.all([...this.#tables.values()].map((tables) => tables.close()))
+    await Promise.all([...this.#tables.values()].map((tables) => tables.end()))
     await this.backend.close()
   }
 

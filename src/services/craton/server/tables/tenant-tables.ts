@@ -41,6 +41,7 @@ export class TenantTables {
   #next: Database | null = null
   /** The last erasure whose rows are known to be gone. */
   #erased: number | null = null
+  #isEnded = false
 
   constructor(parts: TablesParts) {
     this.#parts = parts
@@ -54,7 +55,8 @@ export class TenantTables {
   open(): Promise<Database> {
     return this.#turns.take(async () => {
       if (this.#current?.isOpen === true) return this.#current
-      const { store } = this.#parts
+      const { store, tenant } = this.#parts
+      if (this.#isEnded) throw new DatabaseEnded(tenant)
       await this.#current?.close()
       // Tables that know of a later erasure than the log does were made from another log.
       const isForeign = ((await this.#readMark()) ?? -1) > this.#lastErasure
@@ -120,6 +122,12 @@ export class TenantTables {
     await this.#turns.take(() => Promise.all([this.#current?.close(), this.#next?.close()]))
   }
 
+  /** Closes for good, so that a rebuild under way opens nothing again. */
+  end(): Promise<void> {
+    this.#isEnded = true
+    return this.close()
+  }
+
   get #lastErasure(): number {
     return Number(this.#parts.log.state.get(erasureKey(this.#parts.tenant)) ?? -1)
   }
@@ -153,6 +161,7 @@ export class TenantTables {
     const { store, log } = this.#parts
     await this.#dropNext()
     const next = await this.#turns.take(async () => {
+      if (this.#isEnded) throw new DatabaseEnded(this.#parts.tenant)
       this.#next = await store.open(preview === undefined ? 'next' : 'preview', mark, preview)
       return this.#next
     })

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { exactJson } from '../../client/exact-json.js'
 import { CratonError } from '../../core/errors.js'
-import { parseJson } from '../../core/json.js'
+import { parseJson, parseKeepingDigits } from '../../core/json.js'
 
 test('a number is accepted only if it is read back with the same value', (t) => {
   const exact =
@@ -103,4 +103,17 @@ test.serial('the scan stops decoding keys at the first invalid escape', (t) => {
 
   t.throws(() => parseJson(`{${members.join(',')}}`), { message: /invalid JSON/ })
   t.is(calls, 2)
+})
+
+test('a result keeps every digit: what a double cannot hold becomes a string', (t) => {
+  const text = String.raw`[{"n":-9007199254740993},1e400,0.30000000000000004,1e+100,"\\","a\" 12345678901234567890"]`
+
+  t.deepEqual(parseKeepingDigits(text), [
+    { n: '-9007199254740993' },
+    '1e400',
+    0.1 + 0.2,
+    1e100,
+    '\\',
+    'a" 12345678901234567890',
+  ])
 })
