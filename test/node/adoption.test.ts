@@ -198,3 +198,15 @@ test('adopt without machines is refused', async (t) => {
   const refusal = { code: 'ERR_INVALID_ARGUMENT', message: /^adopt needs machines/ }
   await t.throwsAsync(cluster.open('n1', { adopt: true }), refusal)
 })
+
+test('with votersMax, more than five nodes keep their votes under _control', async (t) => {
+  const cluster = await LoopbackCluster.create(['n1', 'n2', 'n3', 'n4', 'n5', 'n6'])
+  t.teardown(() => cluster.remove())
+  await cluster.startAll({ machines, votersMax: 7 })
+  // Without the option, the successor of a founder would stay a learner.
+  await cluster.stop('n6')
+  await rm(cluster.dataDir('n6'), { recursive: true })
+  await cluster.start('n6', { machines, votersMax: 7 })
+  await untilAllVote(cluster)
+  t.is(cluster.partition('n6').status().voters.length, 6)
+})
