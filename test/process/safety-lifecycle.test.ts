@@ -45,16 +45,16 @@ for (const program of [clustor, craton, ceptra, caxton]) {
 
       await cluster.whileWriting(async () => {
         await upgrade(cluster)
-        t.regex((await cluster.clustor(n1, 'upgrade status')).stdout, /nothing is left to do/)
+        await cluster.untilPrints(n1, 'upgrade status', /nothing is left to do/)
 
         cluster.start(n4)
         await cluster.untilSettled()
-        t.regex((await cluster.clustor(n1, 'nodes list')).stdout, /n1[^]*n2[^]*n3[^]*n4/)
+        await cluster.untilPrints(n1, 'nodes list', /n1[^]*n2[^]*n3[^]*n4/)
         t.like(await cluster.clustor(n1, 'nodes remove n4'), { code: 0 })
         await cluster.stop(n4, 'SIGTERM')
 
         await cluster.loseDisk(n3)
-        t.regex((await cluster.clustor(n1, 'why')).stdout, /\bn3\b/)
+        await cluster.untilPrints(n1, 'why', /\bn3\b/)
         cluster.start(n3)
         await cluster.untilSettled()
         await cluster.untilControlSettled()

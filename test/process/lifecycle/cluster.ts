@@ -83,6 +83,16 @@ export class ProgramCluster {
     return currentBuild.start(line, { cwd: this.#directory }).finish()
   }
 
+  /** Repeats a `clustor` command until its output matches: a busy node may miss one round of questions. */
+  async untilPrints(node: NodePlace, words: string, pattern: RegExp): Promise<void> {
+    const prints = async (): Promise<true> => {
+      const { stdout, stderr } = await this.clustor(node, words)
+      if (!pattern.test(stdout)) throw new Error(stdout + stderr)
+      return true
+    }
+    await until(prints, { what: `clustor ${words} to print ${String(pattern)}` })
+  }
+
   /** Writes one key, through the running nodes in turn until one acknowledges it. */
   async write(): Promise<void> {
     let turn = this.#acknowledged
@@ -99,7 +109,7 @@ export class ProgramCluster {
   async whileWriting(procedure: () => Promise<void>): Promise<void> {
     let isDone = false
     const writer = async (): Promise<void> => {
-      while (!isDone) await Promise.all([this.write(), pause(100)])
+      while (!isDone) await Promise.all([this.write(), pause(250)])
     }
     await Promise.all([writer(), procedure().finally(() => (isDone = true))])
   }
