@@ -1,7 +1,5 @@
 import { row, when } from './reason-row.js'
 
-export type { CopyFacts } from './facts.js'
-
 /** The rows of the table in reasons.ts that are about data that a node has stopped serving. */
 export const copyReasons = {
   'node-halted': row({
