@@ -43,7 +43,10 @@ export function readStatements(text: string): ClientStatement[] {
     .filter((tokens) => tokens.length > 0)
     .map((all) => {
       const { asOf, length } = readAsOf(all)
-      const sql = replaceNames(text.slice(all[0]?.start, all[length - 1]?.end), redirect)
+      const given = text.slice(all[0]?.start, all[length - 1]?.end)
+      const sql = /information_schema|advisory|set_config/i.test(given)
+        ? replaceNames(given, redirect)
+        : given
       const tokens = tokenize(sql)
       return { sql, tokens, command: commandOf(tokens), asOf }
     })

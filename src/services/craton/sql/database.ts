@@ -14,7 +14,7 @@ export interface Runner {
 
 /** The owner's session with a tenant's database, in PGlite or on a PostgreSQL server. */
 export interface Engine extends Runner {
-  /** Runs statements of which the first is a `COPY … FROM STDIN`, in one transaction. */
+  /** Runs statements of which one is a `COPY … FROM STDIN`. */
   copy(statements: string, lines: string): Promise<unknown>
   /** Writes to the node's log. */
   warn(message: string): void

@@ -2,7 +2,7 @@ import type { PGlite } from '@electric-sql/pglite'
 import { CratonError } from '../core/errors.js'
 import type { Engine } from './database.js'
 import { selectValue } from './database.js'
-import { openEra, qualifyWith, refuseQualified } from './eras.js'
+import { openEra, qualifyWith, refuseForeignViews, refuseUnreached } from './eras.js'
 import { resultBytesMax, snapshotLost, splitFrames, tooLarge } from './frames.js'
 import type { RequestOf } from './messages.js'
 import { migrationStream } from './messages.js'
@@ -20,8 +20,7 @@ export async function answerRead(
   const hasMoved = pinned !== null && (await hasMovedSince(engine, pinned))
   const asOf = asked.asOf ?? (hasMoved ? pinned : null)
   const era = asOf === null ? null : await openEra(engine, asOf)
-  if (era !== null && asked.asOf !== null)
-    refuseQualified(`${asked.before ?? ''}\n${asked.sql}`, era)
+  if (era !== null) (asked.asOf === null ? refuseForeignViews : refuseUnreached)(asked, era)
   const adapt = (sql: string): string => {
     const current = forCurrentCatalog(sql)
     return era === null ? current : qualifyWith(copyAsSelect(current), era)

@@ -7,6 +7,7 @@ import {
   readdirSync,
   renameSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs'
 import path from 'node:path'
@@ -19,7 +20,7 @@ import { addExtensions } from './extensions.js'
 import { readerSetupSql } from './reading.js'
 import { literal } from './quoting.js'
 import { setupSql } from './setup.js'
-import { syncTree } from '../store/durable.js'
+import { syncPaths } from '../store/durable.js'
 
 /** Settings of PostgreSQL for a database of one session that can be made again from the log. What a killed process had not
  *  written yet is taken from there again, since the position is written with it. */
@@ -45,13 +46,27 @@ export interface Place {
   readonly name: string
 }
 
+export interface Embedded {
+  readonly pglite: PGlite
+  /** Its files are as the last `close` left them. */
+  readonly wasClosed: boolean
+  /** Ends the database so that the next start trusts its files. */
+  readonly close: () => Promise<void>
+}
+
 /** Opens a tenant's database, and makes it when it is missing. PostgreSQL runs inside this process, as WebAssembly, and its files are
  *  encrypted with a key of their own, which the tenant's key wraps. */
-export async function openDatabase({ directory, name }: Place, tenantKey: Buffer): Promise<PGlite> {
+export async function openDatabase(
+  { directory, name }: Place,
+  tenantKey: Buffer,
+): Promise<Embedded> {
   const files = path.join(directory, 'data')
-  if (!survived(directory)) rmSync(files, { recursive: true, force: true })
+  const state = enter(directory)
+  if (state === 'lost') rmSync(files, { recursive: true, force: true })
   const key = openKey(path.join(directory, 'key'), tenantKey)
   const isNew = !existsSync(files)
+  const wasClosed = state === 'closed' && !isNew
+  const synced = wasClosed ? changeTimes(directory) : new Map<string, number>()
   if (isNew) await copyTemplate(files, key)
   const database = await PGlite.create({
     fs: new EncryptedFiles(files, key),
@@ -64,7 +79,20 @@ export async function openDatabase({ directory, name }: Place, tenantKey: Buffer
     await database.exec(
       `SET LOCAL synchronous_commit = on; UPDATE pg_database SET datname = ${literal(name)}`,
     )
-  return database
+  const close = async (): Promise<void> => {
+    await database.close()
+    const changed = [...changeTimes(directory)].filter(([file, ms]) => synced.get(file) !== ms)
+    await syncPaths(changed.map(([file]) => file))
+    writeFileSync(path.join(directory, 'state'), `${setupHash} closed`)
+  }
+  return { pglite: database, wasClosed, close }
+}
+
+function changeTimes(directory: string): Map<string, number> {
+  const names = ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]
+  return new Map(
+    names.map((name) => path.join(directory, name)).map((file) => [file, statSync(file).ctimeMs]),
+  )
 }
 
 /** PGlite swallows what ends PostgreSQL, and then answers every statement with nothing, or never. @param crash must not return. */
@@ -78,13 +106,6 @@ export function onCrash({ Module: module }: PGlite, crash: (error: unknown) => n
       throw error
     }
   }
-}
-
-/** Ends a database so that the next start trusts its files. */
-export async function closeDatabase(database: PGlite, directory: string): Promise<void> {
-  await database.close()
-  await syncTree(directory)
-  writeFileSync(path.join(directory, 'state'), `${setupHash} closed`)
 }
 
 /** PGlite behind the interface that both back ends share. */
@@ -103,13 +124,14 @@ export function engineOf(database: PGlite): Engine {
 
 /** Files are synced only at the end, so they outlive a killed process, but not a machine that went down with them open. The boot id of Linux
  *  tells the two apart; what did not survive is made again from the log, and so is what a version with another layout made. */
-function survived(directory: string): boolean {
+function enter(directory: string): 'closed' | 'killed' | 'lost' {
   const file = path.join(directory, 'state')
   const bootId = readBootId()
   const before = existsSync(file) ? readFileSync(file, 'utf8') : 'none'
   mkdirSync(directory, { recursive: true })
   writeFileSync(file, `${setupHash} ${bootId}`, { flush: true })
-  return before === `${setupHash} closed` || before === `${setupHash} ${bootId}`
+  if (before === `${setupHash} closed`) return 'closed'
+  return before === `${setupHash} ${bootId}` ? 'killed' : 'lost'
 }
 
 /** Where the system has no boot id, each process counts as a boot: a database that was not closed is made again. */

@@ -1,4 +1,5 @@
 // Client encodings. The databases speak UTF-8 only, so the session converts: PGlite cannot load PostgreSQL's own conversions.
+import { isAscii } from 'node:buffer'
 import { frame, frameHeadBytes, sqlError, typeOf, unsupported } from './frames.js'
 
 /** PostgreSQL's names of single-byte encodings, with their labels in the Encoding Standard. */
@@ -49,7 +50,8 @@ export class Encoding {
   /** @throws sql_failed for bytes that are no text in this encoding. */
   decode(bytes: Buffer): string {
     const characters = this.#characters
-    if (characters !== null) return Array.from(bytes, (byte) => characters[byte]).join('')
+    if (characters !== null && !isAscii(bytes))
+      return Array.from(bytes, (byte) => characters[byte]).join('')
     try {
       return utf8.decode(bytes)
     } catch {
@@ -88,6 +90,7 @@ export class Encoding {
   }
 
   #encode(bytes: Buffer, substitute?: string): Buffer {
+    if (isAscii(bytes)) return bytes
     return Buffer.from(
       Array.from(bytes.toString(), (character) => {
         const byte = this.#bytes.get(character) ?? substitute?.charCodeAt(0)

@@ -1,10 +1,12 @@
 // The schemas that show the tables as they were: one for each span of positions in which the tables had the same columns.
 import type { Engine } from './database.js'
 import { asOwner, selectValue } from './database.js'
-import { unsupported } from './frames.js'
+import { sqlError, unsupported } from './frames.js'
 import { eraOf, showEra } from './history.js'
 import type { Era } from './messages.js'
 import { quote } from './quoting.js'
+import type { Read } from './reading.js'
+import { searchPath } from './reading.js'
 import { is, replaceNames } from './tokens.js'
 
 /** Finds the schema for a position, and creates it when it is missing. */
@@ -17,18 +19,54 @@ export async function openEra(database: Engine, position: number): Promise<Era> 
       await runner.exec(`ALTER SCHEMA as_of RENAME TO ${schema}`)
     })
   }
-  const { rows } = await database.query<{ schema: string; name: string }>(`
-    SELECT nspname::text AS schema, relname::text AS name FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+  const { rows } = await database.query<Era['relations'][number]>(`
+    SELECT nspname::text AS schema, relname::text AS name, relkind = 'v' AS "isView"
+    FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relkind IN ('r', 'v', 'm', 'p') AND relnamespace >= 2200 AND nspname <> 'information_schema'`)
   return { schema, relations: rows }
 }
 
-/** `AS OF` works by the search path, so a name with its schema would silently show the rows of today. @throws sql_unsupported. */
-export function refuseQualified(sql: string, era: Era): void {
-  replaceNames(sql, (schema, name, next) => {
-    if (!has(era, schema, name) || is(next, '(')) return undefined
-    throw unsupported(`with AS OF, name tables without their schema (${schema ?? ''})`)
+/** `AS OF` works by the search path and for the schema `public`, so other names would silently show the rows of today.
+ *  @throws sql_unsupported. */
+export function refuseUnreached(read: Read, era: Era): void {
+  const found = named(read, era).find(
+    ({ schema, isQualified }) => isQualified || schema !== 'public',
+  )
+  if (found !== undefined)
+    throw unsupported(
+      `with AS OF, name tables of the schema public, without their schema (${found.schema}.${found.name})`,
+    )
+}
+
+/** The same for a pinned transaction. Rules write only in `public`, so the tables of other schemas are as they were. */
+export function refuseForeignViews(read: Read, era: Era): void {
+  const found = named(read, era).find(
+    ({ schema, isView }) => isView && schema !== 'public' && schema !== 'craton',
+  )
+  if (found !== undefined)
+    throw sqlError(
+      '40001',
+      `the view ${found.schema}.${found.name} cannot be shown at this transaction's position, since it is outside the schema public; retry the transaction`,
+    )
+}
+
+/** The relations that a statement names, with their schema or by its search path. */
+function named(
+  { before = '', sql, settings }: Read,
+  { relations }: Era,
+): (Era['relations'][number] & { isQualified: boolean })[] {
+  const path = searchPath(settings)
+  const byName = new Map(relations.map((each) => [`${each.schema}\0${each.name}`, each]))
+  const found: ReturnType<typeof named> = []
+  replaceNames(`${before}\n${sql}`, (qualifier, name, next) => {
+    const [relation] = (qualifier === null ? path : [qualifier]).flatMap(
+      (schema) => byName.get(`${schema}\0${name}`) ?? [],
+    )
+    if (relation !== undefined && !is(next, '('))
+      found.push({ ...relation, isQualified: qualifier !== null })
+    return undefined
   })
+  return found
 }
 
 /** Leads the names that have the schema `public` to the era. */

@@ -55,7 +55,11 @@ export interface FeedRecord {
 /** The schema that shows the tables as of a position, and all relations of the database. */
 export interface Era {
   readonly schema: string
-  readonly relations: readonly { readonly schema: string; readonly name: string }[]
+  readonly relations: readonly {
+    readonly schema: string
+    readonly name: string
+    readonly isView: boolean
+  }[]
 }
 
 /** What a database is asked, or is to take. */
@@ -115,7 +119,7 @@ export interface Answers {
   readonly buckets: readonly BucketRow[]
   readonly schema: Schema
   readonly projections: readonly Projection[]
-  readonly close: null
+  readonly close: unknown
 }
 
 /** Enough of a database to find where another one differs. */

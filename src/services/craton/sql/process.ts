@@ -2,20 +2,22 @@
 // so that a query without end can be ended, and never holds up the log.
 import { writeSync } from 'node:fs'
 import { serialize } from 'node:v8'
-import type { PGlite } from '@electric-sql/pglite'
 import type { Engine } from './database.js'
 import { toSqlFailure } from './database.js'
-import type { Place } from './embedded.js'
-import { closeDatabase, engineOf, onCrash, openDatabase } from './embedded.js'
+import type { Embedded, Place } from './embedded.js'
+import { engineOf, onCrash, openDatabase } from './embedded.js'
 import { answerRead } from './embedded-reader.js'
 import { openEra } from './eras.js'
+import type { Known } from './lazy-tables.js'
+import { LazyTables } from './lazy-tables.js'
 import type { Failure, Reply, Request, RequestOf } from './messages.js'
 import { TenantDatabase } from './tenant-database.js'
 
-type Message = Exclude<Request, { kind: 'open' }> | (RequestOf<'open'> & Place)
+type Message =
+  | Exclude<Request, { kind: 'open' }>
+  | (RequestOf<'open'> & Place & { readonly known: Known | null })
 
-let opened: { pglite: PGlite; engine: Engine; tables: TenantDatabase; directory: string } | null =
-  null
+let opened: (Embedded & { readonly engine: Engine; readonly tables: LazyTables }) | null = null
 
 process.on('message', (request: Message) => {
   answer(request)
@@ -33,20 +35,22 @@ process.on('SIGTERM', () => undefined)
 
 async function answer(request: Message): Promise<unknown> {
   if (request.kind === 'open') {
-    const pglite = await openDatabase(request, request.key)
-    onCrash(pglite, crash)
-    const engine = engineOf(pglite)
-    const tables = await TenantDatabase.open(engine, request.key)
-    opened = { pglite, engine, tables, directory: request.directory }
-    return tables.progress
+    const embedded = await openDatabase(request, request.key)
+    onCrash(embedded.pglite, crash)
+    const engine = engineOf(embedded.pglite)
+    const known = embedded.wasClosed ? request.known : null
+    const tables = new LazyTables(() => TenantDatabase.open(engine, request.key), known)
+    opened = { ...embedded, engine, tables }
+    return tables.progress()
   }
   if (opened === null) throw new Error('no database is open')
-  const { pglite, engine, tables, directory } = opened
+  const { pglite, engine, tables, close } = opened
   if (request.kind === 'read') return answerRead(pglite, engine, request)
   if (request.kind === 'era') return openEra(engine, request.position)
   if (request.kind !== 'close') return tables.answer(request)
   opened = null
-  return closeDatabase(pglite, directory)
+  await close()
+  return tables.known
 }
 
 function crash(error: unknown): never {

@@ -13,20 +13,24 @@ import { eventsSoFar } from './setup.js'
 /** Events of one transaction. Each update of a row passes all versions that its transaction made before, so this stays small. */
 const projectedAtOnce = 250
 
-/** Stores rows of `events`, given as lines of COPY, and that the log was read up to a position. */
+/** Stores rows of `events`, given as lines of COPY, notes that the log was read up to a position, and runs the live rules over them.
+ *  Unless something fails that is one message, since a server would be idle between two. */
 export async function storeEvents(
   database: Engine,
   lines: readonly string[],
   upTo: number,
-): Promise<void> {
-  const store = (): Promise<unknown> =>
-    database.copy(
-      `COPY events FROM STDIN; UPDATE craton.progress SET stored = ${upTo}`,
-      lines.join(''),
-    )
-  if ((await errorOf(store())) === null) return
-  await dropAddedIndexes(database)
-  await store()
+): Promise<{ readonly hasFailures: boolean }> {
+  const store = `COPY events FROM STDIN; UPDATE craton.progress SET stored = ${upTo}`
+  const step = `BEGIN; SELECT craton.live(${projectedAtOnce}); COMMIT;`
+  const all = `BEGIN; ${store}; COMMIT; ${step.repeat(Math.floor(lines.length / projectedAtOnce) + 1)}`
+  const rows = lines.join('')
+  if ((await errorOf(database.copy(all, rows))) === null) return { hasFailures: false }
+  await database.exec('ROLLBACK')
+  if ((await selectValue<number>(database, 'stored FROM craton.progress')) !== upTo) {
+    await dropAddedIndexes(database)
+    await database.copy(store, rows)
+  }
+  return project(database, 'live')
 }
 
 /** Runs the rules of a lane over the events that they have not seen, or over `eventsMax` of them. A rule that fails affects its own

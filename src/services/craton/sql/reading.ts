@@ -30,7 +30,7 @@ export type Exchange = (messages: Buffer, emit: Emit) => Promise<void>
 /** The settings that a session may change, as a regular expression of both JavaScript and PostgreSQL. Names with a dot are the application's. */
 export const sessionSettings = `^(${[
   'timezone|datestyle|intervalstyle|client_encoding|search_path|application_name|bytea_output|extra_float_digits|client_min_messages',
-  '(statement|lock|idle_session|idle_in_transaction_session)_timeout|default_transaction_(isolation|read_only|deferrable)',
+  '(statement|lock|transaction|idle_session|idle_in_transaction_session)_timeout|default_transaction_(isolation|read_only|deferrable)',
   'standard_conforming_strings|row_security|synchronize_seqscans|restrict_nonsystem_relation_kind|quote_all_identifiers',
   'lc_(monetary|numeric|time)|default_text_search_config|xmloption|xmlbinary|work_mem|jit|plan_cache_mode|enable_[a-z_]+',
   '(?!craton[.]|plpgsql[.])[a-z_][a-z0-9_]*([.][a-z_][a-z0-9_]*)+',
@@ -68,7 +68,7 @@ export function setLocal(name: string, value: string): string {
 export function settingsSql({ settings, asOf }: Read, era: string | null): string {
   const all = new Map(settings)
   if (era !== null) {
-    const path = schemasOf(settings.get('search_path') ?? 'public')
+    const path = searchPath(settings)
     const withEra = path.flatMap((schema) => (schema === 'public' ? [era, schema] : schema))
     all.set('search_path', withEra.map(quote).join()).set('craton.position', String(asOf))
     all.delete('restrict_nonsystem_relation_kind')
@@ -134,6 +134,9 @@ function messagesOf({
         ]
   return Buffer.concat([frame('P', unnamed, text(sql), types), ...steps, frame('S')])
 }
+
+export const searchPath = (settings: Read['settings']): string[] =>
+  schemasOf(settings.get('search_path') ?? 'public')
 
 function schemasOf(path: string): string[] {
   return tokenize(path.replace(/(?<!")\$user/g, '"$user"'))

@@ -15,6 +15,8 @@ import { loadParser } from './statements.js'
 
 /** Events of one step of a backfill, which queries wait for. A step also covers as many as its request brought, so that it catches up. */
 const backfilledAtOnce = 500
+/** Events that are stored at a time. */
+const storedAtOnce = 1000
 /** Tables are vacuumed after so many events, or when the log has grown by a fifth if that is more. */
 const vacuumEventsMin = 100_000
 
@@ -83,11 +85,19 @@ export class TenantDatabase {
 
   async #takeRecords(records: readonly FeedRecord[], upTo: number): Promise<void> {
     const lines: string[] = []
+    // A server stores one part while the next is decrypted.
+    let storing = Promise.resolve()
     for (const record of records) {
+      if (lines.length === storedAtOnce) {
+        await storing
+        storing = this.#store(lines.splice(0), record.position - 1)
+        storing.catch(() => undefined)
+      }
       const event = this.#open(record)
       // The stream was erased.
       if (event === null) continue
       const isSchema = event.subject === migrationStream
+      if (isSchema) await storing
       if (isSchema && this.#backfill !== null) return this.#store(lines, record.position - 1)
       lines.push(toEventRow(record, event))
       if (!isSchema) continue
@@ -95,6 +105,7 @@ export class TenantDatabase {
       await applySchemaEvent(this.#database)
       if ((await this.#refresh()) !== null) return
     }
+    await storing
     await this.#store(lines, upTo)
   }
 
@@ -111,8 +122,7 @@ export class TenantDatabase {
 
   async #store(lines: readonly string[], upTo: number): Promise<void> {
     if (upTo <= this.#position) return
-    await storeEvents(this.#database, lines, upTo)
-    const { hasFailures } = await project(this.#database, 'live')
+    const { hasFailures } = await storeEvents(this.#database, lines, upTo)
     if (hasFailures) await this.#refresh()
     this.#position = upTo
     this.#eventsUntilVacuum -= lines.length

@@ -1,5 +1,6 @@
 // PostgreSQL's lexical rules: enough to split a client's text into statements and to find its keywords and names. The grammar is left to
 // PostgreSQL, which gets each statement in a Parse message of its own and so refuses one that is really two.
+import { CratonError } from '../core/errors.js'
 
 export interface Token {
   readonly kind: 'word' | 'quoted' | 'string' | 'number' | 'parameter' | 'symbol'
@@ -9,11 +10,16 @@ export interface Token {
   readonly end: number
 }
 
+/** Statements are read in the thread of Raft, which must not stall. */
+const tokensMax = 200_000
+/** A long run of values, as after IN, counts as one token. */
+const list = String.raw`(?:(?:-?\d{1,40}(?:\.\d{1,40})?|\$\d{1,5}|'[^']{0,200}') ?,\s?){32,1000}`
 const letter = 'A-Za-z_\\u0080-\\uffff'
 const lexeme = new RegExp(
   [
     '(?<space>[ \\t\\n\\r\\f\\v]+|--[^\\n\\r]*)',
     '(?<comment>/\\*)',
+    list,
     `(?<quote>[eE]?'|")`,
     `(?<dollar>\\$(?:[${letter}][${letter}\\d]*)?\\$)`,
     '(?<parameter>\\$\\d+)',
@@ -24,9 +30,11 @@ const lexeme = new RegExp(
   'y',
 )
 
+/** @throws limit_exceeded for a text with too many tokens. */
 export function tokenize(sql: string): Token[] {
   const tokens: Token[] = []
   for (let start = 0; start < sql.length;) {
+    if (tokens.length > tokensMax) throw tooLong()
     lexeme.lastIndex = start
     const match = lexeme.exec(sql)
     const found = match?.[0] ?? ''
@@ -59,6 +67,13 @@ export function tokenize(sql: string): Token[] {
   }
   return tokens
 }
+
+const tooLong = (): CratonError =>
+  new CratonError(
+    'limit_exceeded',
+    `the SQL has more than ${tokensMax} tokens; pass long lists as an array or JSON parameter`,
+    { sqlstate: '54001' },
+  )
 
 export const isName = (token: Token | undefined): token is Token =>
   token?.kind === 'word' || token?.kind === 'quoted'

@@ -30,9 +30,14 @@ export function syncPath(name: string): void {
 /** Syncs a directory and everything below it. */
 export async function syncTree(directory: string): Promise<void> {
   const names = ['.', ...(await readdir(directory, { recursive: true }))]
+  await syncPaths(names.map((name) => path.join(directory, name)))
+}
+
+export async function syncPaths(paths: readonly string[]): Promise<void> {
   const sync = async (name: string): Promise<void> => {
-    const handle = await open(path.join(directory, name))
+    const handle = await open(name)
     await handle.sync().finally(() => handle.close())
   }
-  while (names.length > 0) await Promise.all(names.splice(0, syncsAtOnce).map(sync))
+  for (let at = 0; at < paths.length; at += syncsAtOnce)
+    await Promise.all(paths.slice(at, at + syncsAtOnce).map(sync))
 }

@@ -1,10 +1,10 @@
 import { hash } from 'node:crypto'
+import type { Known } from '../../sql/lazy-tables.js'
 import { Signal } from '../../store/signal.js'
 import type { Backend, Host, Location, SqlConnection } from '../tables/backend.js'
 import type { Logger } from '../telemetry/log.js'
 import { PostgresCluster } from './cluster.js'
 import { ServerConnection } from './connection.js'
-import type { Known } from './host.js'
 import { ServerHost, serverSetupSql } from './host.js'
 import { WirePool } from './wire-pool.js'
 

@@ -42,7 +42,8 @@ const sessionOptions = [
   'client_connection_check_interval=1000',
 ]
 
-const types = new pg.TypeOverrides()
+/** `bigint` is a number, as in PGlite. */
+export const types = new pg.TypeOverrides()
 types.setTypeParser(pg.types.builtins.INT8, Number)
 
 /** The PostgreSQL server of `projections.postgres_url`, and the roles and databases that this node has on it. One connection stays open:

@@ -1,5 +1,5 @@
 import { CratonError } from '../../core/errors.js'
-import { refuseQualified } from '../../sql/eras.js'
+import { refuseUnreached } from '../../sql/eras.js'
 import { fieldOf, only, snapshotLost } from '../../sql/frames.js'
 import type { Era, TableWarning } from '../../sql/messages.js'
 import type { Emit, Enclosure, Read } from '../../sql/reading.js'
@@ -95,7 +95,7 @@ export class ServerConnection implements SqlConnection {
     if (limits.isPinned) this.#pin = snapshot
     if (read.asOf !== null && read.asOf > snapshot.position)
       throw aheadOf(read.asOf, snapshot.position)
-    if (era !== null) refuseQualified(`${read.before ?? ''}\n${read.sql}`, era)
+    if (era !== null) refuseUnreached(read, era)
     // Taking a new lock makes a transaction notice a schema that was created after it began.
     const notice =
       era === null
@@ -163,13 +163,17 @@ export class ServerConnection implements SqlConnection {
   ): Promise<void> {
     if (limits.signal?.aborted === true) throw cancelled('its client asked for that')
     const stop: { reason?: CratonError; sent?: Promise<unknown>; timer?: NodeJS.Timeout } = {}
-    const unwatch = watchLimits(limits, (reason) => {
+    const cancel = (reason: CratonError): void => {
       stop.reason ??= reason
       stop.sent ??= this.#cluster.cancel(pid).catch(() => undefined)
       stop.timer ??= setTimeout(() => {
         wire.close()
       }, cancelMsMax)
-    })
+    }
+    const unwatch = watchLimits(limits, cancel)
+    const poll = setInterval(() => {
+      if (limits.isAbandoned?.() === true) cancel(cancelled('its client has left'))
+    }, 1000)
     try {
       await work((messages) => {
         const isCancelled = only('E', messages).some((error) => fieldOf(error, 'C') === '57014')
@@ -181,6 +185,7 @@ export class ServerConnection implements SqlConnection {
       throw stop.reason ?? error
     } finally {
       unwatch()
+      clearInterval(poll)
       clearTimeout(stop.timer)
       // A late signal must not hit the next statement.
       await stop.sent

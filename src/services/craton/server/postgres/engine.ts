@@ -31,10 +31,11 @@ function copyFrom(
   const ignore = (): void => undefined
   const query = {
     submit: (connection: pg.Connection) => {
+      // The rows do not wait to be asked for. After an error PostgreSQL ignores them.
       connection.query(statements)
+      connection.stream.write(Buffer.concat([frame('d', Buffer.from(lines)), frame('c')]))
     },
-    handleCopyInResponse: ({ stream }: pg.Connection) =>
-      stream.write(Buffer.concat([frame('d', Buffer.from(lines)), frame('c')])),
+    handleCopyInResponse: ignore,
     handleRowDescription: ignore,
     handleDataRow: ignore,
     handleCommandComplete: ignore,

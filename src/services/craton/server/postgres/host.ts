@@ -3,7 +3,9 @@ import { CratonError } from '../../core/errors.js'
 import type { Engine } from '../../sql/database.js'
 import { isSqlError, selectValue, toSqlFailure } from '../../sql/database.js'
 import { openEra } from '../../sql/eras.js'
-import type { Progress, Reply, Request, RequestOf } from '../../sql/messages.js'
+import type { Known } from '../../sql/lazy-tables.js'
+import { LazyTables } from '../../sql/lazy-tables.js'
+import type { Reply, Request } from '../../sql/messages.js'
 import { readerSetupSql } from '../../sql/reading.js'
 import { setupSql } from '../../sql/setup.js'
 import { TenantDatabase } from '../../sql/tenant-database.js'
@@ -14,16 +16,9 @@ import type { Logins, PostgresCluster } from './cluster.js'
 import { disconnect } from './cluster.js'
 import { engineOf } from './engine.js'
 
-/** What this node knows of a database without asking the server. */
-export interface Known {
-  readonly progress: Progress
-  /** The last `take` that had nothing for this tenant, which the database has not been told. */
-  readonly skipped: RequestOf<'take'> | null
-}
-
 export interface HostParts {
   readonly cluster: PostgresCluster
-  /** By the name of the database. */
+  /** Of the closed databases, by their names. */
   readonly known: Map<string, Known>
   readonly logger: Logger
 }
@@ -54,7 +49,8 @@ export class ServerHost implements Host {
   readonly #parts: HostParts
   #key: Buffer = Buffer.alloc(0)
   #client: pg.Client | null = null
-  #opened: { readonly engine: Engine; readonly tables: TenantDatabase } | null = null
+  readonly #tables: LazyTables
+  #engine: Engine | null = null
   #reason: CratonError | null = null
   #end: () => void = () => undefined
 
@@ -63,6 +59,8 @@ export class ServerHost implements Host {
     this.#tenant = tenant
     this.#name = parts.cluster.databaseName(tenant, generation)
     this.#parts = parts
+    this.#tables = new LazyTables(() => this.#open(), parts.known.get(this.#name) ?? null)
+    parts.known.delete(this.#name)
     this.ended = new Promise((resolve) => {
       this.#end = resolve
     })
@@ -74,7 +72,7 @@ export class ServerHost implements Host {
 
   /** The position that the database itself has noted. */
   get stored(): number {
-    return this.#parts.known.get(this.#name)?.progress.position ?? -1
+    return this.#tables.known?.progress.position ?? -1
   }
 
   async exchange(request: Request): Promise<Reply | null> {
@@ -104,14 +102,15 @@ export class ServerHost implements Host {
   }
 
   release(): void {
-    this.#reason ??= new DatabaseEnded(this.#tenant)
-    if (this.#client !== null) disconnect(this.#client)
-    this.#end()
+    const { known } = this.#tables
+    if (this.#reason === null && known !== null) this.#parts.known.set(this.#name, known)
+    this.kill()
   }
 
   kill(): void {
-    if (this.#reason === null) this.#parts.known.delete(this.#name)
-    this.release()
+    this.#reason ??= new DatabaseEnded(this.#tenant)
+    if (this.#client !== null) disconnect(this.#client)
+    this.#end()
   }
 
   /** Ends the host, so that the next one looks at what the server really has. */
@@ -122,29 +121,18 @@ export class ServerHost implements Host {
   }
 
   async #answer(request: Request): Promise<unknown> {
-    const known = this.#parts.known.get(this.#name)
     if (request.kind === 'close' || request.kind === 'read') return null
     if (request.kind === 'open') {
       this.#key = request.key
-      return known === undefined ? (await this.#open()).tables.progress : progressOf(known)
+      return this.#tables.progress()
     }
-    if (request.kind === 'take' && known !== undefined && isIdle(request, known)) {
-      this.#parts.known.set(this.#name, { ...known, skipped: request })
-      return progressOf({ ...known, skipped: request })
-    }
-    const { engine, tables } = this.#opened ?? (await this.#open())
-    if (request.kind === 'era') return openEra(engine, request.position)
-    if (request.kind !== 'take' && known?.skipped) await tables.answer(known.skipped)
-    try {
-      return await tables.answer(request)
-    } finally {
-      if (this.#reason === null)
-        this.#parts.known.set(this.#name, { progress: tables.progress, skipped: null })
-    }
+    if (request.kind !== 'era') return this.#tables.answer(request)
+    await this.#tables.wake()
+    return this.#engine === null ? null : openEra(this.#engine, request.position)
   }
 
-  async #open(): Promise<{ readonly engine: Engine; readonly tables: TenantDatabase }> {
-    const { cluster, known, logger } = this.#parts
+  async #open(): Promise<TenantDatabase> {
+    const { cluster, logger } = this.#parts
     const { logins } = this
     const client = await cluster.connect(logins.owner).catch(async (error: unknown) => {
       if (!isMissing(error)) throw error
@@ -154,7 +142,7 @@ export class ServerHost implements Host {
     this.#client = client.on('error', (error) => {
       this.lose(error)
     })
-    if (this.#reason !== null) this.release()
+    if (this.#reason !== null) this.kill()
     const engine = engineOf(client, (message) => {
       logger.warn({ tenant: this.#tenant }, message)
     })
@@ -162,21 +150,7 @@ export class ServerHost implements Host {
       await engine.exec(`REVOKE ALL ON DATABASE ${this.#name} FROM PUBLIC;
         GRANT CONNECT ON DATABASE ${this.#name} TO ${logins.reader.user}; ${serverSetupSql}`)
     }
-    const tables = await TenantDatabase.open(engine, this.#key)
-    const before = known.get(this.#name)
-    if (before !== undefined && before.progress.position !== tables.progress.position)
-      throw new DatabaseEnded(this.#tenant, 'the server has lost events')
-    known.set(this.#name, { progress: tables.progress, skipped: before?.skipped ?? null })
-    this.#opened = { engine, tables }
-    return this.#opened
+    this.#engine = engine
+    return TenantDatabase.open(engine, this.#key)
   }
 }
-
-const progressOf = ({ progress, skipped }: Known): Progress => ({
-  ...progress,
-  position: skipped?.upTo ?? progress.position,
-})
-
-/** Whether a `take` would change nothing but the position. */
-const isIdle = ({ records }: RequestOf<'take'>, known: Known): boolean =>
-  records.length === 0 && known.progress.backfilling.length === 0

@@ -71,6 +71,10 @@ export class Settings {
     refuseUnsettable(name)
     if (name === 'standard_conforming_strings' && given !== 'on')
       throw unsupported('standard_conforming_strings cannot be turned off')
+    if (name === 'transaction_timeout' && given !== '0')
+      throw unsupported(
+        'transaction_timeout can only be 0; use statement_timeout and idle_in_transaction_session_timeout',
+      )
     const value = name === 'client_encoding' ? new Encoding(given).name : given
     const [session, local] = [new Map(this.#now.session), new Map(this.#now.local)]
     local.delete(name)

@@ -20,8 +20,8 @@ export interface Host {
   exchange(request: Request): Promise<Reply | null>
   /** The error for the request that was under way when it ended. */
   whyEnded(): CratonError
-  /** Ends it after a `close` request has succeeded. */
-  release(): void
+  /** Ends it after a `close` request has succeeded, with the answer to that. */
+  release(answer: unknown): void
   kill(): void
 }
 

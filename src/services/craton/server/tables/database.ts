@@ -8,6 +8,8 @@ import type { Host } from './backend.js'
 import { readBatch, takeRequest } from './feed.js'
 
 const batchRecords = 1000
+/** When tables are far behind, and no backfill has to overtake the feed. */
+const catchUpRecords = 5000
 const closeMs = 5000
 /** Events gather for so long unless somebody waits for them: a transaction costs as much as some dozens of them. */
 const gatherMs = 100
@@ -152,7 +154,7 @@ export class Database {
       if (!this.#isOpen) return
       this.#isOpen = false
       const reply = await this.host.exchange({ kind: 'close' })
-      if (reply !== null && 'value' in reply) this.host.release()
+      if (reply !== null && 'value' in reply) this.host.release(reply.value)
       else this.host.kill()
     })
     await this.host.ended
@@ -188,8 +190,9 @@ export class Database {
     this.#advance(await this.ask({ kind: 'open', key }))
     this.#logger.debug({ tenant: this.tenant, position: this.position }, 'Tables were opened')
     while (this.#isOpen) {
-      const { records, upTo } = readBatch(this.#log, this.tenant, this.position, batchRecords)
       const isBackfilling = (): boolean => this.#progress?.backfilling.length !== 0
+      const count = isBackfilling() ? batchRecords : catchUpRecords
+      const { records, upTo } = readBatch(this.#log, this.tenant, this.position, count)
       if (upTo === this.position && !isBackfilling()) {
         await this.#log.changed.next()
         continue

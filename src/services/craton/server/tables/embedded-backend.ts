@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { deserialize } from 'node:v8'
 import type { CratonError } from '../../core/errors.js'
 import { snapshotLost, splitFrames, sqlError } from '../../sql/frames.js'
+import type { Known } from '../../sql/lazy-tables.js'
 import type { Reply, Request, TableWarning } from '../../sql/messages.js'
 import type { Emit, Read } from '../../sql/reading.js'
 import type { Logger } from '../telemetry/log.js'
@@ -25,6 +26,8 @@ export class EmbeddedBackend implements Backend {
   readonly #logger: Logger
   readonly #nameOf: (tenant: number) => string
   readonly #spares = new Map<ChildProcess, NodeJS.Timeout>()
+  /** Of each tenant's database that was closed last. */
+  readonly #closed = new Map<number, { generation: string; known: Known | null }>()
 
   constructor(cacheBytes: number, logger: Logger, nameOf: (tenant: number) => string) {
     this.openMax = Math.max(1, Math.floor(cacheBytes / databaseBytes))
@@ -39,10 +42,15 @@ export class EmbeddedBackend implements Backend {
   }
 
   start(location: Location): Promise<Host> {
+    const { tenant, generation } = location
+    const closed = this.#closed.get(tenant)
+    this.#closed.delete(tenant)
     const host = new ProcessHost(this.#takeProcess(), location, {
-      name: this.#nameOf(location.tenant),
+      name: this.#nameOf(tenant),
+      known: closed?.generation === generation ? closed.known : null,
       logger: this.#logger,
-      keep: (child) => {
+      keep: (child, known) => {
+        this.#closed.set(tenant, { generation, known })
         this.#spares.set(
           child,
           setTimeout(() => {
@@ -90,9 +98,10 @@ export class EmbeddedBackend implements Backend {
 interface HostParts {
   /** What `current_database()` returns. */
   readonly name: string
+  readonly known: Known | null
   readonly logger: Logger
   /** Takes back a process that has closed its database. */
-  readonly keep: (child: ChildProcess) => void
+  readonly keep: (child: ChildProcess, known: Known | null) => void
 }
 
 class ProcessHost implements Host {
@@ -131,7 +140,11 @@ class ProcessHost implements Host {
 
   exchange(request: Request): Promise<Reply | null> {
     if (this.#hasEnded) return Promise.resolve(null)
-    const place = { directory: this.#location.directory, name: this.#parts.name }
+    const place = {
+      directory: this.#location.directory,
+      name: this.#parts.name,
+      known: this.#parts.known,
+    }
     return new Promise((resolve) => {
       this.#onReply = resolve
       this.#child.send(request.kind === 'open' ? { ...request, ...place } : request)
@@ -147,10 +160,10 @@ class ProcessHost implements Host {
     )
   }
 
-  release(): void {
+  release(answer: unknown): void {
     if (this.#hasEnded) return
     this.#end()
-    this.#parts.keep(this.#child)
+    this.#parts.keep(this.#child, answer as Known | null)
   }
 
   kill(): void {

@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import path from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { ExecutionContext } from 'ava'
 import test from 'ava'
@@ -28,6 +29,7 @@ const sell = async (item: string, time = '2026-06-30T20:00:00Z'): Promise<number
 await client.migrate(
   '1',
   `CREATE TABLE sales (item text PRIMARY KEY, at timestamptz); CREATE VIEW sold AS SELECT count(*)::int AS n FROM sales;
+   CREATE SCHEMA reports; CREATE VIEW reports.total AS TABLE sold;
    CREATE RULE sales AS ON INSERT TO events WHERE NEW.type = 'Sold' DO ALSO INSERT INTO sales VALUES (NEW.data #>> '{}', NEW.time)`,
 )
 const first = await sell('café')
@@ -134,11 +136,15 @@ test('what would not be honoured is refused', async (t) => {
     [`COPY sales FROM STDIN`, '0A000'],
     ['WITH gone AS (DELETE FROM sales RETURNING 1) TABLE gone', '25006'],
     ['DECLARE c CURSOR FOR SELECT 1', '25P01'],
+    ['TABLE reports.total AS OF POSITION 0', '0A000'],
+    ['SET search_path = reports; TABLE total AS OF POSITION 0', '0A000'],
+    [`SELECT ${'(1), '.repeat(60_000)}1`, '54001'],
     ['SELEC 1', '42601'],
     ['SELECT 1 AS OF POSITION 999999', '22023'],
   ] as const) {
     await t.throwsAsync(session.query(sql), { code }, sql)
   }
+  t.is(await value(session, `SELECT ';' IN (${`'a;', '7', `.repeat(150_000)}';')`), true)
   await t.throwsAsync(client.sql(`SET timezone = 'Asia/Tokyo'`), { code: 'sql_unsupported' })
   t.is(
     await value(session, `SELECT ';' /* ; /* ; */ */ || $q$;'$q$ || E'\\';' -- AS OF POSITION 1`),
@@ -170,6 +176,11 @@ test('REPEATABLE READ sees one position, and READ COMMITTED the newest', async (
   t.is(await value(pinned, 'SELECT count(public.sales.item)::int FROM public.sales'), before)
   t.is((await pinned.query('COPY public.sales (item) TO STDOUT')).rowCount, before)
   t.is(await value(pinned, `${count} AS OF POSITION ${first}`), 1)
+  const total = await value(pinned, 'SAVEPOINT v; TABLE reports.total').catch(
+    (error: unknown) => (error as pg.DatabaseError).code,
+  )
+  t.is(total, isOnServer ? before : '40001')
+  await pinned.query('ROLLBACK TO v')
   t.is(await value(pinned, 'SHOW transaction_isolation'), 'repeatable read')
   await t.throwsAsync(pinned.query('SAVEPOINT s; SELECT 1 / 0'), { code: '22012' })
   await t.throwsAsync(pinned.query(count), { code: '25P02' })
@@ -281,7 +292,8 @@ dumped(
     const [target, archive] = [await bench.postgres(), path.join(bench.directory, 'dump')]
     const dumping = execute('pg_dump', ['--format=custom', '--file', archive, postgres])
     dumping.catch(() => undefined)
-    for (let n = 0; dumping.child.exitCode === null; n += 1) await sell(`item ${n}`)
+    for (let n = 0; dumping.child.exitCode === null; n += 1)
+      await Promise.all([sell(`item ${n}`), sleep(200)])
     t.is((await dumping).stderr, '')
     await target.ask('CREATE DATABASE restored')
     await execute('pg_restore', [

@@ -42,7 +42,7 @@ test.serial(
       ],
     )
     const distinct = `SELECT count(DISTINCT a), count(DISTINCT lot), bool_and(lot >= 0 AND lot < 1 AND stamp ~ '^00:00:00 now\\(\\) 0'
-    AND a::text ~ '^.{14}4.{4}[89ab]' AND uuid_extract_timestamp(b) = at) FROM accounts`
+    AND a::text ~ '^.{14}4.{4}[89ab]' AND ('x' || left(replace(b::text, '-', ''), 12))::bit(48)::bigint = extract(epoch FROM at) * 1000) FROM accounts`
     t.deepEqual(await tables.rows(distinct), ['(5,4,t)'])
     t.deepEqual(await tables.rows('SELECT a.now = now(), a.lot <> b.lot FROM clock a, clock b'), [
       '(t,t)',

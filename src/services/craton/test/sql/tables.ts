@@ -1,18 +1,43 @@
 import { randomBytes } from 'node:crypto'
 import { PGlite } from '@electric-sql/pglite'
+import pg from 'pg'
 import { erasedMark } from '../../core/state.js'
 import { TenantKeys, withSalt } from '../../keys/tenant-keys.js'
+import { types } from '../../server/postgres/cluster.js'
+import { engineOf as serverEngineOf } from '../../server/postgres/engine.js'
 import type { Engine } from '../../sql/database.js'
 import { engineOf } from '../../sql/embedded.js'
 import type { Erasure, FeedRecord, Progress } from '../../sql/messages.js'
 import { setupSql } from '../../sql/setup.js'
 import { TenantDatabase } from '../../sql/tenant-database.js'
+import { Bench, isOnServer, wholeFile } from '../process/harness.js'
 
 const key = randomBytes(32)
-const pglite = await PGlite.create()
-await pglite.exec('SET timezone = UTC')
+const file = wholeFile()
+const engine = isOnServer ? await startServer() : await startEmbedded()
+await engine.exec('SET timezone = UTC')
 
-export const closeEngine = (): Promise<void> => pglite.close()
+export const closeEngine = file.end
+
+async function startEmbedded(): Promise<Engine> {
+  const pglite = await PGlite.create()
+  file.teardown(() => pglite.close())
+  return engineOf(pglite)
+}
+
+/** As the owner of a database, who is no superuser. */
+async function startServer(): Promise<Engine> {
+  const server = await (await Bench.create(file)).postgres()
+  await server.ask('ALTER DATABASE postgres OWNER TO craton')
+  const client = new pg.Client({
+    connectionString: server.url,
+    types,
+    options: '-c search_path=public -c timezone=UTC -c jit=off',
+  })
+  await client.connect()
+  file.teardown(() => client.end())
+  return serverEngineOf(client, console.error)
+}
 
 /** A tenant's log in memory. The event at position n has the time n days after 2026-01-01. */
 export class Events {
@@ -59,7 +84,7 @@ export class Events {
   }
 }
 
-/** A tenant's database. All share one PGlite, so only the newest can be used. */
+/** A tenant's database. All share one engine, so only the newest can be used. */
 export class Tables {
   readonly database: TenantDatabase
   readonly #engine: Engine
@@ -67,7 +92,6 @@ export class Tables {
 
   /** Replays the events into an empty database. @param batch records of each request. */
   static async build(events: Events, batch = 1000): Promise<Tables> {
-    const engine = engineOf(pglite)
     await engine.exec(
       `DROP SCHEMA IF EXISTS public, craton, history, feed CASCADE; CREATE SCHEMA public; ${setupSql}`,
     )
