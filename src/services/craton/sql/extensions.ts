@@ -8,12 +8,18 @@ import { pgcrypto } from '@electric-sql/pglite/contrib/pgcrypto'
 import type { ParsedTarEntryWithData } from 'modern-tar'
 import { unpackTar } from 'modern-tar'
 
+/** What is used of Emscripten's file system, whose types PGlite does not ship. */
+interface MemoryFiles {
+  mkdirTree(directory: string): void
+  writeFile(file: string, data: Uint8Array): void
+}
+
 let files: ParsedTarEntryWithData[] | undefined
 
 /** Puts the files of the extensions where PostgreSQL loads them on first use. PGlite's own way compiles all of them at every start. */
 export async function addExtensions(database: PGlite): Promise<void> {
   files ??= await readBundles(database)
-  const { FS, WASM_PREFIX } = database.Module
+  const { FS, WASM_PREFIX } = database.Module as { FS: MemoryFiles; WASM_PREFIX: string }
   for (const { header, data } of files) {
     if (header.type !== 'file' || data === undefined) continue
     const file = path.posix.join(WASM_PREFIX, header.name)

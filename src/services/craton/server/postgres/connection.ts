@@ -8,8 +8,7 @@ import type { ReadLimits, SqlConnection, Use } from '../tables/backend.js'
 import type { Database } from '../tables/database.js'
 import { cancelled, watchLimits } from '../tables/database.js'
 import type { PostgresCluster } from './cluster.js'
-import type { ServerHost } from './host.js'
-import { isMissing } from './host.js'
+import { isMissing, ServerHost } from './host.js'
 import type { Wire } from './wire.js'
 import { WireLost } from './wire.js'
 import type { WirePool } from './wire-pool.js'
@@ -131,7 +130,7 @@ export class ServerConnection implements SqlConnection {
     return use(async (database) => {
       if (pin !== null && pin.generation !== database.host.generation) throw snapshotLost()
       if (limits.isAbandoned?.() === true) throw cancelled('its client has left')
-      const wire = pin?.wire ?? (await this.#connect(database.host as ServerHost))
+      const wire = pin?.wire ?? (await this.#connect(hostOf(database)))
       // Between two requests of the owner, the tables and `events` are at the same position.
       return database.inTurn(
         async (ask) => {
@@ -200,9 +199,14 @@ export class ServerConnection implements SqlConnection {
   }
 }
 
+function hostOf({ host }: Database): ServerHost {
+  if (host instanceof ServerHost) return host
+  throw new CratonError('internal', 'the tables are not on a server')
+}
+
 /** The lock on `events` holds back a migration until the transaction ends. @throws DatabaseEnded unless the server has what it was sent. */
 async function begin(wire: Wire, database: Database): Promise<Snapshot> {
-  const host = database.host as ServerHost
+  const host = hostOf(database)
   try {
     const [stored, pid] =
       await wire.query(`BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; LOCK events IN ACCESS SHARE MODE;

@@ -62,10 +62,11 @@ export class Database {
     this.#log = log
     this.#logger = logger
     this.host = host
-    void host.ended.then(() => {
+    const end = (): void => {
       this.#isOpen = false
       this.#advanced.notify()
-    })
+    }
+    host.ended.then(end, end)
     this.#feed(key, preview).catch((error: unknown) => {
       this.#fail(error as Error)
     })

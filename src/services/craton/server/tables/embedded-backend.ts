@@ -185,7 +185,12 @@ class EmbeddedConnection implements SqlConnection {
   ): Promise<readonly TableWarning[]> {
     const { answer, warnings } = await use(async (database) => {
       const { generation } = database.host
-      const pin = isPinned ? (this.#pin ??= { position: database.position, generation }) : null
+      if (isPinned && this.#pin === null) {
+        // The schema that the transaction may need is created first: `pg_dump` fails if one appears while it reads the catalog.
+        await database.ask({ kind: 'era', position: database.position })
+        this.#pin = { position: database.position, generation }
+      }
+      const pin = isPinned ? this.#pin : null
       if (pin !== null && pin.generation !== generation) throw snapshotLost()
       await database.reach(pin?.position ?? -1, Date.now() + (limits.runMsMax ?? 0))
       this.#last = database
