@@ -120,7 +120,7 @@ async function size(store: CratonStore, directory: string): Promise<void> {
 
   const { job } = await client.erase('customer-9')
   let slowestMs = 0
-  for (let state = ''; state !== 'done'; ) {
+  for (let state = ''; state !== 'done';) {
     await sleep(100)
     ;({ state } = await client.call<{ state: string }>('GET', `/v1/jobs/${job}`))
     const startMs = performance.now()

@@ -1,4 +1,4 @@
-import { replaceNames } from './tokens.js'
+import { is, replaceNames } from './tokens.js'
 
 /** Columns of the catalog by the names that `psql` 15 and 16 know. */
 const renamed = new Map([
@@ -20,9 +20,10 @@ const ofDump = [
 export function forCurrentCatalog(sql: string): string {
   if (!sql.includes('pg_')) return sql
   const adapted = ofDump.reduce((text, [before, after]) => text.replace(before, after), sql)
-  return replaceNames(adapted, (qualifier, name) => {
+  return replaceNames(adapted, (qualifier, name, next) => {
     const current = renamed.get(name)
     if (current === undefined) return undefined
-    return qualifier === null ? `${current} AS ${name}` : `${qualifier}.${current}`
+    if (qualifier !== null) return `${qualifier}.${current}`
+    return is(next, 'as') ? current : `${current} AS ${name}`
   })
 }
