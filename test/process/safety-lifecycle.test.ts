@@ -29,7 +29,8 @@ async function upgrade(cluster: ProgramCluster): Promise<void> {
   await cluster.stop(n1, 'SIGKILL')
   await interrupted
   cluster.start(n1)
-  await until(async () => (await cluster.clustor(n2, 'upgrade finalize')).code === 0)
+  await cluster.untilSettled()
+  await cluster.untilPrints(n2, 'upgrade finalize', /^(the cluster uses|nothing to finalize)/)
   await cluster.untilControlSettled()
 }
 

@@ -105,6 +105,7 @@ export class ServerProgram implements NodeProgram {
   async #start(): Promise<void> {
     const { config, probes, metrics, onServing } = this.#parts
     this.#replica = await Replica.of(this.node, metrics)
+    await this.#replica.awaitOwnElection()
     const services = await createServices(this.#parts, this.#replica)
     let identity: IdentityKeeper | null = null
     this.#cleanups.push(

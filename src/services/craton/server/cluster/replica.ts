@@ -16,6 +16,7 @@ import type { OpenSpan } from '../telemetry/tracer.js'
 /** Less than what makes a command travel in parts. */
 const paddingBytes = 1000 * 1000
 const leadershipMsMax = 20
+const ownElectionMsMax = 5000
 
 export interface ProposeOptions {
   /** An overloaded leader sends it back to the client. What craton writes itself, often as a part of something larger, waits for room. */
@@ -98,6 +99,16 @@ export class Replica {
   async changed(limitMs: number): Promise<void> {
     const late = setTimeout(limitMs, undefined, { ref: false })
     await Promise.race([this.#partition.nextChange().catch(() => late), late])
+  }
+
+  /** A lone voter elects itself, which takes a sync: requests should not arrive before that. A full disk may prevent it. */
+  async awaitOwnElection(): Promise<void> {
+    const endMs = performance.now() + ownElectionMsMax
+    const isElecting = ({ voters, replica, leader }: PartitionStatus): boolean =>
+      leader === null && voters.length === 1 && voters[0] === replica
+    while (!this.#isClosed && isElecting(this.status()) && performance.now() < endMs) {
+      await this.changed(50)
+    }
   }
 
   /** The replicated log removes whole segments only, so the newest one must be full before its entries can go. */
