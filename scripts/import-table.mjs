@@ -119,7 +119,7 @@ export const rooms = {
     pure: false,
     imports: ['base', 'config', 'os', 'security'],
     importsFiles: ['src/transport/plain-connections.ts'],
-    packages: ['commander', 'csv-parse', 'iconv-lite'],
+    packages: ['commander', 'csv-parse', 'iconv-lite', 'string-width'],
   },
   testing: { pure: false, imports: ['base', 'config', 'machine', 'node'] },
   cli: {
@@ -130,10 +130,14 @@ export const rooms = {
       'bench/command.ts',
       'src/key-value/codec.ts',
       'src/key-value/extended-commands.ts',
+      'src/service/node-process.ts',
+      'src/service/probe-ports.ts',
+      'src/service/run-program.ts',
+      'src/service/table.ts',
       'src/transport/wire/catalog.ts',
       'src/transport/socket-file.ts',
     ],
-    packages: ['commander', 'cli-progress', 'string-width'],
+    packages: ['commander', 'cli-progress'],
   },
 }
 

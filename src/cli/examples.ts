@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { addExamples as addToHelp } from '../service/run-program.js'
 
 /** What people type, by command; `--help` shows it. test/process/help.test.ts runs each line. */
 export const examples: Readonly<Record<string, readonly string[]>> = {
@@ -140,10 +141,11 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** Shows the examples of a command, and of those below it, at the end of their help. */
-export function addExamples(command: Command, path: readonly string[] = []): void {
-  const lines = examples[path.join(' ')] ?? examplesOfGroup(path)
-  if (lines.length > 0) command.addHelpText('after', `\nExamples:\n${indent(lines)}`)
-  for (const each of command.commands) addExamples(each, [...path, each.name()])
+export function addExamples(program: Command): void {
+  addToHelp(program, (names) => {
+    const path = names.split(' ').slice(1)
+    return examples[path.join(' ')] ?? examplesOfGroup(path)
+  })
 }
 
 const firstSteps = ['dev', 'put', 'get', 'status', 'why']
@@ -153,5 +155,3 @@ function examplesOfGroup(path: readonly string[]): string[] {
   const below = Object.keys(examples).filter((name) => name.startsWith(`${path.join(' ')} `))
   return (path.length === 0 ? firstSteps : below).flatMap((name) => examples[name]?.[0] ?? [])
 }
-
-const indent = (lines: readonly string[]): string => lines.map((line) => `  ${line}`).join('\n')

@@ -1,14 +1,9 @@
 import { once } from 'node:events'
 import type { WriteStream } from 'node:tty'
+import { escapeControls } from '../base/control-characters.js'
 
 const tab = Buffer.from('\t')
 const newline = Buffer.from('\n')
-
-const escapeControls = (text: string): string =>
-  text.replace(
-    /(?![\t\n])\p{Cc}/gu,
-    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
 
 /** The two streams of a command. Results go to standard output, everything else to standard error. */
 export class Output {

@@ -1,4 +1,4 @@
-import stringWidth from 'string-width'
+import { padColumns } from '../service/table.js'
 import type { Output } from './output.js'
 
 /** Columns separated by spaces: readable, and easy to cut with awk.
@@ -10,17 +10,7 @@ export function formatTable(
   rightAligned: readonly string[] = [],
 ): string {
   const lines = [head.map((title) => output.bold(title)), ...rows]
-  const columns = head.map((title, column) => {
-    const cells = lines.map((line) => line[column] ?? '')
-    return align(cells, rightAligned.includes(title) ? 'right' : 'left')
-  })
-  return lines.map((_, row) => ` ${columns.map((cells) => cells[row]).join('   ')} `).join('\n')
-}
-
-function align(cells: readonly string[], side: 'left' | 'right'): string[] {
-  const width = cells.reduce((widest, cell) => Math.max(widest, stringWidth(cell)), 0)
-  return cells.map((cell) => {
-    const gap = ' '.repeat(width - stringWidth(cell))
-    return side === 'left' ? cell + gap : gap + cell
-  })
+  return padColumns(lines, (column) => rightAligned.includes(head[column] ?? ''))
+    .map((cells) => ` ${cells.slice(0, head.length).join('   ')} `)
+    .join('\n')
 }

@@ -17,6 +17,15 @@ export function didYouMean(given: string, candidates: Iterable<string>): string 
   return candidate === null ? '' : `; did you mean ${candidate}?`
 }
 
+/** As `didYouMean` for dotted keys. The last part counts first, so that a key in the wrong section is found too. */
+export function didYouMeanKey(given: string, keys: readonly string[]): string {
+  const last = (key: string): string => key.slice(key.lastIndexOf('.') + 1)
+  const name = nearMiss(last(given), keys.map(last))
+  const named = keys.filter((key) => last(key) === name)
+  if (named.length === 0) return didYouMean(given, keys)
+  return didYouMean(given, named) || `; did you mean ${named.join(' or ')}?`
+}
+
 const plain = (text: string): string => text.toLowerCase().replaceAll(/[-_]/g, '')
 
 /** Levenshtein distance, one row at a time. */

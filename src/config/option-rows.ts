@@ -57,7 +57,7 @@ export function bytes<const Group extends string>(
   return { kind: 'bytes', group, default: initial, min, max, powerOfTwo, doc }
 }
 
-/** A duration; written as a number of milliseconds or with ms, s, min, h. */
+/** A duration; written as a number of milliseconds or with ms, s, m, min, h, d. */
 export function milliseconds<const Group extends string>(
   ...[group, initial, min, max, doc]: NumberArguments<Group>
 ): NumberRow<Group> {

@@ -6,9 +6,23 @@ const isWindows = process.platform === 'win32'
 const renameAttemptsMax = 40
 const renameRetryMs = 50
 
-/** Puts a small file in the place of another, durably: after a crash there is the old one or the new one, whole. One call for a
- *  path at a time. @throws what the file system says. */
+/** The newest unfinished replacement of each path. */
+const replacements = new Map<string, Promise<void>>()
+
+/** Puts a small file in the place of another, durably: after a crash there is the old one or the new one, whole. Calls for one
+ *  path take effect in their order. @throws what the file system says. */
 export async function replaceFile(path: string, text: string, mode = 0o600): Promise<void> {
+  const replace = (): Promise<void> => writeAndRename(path, text, mode)
+  const replaced = replacements.get(path)?.then(replace, replace) ?? replace()
+  replacements.set(path, replaced)
+  try {
+    await replaced
+  } finally {
+    if (replacements.get(path) === replaced) replacements.delete(path)
+  }
+}
+
+async function writeAndRename(path: string, text: string, mode: number): Promise<void> {
   const beside = `${path}.next`
   const file = await open(beside, 'w', mode)
   try {

@@ -8,6 +8,7 @@ import type { Admitted, AdmissionRules, LegacyRules } from './admission.js'
 import { admitSocket } from './admission.js'
 import { certificateName, identityOf, namesOf, plainSerial } from './certificate.js'
 import type { CallerRole, Identity } from './identity.js'
+import { completeRenewal } from './next-key.js'
 import { certificatesIn, withTrustAnchors } from './trust-anchors.js'
 
 /** The files in a directory that `clustor security issue` made. */
@@ -81,6 +82,7 @@ export class Credentials {
     cluster: string,
     onProblem: (error: ClustorError) => void,
   ): Credentials {
+    completeRenewal(files)
     return new Credentials(files, cluster, onProblem, readMaterial(files))
   }
 

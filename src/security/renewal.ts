@@ -6,13 +6,12 @@ import { ClustorError, messageOf } from '../base/errors.js'
 import { replaceFile, syncDirectory } from '../os/replace-file.js'
 import { createSigningRequest } from './authority.js'
 import type { Credentials } from './credentials.js'
-
-const nextKeyFile = ({ files }: Credentials): string => `${files.keyFile}.new`
+import { nextKeyFile } from './next-key.js'
 
 /** Makes the next key, and keeps it beside the current one until its certificate is installed. @returns the signing request. */
 export async function requestRenewal(credentials: Credentials, name: string): Promise<string> {
   const { request, key } = await createSigningRequest(name)
-  await replaceFile(nextKeyFile(credentials), key)
+  await replaceFile(nextKeyFile(credentials.files), key)
   return request
 }
 
@@ -27,7 +26,7 @@ export async function installRenewal(credentials: Credentials, certificate: stri
     throw new ClustorError('ERR_CERTIFICATE', message, { cause })
   }
   await replaceFile(certFile, certificate, 0o644)
-  await rename(nextKeyFile(credentials), keyFile)
+  await rename(nextKeyFile(credentials.files), keyFile)
   await syncDirectory(path.dirname(keyFile))
   credentials.refresh()
 }
@@ -36,6 +35,6 @@ async function checkRenewal(credentials: Credentials, certificate: X509Certifica
   if (!credentials.authorities.some(({ publicKey }) => certificate.verify(publicKey))) {
     throw new Error(`it is not signed by the authority in ${credentials.files.caFile ?? 'use'}`)
   }
-  const key = createPrivateKey(await readFile(nextKeyFile(credentials)))
+  const key = createPrivateKey(await readFile(nextKeyFile(credentials.files)))
   if (!certificate.checkPrivateKey(key)) throw new Error('it is not for the newest signing request')
 }

@@ -34,6 +34,11 @@ const durations = [
   { text: '1.5s', ms: 1500 },
   { text: '2 min', ms: 120_000 },
   { text: '1h', ms: 3_600_000 },
+  { text: '5m', ms: 300_000 },
+  { text: '1d', ms: 86_400_000 },
+  { text: '1.1h', ms: 3_960_000 },
+  { text: '0.5ms', ms: null },
+  { text: '1M', ms: null },
   { text: '1MiB', ms: null },
 ]
 
@@ -42,6 +47,14 @@ for (const { text, ms } of durations) {
     t.is(parseDuration(text), ms)
   })
 }
+
+test('a program chooses binary sizes, any case and fractions', (t) => {
+  t.is(parseBytes('1MB', { binary: true }), 1_048_576)
+  t.is(parseBytes('1mb'), null)
+  t.is(parseBytes('1mb', { ignoreCase: true }), 1_000_000)
+  t.is(parseDuration('0.5ms', { fractions: true }), 0.5)
+  t.is(parseDuration('99999999999999999999d', { fractions: true }), null)
+})
 
 test('a count takes no unit', (t) => {
   t.is(parseCount('16_384'), 16_384)

@@ -9,6 +9,7 @@ import tls from 'node:tls'
 import { promisify } from 'node:util'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
+import { replaceFile } from '../../src/os/replace-file.js'
 import * as security from '../../src/security.js'
 import { Gate, HttpClient, SharedPort } from '../../src/service.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
@@ -119,6 +120,26 @@ test('a renewal by signing request is served at once, and a wrong one changes no
   t.is(socket.getPeerCertificate().serialNumber, serial)
 })
 
+test('a renewal that a crash interrupted is completed at the next start', async (t) => {
+  const at = await site(t)
+  await security.issueCertificate(at('ca'), at('node'), wanted('node'))
+  const { credentials } = await open(t, at('node'))
+  const read = (name: string): Promise<string> => readFile(at('ca', name), 'utf8')
+  const authority = { certificate: await read('ca.pem'), key: await read('ca.key') }
+  const serialAfterStart = async (): Promise<string> => {
+    const started = await security.Credentials.open(credentials.files, 'shop')
+    started.close()
+    return started.certificate.serialNumber
+  }
+
+  const request = await security.requestRenewal(credentials, 'x')
+  t.is(await serialAfterStart(), credentials.certificate.serialNumber)
+
+  const certificate = await security.signRequest(authority, request, wanted('node'))
+  await replaceFile(credentials.files.certFile, certificate)
+  t.is(await serialAfterStart(), new X509Certificate(certificate).serialNumber)
+})
+
 test('clustor/service loads neither the addon nor fastify', async (t) => {
   const script = `await import(${JSON.stringify(new URL('../../src/service.js', import.meta.url))})
     const { createRequire } = await import('node:module')
@@ -127,5 +148,5 @@ test('clustor/service loads neither the addon nor fastify', async (t) => {
 
   const { stdout } = await promisify(execFile)(process.execPath, words)
 
-  t.notRegex(stdout, /fastify|\.node$/m)
+  t.notRegex(stdout, /fastify|string-width|\.node$/m)
 })

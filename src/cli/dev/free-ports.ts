@@ -1,6 +1,4 @@
-import { once } from 'node:events'
-import type { AddressInfo, Server } from 'node:net'
-import { createServer } from 'node:net'
+import { probePorts } from '../../service/probe-ports.js'
 import type { NodeAddresses } from './local-cluster.js'
 
 const host = '127.0.0.1'
@@ -15,7 +13,7 @@ export async function wellKnownOrFreeAddresses(count: number): Promise<NodeAddre
     firstClientPort + position,
     firstAdminPort + position,
   ]).flat()
-  const ports = count <= 10 ? await reserve(wellKnown).catch(() => null) : null
+  const ports = count <= 10 ? await probePorts(wellKnown).catch(() => null) : null
   return ports === null ? freeAddresses(count) : toAddresses(count, ports)
 }
 
@@ -26,7 +24,7 @@ export async function freeAddresses(count: number): Promise<NodeAddresses[]> {
 
 /** Ports of loopback that nobody listens on at the moment, all different. */
 export async function freePorts(count: number): Promise<number[]> {
-  return reserve(Array.from({ length: count }, () => 0))
+  return probePorts(Array.from({ length: count }, () => 0))
 }
 
 function toAddresses(count: number, ports: readonly number[]): NodeAddresses[] {
@@ -36,27 +34,4 @@ function toAddresses(count: number, ports: readonly number[]): NodeAddresses[] {
     clientListen: `${host}:${ports[3 * position + 1]}`,
     adminListen: `${host}:${ports[3 * position + 2]}`,
   }))
-}
-
-/** Listens on all of them at once, so that they differ, and lets go again.
- *  @throws when one is taken. */
-async function reserve(wanted: readonly number[]): Promise<number[]> {
-  const servers: Server[] = []
-  try {
-    for (const port of wanted) {
-      const server = createServer()
-      servers.push(server)
-      server.listen({ port, host, exclusive: true })
-      await once(server, 'listening')
-    }
-    return servers.map((server) => (server.address() as AddressInfo).port)
-  } finally {
-    await Promise.all(servers.map(closed))
-  }
-}
-
-async function closed(server: Server): Promise<void> {
-  if (!server.listening) return
-  server.close()
-  await once(server, 'close')
 }

@@ -1,9 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { createInterface } from 'node:readline'
+import { spawnNode, stopNode } from '../../service/node-process.js'
 import { endProcess, processesWith } from './processes.js'
 
 /** How the processes of a local cluster are started. */
@@ -73,17 +71,13 @@ export class LocalCluster {
   /** Starts one node; it joins the cluster by itself. */
   start(name: string): void {
     const member = this.#member(name)
-    // Its own process group: Ctrl-C on the terminal reaches this process only, which then ends the nodes in order.
-    const child = spawn(process.execPath, [commandPath, ...this.#flags(member)], {
-      stdio: ['pipe', 'ignore', 'pipe'],
-      detached: true,
-      env: withoutClustorVariables(process.env),
-    })
+    const child = spawnNode(
+      [commandPath, ...this.#flags(member)],
+      (line) => this.#plan.onLine(name, line),
+      withoutClustorVariables(process.env),
+    )
     member.child = child
     member.stopping = false
-    createInterface({ input: child.stderr }).on('line', (line) => {
-      this.#plan.onLine(name, line)
-    })
     child.on('exit', (code, signal) => {
       if (member.child === child) member.child = null
       if (!member.stopping) this.#plan.onExit(name, signal ?? `exit code ${code}`)
@@ -122,7 +116,7 @@ export class LocalCluster {
   async stopAll(): Promise<void> {
     const byHand = this.#startedByHand()
     await Promise.all([
-      ...this.#members.map((member) => end(member, 'pipe')),
+      ...this.#members.map((member) => end(member, 'stdin')),
       ...byHand.map(endProcess),
     ])
   }
@@ -172,16 +166,7 @@ function withoutClustorVariables(environment: NodeJS.ProcessEnv): NodeJS.Process
   )
 }
 
-const stopTimeoutMs = 5_000
-
-async function end(member: Member, how: 'pipe' | 'SIGKILL'): Promise<void> {
-  const { child } = member
-  if (child === null || child.exitCode !== null || child.signalCode !== null) return
+function end(member: Member, how: 'stdin' | 'SIGKILL'): Promise<void> {
   member.stopping = true
-  const exited = once(child, 'exit')
-  if (how === 'pipe') child.stdin?.end()
-  else child.kill(how)
-  const forced = setTimeout(() => child.kill('SIGKILL'), stopTimeoutMs)
-  await exited
-  clearTimeout(forced)
+  return stopNode(member.child, how)
 }

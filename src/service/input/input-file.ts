@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer'
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
+import { printable } from '../../base/control-characters.js'
 import { ClustorError } from '../../base/errors.js'
 import { CsvSplitter } from './csv-rows.js'
 import type { CsvTable } from './csv-table.js'
@@ -16,7 +17,7 @@ import type { ObjectRecord, ParseContext, TextRecord } from './record-parser.js'
 import { encodingProblem, parseBytes, parseObject, parseText } from './record-parser.js'
 import type { Framed, Place, RawRecord, Splitter, Warn } from './records.js'
 import { FileError, RecordError } from './records.js'
-import { InputReport, printable } from './report.js'
+import { InputReport } from './report.js'
 
 export type { ObjectRecord, TextRecord }
 

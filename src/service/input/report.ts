@@ -1,4 +1,5 @@
 import { performance } from 'node:perf_hooks'
+import { printable } from '../../base/control-characters.js'
 import type { Place } from './records.js'
 
 const refusalsShownMax = 100
@@ -60,10 +61,3 @@ export class InputReport {
     if (this.skippedCount > 0) this.#note(`${this.skippedCount} ${ofAll} skipped${shown}`)
   }
 }
-
-/** A file's text must not move the cursor of a terminal, or forge a line. */
-export const printable = (message: string): string =>
-  message.replaceAll(
-    /\p{Cc}/gu,
-    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  )
