@@ -1,12 +1,14 @@
+import type { ErrorCode, RelayedCode } from './error-codes.js'
+
 /** Why a request was refused, with the HTTP status that says so. `help` is what the caller can do. */
 export class CaxtonError extends Error {
-  readonly code: string
+  readonly code: ErrorCode | RelayedCode
   readonly status: number
   readonly help: string | null
   readonly details: unknown
 
   constructor(
-    code: string,
+    code: ErrorCode | RelayedCode,
     status: number,
     message: string,
     { help = null, details }: { help?: string | null; details?: unknown } = {},

@@ -6,6 +6,7 @@ import { decodeAnswers, encodeCode, encodeEntry, writeCommand } from '../state/c
 import { ownPayloads } from '../state/own-entries.js'
 import { pieceCharacters, splitCommand } from '../state/pieces.js'
 import type { AgentMachine } from '../state/machine.js'
+import type { RelayedCode } from '../base/error-codes.js'
 import { CaxtonError, noLeader } from '../base/errors.js'
 import type { Peers } from '../network/peers.js'
 
@@ -173,7 +174,7 @@ export class Proposals {
         const answer = answers?.[position]
         if (answer === undefined || 'leader' in answer) return true
         if ('answers' in answer) waiting.resolve(answer)
-        else waiting.reject(new CaxtonError(answer.code, 400, answer.message))
+        else waiting.reject(new CaxtonError(answer.code as RelayedCode, 400, answer.message))
         return false
       })
       this.#queue.unshift(...left)

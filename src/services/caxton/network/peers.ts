@@ -1,4 +1,5 @@
 import type { Credentials } from 'clustor/security'
+import type { RelayedCode } from '../base/error-codes.js'
 import { CaxtonError } from '../base/errors.js'
 import { HttpCaller } from './http-call.js'
 
@@ -59,7 +60,7 @@ export class Peers {
       })
     if (status < 300) return answer as Result
     const { code = 'ERR_PEER', error = 'it refused', help = null } = answer as PeerRefusal
-    throw new CaxtonError(code, status, error, { help })
+    throw new CaxtonError(code as RelayedCode, status, error, { help })
   }
 }
 
