@@ -1,3 +1,4 @@
+import { outputField } from 'clustor/service'
 import type { Command } from 'commander'
 import { readApp } from './app-files.js'
 import type { DeployFlags } from './app-files.js'
@@ -107,7 +108,7 @@ function watching(agent: Command): void {
       }>(path)
       print(command, answer, ({ rows, silent }) => {
         for (const { at, node, text } of rows.sort((left, right) => left.at - right.at)) {
-          console.log(`${new Date(at).toISOString().slice(11, 23)}  ${node}  ${text}`)
+          console.log(`${new Date(at).toISOString().slice(11, 23)}  ${node}  ${outputField(text)}`)
         }
         printSilent(silent)
       })

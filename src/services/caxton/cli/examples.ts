@@ -1,5 +1,3 @@
-import type { Command } from 'commander'
-
 /** The help of a command shows the lines that begin with it; that of a group shows the first few. test/process/help.test.ts runs them all. */
 export const examples = [
   'dev',
@@ -82,8 +80,9 @@ export const examples = [
 
 const shownMax = 6
 
-export function addExamples(command: Command, prefix = ''): void {
-  const lines = examples.filter((line) => `${line} `.startsWith(prefix)).slice(0, shownMax)
-  command.addHelpText('after', ['\nExamples:', ...lines].join('\n  caxton '))
-  for (const child of command.commands) addExamples(child, `${prefix}${child.name()} `)
-}
+/** The examples in the help of a command such as `caxton agent list`. */
+export const examplesOf = (path: string): string[] =>
+  examples
+    .map((line) => `caxton ${line}`)
+    .filter((line) => `${line} `.startsWith(`${path} `))
+    .slice(0, shownMax)

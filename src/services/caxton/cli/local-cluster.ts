@@ -1,12 +1,8 @@
 import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdir, writeFile } from 'node:fs/promises'
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
 import path from 'node:path'
-import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { hasExited, probePorts, spawnNode, stopNode } from 'clustor/service'
 import { stringify } from 'yaml'
 import { CaxtonError } from '../base/errors.js'
 
@@ -21,7 +17,6 @@ interface Member {
 
 const host = '127.0.0.1'
 const commandPath = fileURLToPath(new URL('./main.js', import.meta.url))
-const stopTimeoutMs = 5_000
 
 /** Three nodes as real processes on loopback. Each holds a pipe to this process and ends when it closes. */
 export class LocalCluster {
@@ -68,7 +63,7 @@ export class LocalCluster {
 
   running(): { readonly name: string; readonly api: string; readonly pid: number }[] {
     return this.#members.flatMap(({ name, api, child }) =>
-      child?.pid === undefined || hasEnded(child) ? [] : [{ name, api, pid: child.pid }],
+      child?.pid === undefined || hasExited(child) ? [] : [{ name, api, pid: child.pid }],
     )
   }
 
@@ -79,22 +74,19 @@ export class LocalCluster {
   /** Resolves when the node has a leader. @throws with what it printed when it ends before. */
   async start(name: string): Promise<void> {
     const member = this.#member(name)
-    const child = spawn(
-      process.execPath,
+    const child = spawnNode(
       [commandPath, 'server', 'start', '--config', member.config, '--end-with-stdin'],
-      // Its own process group: Ctrl-C reaches this process only, which then ends the nodes.
-      { stdio: ['pipe', 'ignore', 'pipe'], detached: true },
+      (line) => {
+        if (!member.stopping) console.error(`${name}: ${line}`)
+      },
     )
     member.child = child
     member.stopping = false
     child.once('exit', (code) => {
       if (code === 0 && !member.stopping) this.start(name).catch(console.error)
     })
-    createInterface({ input: child.stderr }).on('line', (line) => {
-      if (!member.stopping) console.error(`${name}: ${line}`)
-    })
     while (!(await isReady(member.api))) {
-      if (hasEnded(child))
+      if (hasExited(child))
         throw new CaxtonError(
           'ERR_NOT_STARTED',
           500,
@@ -121,9 +113,6 @@ export class LocalCluster {
   }
 }
 
-const hasEnded = (child: ChildProcess): boolean =>
-  child.exitCode !== null || child.signalCode !== null
-
 async function isReady(api: string): Promise<boolean> {
   return fetch(`${api}/readyz`).then(
     ({ ok }) => ok,
@@ -131,28 +120,13 @@ async function isReady(api: string): Promise<boolean> {
   )
 }
 
-async function end(member: Member, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-  const { child } = member
+function end(member: Member, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
   member.stopping = true
-  if (child === null || hasEnded(child)) return
-  const exited = once(child, 'exit')
-  child.kill(signal)
-  const forced = setTimeout(() => child.kill('SIGKILL'), stopTimeoutMs)
-  await exited
-  clearTimeout(forced)
+  return stopNode(member.child, signal)
 }
 
 /** The wanted port when it is free, else any. */
-async function freePort(wanted: number): Promise<number> {
-  const server = createServer()
-  server.listen({ port: wanted, host, exclusive: true })
-  try {
-    await once(server, 'listening')
-  } catch {
-    return freePort(0)
-  }
-  const { port } = server.address() as AddressInfo
-  server.close()
-  await once(server, 'close')
+async function freePort(wanted: number): Promise<number | undefined> {
+  const [port] = await probePorts([wanted]).catch(() => probePorts([0]))
   return port
 }

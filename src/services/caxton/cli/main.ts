@@ -1,10 +1,8 @@
-import { reportFailure } from './output.js'
+import { runProgram } from 'clustor/service'
+import { describeFailure } from './output.js'
 import { createProgram } from './program.js'
 
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // The reader of a pipe has gone, for example `head`: nobody is left to tell.
-  if (error.code === 'EPIPE') process.exit(0)
-  throw error
+runProgram(createProgram(), { describe: describeFailure }).catch((error: unknown) => {
+  console.error(error)
+  process.exitCode = 1
 })
-
-createProgram().parseAsync().catch(reportFailure)

@@ -1,5 +1,5 @@
+import { formatTable } from 'clustor/service'
 import type { Command } from 'commander'
-import { ConfigError } from '../config/config.js'
 import { CaxtonError } from '../base/errors.js'
 import { ApiError } from './api-client.js'
 
@@ -8,14 +8,7 @@ export function printTable(
   headings: readonly string[],
   rows: readonly (readonly unknown[])[],
 ): void {
-  const lines = [headings, ...rows.map((row) => row.map((cell) => text(cell)))]
-  const widths = headings.map((_, column) =>
-    Math.max(...lines.map((line) => (line[column] ?? '').length)),
-  )
-  for (const line of lines) {
-    const cells = line.map((cell, column) => cell.padEnd(widths[column] ?? 0))
-    console.log(cells.join('    ').trimEnd())
-  }
+  console.log(formatTable([headings, ...rows.map((row) => row.map(text))], 4))
 }
 
 /** A node that did not answer when all were asked. */
@@ -47,18 +40,12 @@ function text(cell: unknown): string {
   return typeof cell === 'string' ? cell : JSON.stringify(cell)
 }
 
-/** The last word of a command that failed. */
-export function reportFailure(error: unknown): void {
-  process.exitCode = 1
-  if (error instanceof ApiError || error instanceof CaxtonError) {
-    console.error(`error: ${error.message}`)
-    if (error.help !== null) console.error(`help: ${error.help}`)
-  } else if (error instanceof ConfigError) {
-    console.error(`error: ${error.message}`)
-  } else {
-    const { code, message, stack } = error as { code?: string; message: string; stack?: string }
-    console.error(code === undefined ? (stack ?? message) : `error: ${message}`)
-  }
+/** What a command that failed prints. An error without a code is a defect, and gets its stack. */
+export function describeFailure(error: unknown): string {
+  const { code, message, stack } = error as NodeJS.ErrnoException
+  if (code === undefined) return stack ?? message
+  const help = error instanceof ApiError || error instanceof CaxtonError ? error.help : null
+  return help === null ? `error: ${message}` : `error: ${message}\nhelp: ${help}`
 }
 
 const minuteMs = 60_000

@@ -1,5 +1,6 @@
 import { completionScript, shells } from 'clustor/completion'
 import type { Shell } from 'clustor/completion'
+import { addExamples } from 'clustor/service'
 import { Argument, Command } from 'commander'
 import { version } from '../version.js'
 import { agentCommands } from './agent.js'
@@ -14,7 +15,7 @@ import { operateCommands } from './operate.js'
 import { securityCommands } from './security.js'
 import { serverCommands } from './server.js'
 import { traceCommands } from './trace.js'
-import { addExamples } from './examples.js'
+import { examplesOf } from './examples.js'
 
 /** The whole command, for the shell and for the tests that compare it with its documents. */
 export function createProgram(): Command {
@@ -40,7 +41,7 @@ export function createProgram(): Command {
     .description('print a shell completion script')
     .addArgument(new Argument('<shell>').choices(shells))
     .action((shell: Shell) => console.log(completionScript(program, shell)))
-  addExamples(program)
+  addExamples(program, examplesOf)
   return program
 }
 

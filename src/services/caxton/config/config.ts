@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { didYouMeanKey, parseDuration } from 'clustor/service'
 import { parse } from 'yaml'
 import { settings } from './settings.js'
 import type { SettingName, Settings, Source } from './settings.js'
@@ -49,7 +50,8 @@ export function readConfigFile(
   const found: Partial<Record<SettingName, unknown>> = {}
   flatten(parse(text), '', (key, value) => {
     const name = names.find((candidate) => candidate === key)
-    if (name === undefined) throw new ConfigError(`${file}: ${unknownKey(key)}`)
+    if (name === undefined)
+      throw new ConfigError(`${file}: there is no setting ${key}${didYouMeanKey(key, names)}`)
     found[name] = readValue(name, value, file)
   })
   return found
@@ -65,19 +67,6 @@ function flatten(tree: unknown, prefix: string, add: (key: string, value: unknow
   for (const [key, value] of Object.entries(tree)) {
     flatten(value, prefix === '' ? key : `${prefix}.${key}`, add)
   }
-}
-
-function unknownKey(key: string): string {
-  const last = key.split('.').at(-1) ?? key
-  const near = names.filter((name) => name.endsWith(last) || shared(name, key) > key.length - 4)
-  const hint = near.length > 0 ? `; did you mean ${near.join(' or ')}?` : ''
-  return `there is no setting ${key}${hint}`
-}
-
-function shared(left: string, right: string): number {
-  let count = 0
-  while (count < left.length && left[count] === right[count]) count += 1
-  return count
 }
 
 function readValue(name: SettingName, value: unknown, file: string): unknown {
@@ -106,17 +95,10 @@ function fail(error: Error): never {
   throw error
 }
 
-const unitsMs: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-}
-
 /** `200ms`, `5s`, `10m`, `24h`, `30d`, or a number of ms. @returns null for anything else. */
 export function durationMs(value: unknown): number | null {
   if (typeof value === 'number') return value
-  const [, count, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(String(value)) ?? []
-  return count === undefined || unit === undefined ? null : Number(count) * (unitsMs[unit] ?? 1)
+  // Text needs a unit: whoever types `--last 60` does not mean milliseconds.
+  const hasUnit = typeof value === 'string' && /[a-z]$/.test(value)
+  return hasUnit ? parseDuration(value, { fractions: true }) : null
 }

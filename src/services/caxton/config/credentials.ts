@@ -1,8 +1,9 @@
 import { existsSync } from 'node:fs'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { createSigningRequest, Credentials, signRequest } from 'clustor/security'
 import type { IdentityKind, KeyedCertificate, TlsSettings } from 'clustor/security'
+import { replaceFile } from 'clustor/service'
 import { CaxtonError } from '../base/errors.js'
 import type { Settings } from './settings.js'
 
@@ -63,8 +64,8 @@ async function issueOwn(settings: Settings, files: TlsSettings): Promise<void> {
   const cluster = settings['coordination.cluster.name']
   const certificate = await issue(authority, request, { cluster, node, hosts: hostsOf(settings) })
   await mkdir(path.dirname(files.certFile), { recursive: true })
-  await writeFile(files.keyFile, key, { mode: 0o600, flush: true })
-  await writeFile(files.certFile, certificate, { flush: true })
+  await replaceFile(files.keyFile, key)
+  await replaceFile(files.certFile, certificate, 0o644)
 }
 
 /** The names by which others call this node. */

@@ -1,5 +1,6 @@
-import { access, rm, writeFile } from 'node:fs/promises'
+import { access, rm } from 'node:fs/promises'
 import path from 'node:path'
+import { replaceFile } from 'clustor/service'
 import type { WorkerPool } from '../sandbox/pool.js'
 
 const flagName = 'emergency-stop'
@@ -32,10 +33,7 @@ export class Emergency {
   /** Ends all workers, whatever they do. */
   async stop(): Promise<void> {
     this.#isStopped = true
-    await Promise.all([
-      this.#pool.endAll(),
-      writeFile(this.#flag, new Date().toISOString(), { flush: true }),
-    ])
+    await Promise.all([this.#pool.endAll(), replaceFile(this.#flag, new Date().toISOString())])
   }
 
   async resume(): Promise<void> {

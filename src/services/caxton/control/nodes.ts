@@ -1,4 +1,5 @@
 import type { ClustorError } from 'clustor'
+import { shellWord } from 'clustor/service'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { withClusterPort } from '../config/discovery.js'
@@ -131,7 +132,7 @@ export async function* rebuildNode(host: Host, node: string): Job {
   assertKnown(host, node)
   if (host.machine.nodes.get(node)?.fence !== 'isolated') {
     throw new CaxtonError('ERR_NOT_ISOLATED', 409, `${node} is not isolated`, {
-      help: `caxton cluster isolate --node ${node}`,
+      help: `caxton cluster isolate --node ${shellWord(node)}`,
     })
   }
   const startedAt = host.machine.nodes.get(node)?.startedAt ?? 0
@@ -156,7 +157,7 @@ export async function* rejoinNode(host: Host, node: string): Job {
   yield { node, step: 'verify', result: status }
   if (status !== 'OK') {
     throw new CaxtonError('ERR_NOT_SOUND', 409, `${node} is not equal to the others`, {
-      help: `caxton cluster rebuild --node ${node} --from-peers`,
+      help: `caxton cluster rebuild --node ${shellWord(node)} --from-peers`,
     })
   }
   yield { node, step: 'promote', result: await changeMember(host, node, 'promote') }

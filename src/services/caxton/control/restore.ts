@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs'
-import { readFile, rename, stat, writeFile } from 'node:fs/promises'
+import { readFile, rename, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { openArchive } from 'clustor/snapshot'
+import { replaceFile } from 'clustor/service'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import type { BackupManifest } from './backup.js'
@@ -16,7 +17,7 @@ export async function saveCatalog(host: Host): Promise<void> {
   const catalog = [...host.machine.settings]
     .filter(([key]) => key.startsWith(catalogPrefix))
     .map(([, manifest]) => manifest)
-  await writeFile(path.join(host.directory, catalogName), JSON.stringify(catalog, null, 2))
+  await replaceFile(path.join(host.directory, catalogName), JSON.stringify(catalog, null, 2), 0o644)
 }
 
 /** Finds, checks and lays a backup ready in a node's folder. It takes effect when the cluster starts. */

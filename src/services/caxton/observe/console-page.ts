@@ -1,4 +1,5 @@
 import type { Mark, Message as Way, PageFacts, Picture, SectionFacts } from 'clustor/admin'
+import { shellWord } from 'clustor/service'
 import type { Host } from '../host/host.js'
 import { ConsoleQueues } from './console-queues.js'
 import { stepOf } from './timeline.js'
@@ -171,10 +172,6 @@ const shortOf = (step: Pick<Step, 'content' | 'performative'> | undefined): stri
 
 const cut = (text: string, charactersMax: number): string =>
   text.length > charactersMax ? `${text.slice(0, charactersMax)}…` : text
-
-/** A sender chooses the id, and an operator pastes it into a shell. A terminal acts on control characters even within quotes. */
-const shellWord = (text: string): string =>
-  /^[\w.:-]+$/.test(text) ? text : `'${text.replace(/\p{Cc}/gu, '?').replace(/['\\]/g, "'\\$&'")}'`
 
 const idOf = (id: string): string => id.slice(0, idCharacters)
 

@@ -1,3 +1,4 @@
+import { shellWord } from 'clustor/service'
 import { WorkerPool } from '../sandbox/pool.js'
 import { callKeys } from '../agents/effects.js'
 import type { Call, Ran, SandboxPlan, Sent } from '../sandbox/protocol.js'
@@ -81,7 +82,7 @@ const nothingToReplay = (conversation: string, agent = 'a deployed agent'): Caxt
     404,
     `the trace has no turn of ${agent} in conversation ${conversation}`,
     {
-      help: `see \`caxton trace --conversation-id ${conversation}\`; --agent names the agent whose code --with replaces`,
+      help: `see \`caxton trace --conversation-id ${shellWord(conversation)}\`; --agent names the agent whose code --with replaces`,
     },
   )
 

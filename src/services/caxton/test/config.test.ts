@@ -54,6 +54,8 @@ const refused: readonly { text: string; message: RegExp }[] = [
   },
   { text: 'coordination: { cluster: { bootstrap_expect: three } }', message: /must be a number/ },
   { text: 'coordination: { cluster: { probe_interval: soon } }', message: /must be a duration/ },
+  { text: 'coordination: { cluster: { probe_interval: "60" } }', message: /must be a duration/ },
+  { text: 'node: { bind_addr: x }', message: /did you mean coordination.cluster.bind_addr/ },
   { text: 'node: { id: "${NOBODY_SET_THIS}" }', message: /not set in the environment/ },
 ]
 for (const { text, message } of refused) {

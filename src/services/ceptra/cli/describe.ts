@@ -1,14 +1,17 @@
+import { printable } from 'clustor/service'
 import type { DerivedEvent } from '../engine/outbox.js'
 
 /** A derived event on one line. */
 export function describeEvent({ id, time, status, rule, data }: DerivedEvent): string {
-  const fields = Object.entries(data).map(([name, value]) => `${name}=${shown(value)}`)
+  const fields = Object.entries(data).map(([name, value]) => `${shown(name)}=${shown(value)}`)
   return `${moment(time)}  ${status.padEnd(8)}  ${rule}  ${fields.join(' ')}  ${id}`
 }
 
 /** A sender's text must not move the cursor of a terminal, or forge a line. */
 export const shown = (value: unknown): string =>
-  typeof value === 'string' && !/\p{Cc}/u.test(value) ? value : JSON.stringify(value)
+  typeof value === 'string' && !/\p{Cc}/u.test(value)
+    ? value
+    : printable(JSON.stringify(value ?? null))
 
 /** To the second, in UTC. */
 export const moment = (time: string | number): string =>
@@ -20,5 +23,5 @@ export const counted = (count: number, what: string): string =>
 
 /** Says something beside the output. */
 export function note(message: string): void {
-  process.stderr.write(`ceptra: ${message}\n`)
+  console.error(`ceptra: ${message}`)
 }

@@ -1,11 +1,10 @@
 import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
+import { spawnNode, stopNode } from 'clustor/service'
 import { Command } from 'commander'
 import { whyTaken } from '../address.js'
 import { clientAddressOf, partitionsMax } from '../boot/environment.js'
@@ -105,31 +104,22 @@ class DevCluster {
 
   /** @throws when a node ends by itself. */
   async run(plans: readonly DevNodePlan[]): Promise<void> {
-    process.stderr.write(`ceptra: starting ${plans.map(({ node }) => node.nodeId).join(', ')}\n`)
+    console.error(`ceptra: starting ${plans.map(({ node }) => node.nodeId).join(', ')}`)
     await Promise.all([...plans.map((each) => this.#keep(each)), this.#greet(plans)])
   }
 
   async end(): Promise<void> {
     this.#phase = 'ending'
-    const children = [...this.#children]
-    const forced = setTimeout(() => children.map((child) => child.kill('SIGKILL')), 5_000)
-    for (const child of children) child.stdin?.end()
-    await Promise.all(children.map((child) => once(child, 'close')))
-    clearTimeout(forced)
+    await Promise.all([...this.#children].map((child) => stopNode(child, 'stdin')))
   }
 
   async #keep(plan: DevNodePlan): Promise<void> {
     const { nodeId } = plan.node
     while (this.#phase !== 'ending') {
-      // A process group of its own: Ctrl-C reaches this process only, which then ends the nodes.
-      const child = spawn(process.execPath, [main, 'dev-node', JSON.stringify(plan)], {
-        stdio: ['pipe', 'ignore', 'pipe'],
-        detached: true,
-      })
-      this.#children.add(child)
-      createInterface({ input: child.stderr }).on('line', (line) =>
+      const child = spawnNode([main, 'dev-node', JSON.stringify(plan)], (line) =>
         this.#tell(`${nodeId}: ${line}`),
       )
+      this.#children.add(child)
       await once(child, 'close')
       this.#children.delete(child)
       if (child.exitCode !== 0 && child.signalCode !== 'SIGKILL') {
@@ -162,6 +152,6 @@ class DevCluster {
 
   #tell(line: string): void {
     if (this.#phase === 'starting') this.#held.push(line)
-    if (this.#phase === 'running') process.stderr.write(`${line}\n`)
+    if (this.#phase === 'running') console.error(line)
   }
 }

@@ -1,5 +1,6 @@
 import { completionScript, shells } from 'clustor/completion'
 import type { Shell } from 'clustor/completion'
+import { addExamples } from 'clustor/service'
 import type { Command } from 'commander'
 import { Argument } from 'commander'
 
@@ -54,13 +55,7 @@ export function finishHelp(program: Command): void {
       .addArgument(new Argument('<shell>', 'the shell').choices(shells))
       .action((shell: Shell) => console.log(completionScript(program, shell)))
   }
-  addExamples(program, program.name())
-}
-
-function addExamples(command: Command, path: string): void {
-  const lines = examples.filter((line) =>
-    path === 'ceptra' ? firstSteps.test(line) : line.includes(path),
+  addExamples(program, (path) =>
+    examples.filter((line) => (path === 'ceptra' ? firstSteps.test(line) : line.includes(path))),
   )
-  command.addHelpText('after', `\nExamples:\n${lines.map((line) => `  ${line}`).join('\n')}`)
-  for (const each of command.commands) addExamples(each, `${path} ${each.name()}`)
 }

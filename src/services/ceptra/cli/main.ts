@@ -1,3 +1,4 @@
+import { runProgram } from 'clustor/service'
 import { Command } from 'commander'
 import { messageOf } from '../errors.js'
 import { version } from '../index.js'
@@ -31,23 +32,12 @@ for (const command of [
   program.addCommand(command)
 }
 
-// A reader such as `head` that has seen enough is no failure.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  process.exit(error.code === 'EPIPE' ? 0 : 1)
-})
-
-// Nor is a node to end because nobody reads its messages.
-process.stderr.on('error', () => undefined)
-
 finishHelp(program)
 program.addCommand(devNodeCommand(), { hidden: true })
 
-try {
-  // `ceptra --role=standalone` is what the deployments of old say.
-  const flags = process.argv.slice(2)
-  const isRole = flags[0]?.startsWith('--role') === true
-  await program.parseAsync(isRole ? ['start', ...flags] : flags, { from: 'user' })
-} catch (error) {
-  process.stderr.write(`ceptra: ${messageOf(error)}\n`)
-  process.exitCode = 1
-}
+// `ceptra --role=standalone` is what the deployments of old say.
+const flags = process.argv.slice(2)
+await runProgram(program, {
+  words: flags[0]?.startsWith('--role') === true ? ['start', ...flags] : flags,
+  describe: (error) => `ceptra: ${messageOf(error)}`,
+})

@@ -1,5 +1,6 @@
-import { readFile, rename, writeFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import path from 'node:path'
+import { replaceFile } from 'clustor/service'
 import type { SettingName, SettingValues } from '../engine/settings.js'
 import { defaultSettings, differences, patched } from '../engine/settings.js'
 import { CeptraError, hasCode, messageOf } from '../errors.js'
@@ -44,8 +45,7 @@ export class BootSettings {
     // A replica that still replays its log shows settings of the past.
     await partitions.get('p0').catchUp()
     const { settings } = partitions
-    await writeFile(`${this.#file}.new`, JSON.stringify(settings, null, 2), { flush: true })
-    await rename(`${this.#file}.new`, this.#file)
+    await replaceFile(this.#file, JSON.stringify(settings, null, 2), 0o644)
     this.#stored = settings
   }
 }

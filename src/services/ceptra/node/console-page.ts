@@ -1,4 +1,5 @@
 import type { ItemFacts, Mark, PageFacts, Picture, SectionFacts, Track } from 'clustor/admin'
+import { shellWord } from 'clustor/service'
 import type { Derived } from '../engine/outbox.js'
 import { isRetryable } from '../errors.js'
 import type { Course } from '../explain/evidence.js'
@@ -190,7 +191,7 @@ function evidence(explanation: DerivedExplanation): SectionFacts[] {
           cells: [id, moment(Date.parse(time)), index.toLocaleString('en-US'), shorten(payload)],
         })),
       },
-      command: `ceptra why ${derived.event.id}`,
+      command: `ceptra why ${shellWord(derived.event.id)}`,
     },
   ]
 }

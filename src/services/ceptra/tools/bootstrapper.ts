@@ -23,7 +23,7 @@ withServer(program.command('plan'))
       await applyPlan(spec, plan, {
         client: clientOf(options),
         connect: (server) => clientOf({ ...options, server }),
-        say: (line) => process.stderr.write(`bootstrapper: ${line}\n`),
+        say: (line) => console.error(`bootstrapper: ${line}`),
       })
     }
     console.log(JSON.stringify(plan, null, 2))

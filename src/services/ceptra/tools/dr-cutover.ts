@@ -65,7 +65,7 @@ withServer(program.command('run'), configuredServer())
       server === undefined
         ? 'no --server: the steps are documented, no cluster was changed'
         : await cutOver(plan, clientOf({ ...options, server }))
-    process.stderr.write(`dr_cutover: ${done}\n`)
+    console.error(`dr_cutover: ${done}`)
     if (onRoute !== undefined)
       for (const route of plan.ingress_routes) await callWith(onRoute, route)
     console.log(JSON.stringify(report, null, 2))

@@ -28,7 +28,7 @@ export async function readShipments(
     const lastIndex = found?.lastIndex ?? 0
     const damage = found === undefined ? 'nothing was shipped' : found.damage
     const problem = lastIndex < appliedIndex ? `it ends at ${lastIndex} of ${appliedIndex}` : damage
-    if (problem !== null) process.stderr.write(`dr_cutover: ${name} in ${place}: ${problem}\n`)
+    if (problem !== null) console.error(`dr_cutover: ${name} in ${place}: ${problem}`)
     return { group_id: name, verified: problem === null, last_applied_offset: lastIndex }
   })
 }

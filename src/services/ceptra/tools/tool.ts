@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { runProgram } from 'clustor/service'
 import type { Command } from 'commander'
 import { finishHelp } from '../cli/help.js'
 import { messageOf } from '../errors.js'
@@ -6,18 +7,12 @@ import { messageOf } from '../errors.js'
 /** Runs a tool: wrong usage ends with 2, anything that goes wrong with 1 and a sentence. */
 export async function runTool(program: Command): Promise<void> {
   finishHelp(program)
-  program.exitOverride().showHelpAfterError()
-  for (const command of program.commands) command.exitOverride().showHelpAfterError()
-  try {
-    await program.parseAsync()
-  } catch (error) {
-    if (error instanceof Error && 'exitCode' in error) {
-      process.exitCode = error.exitCode === 0 ? 0 : 2
-      return
-    }
-    process.stderr.write(`error: ${messageOf(error)}\n`)
-    process.exitCode = 1
+  for (const command of [program, ...program.commands]) {
+    command
+      .showHelpAfterError()
+      .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   }
+  await runProgram(program, { describe: (error) => `error: ${messageOf(error)}` })
 }
 
 /** @throws naming the file. */

@@ -1,5 +1,6 @@
 import { completionScript, shells } from 'clustor/completion'
 import type { Shell } from 'clustor/completion'
+import { addExamples } from 'clustor/service'
 import { Argument, Option } from 'commander'
 import type { Command } from 'commander'
 
@@ -75,13 +76,13 @@ export function finishHelp(program: Command): Command {
       process.exit()
     })
   }
-  return addExamples(program)
+  addExamples(program, (path) =>
+    examples.filter((line) => `${line} `.includes(`${path} `)).slice(0, shownMax),
+  )
+  showGlobalOptions(program)
+  return program
 }
 
-function addExamples(command: Command, path = command.name()): Command {
-  const own = examples.filter((line) => `${line} `.includes(`${path} `)).slice(0, shownMax)
-  for (const each of command.commands) addExamples(each, `${path} ${each.name()}`)
-  return command
-    .configureHelp({ showGlobalOptions: true })
-    .addHelpText('after', ['\nExamples:', ...own].join('\n  '))
+function showGlobalOptions(command: Command): void {
+  command.configureHelp({ showGlobalOptions: true }).commands.forEach(showGlobalOptions)
 }

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
+import { formatTable, runProgram } from 'clustor/service'
 import type { Command } from 'commander'
 import { CratonClient } from '../client/client.js'
 import { adminSocketName } from '../server/api/admin-socket.js'
@@ -20,21 +21,13 @@ export interface CommonOptions {
 const defaultServer = '127.0.0.1:7000'
 
 /** Parses the arguments and runs; a refusal is one line and exit code 1. */
-export async function runCommand(program: Command): Promise<void> {
-  process.stdout.on('error', endOfPipe)
-  try {
-    await finishHelp(program).parseAsync()
-  } catch (error) {
-    const { code, name, message } = error as NodeJS.ErrnoException
-    console.error(`${program.name()}: ${message} (${code ?? name})`)
-    process.exitCode = 1
-  }
-}
-
-/** `| head` closes the pipe: nobody reads any more, so there is nothing left to do. */
-function endOfPipe({ code }: NodeJS.ErrnoException): void {
-  process.exit(code === 'EPIPE' ? 0 : 1)
-}
+export const runCommand = (program: Command): Promise<void> =>
+  runProgram(finishHelp(program), {
+    describe: (error) => {
+      const { code, name, message } = error as NodeJS.ErrnoException
+      return `${program.name()}: ${message} (${code ?? name})`
+    },
+  })
 
 /** Options of every command; they stand before or after its name. */
 export const common = (command: Command): CommonOptions => command.optsWithGlobals<CommonOptions>()
@@ -84,16 +77,5 @@ export function print({ json }: CommonOptions, value: unknown, text: () => strin
 /** Columns as wide as their widest cell. */
 export function table(rows: readonly (readonly (string | number | null)[])[]): string {
   const cells = rows.map((row) => row.map((cell) => String(cell ?? '')))
-  const widths = cells.reduce<number[]>(
-    (widest, row) => row.map((cell, column) => Math.max(widest[column] ?? 0, cell.length)),
-    [],
-  )
-  return cells
-    .map((row) =>
-      row
-        .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-        .join('  ')
-        .trimEnd(),
-    )
-    .join('\n')
+  return formatTable(cells, 2)
 }

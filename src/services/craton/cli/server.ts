@@ -1,6 +1,6 @@
 import path from 'node:path'
 import type { StopMode } from 'clustor'
-import { reloadCertificatesOnHangUp } from 'clustor/service'
+import { escapeConsole, reloadCertificatesOnHangUp } from 'clustor/service'
 import { Command, Option } from 'commander'
 import { version } from '../core/version.js'
 import { ConfigError, configKeys } from '../server/config/config-keys.js'
@@ -49,6 +49,7 @@ const program = new Command('craton-server')
   .helpOption('-h, --help', 'Print help')
   .version(version, '-V, --version', 'Print version')
   .action(run)
+escapeConsole()
 await finishHelp(program).parseAsync()
 
 async function run(flags: Flags): Promise<void> {

@@ -1,3 +1,5 @@
+import { parseBytes, parseDuration } from 'clustor/service'
+
 /** How one key is read. */
 export interface Key<Value> {
   readonly default: Value
@@ -18,23 +20,7 @@ export class ConfigError extends Error {
   }
 }
 
-const kib = 1024
-const byteUnits: Readonly<Record<string, number>> = {
-  B: 1,
-  KB: kib,
-  MB: kib ** 2,
-  GB: kib ** 3,
-  KIB: kib,
-  MIB: kib ** 2,
-  GIB: kib ** 3,
-}
-const durationUnits: Readonly<Record<string, number>> = {
-  MS: 1,
-  S: 1000,
-  M: 60_000,
-  MIN: 60_000,
-  H: 3_600_000,
-}
+const unitOptions = { binary: true, ignoreCase: true, fractions: true }
 
 const text = (fallback: string, meaning: string): Key<string> => ({
   default: fallback,
@@ -107,21 +93,18 @@ const table = (meaning: string): Key<Readonly<Record<string, unknown>>> => ({
 })
 
 const measured =
-  (units: Readonly<Record<string, number>>, expected: string) =>
+  (parse: typeof parseBytes, expected: string) =>
   (fallback: string, meaning: string): Key<number> => {
     const read = (given: unknown): number | undefined => {
       if (typeof given === 'number' && Number.isSafeInteger(given) && given >= 0) return given
-      const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(
-        typeof given === 'string' ? given.trim() : '',
-      )
-      const unit = match?.[2] === '' ? 1 : units[(match?.[2] ?? '?').toUpperCase()]
-      return unit === undefined ? undefined : Math.round(Number(match?.[1]) * unit)
+      const value = typeof given === 'string' ? parse(given, unitOptions) : null
+      return value === null ? undefined : Math.round(value)
     }
     return { default: read(fallback) ?? 0, expected, meaning, read }
   }
 
-const bytes = measured(byteUnits, 'a size such as 64MB')
-const duration = measured(durationUnits, 'a duration such as 100ms')
+const bytes = measured(parseBytes, 'a size such as 64MB')
+const duration = measured(parseDuration, 'a duration such as 100ms')
 
 /** Milliseconds of a text such as 10min; undefined when it is none. */
 export const readDuration = (text: string): number | undefined => duration('0', '').read(text)

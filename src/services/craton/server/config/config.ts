@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
+import { didYouMeanKey } from 'clustor/service'
 import { parse } from 'smol-toml'
 import type { Key } from './config-keys.js'
 import { ConfigError, configKeys } from './config-keys.js'
@@ -129,33 +130,7 @@ function unknownKeys({ source, values }: Layer): string[] {
   const known = new Set(allNames())
   return Object.keys(values)
     .filter((name) => !known.has(name))
-    .map((name) => {
-      const near = nearest(name, [...known])
-      return `${source} has the unknown key ${name}${near === null ? '' : `; did you mean ${near}?`}`
-    })
-}
-
-/** A known key that was probably meant: one that a slip of the pen leads to. */
-function nearest(name: string, known: readonly string[]): string | null {
-  const last = (text: string): string => text.split('.').at(-1) ?? text
-  const ranked = known
-    .map((candidate) => ({ candidate, distance: editDistance(last(name), last(candidate)) }))
-    .sort((one, other) => one.distance - other.distance)
-  const [best] = ranked
-  return best !== undefined && best.distance <= 3 ? best.candidate : null
-}
-
-function editDistance(one: string, other: string): number {
-  let row = Array.from({ length: other.length + 1 }, (_, index) => index)
-  for (let line = 1; line <= one.length; line += 1) {
-    const next = [line]
-    for (let column = 1; column <= other.length; column += 1) {
-      const change = (row[column - 1] ?? 0) + (one[line - 1] === other[column - 1] ? 0 : 1)
-      next.push(Math.min(change, (row[column] ?? 0) + 1, (next[column - 1] ?? 0) + 1))
-    }
-    row = next
-  }
-  return row.at(-1) ?? 0
+    .map((name) => `${source} has the unknown key ${name}${didYouMeanKey(name, [...known])}`)
 }
 
 /** What no single key can tell. */
