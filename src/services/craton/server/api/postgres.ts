@@ -5,7 +5,7 @@ import { errorFrame, frame, frameHeadBytes, takeText, typeOf } from '../../sql/f
 import { toCratonError } from '../cluster/replica.js'
 import type { Services } from '../services.js'
 import { Session } from '../session/session.js'
-import { positionIn, runRead } from '../tables/query.js'
+import { measured, positionIn, runRead } from '../tables/query.js'
 import { admitToTenant } from './admission.js'
 import { started } from '../routes/probes.js'
 
@@ -70,11 +70,9 @@ export class PostgresClients {
         positionOf: (unit, value) => positionIn(replica.log, unit, value),
         read: (read, options, emit) => {
           rateLimit.take(`${caller.name} ${socket.remoteAddress ?? ''}`, Date.now())
-          return runRead(
-            services,
-            { tenant, connection, position },
-            { read, options: { ...options, isAbandoned } },
-            emit,
+          const asked = { read, options: { ...options, isAbandoned } }
+          return measured(services, undefined, () =>
+            runRead(services, { tenant, connection, position }, asked, emit),
           )
         },
       },

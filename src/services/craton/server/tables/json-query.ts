@@ -14,7 +14,7 @@ import { readTypes, writeBinding, writeTypes } from '../../sql/parameters.js'
 import type { Read } from '../../sql/reading.js'
 import type { Services } from '../services.js'
 import type { Limits } from './database.js'
-import { collect, positionIn, runRead, withArguments } from './query.js'
+import { collect, measured, positionIn, runRead, withArguments } from './query.js'
 
 export interface JsonResult {
   /** The names of the columns' types. */
@@ -38,11 +38,14 @@ const firstUserOid = 10_000
 const builtInTypes = new Map<number, SqlType>()
 
 /** Answers one statement outside a session. */
-export async function queryAsJson(
+export const queryAsJson: typeof answerQuery = (services, tenant, query, options) =>
+  measured(services, options.traceparent, () => answerQuery(services, tenant, query, options))
+
+async function answerQuery(
   services: Services,
   tenant: number,
   { sql, params }: { readonly sql: string; readonly params: readonly unknown[] },
-  { position, traceparent, ...limits }: QueryOptions,
+  { position, ...limits }: QueryOptions,
 ): Promise<JsonResult> {
   const statement = readStatement(sql)
   if (statement === undefined) return { columns: [], names: [], rows: [], warnings: [] }
@@ -51,7 +54,7 @@ export async function queryAsJson(
       `${statement.command.toUpperCase()} needs a session; connect with psql or a PostgreSQL driver`,
     )
   const connection = services.databases.backend.connect(false)
-  const reader = { tenant, connection, traceparent, position: () => Promise.resolve(position) }
+  const reader = { tenant, connection, position: () => Promise.resolve(position) }
   const options = { ...limits, isCurrent: true, isPinned: false, timeoutMs: Infinity }
   const ask: Ask = async (read) => {
     const answer = await collect((emit) =>

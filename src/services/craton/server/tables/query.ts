@@ -26,7 +26,6 @@ interface Reader {
   readonly connection: SqlConnection
   /** The position up to which the tables must show the log. */
   readonly position: () => Promise<number>
-  readonly traceparent?: unknown
 }
 
 const timePattern =
@@ -37,13 +36,11 @@ const postgresEpochMs = Date.UTC(2000, 0, 1)
 
 /** Runs one statement of a client, and adds the warnings about the tables that it names. */
 export async function runRead(
-  { config, databases, metrics, replica, tracer }: Services,
-  { tenant, connection, position, traceparent }: Reader,
+  { config, databases, replica }: Services,
+  { tenant, connection, position }: Reader,
   { read, options }: { readonly read: Read; readonly options: ReadOptions },
   emit: Emit,
 ): Promise<void> {
-  const end = metrics.querySeconds.startTimer()
-  const span = tracer.start('craton.query', traceparent)
   const { isCurrent, timeoutMs, ...limits } = options
   const names = new Set(
     tokenize(`${read.before ?? ''}\n${read.sql}`)
@@ -58,11 +55,22 @@ export async function runRead(
     if (asOf >= replica.log.size) throw aheadOf(asOf, replica.log.size - 1)
     return databases.use(tenant, { position: Math.max(newest, asOf), relations }, work)
   }
+  const runMsMax = Math.min(config.projections.query_timeout, timeoutMs)
+  const warnings = await connection.read(use, read, { ...limits, runMsMax, relations }, emit)
+  const own = warnings.filter((warning) => warning.relations.some((name) => names.has(name)))
+  if (own.length > 0) await emit(own.map(({ message }) => warningFrame(message)))
+}
+
+/** Counts and traces work as one query. */
+export async function measured<Value>(
+  { metrics, tracer }: Services,
+  traceparent: unknown,
+  work: () => Promise<Value>,
+): Promise<Value> {
+  const end = metrics.querySeconds.startTimer()
+  const span = tracer.start('craton.query', traceparent)
   try {
-    const runMsMax = Math.min(config.projections.query_timeout, timeoutMs)
-    const warnings = await connection.read(use, read, { ...limits, runMsMax, relations }, emit)
-    const own = warnings.filter((warning) => warning.relations.some((name) => names.has(name)))
-    if (own.length > 0) await emit(own.map(({ message }) => warningFrame(message)))
+    return await work()
   } finally {
     span?.end()
     end()
