@@ -1,3 +1,4 @@
+import { parseBytes, parseDuration } from 'clustor/service'
 import { Command, InvalidArgumentError } from 'commander'
 import { parseLine } from '../engine/event.js'
 import type { SettingsVersion } from '../engine/settings.js'
@@ -20,7 +21,7 @@ export function settingsCommand(): Command {
     .action(show)
   withServer(settings.command('set'))
     .description('change settings atomically, as one new version')
-    .argument('<name=value...>', 'a value is JSON, or the word default', addAssignment)
+    .argument('<name=value...>', 'a value is JSON, 2h, 64MiB, or the word default', addAssignment)
     .action(async (patch: object, options: ServerOptions) => {
       tell(await clientOf(options).post('/v1/settings', patch))
     })
@@ -40,7 +41,14 @@ export function settingsCommand(): Command {
 function addAssignment(text: string, patch: object = {}): object {
   const [, name, value = ''] = /^([^=]+)=(.+)$/.exec(text) ?? []
   if (name === undefined) throw new InvalidArgumentError('Write it as in ready_threshold=0.5.')
-  return { ...patch, [name]: value === 'default' ? null : (parseLine(value) ?? value) }
+  return { ...patch, [name]: value === 'default' ? null : valueOf(name, value) }
+}
+
+/** Text that cannot be read is sent as it is: the node says what the setting takes. */
+function valueOf(name: string, text: string): unknown {
+  const size = /_bytes(_|$)/.test(name) ? parseBytes(text) : null
+  const duration = name.endsWith('_ms') ? parseDuration(text) : null
+  return size ?? duration ?? parseLine(text) ?? text
 }
 
 async function show(options: ReadOptions): Promise<void> {

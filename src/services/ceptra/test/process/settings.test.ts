@@ -26,7 +26,7 @@ test('settings reach every partition and node, outlast a kill, and can be taken 
   await eventually(async () => (await windowOfP1()) === 1_800_000 && isPending())
   await cluster.must('n2', 'ceptra digest')
   t.regex(
-    (await cluster.run('n2', 'ceptra settings set dedup_window_ms=1h')).stderr,
+    (await cluster.run('n2', 'ceptra settings set dedup_window_ms=soon')).stderr,
     /must be a whole number/,
   )
 })

@@ -41,7 +41,7 @@ test('a full budget is reported everywhere, and known users are still counted', 
     (await run(`ceptra ${words} --server ${services.url}`)).stdout
   const failure = (id: string, user: string): string => JSON.stringify({ id, user, failed: true })
   await client.define(watchBundle({ least: 2 }))
-  await ceptra('settings set state_bytes_max=65536')
+  await ceptra('settings set state_bytes_max=64KiB')
 
   const { uncounted } = await client.append(
     Array.from({ length: 200 }, (_, user) => failure(`e${user}`, `u${user}`)),
