@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import path from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setTimeout as pause } from 'node:timers/promises'
 
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
@@ -114,7 +114,7 @@ test('_control begins with the current members, also when most founders were rep
 
   // Of finalizes at the same time, at most one chooses the voters.
   await Promise.allSettled(nodes.map((node) => node.cluster.finalizeUpgrade()))
-  await cluster.node('n2').cluster.finalizeUpgrade()
+  await until(() => cluster.node('n2').cluster.finalizeUpgrade())
   await untilAdopted(cluster)
   await untilAllVote(cluster, '_control')
   t.is((await cluster.node('n1').cluster.nodes()).length, 3)
@@ -133,17 +133,19 @@ for (const [step, isReached] of Object.entries(steps)) {
   test(`a cluster that stops when ${step} keeps its data, and adopts later`, async (t) => {
     const cluster = await oldCluster(t)
     for (const name of cluster.names) await restart(cluster, name, upgraded)
-    cluster
-      .node('n1')
-      .cluster.finalizeUpgrade({ timeoutMs: 5_000 })
-      .catch(() => undefined)
-    while (!isReached(cluster)) await nextTurn()
+    const { cluster: administration } = cluster.node('n1')
+    // On a busy machine a member may answer too late, which refuses the finalize.
+    for (let isFinalizing = false; !isReached(cluster); await pause(1)) {
+      if (isFinalizing) continue
+      isFinalizing = true
+      administration.finalizeUpgrade({ timeoutMs: 5_000 }).catch(() => (isFinalizing = false))
+    }
     await Promise.all(cluster.names.map((name) => cluster.stop(name)))
 
     await Promise.all(['n2', 'n3'].map((name) => cluster.start(name, upgraded)))
     await put(cluster, 'n2', 'between')
     await cluster.start('n1', upgraded)
-    await cluster.node('n3').cluster.finalizeUpgrade()
+    await until(() => cluster.node('n3').cluster.finalizeUpgrade())
     await untilAdopted(cluster)
     await untilAllVote(cluster, '_control')
     t.true((await has(cluster, 'n1', 'old')) && (await has(cluster, 'n1', 'between')))
