@@ -38,7 +38,7 @@ export interface AdoptionPorts {
 
 /** How often a node asks its peers whether it has missed the adoption. */
 const pollMs = 3_000
-/** These calls wait for a write of `node.json`. */
+/** Time for a busy peer, and for its write of `node.json`. */
 const callTimeoutMs = 5_000
 const foundedTimeoutMs = 30_000
 
@@ -156,11 +156,13 @@ export class Adoption {
   async #assertReady(member: KnownMember): Promise<void> {
     const { call, members } = this.#ports
     const { node, replica } = member
-    const answer = await call(this.#addressOf(member), { call: 'whereabouts' }).catch(
-      (cause: unknown) => {
-        throw notReady(node, `does not answer (${messageOf(cause)}): start it, or replace it`)
-      },
-    )
+    const answer = await call(
+      this.#addressOf(member),
+      { call: 'whereabouts' },
+      callTimeoutMs,
+    ).catch((cause: unknown) => {
+      throw notReady(node, `does not answer (${messageOf(cause)}): start it, or replace it`)
+    })
     const { belonging, gates } = readWhereabouts(answer)
     if (belonging?.replica !== replica) throw membersChanging()
     const lacking = members.knownGates.filter((gate) => !gates.includes(gate))
