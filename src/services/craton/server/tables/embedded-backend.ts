@@ -26,8 +26,8 @@ export class EmbeddedBackend implements Backend {
   readonly #logger: Logger
   readonly #nameOf: (tenant: number) => string
   readonly #spares = new Map<ChildProcess, NodeJS.Timeout>()
-  /** Of each tenant's database that was closed last. */
-  readonly #closed = new Map<number, { generation: string; known: Known | null }>()
+  /** Of the databases that each tenant has closed since it last opened one, by generation. A swap closes two. */
+  readonly #closed = new Map<number, Map<string, Known | null>>()
 
   constructor(cacheBytes: number, logger: Logger, nameOf: (tenant: number) => string) {
     this.openMax = Math.max(1, Math.floor(cacheBytes / databaseBytes))
@@ -47,10 +47,10 @@ export class EmbeddedBackend implements Backend {
     this.#closed.delete(tenant)
     const host = new ProcessHost(this.#takeProcess(), location, {
       name: this.#nameOf(tenant),
-      known: closed?.generation === generation ? closed.known : null,
+      known: closed?.get(generation) ?? null,
       logger: this.#logger,
       keep: (child, known) => {
-        this.#closed.set(tenant, { generation, known })
+        this.#closed.set(tenant, new Map(this.#closed.get(tenant)).set(generation, known))
         this.#spares.set(
           child,
           setTimeout(() => {
