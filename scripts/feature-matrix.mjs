@@ -1,5 +1,5 @@
 // npm run feature-matrix [-- TARBALL]: installs the packed tarball as users do, with and without its optional packages, and tries in each combination
-// what it promises. The names are those of the features of an earlier clustor; docs/seed.md says what became of each.
+// what it promises.
 
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { spawnSync } from 'node:child_process'

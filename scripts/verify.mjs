@@ -1,5 +1,5 @@
 // npm run verify: reads everything, changes nothing, and reports everything that is wrong.
-// npm run fix: applies what ESLint can mend by itself, formats, and writes the table of docs/reference/test-cases.md.
+// npm run fix: applies what ESLint can mend by itself, formats, and writes the generated parts of the docs.
 
 import { readdirSync } from 'node:fs'
 import path from 'node:path'
@@ -8,7 +8,6 @@ import { packageRoot, runSteps } from './steps.mjs'
 const cppFiles = filesBelow('native').filter((file) => /\.(cc|h)$/.test(file))
 
 const fixes = [
-  { name: 'table of docs/reference/test-cases.md', command: ['node', 'scripts/test-table.mjs'] },
   { name: 'routes, metrics and reasons', command: ['node', 'scripts/management-tables.mjs'] },
   {
     name: 'docs/catalog',

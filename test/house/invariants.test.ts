@@ -4,9 +4,6 @@ import { missingFrom, projectFiles, readProjectFile } from './project.js'
 const sources = projectFiles(['src', 'native'], ['.ts', '.cc', '.h']).filter(
   (file) => !file.startsWith('native/test'),
 )
-const tests = projectFiles(['test', 'native/test'], ['.ts', '.cc']).filter(
-  (file) => !file.startsWith('test/house'),
-)
 
 /** Rows `| R3 | rule | ... |` of docs/reference/invariants.md. */
 function documentedInvariants(): string[] {
@@ -27,22 +24,10 @@ function assertedInvariants(): string[] {
     .map(([, id = '']) => id)
 }
 
-function namedInTests(id: string): boolean {
-  const name = new RegExp(`\\b${id}\\b`)
-  return tests.some((file) => name.test(readProjectFile(file)))
-}
-
 test('every invariant that the code asserts is stated in docs/reference/invariants.md', (t) => {
   t.deepEqual(missingFrom(assertedInvariants(), documentedInvariants()), [])
 })
 
 test('every invariant of docs/reference/invariants.md is asserted in code', (t) => {
   t.deepEqual(missingFrom(documentedInvariants(), assertedInvariants()), [])
-})
-
-test('every invariant of docs/reference/invariants.md is named in a test', (t) => {
-  t.deepEqual(
-    documentedInvariants().filter((id) => !namedInTests(id)),
-    [],
-  )
 })

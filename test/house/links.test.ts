@@ -41,8 +41,8 @@ function isBroken({ page, target }: Link): boolean {
   return !anchorsOf(linked).includes(anchor)
 }
 
-test('every relative link of README, CHANGELOG and docs leads to a file and a heading', (t) => {
-  const pages = [...topLevel, ...projectFiles(['docs'], ['.md'])]
+test('every relative link of a page leads to a file and a heading', (t) => {
+  const pages = [...topLevel, ...projectFiles(['docs', 'src/services', 'examples'], ['.md'])]
 
   const broken = pages.flatMap(linksOf).filter(isBroken)
 

@@ -134,7 +134,7 @@ export const configKeys = {
     sync_mode: choice(
       ['fsync', 'async'],
       'fsync',
-      'async answers before the disk has an event; a power failure may lose the last ones.',
+      'async answers before the disk has an event, and without a receipt; a power failure may lose the last ones.',
     ),
   },
   consensus: {

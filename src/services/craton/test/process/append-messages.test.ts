@@ -17,7 +17,7 @@ const heartbeat = 0x16
 const appendHeadBytes = 36
 const frameHeadBytes = 12
 
-test('max_entries_per_rpc bounds the entries of a message to a follower, and heartbeat_interval spaces heartbeats [26 29]', async (t) => {
+test('max_entries_per_rpc bounds the entries of a message to a follower, and heartbeat_interval spaces heartbeats', async (t) => {
   const bench = await Bench.create(t)
   const [first = 0, second = 0, relayed = 0] = await portPairs(3)
   const messages: Buffer[] = []

@@ -10,7 +10,7 @@ const events = [{ subject: 'a', type: 'Added' }]
 const withS3 = s3ServerMissing === null ? test : test.skip
 
 withS3(
-  'segments are shipped to SeaweedFS, and a node serves the log that is restored from there (needs weed) [24]',
+  'segments are shipped to SeaweedFS, and a node serves the log that is restored from there (needs weed)',
   async (t) => {
     const s3 = await startS3Server()
     t.teardown(() => s3.stop())
@@ -55,7 +55,7 @@ withS3(
   },
 )
 
-test('a stream lacks no more than --max-lag, outlives a failed upload, and spares the backup of another log [95]', async (t) => {
+test('a stream lacks no more than --max-lag, outlives a failed upload, and spares the backup of another log', async (t) => {
   const bench = await Bench.create(t)
   const inBench = (name: string): string => path.join(bench.directory, name)
   const ship = (node: string): string[] => [
@@ -97,7 +97,7 @@ test('a stream lacks no more than --max-lag, outlives a failed upload, and spare
   t.deepEqual(verifyLog(inBench('c')), verifyLog(inBench('a')))
 })
 
-test('a whole cluster goes back to a snapshot, and signs under a new origin [96]', async (t) => {
+test('a whole cluster goes back to a snapshot, and signs under a new origin', async (t) => {
   const bench = await Bench.create(t)
   const cluster = await Cluster.start(bench)
   const archive = path.join(bench.directory, 'daily.tar.gz')

@@ -22,7 +22,7 @@ async function persist<Value>(work: () => Promise<Value>): Promise<Value> {
   }
 }
 
-test('nodes are killed under load: every receipt holds, all logs are equal, every effect happens once [94]', async (t) => {
+test('nodes are killed under load: every receipt holds, all logs are equal, every effect happens once', async (t) => {
   const bench = await Bench.create(t)
   const cluster = await Cluster.start(bench)
   const client = new CratonClient({ endpoints: cluster.endpoints, timeoutMs: 5000 })

@@ -1,5 +1,4 @@
-// Reads docs/walkthrough.md, or the guide that CRATON_GUIDE names, and does what it shows. The numbers in the titles of this folder are
-// the items of docs/guide.md.
+// Reads docs/walkthrough.md, or the guide that CRATON_GUIDE names, and does what it shows.
 import { spawnSync } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
@@ -51,7 +50,7 @@ const printed = Object.entries({
   'craton-admin diagnostics': /status\.json.*metrics\.txt/,
 })
 
-test('the commands work in their order, with the whole configuration [1-4 6 7 9 11 19-21 23 50 90-93 97 98 101 102 104-116 118 119 123 124]', async (t) => {
+test('the commands work in their order, with the whole configuration', async (t) => {
   // The limit begins anew with each assertion.
   t.timeout(300_000)
   await site.build(blocks('toml')[0] ?? '')
@@ -73,7 +72,7 @@ test('the commands work in their order, with the whole configuration [1-4 6 7 9 
   t.log(`${commands.length} commands`)
 })
 
-test('the data directory has the files that are shown, and no master key [13-16 37 38]', async (t) => {
+test('the data directory has the files that are shown, and no master key', async (t) => {
   await site.shell(
     1,
     'cd /var/lib/craton && ls log/{00000000,current}.segment projections/tenant_123 meta/state.json wal && ! ls meta/master.key',
@@ -81,7 +80,7 @@ test('the data directory has the files that are shown, and no master key [13-16 
   t.deepEqual([...site.keyIds], [/kms_key_id = "(.*)"/.exec(guide)?.[1]])
 })
 
-test('every field of every JSON that is shown is there, with its type [72 82-85 88 89]', async (t) => {
+test('every field of every JSON that is shown is there, with its type', async (t) => {
   const probes = [...guide.matchAll(/path: (\/\w+),?\s+port: (\d+)/g)].map(
     ([, route = '', port = '']) => `curl http://node2:${port}${route}`,
   )
@@ -104,7 +103,7 @@ test('every field of every JSON that is shown is there, with its type [72 82-85 
   }
 })
 
-test('Prometheus scrapes all nodes with the job that is shown, and they name one leader [43 71]', async (t) => {
+test('Prometheus scrapes all nodes with the job that is shown, and they name one leader', async (t) => {
   const job = blocks('yaml').find((block) => block.includes('scrape_configs')) ?? ''
   await writeFile(site.on(1, '/tmp/job.yml'), `global: { scrape_interval: 2s }\n${site.on(1, job)}`)
   const flags =
@@ -117,7 +116,7 @@ test('Prometheus scrapes all nodes with the job that is shown, and they name one
   )
 })
 
-test('a certificate says what its owner may do, and who has none gets probes only [32-35]', async (t) => {
+test('a certificate says what its owner may do, and who has none gets probes only', async (t) => {
   await site.issue(1, 'observer/eve', '/tmp/eve')
   const nobody = 'craton-admin -t shop -s https://localhost:7000 --tls-ca /tmp/eve/ca.pem'
   const eve = `${nobody} --tls-cert /tmp/eve/cert.pem --tls-key /tmp/eve/key.pem`
@@ -145,7 +144,7 @@ test('a certificate says what its owner may do, and who has none gets probes onl
   await t.throwsAsync(site.shell(1, 'curl localhost:5432/status'), { message: /404/ })
 })
 
-test('a write is a span with two children in the trace of its caller, through any node [44 45 78-81]', async (t) => {
+test('a write is a span with two children in the trace of its caller, through any node', async (t) => {
   const post = `curl --unix-socket /var/lib/craton/admin.sock http://127.0.0.1/v1/tenants/shop`
   const event = '-H ce-specversion:1.0 -H ce-type:Added -H ce-subject:a -d 1'
   interface Export {

@@ -15,7 +15,7 @@ async function scrape(url: string): Promise<Record<string, number>> {
   return Object.fromEntries([...lines].map(([, name = '', value]) => [name, Number(value)]))
 }
 
-test('every metric has the value of what happened [51-65 67-70]', async (t) => {
+test('every metric has the value of what happened', async (t) => {
   const bench = await Bench.create(t)
   const directory = path.join(bench.directory, 'c')
   const { client, endpoint, postgres, metrics } = await startServer(t, bench, directory, {
@@ -68,7 +68,7 @@ test('every metric has the value of what happened [51-65 67-70]', async (t) => {
   )
 })
 
-test('checkpoint_interval syncs the files sooner than the clock does [31]', async (t) => {
+test('checkpoint_interval syncs the files sooner than the clock does', async (t) => {
   const bench = await Bench.create(t)
   const { client, metrics } = await startServer(t, bench, path.join(bench.directory, 'c'), {
     CRATON_PROJECTIONS_CHECKPOINT_INTERVAL: '1',
@@ -85,7 +85,7 @@ test('checkpoint_interval syncs the files sooner than the clock does [31]', asyn
   )
 })
 
-test('a node is degraded by 901 connections, and unhealthy without its directory [86 87]', async (t) => {
+test('a node is degraded by 901 connections, and unhealthy without its directory', async (t) => {
   const bench = await Bench.create(t)
   const directory = path.join(bench.directory, 'c')
   const { endpoint, metrics } = await startServer(t, bench, directory)
@@ -124,7 +124,7 @@ test('a node is degraded by 901 connections, and unhealthy without its directory
   })
 })
 
-test('each log level adds its own lines to those above it, and none names a stream [49 73-77]', async (t) => {
+test('each log level adds its own lines to those above it, and none names a stream', async (t) => {
   const bench = await Bench.create(t)
   const levels = ['ERROR', 'WARN', 'INFO', 'DEBUG', 'TRACE']
   for (const [order, level] of levels.entries()) {

@@ -7,7 +7,7 @@ import { Bench, until } from './harness.js'
 
 const events = [{ subject: 'a', type: 'Added' }]
 
-test('five nodes go on without two, seven without three, and neither without one more [17]', async (t) => {
+test('five nodes go on without two, seven without three, and neither without one more', async (t) => {
   for (const [size, quorum] of [
     [5, 3],
     [7, 4],
@@ -28,7 +28,7 @@ test('five nodes go on without two, seven without three, and neither without one
   }
 })
 
-test('a leader that is stopped hands over at once; a silent one is replaced after the election timeout [27 28]', async (t) => {
+test('a leader that is stopped hands over at once; a silent one is replaced after the election timeout', async (t) => {
   const settings = {
     CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '4s',
     CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '5s',

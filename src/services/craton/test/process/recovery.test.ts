@@ -5,7 +5,7 @@ import { CratonClient } from '../../index.js'
 import { Cluster } from './cluster.js'
 import { Bench, until } from './harness.js'
 
-test('the majority is lost: one node goes on by force under a new origin, and the others join it [12 122]', async (t) => {
+test('the majority is lost: one node goes on by force under a new origin, and the others join it', async (t) => {
   const bench = await Bench.create(t)
   const cluster = await Cluster.start(bench)
   const client = new CratonClient({ endpoints: cluster.endpoints })

@@ -14,7 +14,7 @@ const event = (subject: string, bytes = 0): { subject: string; type: string; dat
   data: 'x'.repeat(bytes),
 })
 
-test('what passes a limit is refused by the name of the limit, and nothing of it is written [39-42]', async (t) => {
+test('what passes a limit is refused by the name of the limit, and nothing of it is written', async (t) => {
   const bench = await Bench.create(t)
   const { client, endpoint } = await startServer(t, bench, path.join(bench.directory, 'c'), {
     CRATON_LIMITS_MAX_RECORD_SIZE: '2KB',
@@ -127,7 +127,7 @@ test('load takes a byte order mark, CRLF and a file that has grown, and names a 
   t.regex(await load('null\n'), /lines:4: each record must be a JSON object/)
 })
 
-test('a client that asks too often is told when to come back [66]', async (t) => {
+test('a client that asks too often is told when to come back', async (t) => {
   const bench = await Bench.create(t)
   const { client } = await startServer(t, bench, path.join(bench.directory, 'c'), {
     CRATON_SERVER_RATE_LIMIT_RPS: '5',

@@ -7,7 +7,7 @@ import { verifyLog } from '../../store/verify.js'
 import { portPairs } from './cluster.js'
 import { Bench } from './harness.js'
 
-test('a tenant is made and kept in its own region, and the other one tells the way [18]', async (t) => {
+test('a tenant is made and kept in its own region, and the other one tells the way', async (t) => {
   const bench = await Bench.create(t)
   const [eu = 0, us = 0] = await portPairs(2)
   const start = async ([region, port]: [string, number]): Promise<void> => {

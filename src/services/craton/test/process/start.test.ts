@@ -14,7 +14,7 @@ const anyPorts = {
   CRATON_TELEMETRY_METRICS_ADDRESS: '127.0.0.1:0',
 }
 
-test('the environment wins over the file, and flags win over both [5 8 10 46-48]', async (t) => {
+test('the environment wins over the file, and flags win over both', async (t) => {
   const bench = await Bench.create(t)
   const [first = 0, second = 0] = await portPairs(2)
   const config = path.join(bench.directory, 'config.toml')
@@ -56,7 +56,7 @@ test('the environment wins over the file, and flags win over both [5 8 10 46-48]
   t.is((await bench.run('craton-server', ['-V'])).stdout, `${version}\n`)
 })
 
-test('a node that does not start says why, with an exit code for each kind of reason [120]', async (t) => {
+test('a node that does not start says why, with an exit code for each kind of reason', async (t) => {
   const bench = await Bench.create(t)
   const directory = path.join(bench.directory, 'c')
   const { client, server } = await startServer(t, bench, directory)
@@ -100,7 +100,7 @@ test('a node that does not start says why, with an exit code for each kind of re
   await refused(65, /current\.segment has 10 bytes/)
 })
 
-test('events are readable on the disk only without encryption, and then cannot be erased [36]', async (t) => {
+test('events are readable on the disk only without encryption, and then cannot be erased', async (t) => {
   const bench = await Bench.create(t)
   for (const isEnabled of [true, false]) {
     const directory = path.join(bench.directory, String(isEnabled))
@@ -116,7 +116,7 @@ test('events are readable on the disk only without encryption, and then cannot b
   }
 })
 
-test('a cluster that does not form lives, is not ready, and says why; then its nodes find each other at any port [22 117]', async (t) => {
+test('a cluster that does not form lives, is not ready, and says why; then its nodes find each other at any port', async (t) => {
   const bench = await Bench.create(t)
   const [one = '', two = '', probes = '', ...apis] = (await portPairs(5)).map(
     (port) => `127.0.0.1:${port}`,

@@ -7,7 +7,7 @@ import { Bench, startServer } from './harness.js'
 
 const event = { subject: 'a', type: 'Added' }
 
-test('with sync_mode async an append is answered while the disk hangs, and log, status and metrics say so [25]', async (t) => {
+test('with sync_mode async an append is answered while the disk hangs, and log, status and metrics say so', async (t) => {
   const bench = await Bench.create(t)
   const hold = path.join(bench.directory, 'hold')
   const environment = {

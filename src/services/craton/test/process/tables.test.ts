@@ -220,7 +220,7 @@ test('Ctrl-C in psql cancels its query', async (t) => {
 const embedded = isOnServer ? () => undefined : test
 
 embedded(
-  'tenants take turns when cache_size has room for one, and damaged tables are made again [30]',
+  'tenants take turns when cache_size has room for one, and damaged tables are made again',
   async (t) => {
     await client.call('POST', '/v1/tenants', { id: 2, name: 'shop' })
     const shop = new CratonClient({ endpoints: [endpoint], tenant: 'shop' })
