@@ -9,6 +9,7 @@ const cppFiles = filesBelow('native').filter((file) => /\.(cc|h)$/.test(file))
 
 const fixes = [
   { name: 'routes, metrics and reasons', command: ['node', 'scripts/management-tables.mjs'] },
+  { name: 'docs/reference/api', command: ['node', 'scripts/api-reference.mjs'] },
   {
     name: 'docs/catalog',
     command: ['node', 'dist/src/cli/main.js', 'selftest', '--out', 'docs/catalog'],
@@ -45,6 +46,11 @@ const checks = [
   { name: 'dead code and dependencies', command: ['knip'] },
   { name: 'package', command: ['node', 'scripts/check-package.mjs'] },
   { name: 'compile', command: ['node', 'scripts/compile.mjs'] },
+  {
+    name: 'API reference',
+    command: ['node', 'scripts/api-reference.mjs', '--check'],
+    after: 'compile',
+  },
   {
     name: 'house rules',
     command: ['ava', 'dist/test/house/**/*.test.js'],

@@ -19,7 +19,8 @@ const typedElsewhere: Partial<Record<string, readonly string[]>> = {
 const needsRoot = (blocks: readonly Block[]): boolean =>
   blocks.some(({ text }) => /^sudo /m.test(text))
 
-for (const page of pages) {
+// The blocks of the API reference are signatures.
+for (const page of pages.filter((each) => !each.startsWith('docs/reference/api/'))) {
   const blocks = blocksOf(page).filter(
     (block) => !isOutput(block) && !typedElsewhere[page]?.includes(block.language),
   )
