@@ -7,7 +7,7 @@ interface PerformanceReport {
   readonly startup: LatencySummary | null
 }
 
-/** The targets of docs/performance-requirements.md. */
+/** The thresholds that `caxton cluster performance` shows. */
 const targets = [
   ['Message routing P50', 'routing', 'p50Ms', 0.1],
   ['Message routing P99', 'routing', 'p99Ms', 1],
