@@ -77,7 +77,7 @@ browserTest(
 
     await page.goto(`${address}#/craton`)
     await page.getByText('This text is what was written').waitFor()
-    await page.getByText(/Projection mild stands still.*check constraint/).waitFor()
+    await page.getByText(/Projection mild has stopped.*check constraint/).waitFor()
     await assertReadable(t, page, 'craton')
     await ask('DELETE FROM events')
     await page.locator('.run .bad').waitFor()
@@ -124,7 +124,7 @@ browserTest('ceptra: an alert with its evidence, and the replicas compared', asy
   await page.goto(address)
   await returnByKey(page, 'e')
 
-  await page.getByText('judged for good: 3 events').waitFor()
+  await page.getByText('evaluated: 3 events').waitFor()
   await page.getByRole('cell', { name: 'us1000cfmu', exact: true }).waitFor()
   await page.getByText('not compared lately').waitFor()
   await run('ceptra', 'digest', server)

@@ -169,7 +169,7 @@ test('all five stop at a broken line or go on, as --on-error says, and exit with
       /^$/,
       /^1 events, 1 were there already, 1 skipped/,
     ],
-    'ceptra load -': [/^.*user=c1.*\n$/, /1 events taken, 1 known already, 1 refused/],
+    'ceptra load -': [/^.*user=c1.*\n$/, /1 accepted, 1 duplicate, 1 rejected/],
     [`${backtest} -`]: [/^(?![^]*c3)/, /1 unreadable; 2 alerts/],
     'caxton send agent - --format ndjson': [/^$/, /^2 lines in 1 message/],
   }
@@ -216,7 +216,7 @@ test('ceptra knows events that were appended as the file has them', async (t) =>
   t.is((await append(Buffer.from(lines))).status, 400)
   const { stdout, stderr } = await run('ceptra load -', lines)
 
-  t.regex(stdout, /^0 events taken, 2 known already, 0 refused/)
+  t.regex(stdout, /^0 accepted, 2 duplicates, 0 rejected/)
   t.regex(stderr, /field "user" is missing in 2 of 2 records/)
 })
 
@@ -227,8 +227,8 @@ test('ceptra takes a numeric id, none, and an object in source, once each', asyn
     ndjson({ id: 77, ...event }, event, event, { ...event, source: { db: 'x' } }),
   )
 
-  t.regex((await run('ceptra load f.ndjson')).stdout, /^4 events taken, 0 known already, 0 refused/)
-  t.regex((await run('ceptra load f.ndjson')).stdout, /^0 events taken, 4 known already, 0 refused/)
+  t.regex((await run('ceptra load f.ndjson')).stdout, /^4 accepted, 0 duplicates, 0 rejected/)
+  t.regex((await run('ceptra load f.ndjson')).stdout, /^0 accepted, 4 duplicates, 0 rejected/)
 })
 
 test('a backtest names the time field, the unit, and the fields that its rules lack', async (t) => {

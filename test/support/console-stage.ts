@@ -225,7 +225,7 @@ const tenOf = <Item>(make: (at: number) => Item): Item[] =>
 
 const productPage: PageFacts = {
   state: '1,707 events, every one in a signed log.',
-  wrong: 'One projection stands still.',
+  wrong: 'One projection has stopped.',
   broad: [
     {
       title: 'Newest events',

@@ -43,7 +43,7 @@ async function load(name: string, options: LoadOptions): Promise<void> {
   } catch (error) {
     const { totals, nextLine } = sender
     if (nextLine > 1)
-      note(`${counted(totals.accepted, 'event')} taken; continue with --from-line ${nextLine}`)
+      note(`${counted(totals.accepted, 'event')} accepted; continue with --from-line ${nextLine}`)
     throw error
   } finally {
     events.input.summarize()
@@ -57,7 +57,7 @@ async function load(name: string, options: LoadOptions): Promise<void> {
     )
   if (shown < alerts) note(`${shown} of the alerts are shown; \`ceptra events\` lists the latest`)
   console.log(
-    `${accepted} events taken, ${duplicates} known already, ${refused} refused; ${counted(alerts, 'alert')}`,
+    `${accepted} accepted, ${counted(duplicates, 'duplicate')}, ${refused} rejected; ${counted(alerts, 'alert')}`,
   )
   if (refused > 0) process.exitCode = 1
 }

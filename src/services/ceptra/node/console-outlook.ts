@@ -58,7 +58,7 @@ function limitCells(parts: readonly RuleStanding[]): CellFacts[] {
 export function watermarkOf(bundle: BundleStatus, outlook: Outlook): SectionFacts {
   const { name, version, watermark, late, errors, overflows } = bundle
   const title = `Watermark of ${name}`
-  if (watermark === null) return { title, note: 'No event was judged yet.' }
+  if (watermark === null) return { title, note: 'No events evaluated yet.' }
   const behindMs = Date.now() - watermark
   const panes = outlook.flatMap((each) => (each.bundle === name ? each.panes : []))
   return {
@@ -104,6 +104,6 @@ function drawPanes(panes: Outlook[number]['panes'], watermark: number): Picture 
     })),
     tracks: [{ name: '', note: '', marks }],
     messages: [],
-    line: { at: firstOpen, says: 'judged for good' },
+    line: { at: firstOpen, says: 'watermark' },
   }
 }

@@ -84,8 +84,8 @@ export class ConsolePage {
 
 function judgedUntil(bundles: readonly BundleStatus[]): string {
   const watermarks = bundles.flatMap(({ watermark }) => watermark ?? [])
-  if (watermarks.length === 0) return 'No event was judged yet.'
-  return `Events up to ${moment(Math.min(...watermarks))} are judged for good.`
+  if (watermarks.length === 0) return 'No events evaluated yet.'
+  return `Results are final up to the watermark, ${moment(Math.min(...watermarks))}.`
 }
 
 /** The events that count, and the moment at which they were too many. */
@@ -117,7 +117,7 @@ function draw({
     to: null,
     text: String(at + 1),
   }))
-  const says = `judged for good: ${figure(contributionCount)} ${contributionCount === 1 ? 'event' : 'events'}`
+  const says = `evaluated: ${figure(contributionCount)} ${contributionCount === 1 ? 'event' : 'events'}`
   return {
     from,
     to,

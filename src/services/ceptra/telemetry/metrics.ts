@@ -51,7 +51,7 @@ export const metricTable = {
     'partition_id',
   ),
   ceptra_replication_lag_ms: gauge('How far the slowest follower is behind.', 'partition_id'),
-  ceptra_applied_events_total: counter('Events that the engine has judged.', 'partition_id'),
+  ceptra_applied_events_total: counter('Events that the engine has evaluated.', 'partition_id'),
   ceptra_apply_dedup_skipped_total: counter('Events that had come before.', 'partition_id'),
   ceptra_dedup_window_ms: gauge('How far back events are known.', 'partition_id'),
   ceptra_derived_emissions_total: counter('Derived events.', 'partition_id'),
@@ -103,7 +103,7 @@ export const metricTable = {
     'Duplicates that differ from the first event.',
     'partition_id',
   ),
-  ceptra_ingest_rate: gauge('Events judged per second, as a moving average.', 'partition_id'),
+  ceptra_ingest_rate: gauge('Events evaluated per second, as a moving average.', 'partition_id'),
   ceptra_ap_apply_latency_ms: gauge('How long the engine took for its last batch.', 'partition_id'),
   ceptra_ap_event_lateness_ms: gauge(
     'How far the oldest event of the last request was behind the watermark.',

@@ -47,7 +47,7 @@ test('load names the line that is refused, takes the others, and ends with 1', a
     { cwd, env },
   )
 
-  t.regex(stdout, /2 events taken, 0 known already, 1 refused; 1 alert/)
+  t.regex(stdout, /2 accepted, 0 duplicates, 1 rejected; 1 alert/)
   t.regex(stderr, /events\.ndjson:3: not JSON/)
   t.is(code, 1)
 })

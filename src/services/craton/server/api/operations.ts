@@ -120,7 +120,7 @@ export const operations: Readonly<Record<string, Operation>> = {
     answer: erasureReport,
   },
   'DELETE /v1/tenants/:tenant/streams/:stream': {
-    summary: 'Erases a stream for good: its keys are destroyed on every node.',
+    summary: 'Erases a stream permanently: its keys are destroyed on every node.',
     answer: object({ job: position }),
     status: 202,
   },

@@ -24,7 +24,7 @@ export function addConsolePage(pages: ConsolePages, services: Services): void {
   pages.add(
     { ...link, query: (question) => answerQuery(services, question) },
     (about) => consolePage(services, about),
-    () => ({ count: stoppedProjections(services).length, of: 'projections stand still' }),
+    () => ({ count: stoppedProjections(services).length, of: 'stopped projections' }),
   )
 }
 
@@ -33,7 +33,7 @@ const stoppedProjections = ({ databases }: Services): Reason[] =>
     failed.map((name) => ({
       code: 'projection-stopped',
       subject: `${tenant}/${name}`,
-      sentence: `Projection ${name} of tenant ${tenant} stands still, because its rule failed.`,
+      sentence: `Projection ${name} of tenant ${tenant} has stopped because its rule failed.`,
       help: `\`craton-admin projection status --tenant ${tenant}\` shows the error.`,
       canWait: true,
     })),
@@ -56,7 +56,7 @@ async function consolePage(services: Services, about: string): Promise<PageFacts
   const position = Number(event?.position)
   const stopped = stoppedProjections(services).length
   const wrong =
-    stopped === 1 ? 'One projection stands still.' : `${stopped} projections stand still.`
+    stopped === 1 ? 'One projection has stopped.' : `${stopped} projections have stopped.`
   return {
     state,
     ...(stopped > 0 && { wrong }),

@@ -138,7 +138,7 @@ function draw(projections: readonly Projection[], fed: number, size: number): Pi
 }
 
 const failureOf = ({ name, error }: Projection, tenant: number): ItemFacts => ({
-  says: `Projection ${name} stands still: ${error ?? 'its rule failed'}`,
+  says: `Projection ${name} has stopped: ${error ?? 'its rule failed'}`,
   command: `craton-admin migrate --tenant ${tenant} --migration-file FIX.sql`,
 })
 
