@@ -137,7 +137,7 @@ async function openAgents(folder: string, defer: Defer): Promise<Record<string, 
     'coordination.cluster.bind_addr': anyPort,
   })
   const life = { standBy: () => undefined, rebuild: () => undefined }
-  const host = new Host(config, { founders: {}, options: {} }, life)
+  const host = new Host(config, { founders: {}, hasGrown: false, options: {} }, life)
   await host.open([], new Registry())
   defer(() => host.close())
   await host.start()

@@ -16,29 +16,55 @@ const peersFile = 'peers.json'
 export interface Discovery {
   /** The founders, if the configuration or an earlier release lists them. */
   readonly founders: Members
+  /** Whether the node remembers members other than the founders. It then founds no cluster, even with `--bootstrap`. */
+  readonly hasGrown: boolean
   readonly options: Pick<NodeOptions, 'members' | 'join'>
 }
 
+/** The cluster addresses of nodes, by name. */
+type Peers = Readonly<Record<string, string>>
+
 /** @param bootstrap whether this node may found a cluster without a table of founders. */
 export async function readDiscovery(settings: Settings, bootstrap: boolean): Promise<Discovery> {
+  const id = settings['node.id']
   const founders =
     (await readJson<Members>(settings, foundersFile)) ?? settings['coordination.cluster.members']
+  const peers = Object.entries((await readJson<Peers>(settings, peersFile)) ?? {}).filter(
+    ([name]) => name !== id,
+  )
+  // Founders ask only each other, so they would found a second cluster beside the nodes that joined later.
+  const hasGrown = peers.some(([name]) => !Object.hasOwn(founders, name))
+  const listen = advertisedCluster(settings)
+  const seeds = settings['coordination.cluster.seeds'].map(withClusterPort)
+  const known = new Set([...seeds, ...peers.map(([, address]) => address)])
+  const join = [...known].filter((address) => address !== listen)
   const table = Object.entries(founders).map(
     ([name, { cluster }]) => [name, { listen: cluster }] as const,
   )
-  if (table.length > 0) return { founders, options: { members: Object.fromEntries(table) } }
-  const listen = advertisedCluster(settings)
+  if (table.length > 0) {
+    const members = Object.fromEntries(table)
+    return { founders, hasGrown, options: hasGrown ? { members, join } : { members } }
+  }
   const isBound = listen === settings['coordination.cluster.bind_addr']
-  const own = isBound ? {} : { members: { [settings['node.id']]: { listen } } }
-  const seeds = settings['coordination.cluster.seeds'].map(withClusterPort)
-  if (bootstrap && seeds.length === 0) return { founders, options: own }
-  const peers = (await readJson<string[]>(settings, peersFile)) ?? []
-  const join = [...new Set([...seeds, ...peers])].filter((address) => address !== listen)
-  return { founders, options: { ...own, join: join.length > 0 ? join : 'invitation' } }
+  const own = isBound ? {} : { members: { [id]: { listen } } }
+  if (bootstrap && seeds.length === 0 && !hasGrown) return { founders, hasGrown, options: own }
+  return { founders, hasGrown, options: { ...own, join: join.length > 0 ? join : 'invitation' } }
 }
 
-export const savePeers = (settings: Settings, addresses: readonly string[]): Promise<void> =>
-  replaceFile(pathOf(settings, peersFile), JSON.stringify(addresses))
+/** What an operator should know while a node with an empty log looks for its cluster; null if nothing. */
+export function describeSearch(
+  settings: Settings,
+  { hasGrown, options }: Discovery,
+): string | null {
+  const id = settings['node.id']
+  if (options.join === 'invitation')
+    return `${id} waits for an invitation: caxton cluster add-node ${advertisedCluster(settings)}`
+  if (!hasGrown) return null
+  return `${id} has no log and is rejoining its cluster. If that cluster is gone and you want a new one, delete ${pathOf(settings, peersFile)} and restart`
+}
+
+export const savePeers = (settings: Settings, peers: Peers): Promise<void> =>
+  replaceFile(pathOf(settings, peersFile), JSON.stringify(peers))
 
 export const withClusterPort = (address: string): string =>
   /:\d+$/.test(address) ? address : `${address}:7946`

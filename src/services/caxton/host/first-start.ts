@@ -5,8 +5,6 @@ import type { Settings } from '../config/settings.js'
 import type { AgentMachine } from '../state/machine.js'
 
 const pollMs = 100
-/** The replica id of the node that was started with `--bootstrap`. */
-const seedReplica = 1 as ReplicaId
 
 /** A new cluster accepts no messages before `bootstrap_expect` nodes hold its log. The seed opens it by registering first.
  *  @throws (rejects) with the reason of the signal. */
@@ -20,6 +18,8 @@ export async function waitForFounders(
     if (round > 0) await delay(pollMs, undefined, { signal })
     if (partition.readLocal(({ nodes }) => nodes.size).value > 0) return
     const { replica, role, configuration } = partition.status()
+    // The oldest voter: the node that was started with `--bootstrap`, unless that one has lost its disk since.
+    const seedReplica = Math.min(...configuration.incoming) as ReplicaId
     // The seed knows no API address yet, so it could not forward its registration to another leader.
     if (replica !== seedReplica && role === 'leader')
       await partition.transferLeadership(seedReplica).catch(() => undefined)

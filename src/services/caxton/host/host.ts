@@ -29,6 +29,7 @@ import { callerByKey, legacyAccessOf, recordAccessRules } from '../api/access.js
 import type { MemberMeta } from '../membership/member.js'
 import { Gossip } from '../membership/gossip.js'
 import { advertisedApi, advertisedCluster } from '../config/members.js'
+import { describeSearch } from '../config/discovery.js'
 import type { Discovery } from '../config/discovery.js'
 import { Peers } from '../network/peers.js'
 import { Reports } from '../network/reports.js'
@@ -155,10 +156,8 @@ export class Host {
 
   /** Resolves when the node belongs to a cluster and runs agents. @throws if its log cannot be opened, or it closes first. */
   async start(): Promise<void> {
-    if (this.discovery.options.join === 'invitation' && this.node.status().replica === 0) {
-      const address = advertisedCluster(this.config.values)
-      console.log(`${this.id} waits for an invitation: caxton cluster add-node ${address}`)
-    }
+    const search = describeSearch(this.config.values, this.discovery)
+    if (search !== null && this.node.status().replica === 0) console.log(search)
     await this.node.ready()
     this.partition = await this.node.whenOpen<AgentMachine>(partitionName)
     if (Object.keys(this.discovery.founders).length === 0)

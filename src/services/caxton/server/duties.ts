@@ -22,10 +22,10 @@ export function beginDuties(host: Host): () => void {
   }
   let saved = Promise.resolve()
   const rememberPeers = (): void => {
-    const addresses = [...host.machine.nodes.values()].map(({ cluster }) => cluster)
-    if (addresses.length === 0) return
+    const peers = [...host.machine.nodes].map(([id, { cluster }]) => [id, cluster] as const)
+    if (peers.length === 0) return
     saved = saved
-      .then(() => savePeers(host.config.values, addresses))
+      .then(() => savePeers(host.config.values, Object.fromEntries(peers)))
       .catch(warn('The addresses of the peers were not saved'))
   }
   retirePeers()
