@@ -26,6 +26,7 @@ export class Explanations {
   readonly #explainers = new Map<string, Explain>()
   /** When each present reason was seen first. */
   #since = new Map<string, string>()
+  #startCommand: string | null = null
 
   /** Adds an area.
    *  @throws ERR_INVALID_ARGUMENT when the name is taken. */
@@ -37,12 +38,26 @@ export class Explanations {
     this.#explainers.set(name, explain)
   }
 
+  /** Names the command that starts a node of this program. Remedies suggest it instead of `clustor start`. */
+  setStartCommand(command: string): void {
+    this.#startCommand = command
+  }
+
   /** All present reasons, or those of one area or one subject. */
   async reasons(about?: string): Promise<readonly Reason[]> {
     const found = await Promise.all([...this.#explainers].map(reasonsOf))
     return this.#dated(found.flat())
       .filter(({ area, reason }) => about === undefined || area === about || isAbout(reason, about))
-      .map(({ reason }) => reason)
+      .map(({ reason }) => this.#withStartCommand(reason))
+  }
+
+  #withStartCommand(reason: Reason): Reason {
+    const own = this.#startCommand
+    if (own === null) return reason
+    return {
+      ...reason,
+      help: reason.help.replace('`clustor start --config FILE`', () => `\`${own}\``),
+    }
   }
 
   #dated(found: readonly Found[]): readonly Found[] {

@@ -61,7 +61,11 @@ function withoutEchoes(reasons: readonly Told[]): Told[] {
 function commandOf({ code, help, evidence, toldBy }: Told): Pick<ReasonFacts, 'command' | 'on'> {
   const command =
     help.split('`').find((part, at) => at % 2 === 1 && /^[a-z][a-z-]* [a-z-]/.test(part)) ?? null
-  if (!/^clustor (start|bench|log verify|log dump|recover force) /.test(command ?? ''))
+  const startsNode = code === 'node-unreachable' || code === 'replica-silent'
+  if (
+    !startsNode &&
+    !/^clustor (start|bench|log verify|log dump|recover force) /.test(command ?? '')
+  )
     return { command }
   const named = evidence?.[code === 'replica-silent' ? 'value' : 'node']
   return { command, on: typeof named === 'string' ? named : toldBy }

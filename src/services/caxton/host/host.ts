@@ -151,6 +151,7 @@ export class Host {
       ...elections,
       onProblem: reportProblem,
     })
+    this.node.why.setStartCommand('caxton server start')
     await this.#openDoors()
   }
 

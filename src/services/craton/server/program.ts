@@ -72,6 +72,7 @@ export class ServerProgram implements NodeProgram {
         if (parts.members.others.length > 0) run.restart(options.rejoin)
       },
     })
+    node.why.setStartCommand('craton-server --config FILE')
     return (program = new ServerProgram(node, parts))
   }
 
