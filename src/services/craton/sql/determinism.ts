@@ -102,15 +102,6 @@ export function deriveFromEvent({ sql, kind }: MigrationStatement): string {
   })
 }
 
-/** `events` once had seven columns, and a rule of that time may copy `NEW.*` into a table that has seven. */
-export function withoutMetadata({ sql, kind }: MigrationStatement): MigrationStatement {
-  const columns = 'position stream version type time id data'.split(' ')
-  const text = columns.map((name) => `NEW.${name}`).join(', ')
-  const edit: Edit = (tokens, at) =>
-    wordsAt(tokens, at, 'new', '.', '*') ? { text, last: at + 2 } : null
-  return { sql: kind === 'RuleStmt' ? rewrite(sql, edit) : sql, kind }
-}
-
 /** Warnings about what a migration uses that may differ between nodes, or after a rebuild. */
 export async function findUnrepeatable(
   runner: Runner,

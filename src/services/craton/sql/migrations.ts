@@ -6,11 +6,12 @@ import type { Engine, Runner } from './database.js'
 import { asOwner, errorOf, isSqlError, rehearse, selectValue } from './database.js'
 import { beginBackfill, resetTables, withDependencies } from './backfill.js'
 import type { MigrationStatement } from './determinism.js'
-import { deriveFromEvent, findUnrepeatable, withoutMetadata } from './determinism.js'
+import { deriveFromEvent, findUnrepeatable } from './determinism.js'
 import { unsupported } from './frames.js'
 import { beginHistory, resumeHistory, retainHistories, suspendHistories } from './history.js'
 import type { Answers, Migration, Parking } from './messages.js'
 import { migrationStream, parkingType } from './messages.js'
+import { maySeeMetadata, withoutMetadata } from './metadata-columns.js'
 import { parkStopped } from './parking.js'
 import { armRules, disarmRules } from './projections.js'
 import { quote } from './quoting.js'
@@ -22,6 +23,9 @@ const eventsTried = 2000
 
 /** Statements that change neither the columns nor the rows of an existing table. */
 const addingStatement = /^(Create|CreateSeq|CreateEnum|CreateFunction|Rule|Index|View|Comment)Stmt$/
+
+/** The SQLSTATEs for too many columns, and for one that is repeated, ambiguous or not grouped. */
+const columnErrors = ['42601', '42701', '42702', '42803']
 
 /** Runs a migration and takes it back. @throws what PostgreSQL says about it; already_exists for a known name with other contents. */
 export async function checkMigration(
@@ -153,7 +157,7 @@ async function migrate(runner: Runner, migration: Migration, position: number): 
   await suspendHistories(runner, tablesBefore)
 
   await runner.exec(`SELECT craton.load_sequences(); ${asMigration(position)}`)
-  await runGuarded(runner, statements)
+  await runStatements(runner, migration, statements)
   await runner.exec(`${asMigration(position)}; SET LOCAL craton.rule = '$seeds'`)
 
   const tables = await readTables(runner)
@@ -192,7 +196,7 @@ async function runGuarded(
     'CREATE TRIGGER guard BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON events EXECUTE FUNCTION craton.guard()',
   )
   const before = await selectValue(runner, shapeOfEvents)
-  await runStatements(runner, statements)
+  await runner.exec(statements.map(deriveFromEvent).join('\n;'))
   await runner.exec(
     'SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED; RESET ALL; RESET ROLE',
   )
@@ -204,20 +208,23 @@ async function runGuarded(
   await runner.exec('DROP TRIGGER guard ON events')
 }
 
+/** A migration from before the gate `craton-projections` sees the seven columns that `events` had then. So does a later one that fails
+ *  only because of the other columns, such as an old file that is applied to a new tenant. */
 async function runStatements(
   runner: Runner,
+  { sql, sequences }: Migration,
   statements: readonly MigrationStatement[],
 ): Promise<void> {
-  const [whole = '', narrow = ''] = [statements, statements.map(withoutMetadata)].map((list) =>
-    list.map(deriveFromEvent).join('\n;'),
-  )
-  if (whole !== narrow) await runner.exec('SAVEPOINT statements')
+  const run = (): Promise<void> => runGuarded(runner, statements)
+  if (!maySeeMetadata(sql)) return run()
+  if (sequences === undefined) return withoutMetadata(runner, run)
+  await runner.exec('SAVEPOINT statements')
   try {
-    await runner.exec(whole)
+    await run()
   } catch (error) {
-    // INSERT has more expressions than target columns.
-    if (whole === narrow || !isSqlError(error) || error.code !== '42601') throw error
-    await runner.exec(`ROLLBACK TO statements; SELECT craton.load_sequences(); ${narrow}`)
+    if (!isSqlError(error) || !columnErrors.includes(error.code)) throw error
+    await runner.exec('ROLLBACK TO statements; SELECT craton.load_sequences()')
+    if ((await errorOf(withoutMetadata(runner, run))) !== null) throw error
   }
 }
 

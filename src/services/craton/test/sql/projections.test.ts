@@ -78,6 +78,31 @@ test.serial(
   },
 )
 
+test.serial('a migration written for seven columns of events keeps its meaning', async (t) => {
+  const failing = `CREATE TABLE visits (sid text, source text); CREATE TABLE archive (LIKE events);
+    ALTER TABLE archive ADD source text;
+    ${rule('visit', "INSERT INTO visits VALUES (NEW.stream, NEW.data->>'source')")}
+    ${rule('copy', "INSERT INTO archive SELECT *, 'own' FROM events WHERE position = NEW.position")}
+    CREATE VIEW joined AS SELECT source FROM visits JOIN events ON stream = sid AND type = 'visit'`
+  const shadowed = `CREATE TABLE matches (n bigint);
+    ${rule('match', "INSERT INTO matches SELECT count(*) FROM (SELECT 'web' AS source) v WHERE EXISTS (SELECT FROM events WHERE data->>'source' = source)")}`
+  const events = new Events()
+  events.add('a', 'visit', { source: 'web' })
+  events.migrate(shadowed, {})
+  events.migrate(failing)
+  for (const type of ['copy', 'match']) events.add('a', type)
+
+  const tables = await Tables.build(events)
+
+  t.deepEqual(
+    await tables.rows(
+      `TABLE joined UNION ALL SELECT source FROM archive UNION ALL SELECT n::text FROM matches
+       UNION ALL SELECT count(source)::text FROM events`,
+    ),
+    ['(1)', '(5)', '(own)', '(web)'],
+  )
+})
+
 test.serial('a migration is warned about what a rebuild cannot repeat', async (t) => {
   const events = new Events()
   events.migrate('CREATE TABLE old (n int)')
