@@ -5,6 +5,7 @@ import { sqlError, unsupported } from './frames.js'
 import { eraOf, showEra } from './history.js'
 import type { Era } from './messages.js'
 import { quote } from './quoting.js'
+import { readViewsAndFunctions, withReaders } from './readers.js'
 import type { Read } from './reading.js'
 import { searchPath } from './reading.js'
 import { is, replaceNames } from './tokens.js'
@@ -23,8 +24,31 @@ export async function openEra(database: Engine, position: number): Promise<Era> 
     SELECT nspname::text AS schema, relname::text AS name, relkind = 'v' AS "isView"
     FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
     WHERE relkind IN ('r', 'v', 'm', 'p') AND relnamespace >= 2200 AND nspname <> 'information_schema'`)
-  return { schema, relations: rows }
+  const { views, functions } = await readViewsAndFunctions(database)
+  const readers = [...views, ...functions]
+  const inPublic = rows.filter((row) => row.schema === 'public').map(({ name }) => name)
+  const changing = withReaders(inPublic, readers)
+  const bound = functions
+    .filter(
+      ({ isBound, uses, targets }) =>
+        isBound && uses.some((name) => changing.includes(name) && !targets.includes(name)),
+    )
+    .flatMap(({ targets }) => targets)
+  return { schema, relations: rows, bound: withReaders(bound, readers) }
 }
+
+/** The first view or function of a statement that an era cannot redirect. */
+function findBound({ before = '', sql }: Read, era: Era): string | undefined {
+  let found: string | undefined
+  replaceNames(`${before}\n${sql}`, (_, name, next) => {
+    if (era.bound.includes(name) && (is(next, '(') || has(era, 'public', name))) found ??= name
+    return undefined
+  })
+  return found
+}
+
+const whyBound =
+  'it is or calls a function that is bound to the present tables by a schema name, SET search_path or an unquoted body'
 
 /** `AS OF` works by the search path and for the schema `public`, so other names would silently show the rows of today.
  *  @throws sql_unsupported. */
@@ -36,6 +60,9 @@ export function refuseUnreached(read: Read, era: Era): void {
     throw unsupported(
       `with AS OF, name tables of the schema public, without their schema (${found.schema}.${found.name})`,
     )
+  const bound = findBound(read, era)
+  if (bound !== undefined)
+    throw unsupported(`${bound} cannot be used with AS OF: ${whyBound}; query the tables instead`)
 }
 
 /** The same for a pinned transaction. Rules write only in `public`, so the tables of other schemas are as they were. */
@@ -47,6 +74,12 @@ export function refuseForeignViews(read: Read, era: Era): void {
     throw sqlError(
       '40001',
       `the view ${found.schema}.${found.name} cannot be shown at this transaction's position, since it is outside the schema public; retry the transaction`,
+    )
+  const bound = findBound(read, era)
+  if (bound !== undefined)
+    throw sqlError(
+      '40001',
+      `${bound} cannot be shown at this transaction's position: ${whyBound}; retry the transaction`,
     )
 }
 

@@ -60,6 +60,8 @@ export interface Era {
     readonly name: string
     readonly isView: boolean
   }[]
+  /** Functions that would read the rows of today, and the views and functions that call them. */
+  readonly bound: readonly string[]
 }
 
 /** What a database is asked, or is to take. */

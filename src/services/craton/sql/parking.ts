@@ -1,10 +1,10 @@
 // A parked event is one that some tables go on without. An event is parked when a rule fails for it in the replay after an erasure, or
 // when an operator says so. Both follow from the log, so every node and every rebuild parks the same events.
 import { allTargets, readRules, readTables } from './catalog.js'
-import type { Rule } from './catalog.js'
 import type { Runner } from './database.js'
 import { selectValue } from './database.js'
 import type { Erasure, Progress, Stop } from './messages.js'
+import { readViewsAndFunctions, withReaders } from './readers.js'
 
 /** A backfill tries parked events again. Their rows stay as `is_retried`, which allows them to fail once more. */
 export const parkingSql = `
@@ -42,7 +42,9 @@ export async function readCondition(runner: Runner): Promise<Omit<Progress, 'pos
     SELECT relname::text AS "table", count(*)::int FROM craton.parked JOIN pg_class c ON c.oid = relation
     WHERE NOT is_retried GROUP BY 1 ORDER BY 1`)
   const backfilled = await selectValue<string[] | null>(runner, 'backfilled FROM craton.progress')
-  const readersOf = await readReaders(runner)
+  const { views, functions } = await readViewsAndFunctions(runner)
+  const readers = [...views, ...functions, ...(await readRules(runner))]
+  const readersOf = (tables: readonly string[]): string[] => withReaders(tables, readers)
   const messages = [
     ...stopped.map(({ table, position, error }) => ({
       table,
@@ -58,24 +60,6 @@ export async function readCondition(runner: Runner): Promise<Omit<Progress, 'pos
     stopped,
     warnings: messages.map(({ table, message }) => ({ relations: readersOf([table]), message })),
     backfilling: readersOf(backfilled ?? []),
-  }
-}
-
-/** @returns a function that adds to tables the views and projections that read them, directly or through others. */
-async function readReaders(runner: Runner): Promise<(tables: readonly string[]) => string[]> {
-  const { rows: views } = await runner.query<Pick<Rule, 'targets' | 'uses'>>(`
-    SELECT ARRAY[v.relname::text] AS targets, array_agg(t.relname::text) AS uses
-    FROM pg_class v JOIN pg_rewrite r ON r.ev_class = v.oid
-    JOIN pg_depend d ON d.classid = 'pg_rewrite'::regclass AND d.objid = r.oid JOIN pg_class t ON t.oid = d.refobjid
-    WHERE v.relkind = 'v' AND v.relnamespace = 'public'::regnamespace GROUP BY v.relname`)
-  const readers = [...views, ...(await readRules(runner))]
-  return (tables) => {
-    const found = new Set(tables)
-    for (const name of found) {
-      const reading = readers.filter(({ uses }) => uses.includes(name))
-      for (const reader of reading.flatMap(({ targets }) => targets)) found.add(reader)
-    }
-    return [...found]
   }
 }
 

@@ -65,7 +65,10 @@ export function setLocal(name: string, value: string): string {
 }
 
 /** The session's settings. @param era the schema that shows the tables as of the statement's position. */
-export function settingsSql({ settings, asOf }: Read, era: string | null): string {
+export function settingsSql(
+  { settings, asOf }: Pick<Read, 'settings' | 'asOf'>,
+  era: string | null,
+): string {
   const all = new Map(settings)
   if (era !== null) {
     const path = searchPath(settings)

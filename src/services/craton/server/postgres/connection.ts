@@ -31,6 +31,8 @@ const backToSavepoint = 'ROLLBACK TO statement; RELEASE statement'
 export class ServerConnection implements SqlConnection {
   readonly #cluster: PostgresCluster
   readonly #pool: WirePool
+  /** The schemas of the transaction's cursors, by their AS OF position. */
+  readonly #eras = new Map<number | null, string>()
   #wire: Wire | null = null
   #pin: Snapshot | null = null
 
@@ -63,10 +65,12 @@ export class ServerConnection implements SqlConnection {
     }
   }
 
-  async unpin(): Promise<void> {
+  async unpin(held: Pick<Read, 'settings' | 'asOf'>): Promise<void> {
+    const era = this.#eras.get(held.asOf) ?? null
+    this.#eras.clear()
     const pin = this.#pin
     this.#pin = null
-    await pin?.wire.query('COMMIT').catch(() => {
+    await pin?.wire.query(`${settingsSql(held, era)}; COMMIT`).catch(() => {
       pin.wire.close()
     })
   }
@@ -95,6 +99,7 @@ export class ServerConnection implements SqlConnection {
     if (read.asOf !== null && read.asOf > snapshot.position)
       throw aheadOf(read.asOf, snapshot.position)
     if (era !== null) refuseUnreached(read, era)
+    if (era !== null && read.isKept === true) this.#eras.set(read.asOf, era.schema)
     // Taking a new lock makes a transaction notice a schema that was created after it began.
     const notice =
       era === null

@@ -133,12 +133,8 @@ export class Commands {
   }
 
   /** @param readsTables whether the statement must see the newest events, or those of its transaction. */
-  async #select(
-    statement: Statement,
-    emit: Emit,
-    readsTables = true,
-    settings = this.settings.forDatabase,
-  ): Promise<void> {
+  async #select(statement: Statement, emit: Emit, readsTables = true): Promise<void> {
+    const settings = this.settings.forDatabase
     const options = {
       isCurrent: readsTables,
       isPinned: readsTables && this.transaction.read(),
@@ -273,6 +269,12 @@ export class Commands {
     const { sql, isHeld, keep } = this.#cursors.declare(statement, read.asOf)
     if (bound.values === null) return this.#select({ ...read, sql }, emit)
     if (!isHeld) this.transaction.requireBlock('DECLARE CURSOR')
+    // A server computes the remaining rows of all held cursors at COMMIT, so for one position.
+    const isMixed = this.transaction.heldCursors.some(({ asOf }) => asOf !== read.asOf)
+    if (isHeld && isMixed && this.transaction.read())
+      throw unsupported(
+        'the cursors WITH HOLD of a REPEATABLE READ transaction need the same AS OF',
+      )
     const answer = await collect((take) => this.#select({ ...read, sql, isKept: true }, take))
     const errors = only('E', answer)
     if (errors.length === 0) keep()
@@ -283,9 +285,7 @@ export class Commands {
     const { alias, asOf } = this.#cursors.find(statement)
     const sql = statement.sql.slice(0, statement.tokens.at(-1)?.start) + alias
     // Within a snapshot the server computes rows only as they are fetched.
-    const settings = this.settings.forDatabase
-    if (asOf !== null) settings.set('craton.position', String(asOf))
-    await this.#select({ ...bound, sql, asOf: null }, emit, false, settings)
+    await this.#select({ ...bound, sql, asOf }, emit, false)
   }
 
   async #discard(): Promise<void> {

@@ -25,6 +25,10 @@ export class Cursors {
     this.#connection = connection
   }
 
+  get open(): Cursor[] {
+    return [...this.#open.values()]
+  }
+
   /** Reads a DECLARE. `keep` adds the cursor, once `sql` has run. */
   declare(
     { sql, tokens }: ClientStatement,

@@ -3,7 +3,7 @@ import { nameOf, syntaxError } from '../../sql/client-statement.js'
 import { sqlError, unsupported } from '../../sql/frames.js'
 import type { Token } from '../../sql/tokens.js'
 import type { SqlConnection } from '../tables/backend.js'
-import type { Cursors } from './cursors.js'
+import type { Cursor, Cursors } from './cursors.js'
 import type { SavedSettings, Settings } from './settings.js'
 
 interface Savepoint {
@@ -35,6 +35,11 @@ export class Transaction {
     return (
       this.#isolation ?? this.#settings.get('default_transaction_isolation') ?? 'read committed'
     )
+  }
+
+  /** Those that it has declared WITH HOLD. */
+  get heldCursors(): Cursor[] {
+    return this.#cursors.open.filter(({ isHeld, order }) => isHeld && order > this.#start.cursors)
   }
 
   /** Notes that a statement reads tables. @returns whether it must see the position of the transaction's first such statement. */
@@ -98,12 +103,13 @@ export class Transaction {
 
   /** Ends the block, or the implicit transaction around statements outside one. */
   async end(isCommit: boolean): Promise<void> {
+    const settings = this.#settings.forDatabase
     const { session } = isCommit ? this.#settings.save() : this.#start.settings
     this.#settings.restore({ session, local: new Map() })
     await this.#cursors.closeWhere(
       ({ isHeld, order }) => !isHeld || (!isCommit && order > this.#start.cursors),
     )
-    await this.#connection.unpin()
+    await this.#connection.unpin({ settings, asOf: this.heldCursors[0]?.asOf ?? null })
     this.status = 'I'
     this.#start = this.#mark('')
     this.#savepoints = []

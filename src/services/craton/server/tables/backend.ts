@@ -37,7 +37,8 @@ export interface ReadLimits extends Limits {
 export interface SqlConnection {
   /** @returns the warnings about the tables as the statement saw them. */
   read(use: Use, read: Read, limits: ReadLimits, emit: Emit): Promise<readonly TableWarning[]>
-  unpin(): Promise<void>
+  /** @param held applies to the rows that the transaction's held cursors have yet to compute. */
+  unpin(held: Pick<Read, 'settings' | 'asOf'>): Promise<void>
   /** Does nothing when the cursor has gone with its database. */
   closeCursor(name: string): Promise<void>
   close(): void

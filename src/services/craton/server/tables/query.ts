@@ -140,7 +140,9 @@ function fromBinary(bytes: Buffer, type: number): string {
 function readTime(time: string): string {
   const [, day = '', clock = '00:00', hours = '+00', minutes = '00'] = timePattern.exec(time) ?? []
   const date = new Date(`${day}T${clock}${hours}:${minutes}`)
-  if (!Number.isNaN(date.getTime())) return date.toISOString()
+  // Date takes 30 February for 2 March.
+  if (!Number.isNaN(date.getTime()) && new Date(day).toISOString().startsWith(day))
+    return date.toISOString()
   const message = `AS OF TIMESTAMP '${time}' names no time; write it like '2026-12-17 08:00:00+01'`
   throw new CratonError('sql_failed', message, { sqlstate: '22007' })
 }

@@ -29,6 +29,9 @@ const sell = async (item: string, time = '2026-06-30T20:00:00Z'): Promise<number
 await client.migrate(
   '1',
   `CREATE TABLE sales (item text PRIMARY KEY, at timestamptz); CREATE VIEW sold AS SELECT count(*)::int AS n FROM sales;
+   CREATE FUNCTION free_count() RETURNS int LANGUAGE sql AS 'SELECT count(*)::int FROM sales';
+   CREATE FUNCTION bound_count() RETURNS int RETURN (SELECT count(*)::int FROM sales);
+   CREATE VIEW bound_view AS SELECT bound_count();
    CREATE SCHEMA reports; CREATE VIEW reports.total AS TABLE sold;
    CREATE RULE sales AS ON INSERT TO events WHERE NEW.type = 'Sold' DO ALSO INSERT INTO sales VALUES (NEW.data #>> '{}', NEW.time)`,
 )
@@ -141,6 +144,9 @@ test('what would not be honoured is refused', async (t) => {
     [`SELECT ${'(1), '.repeat(60_000)}1`, '54001'],
     ['SELEC 1', '42601'],
     ['SELECT 1 AS OF POSITION 999999', '22023'],
+    [`SELECT 1 AS OF TIMESTAMP '2026-02-30'`, '22007'],
+    [`SELECT bound_count() AS OF POSITION ${first}`, '0A000'],
+    [`TABLE bound_view AS OF POSITION ${first}`, '0A000'],
   ] as const) {
     await t.throwsAsync(session.query(sql), { code }, sql)
   }
@@ -219,6 +225,24 @@ test('cursors and prepared statements belong to their session', async (t) => {
   await two.query('DECLARE held CURSOR WITH HOLD FOR VALUES (1), (2)')
   t.is(await value(two, 'MOVE held; FETCH ALL FROM held'), 2)
   await t.throwsAsync(one.query('DEALLOCATE p; EXECUTE p(1)'), { code: '26000' })
+})
+
+test('a cursor in REPEATABLE READ keeps its time zone and its position', async (t) => {
+  const printed = await psql([
+    `SET TIME ZONE 'Asia/Tokyo'`,
+    'BEGIN ISOLATION LEVEL REPEATABLE READ',
+    `DECLARE held CURSOR WITH HOLD FOR ${day}`,
+    `DECLARE past CURSOR FOR SELECT free_count() AS OF POSITION ${first}`,
+    'FETCH past',
+    'COMMIT',
+    'FETCH held',
+    'BEGIN ISOLATION LEVEL REPEATABLE READ',
+    `DECLARE past CURSOR WITH HOLD FOR SELECT n, free_count() FROM sold AS OF POSITION ${first}`,
+    'COMMIT',
+    'FETCH past',
+  ])
+
+  t.is(printed, '1\n2026-07-01\n1|1')
 })
 
 test('AS OF takes a parameter', async (t) => {

@@ -103,6 +103,18 @@ test.serial('a migration written for seven columns of events keeps its meaning',
   )
 })
 
+test.serial('the warning about a stopped table follows functions', async (t) => {
+  const events = new Events()
+  events.migrate(`CREATE TABLE stock (n int); ${rule('add', 'INSERT INTO stock VALUES (NEW.data::int)')}
+    CREATE FUNCTION total() RETURNS bigint LANGUAGE sql AS 'SELECT sum(n) FROM stock';
+    CREATE VIEW report AS SELECT total()`)
+  events.add('a', 'add', 'many')
+
+  const { warnings } = (await Tables.build(events)).database.progress
+
+  t.deepEqual(warnings[0]?.relations, ['stock', 'total', 'report'])
+})
+
 test.serial('a migration is warned about what a rebuild cannot repeat', async (t) => {
   const events = new Events()
   events.migrate('CREATE TABLE old (n int)')
