@@ -85,6 +85,10 @@ test.serial('a migration written for seven columns of events keeps its meaning',
     ${rule('copy', "INSERT INTO archive SELECT *, 'own' FROM events WHERE position = NEW.position")}
     CREATE VIEW joined AS SELECT source FROM visits JOIN events ON stream = sid AND type = 'visit'`
   const shadowed = `CREATE TABLE matches (n bigint);
+    CREATE FUNCTION sent(source text) RETURNS SETOF events LANGUAGE sql
+      AS $$ SELECT * FROM events WHERE data->>'source' = source $$;
+    CREATE FUNCTION kind(source text) RETURNS text LANGUAGE plpgsql
+      AS $$ BEGIN RETURN (SELECT e.type FROM public.events AS e WHERE data->>'source' = source); END $$;
     ${rule('match', "INSERT INTO matches SELECT count(*) FROM (SELECT 'web' AS source) v WHERE EXISTS (SELECT FROM events WHERE data->>'source' = source)")}`
   const events = new Events()
   events.add('a', 'visit', { source: 'web' })
@@ -97,9 +101,9 @@ test.serial('a migration written for seven columns of events keeps its meaning',
   t.deepEqual(
     await tables.rows(
       `TABLE joined UNION ALL SELECT source FROM archive UNION ALL SELECT n::text FROM matches
-       UNION ALL SELECT count(source)::text FROM events`,
+       UNION ALL SELECT count(source)::text FROM events UNION ALL SELECT id || kind('web') FROM sent('web')`,
     ),
-    ['(1)', '(5)', '(own)', '(web)'],
+    ['(1)', '(5)', '(id-0visit)', '(own)', '(web)'],
   )
 })
 
