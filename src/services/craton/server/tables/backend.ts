@@ -1,7 +1,7 @@
-import type { CratonError } from '../../core/errors.js'
-import type { Reply, Request, TableWarning } from '../../sql/messages.js'
+import type { TableWarning } from '../../sql/messages.js'
 import type { Emit, Read } from '../../sql/reading.js'
 import type { Database, Limits } from './database.js'
+import type { Host } from './host.js'
 
 /** One database of a tenant. */
 export interface Location {
@@ -9,20 +9,6 @@ export interface Location {
   readonly directory: string
   /** Random, and new whenever the database is built again. */
   readonly generation: string
-}
-
-/** What answers the requests to one open database: a process with PGlite, or a connection to a server. */
-export interface Host {
-  readonly generation: string
-  /** Resolves when it takes no more requests. */
-  readonly ended: Promise<void>
-  /** One request at a time. @returns null when the host has ended. */
-  exchange(request: Request): Promise<Reply | null>
-  /** The error for the request that was under way when it ended. */
-  whyEnded(): CratonError
-  /** Ends it after a `close` request has succeeded, with the answer to that. */
-  release(answer: unknown): void
-  kill(): void
 }
 
 /** Runs work on the tenant's live database, once that shows what the statement must see. Work that throws DatabaseEnded is repeated. */

@@ -4,7 +4,7 @@ import type { EventLog } from '../../store/event-log.js'
 import { Signal } from '../../store/signal.js'
 import type { Logger } from '../telemetry/log.js'
 import { Turns } from '../../store/turns.js'
-import type { Host } from './backend.js'
+import type { Host } from './host.js'
 import { readBatch, takeRequest } from './feed.js'
 
 const batchRecords = 1000
