@@ -21,12 +21,20 @@ export interface Reason {
 /** Says what is wrong within one area; an empty list when nothing is. */
 export type Explain = () => readonly Reason[] | Promise<readonly Reason[]>
 
+/** The commands of a program that embeds a node. */
+interface ProgramCommands {
+  /** Replaces `clustor start`. */
+  readonly start: string
+  /** Replaces `clustor recover force` for the program's partitions, if it must do more than the engine does. */
+  readonly forceRecovery?: string
+}
+
 /** Everybody who can say why something is not as it should be: the engine, and the product around it. */
 export class Explanations {
   readonly #explainers = new Map<string, Explain>()
   /** When each present reason was seen first. */
   #since = new Map<string, string>()
-  #startCommand: string | null = null
+  #commands: ProgramCommands | null = null
 
   /** Adds an area.
    *  @throws ERR_INVALID_ARGUMENT when the name is taken. */
@@ -38,9 +46,9 @@ export class Explanations {
     this.#explainers.set(name, explain)
   }
 
-  /** Names the command that starts a node of this program. Remedies suggest it instead of `clustor start`. */
-  setStartCommand(command: string): void {
-    this.#startCommand = command
+  /** Names this program's own commands. Remedies suggest them instead of clustor's. */
+  setCommands(commands: ProgramCommands): void {
+    this.#commands = commands
   }
 
   /** All present reasons, or those of one area or one subject. */
@@ -48,16 +56,20 @@ export class Explanations {
     const found = await Promise.all([...this.#explainers].map(reasonsOf))
     return this.#dated(found.flat())
       .filter(({ area, reason }) => about === undefined || area === about || isAbout(reason, about))
-      .map(({ reason }) => this.#withStartCommand(reason))
+      .map(({ reason }) => this.#withOwnCommands(reason))
   }
 
-  #withStartCommand(reason: Reason): Reason {
-    const own = this.#startCommand
-    if (own === null) return reason
-    return {
-      ...reason,
-      help: reason.help.replace('`clustor start --config FILE`', () => `\`${own}\``),
-    }
+  #withOwnCommands(reason: Reason): Reason {
+    if (this.#commands === null) return reason
+    const { start, forceRecovery } = this.#commands
+    const help = reason.help
+      .replace('`clustor start --config FILE`', () => `\`${start}\``)
+      .replaceAll(/`clustor recover force[^`]*`/g, (command) =>
+        forceRecovery === undefined || command.includes('/_control')
+          ? command
+          : `\`${forceRecovery}\``,
+      )
+    return { ...reason, help }
   }
 
   #dated(found: readonly Found[]): readonly Found[] {

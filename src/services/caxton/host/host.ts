@@ -151,7 +151,7 @@ export class Host {
       ...elections,
       onProblem: reportProblem,
     })
-    this.node.why.setStartCommand('caxton server start')
+    this.node.why.setCommands({ start: 'caxton server start' })
     await this.#openDoors()
   }
 

@@ -134,7 +134,7 @@ export class Ceptra {
   #show(): void {
     const { node } = this.services
     node.health.add('ceptra', () => healthOf(readinessOf(this.services)))
-    node.why.setStartCommand('ceptra start')
+    node.why.setCommands({ start: 'ceptra start' })
     const page = new ConsolePage(this.services)
     node.pages.add(
       { name: 'ceptra', key: 'e' },

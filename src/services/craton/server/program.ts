@@ -72,7 +72,11 @@ export class ServerProgram implements NodeProgram {
         if (parts.members.others.length > 0) run.restart(options.rejoin)
       },
     })
-    node.why.setStartCommand('craton-server --config FILE')
+    // The engine's forced recovery would let one log origin sign two histories.
+    node.why.setCommands({
+      start: 'craton-server --config FILE',
+      forceRecovery: 'craton-server --config FILE --force-recover',
+    })
     return (program = new ServerProgram(node, parts))
   }
 

@@ -89,6 +89,6 @@ async function refuseWithQuorum(config: Config): Promise<void> {
   const quorum = Math.floor(members.all.length / 2) + 1
   const hasLeader = alive.some(({ leader }) => leader !== 0)
   if (members.others.length === 0 || (alive.length < quorum && !hasLeader)) return
-  const message = `nodes ${alive.map(({ id }) => id).join(' and ')} answer, so the cluster is not lost: start this node without --force-recover`
+  const message = `nodes ${alive.map(({ id }) => id).join(' and ')} answer, so the cluster is not lost: start this node without --force-recover. If their logs are corrupt, stop them first`
   throw new CratonError('unavailable', message)
 }
