@@ -24,6 +24,7 @@ interface LoadOptions extends InputOptions, EventOptions {
   readonly type: string
   readonly stream?: string
   readonly streamName?: string
+  readonly source?: string
   readonly fromLine: number
 }
 
@@ -41,13 +42,14 @@ export function addLoadCommand(program: Command): void {
     .description('append the records of a file as events; those with an id are deduplicated')
     .argument('<FILE>', 'NDJSON, a JSON array or CSV; - for standard input')
     .requiredOption('--type <TYPE>', 'type of the events')
+    .option('--source <SOURCE>', 'source of the events; ids need be unique only within it')
     .option('--stream <FIELD>', 'the field that holds the stream name')
     .addOption(new Option('--stream-name <NAME>', 'one stream for all events').conflicts('stream'))
   addEventFlags(addInputFlags(command, { onError: 'stop', hasFields: true })).action(load)
 }
 
 async function load(file: string, options: LoadOptions, command: Command): Promise<void> {
-  const { type, stream, streamName } = options
+  const { type, stream, streamName, source } = options
   if ((stream ?? streamName) === undefined)
     command.error("error: specify '--stream <FIELD>' or '--stream-name <NAME>'")
   const input = await InputFile.open(file, options, {
@@ -69,6 +71,7 @@ async function load(file: string, options: LoadOptions, command: Command): Promi
       type,
       subject: subject ?? stream ?? '',
       data: record.fields,
+      ...(source === undefined ? {} : { source }),
       ...(id === null ? {} : { id }),
       ...(timeMs === null
         ? {}
@@ -208,7 +211,7 @@ class BatchWriter {
 /** Two tables may both have a row 1, and one row may change twice. */
 function describe({ code, message, fields }: CratonError, { id }: NewEvent): string {
   if (code !== 'id_conflict') return message.replace(/^event 1 /, 'the event ')
-  return `a different event at position ${String(fields['position'])} has the id ${quote(id)}; name a unique field with --id, or pass --no-id`
+  return `a different event at position ${String(fields['position'])} has the id ${quote(id)}; give another table its own --source, name a unique field with --id, or pass --no-id`
 }
 
 /** Halving the batch gets the other events through: those of a file that has grown since it was loaded, or that has a bad line. */

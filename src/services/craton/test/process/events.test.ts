@@ -76,7 +76,8 @@ test('load stores every record, or says which one it did not', async (t) => {
     (await load('orders', rows('order'))).report,
     /^1 .*orders:1: a different event.*--no-id/s,
   )
-  t.is((await load('orders', rows('order'), '--no-id')).events.length, 3)
+  for (const _ of ['first', 'repeated'])
+    t.is((await load('orders', rows('order'), '--source', 'orders')).events.length, 3)
   const changes = '{"id":"r9","k":"r9","state":"open"}\n{"id":"r9","k":"r9","state":"paid"}'
   t.regex((await load('changes', changes)).report, /^1 .*changes:2: a different event/s)
   t.regex((await load('latin', Buffer.from('{"k":"Möller"}', 'latin1'))).report, /^1 .*UTF-8/s)
