@@ -66,10 +66,12 @@ export async function openDatabase(
   const key = openKey(path.join(directory, 'key'), tenantKey)
   const isNew = !existsSync(files)
   const wasClosed = state === 'closed' && !isNew
-  const synced = wasClosed ? changeTimes(directory) : new Map<string, number>()
   if (isNew) await copyTemplate(files, key)
+  // A rebuild renames the directory of an open database, so from here on its files are found through the working directory.
+  process.chdir(directory)
+  const synced = wasClosed ? changeTimes() : new Map<string, number>()
   const database = await PGlite.create({
-    fs: new EncryptedFiles(files, key),
+    fs: new EncryptedFiles('data', key),
     database: isNew ? 'postgres' : name,
     startParams: startParams(),
   })
@@ -81,18 +83,17 @@ export async function openDatabase(
     )
   const close = async (): Promise<void> => {
     await database.close()
-    const changed = [...changeTimes(directory)].filter(([file, ms]) => synced.get(file) !== ms)
+    const changed = [...changeTimes()].filter(([file, ms]) => synced.get(file) !== ms)
     await syncPaths(changed.map(([file]) => file))
-    writeFileSync(path.join(directory, 'state'), `${setupHash} closed`)
+    writeFileSync('state', `${setupHash} closed`)
+    process.chdir('/')
   }
   return { pglite: database, wasClosed, close }
 }
 
-function changeTimes(directory: string): Map<string, number> {
-  const names = ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]
-  return new Map(
-    names.map((name) => path.join(directory, name)).map((file) => [file, statSync(file).ctimeMs]),
-  )
+function changeTimes(): Map<string, number> {
+  const names = ['.', ...readdirSync('.', { recursive: true, encoding: 'utf8' })]
+  return new Map(names.map((file) => [file, statSync(file).ctimeMs]))
 }
 
 /** PGlite swallows what ends PostgreSQL, and then answers every statement with nothing, or never. @param crash must not return. */

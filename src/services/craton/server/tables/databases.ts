@@ -186,7 +186,7 @@ export class Databases {
         tenant,
         log,
         logger,
-        store: new DirectoryStore(path.join(config.storage.data_dir, 'projections'), {
+        store: new DirectoryStore(path.resolve(config.storage.data_dir, 'projections'), {
           tenant,
           log,
           logger,

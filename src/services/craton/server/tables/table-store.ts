@@ -10,7 +10,7 @@ export interface TableStore {
   open(slot: Slot, mark: string, preview?: Preview): Promise<Database>
   /** The mark that a database was created with; null when it is missing or unusable. */
   readMark(slot: Slot): Promise<string | null>
-  /** Deletes `live` and puts `next` in its place. Both must be closed. */
+  /** Deletes `live` and puts `next` in its place. `live` must be closed; `next` may stay open. */
   swap(): Promise<void>
   /** Deletes a closed database, if it exists. */
   drop(slot: Slot): Promise<void>

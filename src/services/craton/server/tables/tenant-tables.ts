@@ -53,6 +53,7 @@ export class TenantTables {
 
   /** The running database. One whose files are damaged is made again from the log. */
   open(): Promise<Database> {
+    if (this.current !== null) return Promise.resolve(this.current)
     return this.#turns.take(async () => {
       if (this.#current?.isOpen === true) return this.#current
       const { store, tenant } = this.#parts
@@ -145,11 +146,13 @@ export class TenantTables {
       const after = (await this.#readMark()) ?? upTo
       if (after < upTo) await this.#report(next, after, upTo)
       await catchUp(next, this.#parts.log.size - 1)
-      await next.close()
       await this.#turns.take(async () => {
-        await this.#current?.close()
-        this.#current = null
+        // Queries go to the new database from here on, and do not wait until the old one is closed and deleted.
+        const old = this.#current
+        this.#current = next
+        await old?.close()
         await this.#parts.store.swap()
+        this.#next = null
       })
     } finally {
       await this.#dropNext()
