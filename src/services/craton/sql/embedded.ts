@@ -33,7 +33,7 @@ const settings = [
   'wal_level=minimal',
   'max_wal_senders=0',
   'min_wal_size=2MB',
-  'max_wal_size=24MB',
+  'max_wal_size=16MB',
   'default_statistics_target=10',
 ]
 
@@ -94,6 +94,15 @@ export async function openDatabase(
 function changeTimes(): Map<string, number> {
   const names = ['.', ...readdirSync('.', { recursive: true, encoding: 'utf8' })]
   return new Map(names.map((file) => [file, statSync(file).ctimeMs]))
+}
+
+/** PGlite has no checkpointer, so without this its WAL grows until the database is closed. */
+export async function checkpointIfDue(database: PGlite): Promise<void> {
+  const { rows } = await database.query(
+    `SELECT FROM pg_control_checkpoint()
+     WHERE pg_current_wal_insert_lsn() - redo_lsn > pg_size_bytes(current_setting('max_wal_size'))`,
+  )
+  if (rows.length > 0) await database.exec('CHECKPOINT')
 }
 
 /** PGlite swallows what ends PostgreSQL, and then answers every statement with nothing, or never. @param crash must not return. */

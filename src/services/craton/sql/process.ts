@@ -5,7 +5,7 @@ import { serialize } from 'node:v8'
 import type { Engine } from './database.js'
 import { toSqlFailure } from './database.js'
 import type { Embedded, Place } from './embedded.js'
-import { engineOf, onCrash, openDatabase } from './embedded.js'
+import { checkpointIfDue, engineOf, onCrash, openDatabase } from './embedded.js'
 import { answerRead } from './embedded-reader.js'
 import { openEra } from './eras.js'
 import type { Known } from './lazy-tables.js'
@@ -47,6 +47,10 @@ async function answer(request: Message): Promise<unknown> {
   const { pglite, engine, tables, close } = opened
   if (request.kind === 'read') return answerRead(pglite, engine, request)
   if (request.kind === 'era') return openEra(engine, request.position)
+  if (request.kind === 'take') {
+    const isWriting = request.records.length > 0 || tables.known?.progress.backfilling.length !== 0
+    if (isWriting) await checkpointIfDue(pglite)
+  }
   if (request.kind !== 'close') return tables.answer(request)
   opened = null
   await close()

@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process'
-import { writeFile } from 'node:fs/promises'
+import { randomBytes } from 'node:crypto'
+import { readdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import type { ExecutionContext } from 'ava'
@@ -194,6 +195,25 @@ test('libpq is answered with parameters, prepared statements and pipelines', asy
 const endless =
   'SELECT count(*) FROM generate_series(1, 9999) a, generate_series(1, 9999) b, generate_series(1, 9999) c'
 
+// A server has no `cache_size`, and no files of this node.
+const embedded = isOnServer ? () => undefined : test
+
+embedded('the WAL of an open database does not grow with its events', async (t) => {
+  for (let round = 0; round < 20; round += 1) {
+    const events = Array.from({ length: 10 }, () => ({
+      subject: 'noise',
+      type: 'Noise',
+      data: randomBytes(150_000).toString('base64'),
+    }))
+    await client.append({ events })
+    await client.sql('SELECT 1')
+  }
+
+  // The events took 40 segments of 1 MB.
+  const segments = await readdir(path.join(directory, 'projections/tenant_001/data/pg_wal'))
+  t.true(segments.length < 30, segments.join(' '))
+})
+
 test('a query without end is cancelled; its connection and the queries behind it go on', async (t) => {
   const asking = execute('psql', [postgres, '-At', '-c', endless, '-c', 'SELECT 7'])
   while (asking.child.exitCode === null) await expectRows(t, 'SELECT 1', [1])
@@ -215,9 +235,6 @@ test('Ctrl-C in psql cancels its query', async (t) => {
 
   await t.throwsAsync(asking, { message: /cancelled: its client asked/ })
 })
-
-// A server has no `cache_size`, and no files of this node.
-const embedded = isOnServer ? () => undefined : test
 
 embedded(
   'tenants take turns when cache_size has room for one, and damaged tables are made again',
