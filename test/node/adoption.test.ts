@@ -135,10 +135,12 @@ for (const [step, isReached] of Object.entries(steps)) {
     for (const name of cluster.names) await restart(cluster, name, upgraded)
     const { cluster: administration } = cluster.node('n1')
     // On a busy machine a member may answer too late, which refuses the finalize.
-    for (let isFinalizing = false; !isReached(cluster); await pause(1)) {
-      if (isFinalizing) continue
-      isFinalizing = true
-      administration.finalizeUpgrade({ timeoutMs: 5_000 }).catch(() => (isFinalizing = false))
+    for (let isFinalizing = false; !isReached(cluster);) {
+      if (!isFinalizing) {
+        isFinalizing = true
+        administration.finalizeUpgrade({ timeoutMs: 5_000 }).catch(() => (isFinalizing = false))
+      }
+      await pause(1)
     }
     await Promise.all(cluster.names.map((name) => cluster.stop(name)))
 
