@@ -48,12 +48,12 @@ const fileSeconds = {
   'src/services/craton/test/process/sql.test.ts': 60,
   'src/services/craton/test/process/tables.test.ts': 60,
   'test/packaging/tarball.test.ts': 60,
-  'test/packaging/upgrade.test.ts': 60,
+  'test/packaging/upgrade.test.ts': 280,
   'test/process/containers.test.ts': 420,
   'test/process/help.test.ts': 90,
   'test/process/log-kill.test.ts': 190,
   'test/process/procedures.test.ts': 90,
-  'test/process/safety-lifecycle.test.ts': 120,
+  'test/process/safety-lifecycle.test.ts': 280,
   'test/process/typed-pages.test.ts': 300,
 }
 const defaultSeconds = 25
