@@ -147,7 +147,10 @@ test('an old copy of a whole node keeps the partitions that no other node has', 
     () => (cluster.node(holder).partition('default')?.status().anchor.index ?? 0) >= index,
   )
   await cluster.stop(holder)
+  // An election may have appended to it meanwhile, and a log that is known to be rolled back is not served.
+  const keepSolo = cluster.keepPartition(holder, 'solo')
   putBack()
+  keepSolo()
 
   await cluster.run(holder)
 
