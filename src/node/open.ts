@@ -89,7 +89,7 @@ export class NodeParts {
     this.forwarder = forwarder
     this.host = this.#openHost(network, events)
     const common = { ...base, ...network, host: this.host, transport, forwarder, events, calls }
-    this.cluster = openCluster({ ...common, facts: () => this.administration.watch.facts() })
+    this.cluster = openCluster({ ...common, facts: () => this.administration.watch.facts(0) })
     this.typed = new TypedPartitions({ ...common, ...this.cluster })
     this.opener = new PartitionOpener(config, this.host, this.cluster.membership, onProblem)
     this.administration = this.#openAdministration(network)

@@ -16,6 +16,8 @@ test('clustor upgrade names the node that can be spared, and waits while none ca
   t.regex(next.stdout, /^restart n\d with version 9\.9\.9: .*are in step\n$/)
   t.is((await cluster.run(['upgrade', 'finalize', '--json'])).stdout, '{"gates":[]}\n')
 
+  // The report of a moment ago must not be reused.
+  await cluster.run(['upgrade', 'status'])
   process.kill(cluster.ready.nodes[2]?.pid ?? 0, 'SIGKILL')
   const late = await cluster.run(['upgrade', 'next', '--to', '9.9.9', '--timeout', '1s'])
   t.is(late.code, 3, late.stderr)

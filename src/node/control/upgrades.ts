@@ -24,7 +24,7 @@ export interface UpgradePorts {
   readonly host: PartitionHost
   readonly isConnected: (replica: ReplicaId) => boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
-  /** What every node says of itself. */
+  /** Asks every node now. A cached report could show a stopped node as running, and a second one would be restarted. */
   readonly facts: () => Promise<ClusterFacts>
 }
 
@@ -64,7 +64,8 @@ export class Upgrades {
     control: ControlPlane,
     options: AdministrationOptions,
   ): Promise<readonly string[]> {
-    const [{ closedGates }, nodes] = await Promise.all([this.report(), this.#nodes()])
+    const { closedGates } = await this.report()
+    const nodes = await this.#nodes()
     for (const node of nodes) assertReady(node, closedGates)
     await this.#admit(closedGates)
     for (const gate of closedGates) {

@@ -51,13 +51,13 @@ export class ClusterWatch {
     this.#exchange = new ReportExchange(ports, async () => encodeReport(await this.#ownReport()))
   }
 
-  /** The cluster as it is now. Whoever asks within a second gets the same answer. */
-  facts(): Promise<ClusterFacts> {
+  /** The cluster as it is now. Callers within `maxAgeMs` of each other share one result. */
+  facts(maxAgeMs: number = freshMs): Promise<ClusterFacts> {
     const atMs = performance.now()
     const ageMs = atMs - (this.#newest?.atMs ?? 0)
     // A node may have come back and gone again while nobody looked.
     if (ageMs > pauseMsMax) this.#silentSince.clear()
-    if (this.#newest === null || ageMs > freshMs) {
+    if (this.#newest === null || ageMs >= maxAgeMs) {
       this.#newest = { atMs, facts: this.#gather(Date.now()) }
     }
     return this.#newest.facts
