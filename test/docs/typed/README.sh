@@ -1,7 +1,16 @@
 copy_data
-type_until 'class Counter'
+type_until defineMachine
 stop_nodes
-prints 'made the total 5; read: 5' type_next
+cp "${blocks[0]}" counter.mjs
+blocks=("${blocks[@]:1}")
+for name in n1 n2 n3; do
+  node counter.mjs $name >$name.log &
+  nodes+=($!)
+done
+retry grep -q 'the total is' n3.log
+kill -KILL "${nodes[@]}"
+wait "${nodes[@]}" || true
+nodes=()
 npm start
 prints 'hello again' type_next
 prints '3 c' type_next

@@ -11,3 +11,10 @@ prints 'data: ' type_next
 prints Paid type_next
 type_next
 prints 853 type_next
+stop_nodes
+source "$ROOT/test/docs/typed/with-postgres.sh"
+sudo() { as_superuser "${@:3}"; }
+type_console() { source <(sed 's/^\$ //' "$1"); }
+type_next
+retry prints 1707 psql -h localhost -p 5433 default -c "SELECT count(*) FROM events WHERE type = 'Quake'"
+prints craton_ as_superuser psql --list

@@ -84,7 +84,7 @@ type_sh() { source "$1"; }
 # A block whose first line names a file is saved as that file, for a later block to import. Any other is run.
 type_js() {
   local file
-  file=$(sed -n '1s|^// \([a-z-]*\.js\)$|\1|p' "$1")
+  file=$(sed -n '1s|^// \([a-z-]*\.m\?js\)$|\1|p' "$1")
   cp "$1" "${file:-main.js}"
   if [[ -z $file ]]; then node main.js; fi
 }
