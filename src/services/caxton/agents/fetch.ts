@@ -21,7 +21,7 @@ export async function fetchGranted(
   // Another name would reach another site behind the same address.
   headers.delete('host')
   for (const [header, value] of Object.entries(secrets[granted] ?? {})) headers.set(header, value)
-  headers.set('idempotency-key', idempotencyKey)
+  if (!headers.has('idempotency-key')) headers.set('idempotency-key', idempotencyKey)
   const response = await fetch(url, {
     method: call.method,
     headers,
