@@ -158,7 +158,11 @@ export class Calls {
   ): Promise<string | null> {
     const { fetch, callers } = this.#ports
     const text = await (
-      call.op === 'fetch' ? fetch(agent, call, key) : callers.ask(message, call)
+      call.op === 'fetch'
+        ? fetch(agent, call, key)
+        : call.op === 'sleep'
+          ? new Promise((resolve) => setTimeout(resolve, call.ms, null))
+          : callers.ask(message, call)
     ).then(
       (value) => JSON.stringify({ value }),
       (error: unknown) => errorText((error as Error).message),

@@ -3,10 +3,20 @@
 export const guestSource = `(agent, envText, stateText) => {
   const env = Object.freeze(JSON.parse(envText))
   const state = new Map(JSON.parse(stateText))
-  let changes, sends, notices = [], calls, settled, waiting = new Map(), nextCall = 0, message, random
+  let changes, sends, notices = [], calls, settled, waiting = new Map(), nextCall = 0, message, random, cancels, timers
   const nativeRandom = Math.random
+  const sfc32 = (s) => {
+    const t = (s[0] + s[1] + s[3]) | 0
+    s[3] = (s[3] + 1) | 0
+    s[0] = s[1] ^ (s[1] >>> 9)
+    s[1] = (s[2] + (s[2] << 3)) | 0
+    s[2] = (((s[2] << 21) | (s[2] >>> 11)) + t) | 0
+    return t
+  }
   Math.random = () => {
     if (random === undefined) return nativeRandom()
+    if (typeof random === 'string') random = [0, 8, 16, 24].map((start) => parseInt(random.slice(start, start + 8), 16) | 0)
+    if (typeof random === 'object') return ((sfc32(random) >>> 5) * 67108864 + (sfc32(random) >>> 6)) / 9007199254740992
     random = (random + 0x6d2b79f5) | 0
     let t = Math.imul(random ^ (random >>> 15), 1 | random)
     t = (t + Math.imul(t ^ (t >>> 7), 61 | t)) ^ t
@@ -28,6 +38,10 @@ export const guestSource = `(agent, envText, stateText) => {
   const said = (text) => [{ role: 'user', content: { type: 'text', text } }]
   const ctx = {
     env,
+    get key() {
+      const slash = message.receiver.startsWith('capability:') ? -1 : message.receiver.indexOf('/')
+      return slash < 0 ? undefined : message.receiver.slice(slash + 1)
+    },
     get now() { return Date.now() },
     state: {
       get: (key) => { const t = state.get(String(key)); return t === undefined ? undefined : JSON.parse(t) },
@@ -42,7 +56,14 @@ export const guestSource = `(agent, envText, stateText) => {
       answered = true
       sends.push({ to: message.sender, content: copy(content), inReplyTo: message.message_id })
     },
-    after: (afterMs, content) => { sends.push({ to: message.receiver, content: copy(content), afterMs: Number(afterMs) }) },
+    after: (afterMs, content, { id = message.message_id + '#' + ++timers } = {}) => {
+      sends.push({ to: message.receiver, content: copy(content), afterMs: Number(afterMs), timer: String(id) })
+      return String(id)
+    },
+    cancel: (id) => {
+      sends = sends.filter(({ timer }) => timer !== String(id))
+      ;(cancels ??= []).push(String(id))
+    },
     ask: (to, content) => call({ op: 'ask', to: String(to), content: copy(content) }),
     fetch: async (url, { method = 'GET', headers = {}, body = null } = {}) => {
       const plain = body === null || typeof body === 'string' ? body : JSON.stringify(body)
@@ -93,7 +114,7 @@ export const guestSource = `(agent, envText, stateText) => {
   const describe = (error) => error instanceof Error ? error.name + ': ' + error.message + '\\n' + (error.stack ?? '') : String(error)
   const finish = (value) => {
     if (message.ask && !answered) ctx.reply(value)
-    settled = { kind: 'done', state: [...changes], sends, notices }
+    settled = { kind: 'done', state: [...changes], sends, cancels, notices }
   }
   const take = () => {
     if (settled !== undefined) {
@@ -104,7 +125,7 @@ export const guestSource = `(agent, envText, stateText) => {
   }
   const begin = (messageText, seed) => {
     message = JSON.parse(messageText)
-    random = seed
+    random = seed; cancels = undefined; timers = 0
     changes = new Map(); sends = []; notices = []; calls = []; settled = undefined; answered = false
     // Questions are counted in each turn, so that a turn that runs again finds its answers.
     nextCall = 0; waiting = new Map()

@@ -17,6 +17,7 @@ import type { Progress, SandboxPlan } from './protocol.js'
 const turnBytesMax = contentBytesMax + 2 * 1024 * 1024
 const noticesMax = 200
 const sendsMax = 1_000
+const timerCharactersMax = 256
 const offersCharactersMax = 256 * 1024
 
 /** Checks what leaves a sandbox. An agent can replace whatever runs beside it, `JSON.stringify` included, so nothing in a result is
@@ -97,10 +98,12 @@ function isOffer(offer: unknown): boolean {
 
 function isProgress(progress: unknown): boolean {
   if (!isRecord(progress) || !isListOf(progress.notices, isNotice)) return false
-  if (progress.kind === 'waiting') return isListOf(progress.calls, isCall)
+  if (progress.kind === 'waiting')
+    return isListOf(progress.calls, isCall) && isListOf(progress.aborted ?? [], Number.isInteger)
   return (
     progress.kind === 'done' &&
     isListOf(progress.state, isChange) &&
+    isListOf(progress.cancels ?? [], isText) &&
     isListOf(progress.sends, isRecord)
   )
 }
@@ -113,6 +116,7 @@ const isChange = (change: unknown): boolean =>
 
 function isCall(call: unknown): boolean {
   if (!isRecord(call) || !Number.isInteger(call.id)) return false
+  if (call.op === 'sleep') return Number.isFinite(call.ms)
   if (call.op === 'ask') return isId(call.to) && call.content !== undefined
   return (
     call.op === 'fetch' || ((call.op === 'sample' || call.op === 'elicit') && isRecord(call.params))
@@ -128,10 +132,13 @@ function checkSends(sends: Extract<Progress, { kind: 'done' }>['sends']): void {
     inReplyTo = to,
     performative = 'inform',
     afterMs = 0,
+    timer = to,
   } of sends) {
     if (!isId(to) || !isId(conversation) || !isId(inReplyTo)) {
       throw new Error(`receivers and ids must be text of 1 to ${idCharactersMax} characters`)
     }
+    if (!isText(timer) || timer === '' || timer.length > timerCharactersMax)
+      throw new Error(`the id of a timer must be text of 1 to ${timerCharactersMax} characters`)
     if (!isPerformative(performative))
       throw new Error(`there is no performative ${JSON.stringify(performative)}`)
     if (!Number.isFinite(afterMs)) throw new Error('a delay must be a number of milliseconds')

@@ -38,14 +38,16 @@ export class JavaScriptSandbox implements Sandbox {
     this.#take = this.#vm.getProp(this.#guest, 'take')
   }
 
-  begin({ message, text, at }: TurnInput): Progress {
+  begin({ message, text, at, seed }: TurnInput): Progress {
     this.#computedMs = 0
     this.#at = at
     return this.#atTime(at, () => {
       const result = this.#call(
         this.#begin,
         this.#vm.newString(text),
-        this.#vm.newNumber(hashOf(message.message_id)),
+        seed === undefined
+          ? this.#vm.newNumber(hashOf(message.message_id))
+          : this.#vm.newString(seed),
       )
       return result === '' ? this.#runJobs() : (JSON.parse(result) as Progress)
     })

@@ -30,6 +30,7 @@ interface Home {
 interface Batch {
   readonly messages: readonly Message[]
   readonly at: number
+  readonly seeds?: readonly (string | undefined)[] | undefined
   /** Present when the sandbox is to be made first. */
   readonly plan: SandboxPlan | null
 }
@@ -72,11 +73,11 @@ export class WorkerPool {
 
   /** Runs turns one after the other.
    *  @returns what came of the first few; only the last may have failed or wait. The others had no effect and may be given again. */
-  async run(sandbox: string, { messages, at, plan }: Batch): Promise<Ran[]> {
+  async run(sandbox: string, { messages, at, seeds, plan }: Batch): Promise<Ran[]> {
     if (plan !== null) this.#settle(sandbox, plan)
     const texts = firstTexts(messages.slice(0, this.#harmless.get(sandbox)))
     this.#harmless.delete(sandbox)
-    return this.#proceed({ op: 'turns', sandbox, messages: texts, at, plan })
+    return this.#proceed({ op: 'turns', sandbox, messages: texts, at, seeds, plan })
   }
 
   /** Goes on with a turn that waited for an answer. @returns null when its sandbox is gone. */

@@ -4,6 +4,8 @@ import type { AgentKind, Limits, Message, Offers, Performative } from '../state/
 /** What a sandbox is made from. */
 export interface SandboxPlan {
   readonly name: string
+  /** Of the instance, when the agent was addressed as `name/key`. */
+  readonly key?: string | undefined
   readonly app: string
   readonly kind: AgentKind
   readonly code: Uint8Array
@@ -21,6 +23,8 @@ export interface Sent {
   readonly inReplyTo?: string | undefined
   /** Handled so many ms later. */
   readonly afterMs?: number
+  /** The id by which the agent can cancel or replace a delayed message to itself. */
+  readonly timer?: string
 }
 
 /** For the model of the MCP client that called, or for its user. */
@@ -36,6 +40,7 @@ export type Notice =
 /** What an agent waits for in the middle of a turn. */
 export type Call =
   | (CallerQuestion & { readonly id: number })
+  | { readonly id: number; readonly op: 'sleep'; readonly ms: number }
   | { readonly id: number; readonly op: 'ask'; readonly to: string; readonly content: unknown }
   | {
       readonly id: number
@@ -52,11 +57,15 @@ export type Progress =
       readonly kind: 'done'
       readonly state: readonly StateChange[]
       readonly sends: readonly Sent[]
+      /** Timers of earlier turns that must not fire. */
+      readonly cancels?: readonly string[] | undefined
       readonly notices: readonly Notice[]
     }
   | {
       readonly kind: 'waiting'
       readonly calls: readonly Call[]
+      /** Calls whose answers the agent no longer wants. */
+      readonly aborted?: readonly number[] | undefined
       readonly notices: readonly Notice[]
     }
 
@@ -70,6 +79,8 @@ export type Ended = Exclude<Ran, { kind: 'waiting' }>
 export interface TurnInput {
   readonly message: Message
   readonly at: number
+  /** 32 hex digits. Without it, random numbers derive from the message id, as in recordings of earlier releases. */
+  readonly seed?: string | undefined
   /** The message as JSON. */
   readonly text: string
 }
@@ -91,6 +102,8 @@ export type Task =
       readonly sandbox: string
       readonly messages: readonly string[]
       readonly at: number
+      /** One for each message. */
+      readonly seeds?: readonly (string | undefined)[] | undefined
       /** Present when the sandbox is to be made first. */
       readonly plan: SandboxPlan | null
     }

@@ -121,7 +121,13 @@ function offersOf({ sandbox }: Held): Outcome {
 function stepsOf(task: Extract<Task, { sandbox: string }>, sandbox: Sandbox): (() => Progress)[] {
   if (task.op === 'answer') return [() => sandbox.answer(task.call, task.answer)]
   return task.messages.map(
-    (text) => () => sandbox.begin({ message: JSON.parse(text) as Message, text, at: task.at }),
+    (text, position) => () =>
+      sandbox.begin({
+        message: JSON.parse(text) as Message,
+        text,
+        at: task.at,
+        seed: task.seeds?.[position],
+      }),
   )
 }
 
