@@ -29,7 +29,10 @@ const roles: readonly (readonly [RegExp, CallerRole])[] = [
     /^POST \/v1\/(backups|breakers\/|emergency\/|memory\/gc$|profiles$|queues\/replay$)/,
     'operator',
   ],
-  [/^POST \/v1\/(agents-suspend$|agents\/:name\/(suspend|resume)$|messages\/analyze$)/, 'operator'],
+  [
+    /^POST \/v1\/(agents-(suspend|resume)$|agents\/:name\/(suspend|resume)$|messages\/analyze$)/,
+    'operator',
+  ],
 ]
 
 /** Changes by operators and administrators are audited, without their bodies, which hold code and secrets. */

@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import { issueOrder } from '../control/emergency-orders.js'
 import { deadLetterRow } from '../control/queues.js'
 import type { QueueRow } from '../control/queues.js'
 import { CaxtonError } from '../base/errors.js'
@@ -8,6 +9,7 @@ import type { Resources } from '../observe/resources.js'
 import { admittedPercentage, breakerOf, sheddingOf } from '../state/admission.js'
 import type { Breaker } from '../state/admission.js'
 import { priorities } from '../state/types.js'
+import type { Wanted } from '../state/types.js'
 import { needed, readDuration } from './operations.js'
 
 const set = (host: Host, key: string, value: unknown): Promise<unknown> =>
@@ -70,19 +72,12 @@ function resourceRoutes(host: Host, app: FastifyInstance): void {
     const { rows, silent } = await host.reports.gather<LatencySummary & { agent: string }>('slow')
     return { rows: rows.filter(({ p99Ms }) => p99Ms >= thresholdMs), silent }
   })
-  app.post<{ Body: { priority?: string } }>('/v1/agents-suspend', async ({ body }) => {
-    const level = needed('priority', body.priority)
-    if (!(level in priorities)) {
-      throw new CaxtonError('ERR_PRIORITY', 400, `there is no priority ${level}`)
-    }
-    const limit = priorities[level as keyof typeof priorities]
-    const agents = host.machine
-      .agents()
-      .filter(({ priority, wanted }) => priority <= limit && wanted === 'running')
-      .map(({ name }) => name)
-    await host.proposals.settle({ kind: 'want', at: Date.now(), agents, wanted: 'suspended' })
-    return { suspended: agents }
-  })
+  app.post<{ Body: { priority?: string } }>('/v1/agents-suspend', async ({ body }) => ({
+    suspended: await wantUpTo(host, body.priority, 'suspended'),
+  }))
+  app.post<{ Body: { priority?: string } }>('/v1/agents-resume', async ({ body }) => ({
+    resumed: await wantUpTo(host, body.priority, 'running'),
+  }))
   app.post<{ Body: { percentage?: number; duration?: string } }>(
     '/v1/cluster/shed-load',
     async ({ body }) => {
@@ -95,6 +90,21 @@ function resourceRoutes(host: Host, app: FastifyInstance): void {
       return { percentage, until: percentage === 0 ? null : new Date(until).toISOString() }
     },
   )
+}
+
+/** Suspends or resumes the agents of a priority and below. @returns the names of those that changed. */
+async function wantUpTo(host: Host, given: string | undefined, wanted: Wanted): Promise<string[]> {
+  const level = needed('priority', given)
+  if (!Object.hasOwn(priorities, level)) {
+    throw new CaxtonError('ERR_PRIORITY', 400, `there is no priority ${level}`)
+  }
+  const limit = priorities[level as keyof typeof priorities]
+  const agents = host.machine
+    .agents()
+    .filter((agent) => agent.priority <= limit && agent.wanted !== wanted)
+    .map(({ name }) => name)
+  await host.proposals.settle({ kind: 'want', at: Date.now(), agents, wanted })
+  return agents
 }
 
 function breakerRoutes(host: Host, app: FastifyInstance): void {
@@ -135,8 +145,8 @@ function breakerRoutes(host: Host, app: FastifyInstance): void {
 
 /** Orders to each node that need no majority. */
 function emergencyRoutes(host: Host, app: FastifyInstance): void {
-  app.post('/v1/emergency/stop', () => host.reports.gather('emergency-stop'))
-  app.post('/v1/emergency/resume', () => host.reports.gather('emergency-resume'))
+  app.post('/v1/emergency/stop', () => issueOrder(host, { stopped: true }))
+  app.post('/v1/emergency/resume', () => issueOrder(host, { stopped: false }))
 }
 
 function partitionRoutes(host: Host, app: FastifyInstance): void {

@@ -75,13 +75,14 @@ async function profile(host: Host, name: string, duration: string): Promise<unkn
   const { node } = residentOf(host, name).agent
   const query = { agent: name, duration_ms: String(readDuration(duration)) }
   const timeoutMs = readDuration(duration) + 10_000
-  const { rows } = await host.reports.gather<{ profile: unknown; latency: unknown }>(
+  const { rows, silent } = await host.reports.gather<{ profile: unknown; latency: unknown }>(
     'profile',
     query,
     { timeoutMs, ...(node === null ? {} : { only: node }) },
   )
   const [found] = rows
   if (found !== undefined && found.profile !== null) return found
+  if (silent[0] !== undefined) throw new CaxtonError('ERR_UNREACHABLE', 503, silent[0].reason)
   throw new CaxtonError('ERR_NOT_RUNNING', 409, `the worker of ${name} gave no profile`, {
     help: 'see `caxton agent list`, then try again',
   })

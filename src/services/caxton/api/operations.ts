@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { rebalance } from '../control/balance.js'
+import { failedStep } from '../control/job.js'
 import type { Job } from '../control/job.js'
 import { addNode, isolateNode, rebuildNode, rejoinNode, removeNode } from '../control/nodes.js'
 import {
@@ -9,6 +10,7 @@ import {
   rollBack,
   startRolling,
 } from '../control/rolling-orders.js'
+import { startNode } from '../control/start.js'
 import { statusOfPlan } from '../control/rolling.js'
 import type { RollingPlan } from '../control/rolling.js'
 import { durationMs } from '../config/config.js'
@@ -38,8 +40,10 @@ export function operationRoutes(host: Host, app: FastifyInstance): void {
       streamRows(reply, run(body ?? {})),
     )
   }
-  app.post('/v1/cluster/start', () => ({
-    rows: host.nodes().map(({ id }) => ({ node: id, step: 'start', result: 'runs already' })),
+  app.post('/v1/cluster/start', async () => ({
+    rows: await Promise.all(
+      host.nodes().map(({ id }) => startNode(id, () => host.peers.call(id, 'start', {}))),
+    ),
   }))
   app.post<{ Body: { dry_run?: boolean } }>('/v1/cluster/rebalance', async ({ body }) => ({
     rows: await rebalance(host, { dryRun: body.dry_run === true }),
@@ -75,11 +79,14 @@ const shown = (plan: RollingPlan): unknown => statusOfPlan(plan, Date.now())
 async function* stopAll(host: Host): Job {
   for (const { id } of host.nodes()) {
     if (id === host.id) continue
-    const result = await host.peers.call(id, 'stand-by', {}).then(
-      () => 'on standby',
-      (error: unknown) => (error as Error).message,
+    const stopped = { node: id, step: 'stop', result: 'on standby' }
+    yield await host.peers.call(id, 'stand-by', {}).then(
+      () => stopped,
+      (error: unknown) => {
+        const { code, message } = error as CaxtonError
+        return code === 'ERR_STANDBY' ? stopped : failedStep(id, 'stop', message)
+      },
     )
-    yield { node: id, step: 'stop', result }
   }
   yield { node: host.id, step: 'stop', result: 'on standby' }
   setTimeout(() => {

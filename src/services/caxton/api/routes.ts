@@ -1,7 +1,7 @@
 import { limitBodies } from 'clustor/admin'
 import type { AdminRoutes } from 'clustor/admin'
 import { ClustorError } from 'clustor'
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { limitClients } from '../network/client-limit.js'
@@ -59,12 +59,29 @@ export const apiRoutes =
       done()
     })
     await app.register((scope, _options, done) => {
+      countResponses(host, scope)
       limitClients(scope)
       limitBodies(scope)
       for (const add of forClients) add(host, scope)
       done()
     })
   }
+
+/** Refusals that a limit or an operator asked for. They say nothing about the health of a version. */
+const backpressure: ReadonlySet<string> = new Set(['queue-full', 'shed', 'breaker-open'])
+
+/** Records what clients got, for the canary of an upgrade. */
+function countResponses(host: Host, app: FastifyInstance): void {
+  const refused = new WeakSet<FastifyRequest>()
+  app.addHook('onError', (request, _reply, error, done) => {
+    if (backpressure.has(error.code)) refused.add(request)
+    done()
+  })
+  app.addHook('onResponse', (request, reply, done) => {
+    if (!refused.has(request)) host.responses.add(reply.statusCode)
+    done()
+  })
+}
 
 /** Every refusal has a code, a sentence, and what helps. */
 function answerErrors(app: FastifyInstance): void {

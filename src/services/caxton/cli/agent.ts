@@ -77,8 +77,20 @@ function steering(agent: Command): void {
   agent
     .command('resume')
     .description('let a suspended or failed agent run again')
-    .argument('<name>')
-    .action(async (name: string, _flags: unknown, command: Command) => {
+    .argument('[name]')
+    .option('--priority <level>', 'all suspended agents of this priority and below')
+    .action(async (name: string | undefined, flags: { priority?: string }, command: Command) => {
+      if (name === undefined) {
+        if (flags.priority === undefined) command.error('error: specify an agent or --priority')
+        const all = await ApiClient.of(command).post<{ resumed: string[] }>(
+          '/v1/agents-resume',
+          flags,
+        )
+        print(command, all, ({ resumed }) => {
+          console.log([`${resumed.length} agents resumed`, ...resumed].join('\n  '))
+        })
+        return
+      }
       const path = `/v1/agents/${encodeURIComponent(name)}/resume`
       const answer = await ApiClient.of(command).post<AgentRow>(path)
       print(command, answer, ({ name: found, status }) => console.log(`${found} ${status}`))

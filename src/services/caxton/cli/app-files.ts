@@ -3,6 +3,7 @@ import path from 'node:path'
 import { parse } from 'yaml'
 import type { GivenAgent } from '../agents/deploy.js'
 import { ConfigError } from '../config/config.js'
+import { substitute } from '../config/variables.js'
 import { bundle } from './bundle.js'
 import { isRemote, readRemote } from './remote-agent.js'
 
@@ -91,7 +92,7 @@ function withVariables(agent: GivenAgent): GivenAgent {
   const granted = Object.entries(secrets ?? {}).filter(([host]) => grantOf(host) !== '')
   return {
     ...agent,
-    env: expand(env ?? {}, () => ''),
+    env: expand(env ?? {}, warnUnset),
     hosts: [hosts]
       .flat()
       .map(grantOf)
@@ -104,7 +105,7 @@ function withVariables(agent: GivenAgent): GivenAgent {
 
 /** A URL grants its origin. */
 function grantOf(given: string): string {
-  const { host = '' } = expand({ host: given }, () => '')
+  const { host = '' } = expand({ host: given }, warnUnset)
   return isRemote(host) ? new URL(host).origin : host
 }
 
@@ -124,12 +125,22 @@ function expand(
   return Object.fromEntries(
     Object.entries(env).map(([name, value]) => [
       name,
-      String(value).replace(
-        /\$\{(\w+)\}/g,
-        (_, variable: string) => process.env[variable] ?? unset(variable),
-      ),
+      substitute(String(value), process.env, unset),
     ]),
   )
+}
+
+const warned = new Set<string>()
+
+/** Not an error, because existing apps rely on the empty text. */
+function warnUnset(variable: string): string {
+  if (!warned.has(variable)) {
+    console.error(
+      `warning: \${${variable}} is not set and counts as empty; set it, or write \${${variable}:-} if it is optional`,
+    )
+  }
+  warned.add(variable)
+  return ''
 }
 
 function missingSecret(variable: string): never {

@@ -54,7 +54,7 @@ const nodeJobs = [
 ] as const
 
 /** Prints each step when it is done. */
-async function runJob(command: Command, name: string, body: unknown): Promise<void> {
+export async function runJob(command: Command, name: string, body: unknown): Promise<void> {
   const isJson = command.optsWithGlobals<{ json?: boolean }>().json === true
   if (!isJson) console.log(jobLine('NODE', 'STEP', 'RESULT'))
   for await (const line of ApiClient.of(command).lines(`/v1/cluster/${name}`, body)) {
@@ -63,6 +63,7 @@ async function runJob(command: Command, name: string, body: unknown): Promise<vo
     if (row.error !== undefined) {
       throw new ApiError(row.code ?? 'ERR_JOB', 500, row.error, row.help ?? null)
     }
+    if (row.failed === true) process.exitCode = 1
     console.log(isJson ? line : jobLine(row.node, row.step, row.result))
   }
 }
@@ -77,6 +78,10 @@ async function startAll({ verify }: { verify?: boolean }, command: Command): Pro
     console.log(jobLine('NODE', 'STEP', 'RESULT'))
     for (const { node, step, result } of rows) console.log(jobLine(node, step, result))
   })
+  if (answer.rows.some(({ failed }) => failed === true)) {
+    process.exitCode = 1
+    return
+  }
   if (verify !== true) return
   const end = Date.now() + 60_000
   for (;;) {

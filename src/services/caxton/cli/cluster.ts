@@ -182,7 +182,7 @@ interface VerifyAnswer {
 function consistency(cluster: Command): void {
   cluster
     .command('verify')
-    .description('compare the states of all nodes; exit code 1 when one differs')
+    .description('compare the states of all nodes; exit code 1 when one differs or is missing')
     .option('--deep', 'also verify their logs on disk')
     .option('--node <node>', 'check only this node')
     .action(async (flags: { deep?: boolean; node?: string }, command: Command) => {

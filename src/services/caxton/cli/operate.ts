@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import type { QueueRow } from '../control/queues.js'
 import type { Resources } from '../observe/resources.js'
 import { ApiClient } from './api-client.js'
+import { runJob } from './cluster-change.js'
 import { percent } from './cluster.js'
 import { duration, print, printSilent, printTable, size } from './output.js'
 import type { Silent } from './output.js'
@@ -233,10 +234,7 @@ async function emergencyStop(flags: StopFlags, command: Command): Promise<void> 
     const { id } = await api.post<{ id: string }>('/v1/backups', { destination })
     console.log(`state: ${id} in ${destination}`)
   }
-  if (cluster !== true) return
-  for await (const line of api.lines('/v1/cluster/stop', {})) {
-    if (line !== '') console.log(Object.values(JSON.parse(line) as object).join('  '))
-  }
+  if (cluster === true) await runJob(command, 'stop', {})
 }
 
 export async function writeReport(file: string, bytes: Uint8Array | string): Promise<void> {

@@ -19,15 +19,17 @@ export interface Silent {
 
 /** Names those who did not answer, on standard error: tables stay tables. */
 export function printSilent(silent: readonly Silent[]): void {
-  for (const { reason } of silent) console.error(`missing: ${reason}`)
+  for (const { node, reason } of silent)
+    console.error(`missing: ${reason.startsWith(`${node} `) ? reason : `${node}: ${reason}`}`)
 }
 
-/** With --json what the API answered, else what a person reads. */
+/** With --json what the API answered, else what a person reads. An answer that lacks a node makes the exit code 1. */
 export function print<Answer>(
   command: Command,
   answer: Answer,
   show: (answer: Answer) => void,
 ): void {
+  if (((answer as { silent?: readonly Silent[] }).silent?.length ?? 0) > 0) process.exitCode = 1
   if (command.optsWithGlobals<{ json?: boolean }>().json === true) {
     console.log(JSON.stringify(answer, null, 2))
   } else {

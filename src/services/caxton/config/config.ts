@@ -3,6 +3,7 @@ import { didYouMeanKey, parseDuration } from 'clustor/service'
 import { parse } from 'yaml'
 import { settings } from './settings.js'
 import type { SettingName, Settings, Source } from './settings.js'
+import { parseWithVariables, substitute } from './variables.js'
 
 /** A configuration in force, and where each value came from. */
 export interface Config {
@@ -42,19 +43,38 @@ export function readConfigFile(
   file: string,
   environment: NodeJS.ProcessEnv = process.env,
 ): Partial<Record<SettingName, unknown>> {
-  const text = readFileSync(file, 'utf8').replace(/\$\{(\w+)\}/g, (_, variable: string) => {
-    const value = environment[variable]
-    if (value !== undefined) return value
-    throw new ConfigError(`${file} uses \${${variable}}, which is not set in the environment`)
-  })
   const found: Partial<Record<SettingName, unknown>> = {}
-  flatten(parse(text), '', (key, value) => {
+  flatten(parseFile(file, environment), '', (key, value) => {
     const name = names.find((candidate) => candidate === key)
     if (name === undefined)
       throw new ConfigError(`${file}: there is no setting ${key}${didYouMeanKey(key, names)}`)
     found[name] = readValue(name, value, file)
   })
   return found
+}
+
+function parseFile(file: string, environment: NodeJS.ProcessEnv): unknown {
+  const text = readFileSync(file, 'utf8')
+  const expand = (part: string): string =>
+    substitute(part, environment, (variable) => {
+      throw new ConfigError(
+        `${file} uses \${${variable}}, which is not set in the environment; set it, or write \${${variable}:-default}`,
+      )
+    })
+  const isTyped = (key: string): boolean =>
+    key === '' ||
+    names.some((name) =>
+      name === key ? settings[name].kind !== 'text' : name.startsWith(`${key}.`),
+    )
+  const tree = parseWithVariables(text, { expand, isTyped })
+  if (tree !== undefined) return tree
+  // Earlier releases substituted before parsing, so a variable may stand for whole lines.
+  const expanded = expand(text)
+  try {
+    return parse(expanded)
+  } catch (error) {
+    throw new ConfigError(`${file} is not valid YAML: ${(error as Error).message}`)
+  }
 }
 
 function flatten(tree: unknown, prefix: string, add: (key: string, value: unknown) => void): void {

@@ -3,7 +3,16 @@ export interface JobRow {
   readonly node: string
   readonly step: string
   readonly result: string
+  /** The step did not reach its goal, and the command exits with 1. */
+  readonly failed?: true
 }
+
+export const failedStep = (node: string, step: string, result: string): JobRow => ({
+  node,
+  step,
+  result,
+  failed: true,
+})
 
 export type Job = AsyncGenerator<JobRow, void, undefined>
 

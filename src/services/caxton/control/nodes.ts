@@ -6,7 +6,7 @@ import { withClusterPort } from '../config/discovery.js'
 import type { Members } from '../config/members.js'
 import type { NodeRecord } from '../state/types.js'
 import type { Job, JobRow } from './job.js'
-import { waitUntil } from './job.js'
+import { failedStep, waitUntil } from './job.js'
 import { changeMember, excludeIsolated } from './raft-member.js'
 import { verifyCluster } from './verify.js'
 
@@ -36,8 +36,9 @@ export async function drain(host: Host, node: string, to: NodeRecord['fence']): 
   const count = agentsOn(host, node)
   await fence(host, node, to)
   const isDone = await waitUntil(() => agentsOn(host, node) === 0, moveTimeoutMs)
-  const result = isDone ? `${count} agents moved` : `${agentsOn(host, node)} agents are left`
-  return { node, step: 'move agents', result }
+  const step = 'move agents'
+  if (isDone) return { node, step, result: `${count} agents moved` }
+  return failedStep(node, step, `${agentsOn(host, node)} agents are left`)
 }
 
 /** Invites a waiting node, and sees it through until it has a vote. */
@@ -53,7 +54,9 @@ export async function* addNode(host: Host, address: string): Job {
     joinTimeoutMs,
   )
   if (host.node.hasControl) await excludeIsolated(host)
-  yield { node, step: 'join', result: isThere ? 'joined' : 'not seen yet; see its log' }
+  yield isThere
+    ? { node, step: 'join', result: 'joined' }
+    : failedStep(node, 'join', 'not seen yet; see its log')
 }
 
 /** Who belongs to the cluster, for a node of an earlier release that is to find it. */
@@ -148,7 +151,10 @@ export async function* rebuildNode(host: Host, node: string): Job {
     async () => isNew() && (await statusOf(host, node)) === 'OK',
     joinTimeoutMs,
   )
-  yield { node, step: 'fetch from peers', result: isBack ? 'matches the others' : 'still behind' }
+  const step = 'fetch from peers'
+  yield isBack
+    ? { node, step, result: 'matches the others' }
+    : failedStep(node, step, 'still behind')
 }
 
 export async function* rejoinNode(host: Host, node: string): Job {

@@ -4,6 +4,7 @@ import { ownBundle } from '../observe/bundle.js'
 import { installRenewal, requestRenewal } from 'clustor/security'
 import type { Credentials } from 'clustor/security'
 import { hostsOf } from '../config/credentials.js'
+import { receiveOrder } from './emergency-orders.js'
 import { ownState } from './partition.js'
 import { ownPerformance } from './performance.js'
 import { ownQueues } from './queues.js'
@@ -18,16 +19,16 @@ export function addReports(host: Host): void {
   reports.add('queues', () => ownQueues(host))
   reports.add('slow', () => ownLatencies(host))
   reports.add('resources', () => ({ ...host.resources.read(), agents: host.agentsHere().length }))
-  reports.add('emergency-stop', async () => {
-    const stopped = host.agentsHere().length
-    await host.emergency.stop()
-    return { stopped }
-  })
-  reports.add('emergency-resume', async () => {
-    await host.emergency.resume()
-    host.delivery.loops.wakeAll()
-    return { agents: host.agentsHere().length }
-  })
+  reports.add('emergency-stop', async (query) => ({
+    stopped: host.agentsHere().length,
+    ...(await receiveOrder(host, { stopped: true }, query)),
+  }))
+  reports.add('emergency-resume', async (query) => ({
+    agents: host.agentsHere().length,
+    ...(await receiveOrder(host, { stopped: false }, query)),
+  }))
+  reports.add('emergency-order', () => host.emergency.order)
+  reports.add('responses', ({ last_ms: lastMs }) => host.responses.within(Number(lastMs)))
   reports.add('replay-outbox', () => host.outbox.replay())
   reports.add('logs', ({ agent = '' }) => host.logs.of(agent))
   reports.add('bundle', () => ownBundle(host))

@@ -1,11 +1,13 @@
 import type { Host } from '../host/host.js'
 import { brokenMs } from '../state/agents.js'
 import { rebalance } from './balance.js'
+import { excessErrors } from './canary.js'
+import type { ResponseCounts } from './canary.js'
 import { hookTimeoutMs } from './hooks.js'
 import { planOf, storePlan } from './rolling-orders.js'
 import { waitUntil } from './job.js'
 import { drain } from './nodes.js'
-import { nextStep } from './rolling.js'
+import { hasOnlyCanary, nextStep } from './rolling.js'
 import type { RollingPlan } from './rolling.js'
 
 const everyMs = 250
@@ -51,13 +53,14 @@ export class RollingDriver {
         ? this.#begin(plan, next.node)
         : this.#change(plan, plan.current))
     } else if (next.kind === 'observe') {
-      this.#assertHealthy(plan)
+      await this.#observe(plan)
     }
   }
 
   /** The plan names a node before it is touched, so that a rollback includes it and a new leader does not restart it twice. */
   async #begin(plan: RollingPlan, node: string): Promise<void> {
     const host = this.#host
+    if (hasOnlyCanary(plan)) await this.#observe(plan)
     // Taking one more node away could cost the majority.
     for (const { id } of plan.isRollback ? [] : host.nodes()) await this.#reach(id)
     await storePlan(host, { ...plan, current: { node, startedAt: this.#recordOf(node).startedAt } })
@@ -157,6 +160,23 @@ export class RollingDriver {
   }
 
   /** A breach stops the rest, and leaves the decision to a person. */
+  async #observe(plan: RollingPlan): Promise<void> {
+    const [canary = ''] = plan.done
+    const hasAnswered = await waitUntil(async () => {
+      this.#assertHealthy(plan)
+      const query = { last_ms: String(Date.now() - (plan.canarySince ?? 0)) }
+      const { rows, silent } = await this.#host.reports.gather<ResponseCounts>('responses', query)
+      // A node of an earlier release has no row.
+      const own = rows.find(({ node }) => node === canary)
+      const others = rows.filter((row) => row !== own)
+      const excess = own === undefined ? null : excessErrors(own, others)
+      if (excess !== null) throw new Error(`the canary ${canary} ${excess}`)
+      return silent.every(({ node }) => node !== canary)
+    }, silenceMsMax)
+    if (!hasAnswered)
+      throw new Error(`the canary ${canary} has failed to answer for ${silenceMsMax / 1_000} s`)
+  }
+
   #assertHealthy({ done: [canary = ''], canarySince, canaryStartedAt }: RollingPlan): void {
     const { gossip, machine } = this.#host
     if (gossip.members().find(({ id }) => id === canary)?.status === 'failed')

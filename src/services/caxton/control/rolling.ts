@@ -35,14 +35,17 @@ export type NextStep =
   | { readonly kind: 'complete' }
   | { readonly kind: 'nothing' }
 
+/** Whether an upgrade has changed its canary and no other node. */
+export const hasOnlyCanary = ({ kind, isRollback, done }: RollingPlan): boolean =>
+  kind === 'upgrade' && !isRollback && done.length === 1
+
 /** What a plan needs next: nothing but its own state and the time decide. */
 export function nextStep(plan: RollingPlan, now: number): NextStep {
   if (plan.state !== 'running') return { kind: 'nothing' }
   const node = plan.nodes.find((name) => !plan.done.includes(name))
   if (node === undefined) return { kind: 'complete' }
   const observesUntil = (plan.canarySince ?? 0) + plan.canaryDurationMs
-  const isObserving = plan.kind === 'upgrade' && !plan.isRollback && plan.done.length === 1
-  return isObserving && now < observesUntil
+  return hasOnlyCanary(plan) && now < observesUntil
     ? { kind: 'observe', untilMs: observesUntil }
     : { kind: 'node', node }
 }

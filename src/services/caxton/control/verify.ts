@@ -50,10 +50,11 @@ export async function verifyCluster(
   const agreed = mostFrequent(rows.map(({ digest }) => digest))
   const verified = rows.map((row) => ({ ...row, status: judge(row, agreed) }))
   const shown = verified.filter((row) => node === undefined || row.node === node)
+  const missing = silent.filter((entry) => node === undefined || entry.node === node)
   return {
     rows: shown,
-    silent: silent.filter((entry) => node === undefined || entry.node === node),
-    sound: shown.length > 0 && shown.every(({ status }) => status === 'OK'),
+    silent: missing,
+    sound: missing.length === 0 && shown.length > 0 && shown.every(({ status }) => status === 'OK'),
   }
 }
 

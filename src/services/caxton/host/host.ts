@@ -8,6 +8,7 @@ import type { Credentials } from 'clustor/security'
 import { SharedPort } from 'clustor/service'
 import type { LegacyAccess } from 'clustor/service'
 import type { Registry } from 'prom-client'
+import { RecentResponses } from '../control/canary.js'
 import { Emergency } from '../control/emergency.js'
 import { Callers } from '../messages/callers.js'
 import { WorkerPool } from '../sandbox/pool.js'
@@ -19,6 +20,7 @@ import { TraceStore } from '../observe/trace-store.js'
 import { openCredentials } from '../config/credentials.js'
 import type { AppliedEvent } from '../state/events.js'
 import { AgentMachine } from '../state/machine.js'
+import { emergencyGate } from '../state/types.js'
 import { version } from '../version.js'
 import type { Config } from '../config/config.js'
 import { Digests } from '../observe/digests.js'
@@ -67,6 +69,7 @@ export class Host {
   readonly measures = new Measures()
   readonly logs = new AgentLogs()
   readonly resources = new ResourceMeter()
+  readonly responses = new RecentResponses()
   readonly pool: WorkerPool
   readonly peers: Peers
   readonly reports: Reports
@@ -76,6 +79,8 @@ export class Host {
   outbox!: Outbox
   credentials: Credentials | null = null
   emergency!: Emergency
+  /** How far this start has looked for an emergency stop that it missed: its peers were `asked`, and then the log was read. */
+  emergencyCheck: 'pending' | 'asked' | 'current' = 'pending'
   node!: Node
   partition!: Partition<AgentMachine>
   delivery!: Delivery
@@ -131,6 +136,7 @@ export class Host {
       clientListen: 'none',
       machines: { [partitionName]: () => this.#newMachine() },
       partitions: [partitionName],
+      gates: [emergencyGate],
       adopt: true,
       rejoinWhenStale: true,
       votersMax: everyNode,
@@ -264,7 +270,7 @@ export class Host {
       callers,
       settings: this.config.values,
       fetch: fetchGranted,
-      isStopped: () => !this.isOpen || this.emergency.isStopped,
+      isStopped: () => !this.isOpen || this.emergency.isStopped || this.#awaitsEmergencyCheck(),
       hasEnded: (name) => this.#ended.has(name),
     })
     this.gossip = new Gossip({
@@ -276,6 +282,12 @@ export class Host {
     })
     this.isOpen = true
     this.registered = this.#register()
+  }
+
+  /** Without a majority the log cannot be read, and only fast agents run. */
+  #awaitsEmergencyCheck(): boolean {
+    const check = this.emergencyCheck
+    return check === 'pending' || (check === 'asked' && this.delivery.lease.held)
   }
 
   #hear(events: readonly AppliedEvent[]): void {

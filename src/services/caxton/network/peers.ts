@@ -75,10 +75,10 @@ const unreachable = (node: string, reason: string): CaxtonError =>
     details: reason,
   })
 
-/** `fetch` hides the reason in the cause. */
+/** `fetch` hides the reason in the cause, and the `code` of a DOMException is a number. */
 export function reasonOf(error: unknown): string {
-  const { cause, message, code } = error as NodeJS.ErrnoException & {
-    cause?: { code?: string; message?: string }
-  }
-  return cause?.code ?? cause?.message ?? code ?? message
+  const { cause, name, message, code } = error as Error & { code?: unknown }
+  if (name === 'TimeoutError') return 'timed out'
+  if (cause instanceof Error) return reasonOf(cause)
+  return typeof code === 'string' ? code : message
 }

@@ -1,5 +1,6 @@
 import { savePeers } from '../config/discovery.js'
 import { catalogPrefix } from '../control/backup.js'
+import { EmergencySync } from '../control/emergency-orders.js'
 import { Healing } from '../control/healing.js'
 import { addReports } from '../control/reports.js'
 import { applyRestore, saveCatalog } from '../control/restore.js'
@@ -37,7 +38,11 @@ export function beginDuties(host: Host): () => void {
       saveCatalog(host).catch(warn('The list of backups was not saved'))
   })
   host.registered.then(() => applyRestore(host)).catch(warn('The backup was not restored'))
-  const running = [new Healing(host), new RollingDriver(host)]
+  const running = [
+    new Healing(host),
+    new RollingDriver(host),
+    new EmergencySync(host, warn('An emergency order was not saved')),
+  ]
   return () => {
     for (const duty of running) duty.close()
   }

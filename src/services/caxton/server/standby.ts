@@ -1,7 +1,7 @@
 import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
+import { startNode } from '../control/start.js'
 import type { Host } from '../host/host.js'
-import { HttpCaller } from '../network/http-call.js'
 import { IdleListener } from '../network/idle-listener.js'
 
 /** Time for the response to the start request to leave before the listener closes. */
@@ -11,7 +11,7 @@ const responseMs = 100
 export function standbyOf(host: Host): (signal: AbortSignal) => Promise<void> {
   const others = host.nodes().filter(({ id }) => id !== host.id)
   const credentials = host.credentials?.retain() ?? null
-  const legacy = host.legacyAccess
+  const { legacyAccess: legacy, peers } = host
   return async (signal) => {
     const resumed = new AbortController()
     const resume = (): { node: string; step: string; result: string } => {
@@ -26,8 +26,10 @@ export function standbyOf(host: Host): (signal: AbortSignal) => Promise<void> {
         'GET /v1/cluster': () => ({ status: 'STANDBY', operations: 'NONE' }),
         'POST /v1/peer/start': resume,
         'POST /v1/cluster/start': async () => {
-          const caller = new HttpCaller(credentials)
-          const started = others.map(({ id, address }) => startPeer(caller, id, address))
+          peers.useCredentials(credentials)
+          const started = others.map(({ id, address }) =>
+            startNode(id, () => peers.callAddress(id, address, 'start', {})),
+          )
           return { rows: [...(await Promise.all(started)), resume()] }
         },
       },
@@ -36,23 +38,7 @@ export function standbyOf(host: Host): (signal: AbortSignal) => Promise<void> {
     if (!ended.aborted) await once(ended, 'abort')
     await delay(responseMs)
     await listener.close()
+    peers.close()
     credentials?.close()
   }
-}
-
-async function startPeer(
-  caller: HttpCaller,
-  node: string,
-  address: string,
-): Promise<{ node: string; step: string; result: string }> {
-  const answer = await caller
-    .post(`${address}/v1/peer/start`, {}, { timeoutMs: 5_000 })
-    .catch(() => null)
-  const result =
-    answer === null
-      ? 'does not answer: start its process'
-      : answer.status < 300
-        ? 'started'
-        : 'runs already'
-  return { node, step: 'start', result }
 }

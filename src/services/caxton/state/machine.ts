@@ -14,7 +14,7 @@ import type { AppliedEvent, Happened } from './events.js'
 import { Post } from './post.js'
 import { readAllRecords, readRecords, writeRecord } from './records.js'
 import type { SnapshotRecord } from './records.js'
-import { accessRulesKey } from './types.js'
+import { accessRulesKey, emergencyKey } from './types.js'
 import type { Agent, NodeRecord, Waiting } from './types.js'
 
 type CommandOf<Kind extends Command['kind']> = Extract<Command, { readonly kind: Kind }>
@@ -107,13 +107,15 @@ export class AgentMachine implements StateMachine {
     const nodes = [...this.nodes]
     const removed = [...this.removed]
     const kept = [...this.settings].filter(
-      ([key]) => key.startsWith('backup:') || key === 'rolling' || key === accessRulesKey,
+      ([key]) =>
+        key.startsWith('backup:') || ['rolling', accessRulesKey, emergencyKey].includes(key),
     )
     const epochs = new Map(this.agents().map(({ name, epoch }) => [name, epoch]))
     this.#clear()
     for (const record of readAllRecords(saved)) this.#read(record)
     // A plan that ran when the backup was taken must not run again.
     this.settings.delete('rolling')
+    this.settings.delete(emergencyKey)
     if (order !== undefined) this.settings.set('restored', order)
     this.retired = retired
     this.nodes.clear()

@@ -181,3 +181,7 @@ export interface NodeRecord {
 
 /** The setting that marks a cluster as founded with strict access rules. */
 export const accessRulesKey = 'access-rules'
+
+/** The setting that holds the latest emergency stop or resume, and the gate behind which it is written. */
+export const emergencyKey = 'emergency'
+export const emergencyGate = 'caxton-emergency'

@@ -4,6 +4,7 @@ import path from 'node:path'
 import test from 'ava'
 import { durationMs, resolveConfig } from '../config/config.js'
 import { settings } from '../config/settings.js'
+import type { SettingName } from '../config/settings.js'
 
 const folder = mkdtempSync(path.join(tmpdir(), 'caxton-config-'))
 let count = 0
@@ -47,6 +48,37 @@ test('a file stands above the defaults, a flag above the file, and variables are
   )
 })
 
+const substituted: readonly [text: string, value: string, key: SettingName, wanted: unknown][] = [
+  ['# key: ${UNSET}\nnode: { id: a } # ${UNSET}', '', 'node.id', 'a'],
+  ['hooks:\n  restart: ${V}', 'echo "a: b" # c', 'hooks.restart', 'echo "a: b" # c'],
+  ['hooks: { restart: "${V}" }', 'a"\\n\n$& ${V}', 'hooks.restart', 'a"\\n\n$& ${V}'],
+  ['node: { id: node-${V}, workers: 1 }', '7', 'node.id', 'node-7'],
+  ['node: { id: ${UNSET:-a} }', '', 'node.id', 'a'],
+  ['node: { workers: ${V:-3} }', '', 'node.workers', 3],
+  ['node:\n  workers: ${V}', '4', 'node.workers', 4],
+  ['node: ${V}', '{ workers: 5 }', 'node.workers', 5],
+  ['security.cluster.mtls.enabled: ${V}', 'true', 'security.cluster.mtls.enabled', true],
+  ['security.api.keys: ${V}', '[a, b]', 'security.api.keys', ['a', 'b']],
+  ['security.api.keys: [${V}, c]', 'a, b', 'security.api.keys', ['a', 'b', 'c']],
+  ['security.api.keys: [${V}]', '', 'security.api.keys', []],
+  ['security.api.keys: ["${V}"]', 'a, b', 'security.api.keys', ['a, b']],
+  ['security.api.keys:\n  - ${V}', '0123 #x', 'security.api.keys', ['0123 #x']],
+  ['node:\n  id: a\n${V}', '  workers: 6', 'node.workers', 6],
+  [
+    'coordination.cluster.members:\n  ${V}: { api: ${V}:1 }',
+    'a',
+    'coordination.cluster.members',
+    { a: { api: 'a:1' } },
+  ],
+]
+for (const [text, value, key, wanted] of substituted) {
+  test(`${JSON.stringify(text)} with V=${JSON.stringify(value)}`, (t) => {
+    const { values } = resolveConfig(fileOf(text), {}, { V: value })
+
+    t.deepEqual(values[key], wanted)
+  })
+}
+
 const refused: readonly { text: string; message: RegExp }[] = [
   {
     text: 'coordination: { cluster: { bind_adr: x } }',
@@ -55,6 +87,7 @@ const refused: readonly { text: string; message: RegExp }[] = [
   { text: 'coordination: { cluster: { bootstrap_expect: three } }', message: /must be a number/ },
   { text: 'coordination: { cluster: { probe_interval: soon } }', message: /must be a duration/ },
   { text: 'coordination: { cluster: { probe_interval: "60" } }', message: /must be a duration/ },
+  { text: 'node: { id: [', message: /is not valid YAML/ },
   { text: 'node: { bind_addr: x }', message: /did you mean coordination.cluster.bind_addr/ },
   { text: 'node: { id: "${NOBODY_SET_THIS}" }', message: /not set in the environment/ },
 ]

@@ -16,15 +16,15 @@ agents:
     description: says what a cause means and what helps
     # Optional: the chat completions URL of an OpenAI-compatible server.
     env:
-      MODEL_URL: ${DESK_MODEL_URL}
-      MODEL: ${DESK_MODEL}
-    hosts: ['${DESK_MODEL_URL}']
+      MODEL_URL: ${DESK_MODEL_URL:-}
+      MODEL: ${DESK_MODEL:-}
+    hosts: ['${DESK_MODEL_URL:-}']
     secrets:
-      ${DESK_MODEL_URL}: { authorization: 'Bearer ${DESK_MODEL_KEY}' }
+      ${DESK_MODEL_URL:-}: { authorization: 'Bearer ${DESK_MODEL_KEY}' }
   notify:
     file: notify.js
     description: posts critical incidents to DESK_WEBHOOK_URL
     priority: low
     env:
-      WEBHOOK_URL: ${DESK_WEBHOOK_URL}
-    hosts: ['${DESK_WEBHOOK_URL}']
+      WEBHOOK_URL: ${DESK_WEBHOOK_URL:-}
+    hosts: ['${DESK_WEBHOOK_URL:-}']

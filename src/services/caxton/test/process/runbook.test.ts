@@ -101,7 +101,7 @@ const steps: readonly Step[] = [
     /Status: DEGRADED \(minority partition\)\nOperations: READ-ONLY\nQueued writes: 142/,
     { on: 'node-3' },
   ],
-  ['queue stats', /partition-outbox +node-3 +142/, { on: 'node-3' }],
+  ['queue stats', /partition-outbox +node-3 +142/, { on: 'node-3', code: 1 }],
   [
     'ping',
     /node-3 +[\d.]+m?s +ok/,
@@ -184,6 +184,7 @@ async function restartNode(site: Site): Promise<void> {
 /** The commands in prose and tables that the procedures lack. Each is given in full. */
 const proseSteps: readonly Step[] = [
   ['caxton circuit-breaker reset', /closed/],
+  ['caxton agents resume --priority low', /1 agents resumed\n +cleaner\n$/],
   ['caxton agent delete processor-1', /processor-1/],
   ['caxton queue replay', /replayed: 1\n/, { before: buryMessage }],
   ['caxton agent logs diary', /heard news/, { before: says('/v1/agents/diary', /"messages":1/) }],

@@ -31,6 +31,14 @@ siteTest(
     await until(status, /Paused.*1\/3.*the canary node-\d has (failed|restarted)/)
     await site.whole()
     t.regex(await upgrade('resume'), /Observing the canary/)
+    // A message to a suspended agent is not answered in time, which is a 504 on the canary alone.
+    await site.call('node-1', '/v1/agents/third/suspend', {})
+    await until(async () => {
+      const ask = (): Promise<unknown> =>
+        site.call(canary, '/v1/ask', { receiver: 'third', timeout_ms: 1 }).catch(String)
+      await Promise.all(Array.from({ length: 5 }, ask))
+      return status()
+    }, /Paused.*1\/3.*the canary node-\d answered \d+ of \d+ requests with a server error/)
     await upgrade('rollback')
     await until(status, /Rolled back","progress":"1\/1/)
     await allRun('1.1.0')
