@@ -4,6 +4,8 @@ import { isListOf, isRecord, isText } from '../base/json.js'
 import type { AgentKind, AgentPlan, Limits } from '../state/types.js'
 import { priorities } from '../state/types.js'
 import { limitMemory } from '../sandbox/memory-limit.js'
+import { polyfillsFor } from '../sandbox/polyfills.js'
+import { packScript, unpackScript } from '../sandbox/script-format.js'
 import type { WorkerPool } from '../sandbox/pool.js'
 
 const MiB = 1024 * 1024
@@ -15,6 +17,10 @@ export const defaultLimits: Limits = {
   mailboxBytes: 16 * MiB,
   stateBytes: MiB,
 }
+
+/** A script of this size contains libraries, which need more memory, and more time to parse a model's stream. */
+const libraryBytesMin = 64 * 1024
+const libraryLimits = { memoryBytes: 64 * MiB, turnMs: 30_000 }
 
 /** An agent as it is uploaded: its code in base64, and what its owner says about it. */
 export interface GivenAgent {
@@ -42,16 +48,28 @@ const namePattern = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/
 const codeBytesMax = 100 * MiB
 
 /** Checks an agent as far as that is possible without a message: it must load, and say what it can do.
+ *  @param scripts `plain` while some node cannot run polyfills.
  *  @throws CaxtonError ERR_INVALID_AGENT with the reason. */
-export async function checkAgent(pool: WorkerPool, given: GivenAgent): Promise<CheckedAgent> {
+export async function checkAgent(
+  pool: WorkerPool,
+  given: GivenAgent,
+  scripts: 'packed' | 'plain' = 'packed',
+): Promise<CheckedAgent> {
   checkFields(given)
   const { name, app = name, priority = 'normal', env = {}, fast = false } = given
   const source = Buffer.from(given.code ?? '', 'base64')
   if (source.length === 0) throw invalid(name, 'it has no code')
   if (source.length > codeBytesMax) throw invalid(name, `its code has ${source.length} bytes`)
-  const limits = { ...defaultLimits, ...given.limits, ...(fast ? { stateBytes: 0 } : {}) }
   const kind = await kindOf(name, source)
-  const code = kind === 'javascript' ? source : limitedModule(name, source, limits)
+  const isScript = kind === 'javascript'
+  const script = isScript && scripts === 'packed' ? await withPolyfills(source) : source
+  const limits = {
+    ...defaultLimits,
+    ...(isScript && script.length >= libraryBytesMin ? libraryLimits : {}),
+    ...given.limits,
+    ...(fast ? { stateBytes: 0 } : {}),
+  }
+  const code = isScript ? script : limitedModule(name, source, limits)
   // In a worker: what an agent does while it loads is bounded there, and holds up nobody.
   const offers = await pool.describe({ name, app, kind, code, limits, env, state: [] })
   if (typeof offers === 'string') throw invalid(name, offers)
@@ -72,6 +90,11 @@ export async function checkAgent(pool: WorkerPool, given: GivenAgent): Promise<C
     capabilities: given.capabilities ?? [],
   }
   return { plan, code }
+}
+
+async function withPolyfills(code: Buffer): Promise<Buffer> {
+  const { source } = unpackScript(code)
+  return packScript(await polyfillsFor(source), source)
 }
 
 type Check = (value: unknown) => boolean

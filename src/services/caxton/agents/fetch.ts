@@ -1,8 +1,11 @@
+import { isUtf8 } from 'node:buffer'
+import type { FetchAnswer } from '../sandbox/guest/bridge.js'
 import type { Call } from '../sandbox/protocol.js'
 import type { AgentPlan } from '../state/types.js'
 
 const timeoutMs = 30_000
-const bodyBytesMax = 1024 * 1024
+/** A model's event stream takes about 250 bytes a token. */
+const bodyBytesMax = 8 * 1024 * 1024
 
 /** Calls a host that the agent was granted, and adds the secret headers for it. @throws for any other host. */
 export async function fetchGranted(
@@ -25,17 +28,25 @@ export async function fetchGranted(
   const response = await fetch(url, {
     method: call.method,
     headers,
-    body: call.body,
+    body: call.base64 === undefined ? call.body : Buffer.from(call.base64, 'base64'),
     // A granted host must not lead to another one.
     redirect: 'manual',
     signal: AbortSignal.timeout(timeoutMs),
   })
-  return {
-    status: response.status,
-    headers: Object.fromEntries(response.headers),
-    body: await readBody(response, url),
-  }
+  const bytes = await readBody(response, url)
+  if (call.binary === true) return { ...headOf(response), ...losslessBody(bytes) }
+  const { status, headers: received } = headOf(response)
+  return { status, headers: received, body: new TextDecoder().decode(bytes) }
 }
+
+function headOf({ status, statusText, headers }: Response): FetchAnswer {
+  const cookies = headers.getSetCookie()
+  const head = { status, statusText, headers: Object.fromEntries(headers) }
+  return cookies.length > 1 ? { ...head, cookies } : head
+}
+
+const losslessBody = (bytes: Buffer): Pick<FetchAnswer, 'body' | 'base64'> =>
+  isUtf8(bytes) ? { body: bytes.toString() } : { base64: bytes.toString('base64') }
 
 /** A grant without a port is for HTTPS on 443. Otherwise an agent could send its secrets in the clear, or reach other services of
  *  the host, such as this node's own API. */
@@ -49,7 +60,7 @@ function grantFor(url: URL, hosts: readonly string[]): string | undefined {
 const addressOf = ({ hostname, port, protocol }: URL): string =>
   `${hostname}:${port === '' ? (protocol === 'http:' ? 80 : 443) : port}`
 
-async function readBody({ body }: Response, { host }: URL): Promise<string> {
+async function readBody({ body }: Response, { host }: URL): Promise<Buffer> {
   const chunks: Uint8Array[] = []
   let bytes = 0
   for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
@@ -58,5 +69,5 @@ async function readBody({ body }: Response, { host }: URL): Promise<string> {
       throw new Error(`the answer of ${host} has more than ${bodyBytesMax} bytes`)
     chunks.push(chunk)
   }
-  return new TextDecoder().decode(Buffer.concat(chunks))
+  return Buffer.concat(chunks)
 }

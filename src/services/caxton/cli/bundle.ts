@@ -14,8 +14,12 @@ export async function bundle(
     write: false,
     format: 'esm',
     target: 'es2023',
-    platform: 'neutral',
-    mainFields: ['module', 'main'],
+    // The sandbox has the APIs of a web worker, and none of Node.js.
+    platform: 'browser',
+    conditions: ['worker', 'module'],
+    minify: true,
+    // Stack traces show the names of functions.
+    keepNames: true,
     logLevel: 'silent',
   }).catch((error: unknown) => {
     throw new ConfigError(`${name} cannot be bundled: ${(error as Error).message}`)

@@ -98,7 +98,7 @@ class Exchange implements Caller {
       if (typeof notice === 'string') {
         // eslint-disable-next-line @typescript-eslint/no-deprecated -- Clients of 2025 expect it.
         await mcpReq.log('info', notice, this.#message.receiver)
-      } else if (progressToken !== undefined) {
+      } else if (progressToken !== undefined && 'progress' in notice) {
         await mcpReq.notify({
           method: 'notifications/progress',
           params: { ...notice, progressToken },

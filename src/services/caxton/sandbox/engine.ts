@@ -1,35 +1,173 @@
+import { readFileSync } from 'node:fs'
 import build from '@jitl/quickjs-wasmfile-release-sync'
-import { newQuickJSWASMModuleFromVariant, newVariant } from 'quickjs-emscripten-core'
-import type { QuickJSSyncVariant, QuickJSWASMModule } from 'quickjs-emscripten-core'
+import {
+  StaticLifetime,
+  errors,
+  newQuickJSWASMModuleFromVariant,
+  newVariant,
+} from 'quickjs-emscripten-core'
+import type {
+  QuickJSContext,
+  QuickJSHandle,
+  QuickJSSyncVariant,
+  QuickJSWASMModule,
+} from 'quickjs-emscripten-core'
+import { EngineMemory, stackBytes } from './engine-memory.js'
+import type { GuestEntry } from './guest/bridge.js'
+import { addTracker } from './quickjs-binary.js'
+import type { QuickJsBinary } from './quickjs-binary.js'
 
-const pageBytes = 64 * 1024
-/** The pages that the build of QuickJS declares. */
-const pages = { initial: 256, maximum: 32_768 }
-/** Its stack and its static data. */
-const ownBytes = 6 * 1024 * 1024
+/** Whoever runs in an engine. */
+export interface Occupant {
+  /** The engine is needed for another one: take a snapshot now. */
+  leave(engine: Engine): void
+  /** A synchronous call of the guest. Both texts are JSON. */
+  serve(request: string): string
+  isOverdue(): boolean
+}
 
-/** The memory of an engine. QuickJS in WebAssembly applies its own limit to each allocation and not to their sum, so the sum is
- *  bounded here. */
-class BoundedMemory extends WebAssembly.Memory {
-  /** What the agents in the engine may use together. */
-  grantedBytes = 0
+const entries = ['prepare', 'adopt', 'start', 'offers', 'begin', 'answer', 'feed', 'take', 'track']
+/** `JSRuntime` is smaller than this. */
+const runtimeWordsMax = 256
 
-  override grow(count: number): number {
-    if (this.buffer.byteLength + count * pageBytes > ownBytes + this.grantedBytes)
-      throw new RangeError('out of memory')
-    return super.grow(count)
+/** QuickJS with one runtime and the guest loaded. Sandboxes take turns in it by restoring their snapshots of its memory. Every engine
+ *  is set up by the same steps, so the few pointers that are kept here are valid in any snapshot of any engine. */
+export class Engine {
+  readonly memory: EngineMemory
+  occupant: Occupant | null = null
+  /** After a trap or a native stack overflow its stack pointer is wrong. */
+  isBroken = false
+  readonly #vm: QuickJSContext
+  readonly #guest = new Map<string, QuickJSHandle>()
+
+  static async load({ module, heapStart }: QuickJsBinary, limitBytes: number): Promise<Engine> {
+    const memory = new EngineMemory(limitBytes, heapStart)
+    let instance: WebAssembly.Instance | undefined
+    // The package declares the types of its CommonJS form.
+    const variant = newVariant(build as unknown as QuickJSSyncVariant, {
+      wasmMemory: memory,
+      emscriptenModule: {
+        instantiateWasm: (imports, onSuccess) => {
+          instance = new WebAssembly.Instance(module, imports)
+          onSuccess(instance)
+          return instance.exports
+        },
+      },
+    })
+    const quickJs = await newQuickJSWASMModuleFromVariant(variant)
+    return new Engine(quickJs, memory, instance as WebAssembly.Instance)
   }
-}
 
-/** QuickJS for agents that trust each other; they share its memory, not their objects. */
-export interface Engine {
-  readonly quickJs: QuickJSWASMModule
-  readonly memory: { grantedBytes: number }
-}
+  private constructor(
+    quickJs: QuickJSWASMModule,
+    memory: EngineMemory,
+    instance: WebAssembly.Instance,
+  ) {
+    this.memory = memory
+    memory.locateHeap((bytes) => quickJs['module']._malloc(bytes))
+    this.#vm = quickJs.newRuntime({ maxStackSizeBytes: stackBytes }).newContext()
+    this.#loadGuest()
+    this.#installCallbacks(instance)
+  }
 
-export async function loadEngine(): Promise<Engine> {
-  const memory = new BoundedMemory(pages)
-  // The package declares the types of its CommonJS form.
-  const variant = newVariant(build as unknown as QuickJSSyncVariant, { wasmMemory: memory })
-  return { quickJs: await newQuickJSWASMModuleFromVariant(variant), memory }
+  /** Equal in all engines that can exchange snapshots. */
+  get layout(): string {
+    return [...this.#guest.values()].map(({ value }) => value).join()
+  }
+
+  /** Runs code of a sandbox. Only errors that QuickJS itself raised leave the engine usable. */
+  guard<Value>(run: () => Value): Value {
+    this.memory.isExhausted = false
+    try {
+      return run()
+    } catch (error) {
+      this.isBroken ||= !(error instanceof errors.QuickJSUnwrapError)
+      throw error
+    }
+  }
+
+  call(entry: GuestEntry, ...texts: string[]): string {
+    const given = texts.map((text) => this.#newString(text))
+    return this.#invoke(entry, given).consume((value) => this.#vm.getString(value))
+  }
+
+  runScript(source: string, file: string): void {
+    this.#evaluate(source, file, 'global').dispose()
+  }
+
+  /** Evaluates the agent's module, and hands its exports to the guest. */
+  adopt(source: string, file: string): void {
+    const evaluated = this.#evaluate(source, file, 'module')
+    this.runJobs()
+    // A module with a top-level `await` evaluates to a promise of its exports.
+    const state = this.#vm.getPromiseState(evaluated)
+    if (state.type === 'pending') throw new Error('its top-level await stays pending for ever')
+    this.#invoke('adopt', [this.#vm.unwrapResult(state)]).dispose()
+  }
+
+  hasJobs(): boolean {
+    return this.#vm.runtime.hasPendingJob()
+  }
+
+  runJobs(): void {
+    this.#vm.unwrapResult(this.#vm.runtime.executePendingJobs())
+  }
+
+  #invoke(entry: GuestEntry, given: readonly QuickJSHandle[]): QuickJSHandle {
+    const vm = this.#vm
+    const result = vm.callFunction(this.#guest.get(entry) as QuickJSHandle, vm.undefined, ...given)
+    for (const handle of given) handle.dispose()
+    return vm.unwrapResult(result)
+  }
+
+  #evaluate(source: string, file: string, type: 'global' | 'module'): QuickJSHandle {
+    this.#assertRoom(source)
+    return this.#vm.unwrapResult(this.#vm.evalCode(source, file, { type }))
+  }
+
+  #newString(text: string): QuickJSHandle {
+    this.#assertRoom(text)
+    return this.#vm.newString(text)
+  }
+
+  /** The bindings copy a text without checking their allocation, so one that failed would overwrite the static data. */
+  #assertRoom(text: string): void {
+    if (3 * text.length < this.memory.freeBytes) return
+    const module = this.#vm['module']
+    const pointer = module._malloc(Buffer.byteLength(text) + 1)
+    if (pointer === 0) throw new Error('out of memory')
+    module._free(pointer)
+  }
+
+  #loadGuest(): void {
+    const vm = this.#vm
+    const read = (file: string): string =>
+      readFileSync(new URL(`guest/${file.replace('caxton/', '')}`, import.meta.url), 'utf8')
+    vm.runtime.setModuleLoader(read)
+    const exports = this.#evaluate(read('main.js'), 'caxton/main.js', 'module')
+    vm.runtime.removeModuleLoader()
+    const host = vm.newFunction('host', (request) =>
+      this.#newString(this.occupant?.serve(vm.getString(request)) ?? 'null'),
+    )
+    vm.unwrapResult(vm.callFunction(vm.getProp(exports, 'connect'), vm.undefined, host))
+    for (const entry of entries) this.#guest.set(entry, vm.getProp(exports, entry))
+  }
+
+  /** In `JSRuntime`, the rejection tracker follows the interrupt handler and its argument. */
+  #installCallbacks(instance: WebAssembly.Instance): void {
+    const vm = this.#vm
+    const start = vm['rt'].value / 4
+    const runtime = this.memory.words.subarray(start, start + runtimeWordsMax)
+    const before = runtime.slice()
+    vm.runtime.setInterruptHandler(() => this.occupant?.isOverdue() ?? false)
+    const handlerWord = runtime.findIndex((word, position) => word !== before[position])
+    const cell = vm['module']._malloc(16)
+    const values = new BigInt64Array(this.memory.buffer, cell, 2)
+    const handles = [cell, cell + 8].map((at) => new StaticLifetime(at) as QuickJSHandle)
+    runtime[handlerWord + 2] = addTracker(instance, (_, promise, reason, isHandled) => {
+      values.set([promise, reason])
+      const given = [...handles, isHandled === 0 ? vm.false : vm.true]
+      vm.callFunction(this.#guest.get('track') as QuickJSHandle, vm.undefined, given).dispose()
+    })
+  }
 }

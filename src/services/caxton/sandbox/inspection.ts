@@ -11,11 +11,11 @@ import {
 import type { StateChange } from '../state/commands.js'
 import { contentBytesMax, isPerformative } from '../state/types.js'
 import type { Offers } from '../state/types.js'
+import { noticesMax } from './host-services.js'
 import type { Progress, SandboxPlan } from './protocol.js'
 
 /** The largest content, and room for the state. */
 const turnBytesMax = contentBytesMax + 2 * 1024 * 1024
-const noticesMax = 200
 const sendsMax = 1_000
 const timerCharactersMax = 256
 const offersCharactersMax = 256 * 1024
@@ -108,8 +108,12 @@ function isProgress(progress: unknown): boolean {
   )
 }
 
-const isNotice = (notice: unknown): boolean =>
-  isText(notice) || (isRecord(notice) && Number.isFinite(notice.progress))
+export function isNotice(notice: unknown): boolean {
+  if (!isRecord(notice)) return isText(notice)
+  return 'offset' in notice
+    ? Number.isInteger(notice.offset) && isText(notice.text)
+    : Number.isFinite(notice.progress)
+}
 
 const isChange = (change: unknown): boolean =>
   Array.isArray(change) && isText(change[0]) && (change[1] === null || isText(change[1]))

@@ -1,156 +1,219 @@
-import type { QuickJSContext, QuickJSHandle, QuickJSRuntime } from 'quickjs-emscripten-core'
+import { randomBytes } from 'node:crypto'
 import { hashOf } from '../base/hash.js'
-import type { Offers } from '../state/types.js'
-import type { Engine } from './engine.js'
-import { guestSource } from './guest.js'
-import type { Progress, Sandbox, SandboxPlan, TurnInput } from './protocol.js'
+import type { Limits, Offers } from '../state/types.js'
+import { snapshotBytes } from './engine-memory.js'
+import type { Snapshot } from './engine-memory.js'
+import type { Engine, Occupant } from './engine.js'
+import type { Engines } from './engines.js'
+import type { HostRequest } from './guest/bridge.js'
+import { HostServices } from './host-services.js'
+import { loadMsOf } from './protocol.js'
+import type { Notice, Progress, Sandbox, SandboxPlan, TurnInput } from './protocol.js'
+import { unpackScript } from './script-format.js'
 
-const stackBytes = 256 * 1024
+/** A script whose module has been evaluated. Each of its instances begins as this snapshot. */
+export interface LoadedScript {
+  readonly snapshot: Snapshot
+  /** What the snapshot holds, its own base included. */
+  readonly bytes: number
+  /** What the module logged while it loaded; the first instance reports it. */
+  readonly notices: Notice[]
+}
 
-/** A JavaScript agent: QuickJS, itself compiled to WebAssembly, with a runtime of its own. It sees no host but `ctx`. */
-export class JavaScriptSandbox implements Sandbox {
-  readonly #runtime: QuickJSRuntime
-  readonly #vm: QuickJSContext
-  readonly #turnMs: number
-  readonly #guest: QuickJSHandle
-  readonly #begin: QuickJSHandle
-  readonly #take: QuickJSHandle
-  readonly #release: () => void
-  #at = 0
+/** A script that needs more heap than this gets a base of its own, so that its instances do not each hold a copy. */
+const sharedBaseBytesMax = 64 * 1024
+
+/** An instance of a JavaScript agent: a snapshot of QuickJS, itself compiled to WebAssembly. It runs in any engine of its worker, and
+ *  shares nothing that it can change with another instance. */
+export class JavaScriptSandbox implements Sandbox, Occupant {
+  readonly #engines: Engines
+  readonly #limits: Limits
+  /** Out of date while the sandbox is in an engine. */
+  #snapshot: Snapshot
+  #engine: Engine | null = null
+  #services: HostServices
   #computedMs = 0
   #deadline = 0
+  /** The room in its heap after its first turn. */
+  #freeBytes: number | undefined
+  /** See `preview`. */
+  #preview: { readonly call: number; readonly copy: JavaScriptSandbox } | null = null
 
-  constructor({ quickJs, memory }: Engine, plan: SandboxPlan) {
-    const { memoryBytes } = plan.limits
-    memory.grantedBytes += memoryBytes
-    this.#release = () => {
-      memory.grantedBytes -= memoryBytes
+  /** Evaluates the module. `engines` must be prepared for the plan's limit, here and before each step. */
+  static load(engines: Engines, { name, code, limits }: SandboxPlan): LoadedScript {
+    const { isStrict, polyfills, source } = unpackScript(code)
+    const turnMs = loadMsOf({ code, limits })
+    const services = new HostServices(Date.now())
+    const loader = new JavaScriptSandbox(engines, { ...limits, turnMs }, engines.empty, services)
+    try {
+      return loader.#run((engine) => {
+        const { memory } = engine
+        const emptyBytes = memory.heapBytes
+        engine.call('prepare', randomBytes(16).toString('hex'), isStrict ? 'strict' : 'lenient')
+        if (polyfills !== '') engine.runScript(polyfills, 'caxton/web.js')
+        engine.adopt(source, `${name}.js`)
+        const isLarge = memory.heapBytes - emptyBytes > sharedBaseBytesMax
+        const snapshot = isLarge ? memory.captureBase() : memory.capture(engines.empty)
+        const bytes = isLarge ? memory.heapBytes : snapshotBytes(snapshot)
+        return { snapshot, bytes, notices: services.takeNotices() }
+      })
+    } finally {
+      loader.dispose()
     }
-    this.#turnMs = plan.limits.turnMs
-    this.#runtime = quickJs.newRuntime({
-      memoryLimitBytes: memoryBytes,
-      maxStackSizeBytes: stackBytes,
-      interruptHandler: () => performance.now() > this.#deadline,
-    })
-    this.#vm = this.#runtime.newContext()
-    this.#guest = this.#timed(() => this.#load(plan))
-    this.#begin = this.#vm.getProp(this.#guest, 'begin')
-    this.#take = this.#vm.getProp(this.#guest, 'take')
+  }
+
+  static start(
+    engines: Engines,
+    { snapshot, notices }: LoadedScript,
+    { limits, env, state }: SandboxPlan,
+  ): JavaScriptSandbox {
+    const services = new HostServices(0, '', notices.splice(0))
+    const sandbox = new JavaScriptSandbox(engines, limits, snapshot, services)
+    try {
+      sandbox.#run((engine) => engine.call('start', JSON.stringify(env), JSON.stringify(state)))
+      return sandbox
+    } catch (error) {
+      sandbox.dispose()
+      throw error
+    }
+  }
+
+  private constructor(
+    engines: Engines,
+    limits: Limits,
+    snapshot: Snapshot,
+    services: HostServices,
+  ) {
+    this.#engines = engines
+    this.#limits = limits
+    this.#snapshot = snapshot
+    this.#services = services
   }
 
   begin({ message, text, at, seed }: TurnInput): Progress {
     this.#computedMs = 0
-    this.#at = at
-    return this.#atTime(at, () => {
-      const result = this.#call(
-        this.#begin,
-        this.#vm.newString(text),
-        seed === undefined
-          ? this.#vm.newNumber(hashOf(message.message_id))
-          : this.#vm.newString(seed),
-      )
-      return result === '' ? this.#runJobs() : (JSON.parse(result) as Progress)
+    this.#endPreview()
+    this.#services = new HostServices(at, seed ?? message.message_id, this.takeNotices())
+    return this.#run((engine) => {
+      const result = engine.call('begin', text, seed ?? String(hashOf(message.message_id)))
+      // A handler that is not async may still have started promises.
+      const isOver = result !== '' && (seed === undefined || !engine.hasJobs())
+      return this.#progress(isOver ? result : settle(engine))
     })
   }
 
   answer(call: number, answer: string): Progress {
-    return this.#atTime(this.#at, () => {
-      const resume = this.#vm.getProp(this.#guest, 'answer')
-      try {
-        this.#call(resume, this.#vm.newNumber(call), this.#vm.newString(answer))
-      } finally {
-        resume.dispose()
-      }
-      return this.#runJobs()
+    if (this.#preview?.call === call) this.#endPreview()
+    return this.#run((engine) => {
+      engine.call('answer', String(call), answer)
+      return this.#progress(settle(engine))
     })
+  }
+
+  /** Shows what the agent will write once a call is answered. A copy of the sandbox reads the response while it arrives; only its
+   *  `ctx.write` counts. The sandbox itself waits for the whole, committed answer, so a response that breaks off has no effect.
+   *  @param part the next piece of the response, as JSON. */
+  preview(call: number, part: string, isFirst: boolean): Notice[] {
+    if (isFirst) {
+      this.#endPreview()
+      this.#preview = { call, copy: this.#fork() }
+    }
+    const copy = this.#preview?.call === call ? this.#preview.copy : null
+    if (copy === null) return []
+    try {
+      copy.#run((engine) => {
+        engine.call('feed', String(call), part)
+        settle(engine)
+      })
+    } catch {
+      // The sandbox itself meets the same error when it reads the answer.
+      this.#endPreview()
+    }
+    return copy.takeNotices().filter((notice) => typeof notice === 'object' && 'offset' in notice)
+  }
+
+  takeNotices(): Notice[] {
+    return this.#services.takeNotices()
   }
 
   /** What the agent exports for MCP clients; refuses a file without a handler. */
   offers(): Offers {
-    return JSON.parse(
-      this.#vm.getProp(this.#guest, 'offers').consume((offers) => this.#call(offers)),
-    ) as Offers
+    return JSON.parse(this.#run((engine) => engine.call('offers'))) as Offers
   }
 
   memoryBytes(): number {
-    const usage = this.#runtime.computeMemoryUsage()
-    const { memory_used_size: bytes = 0 } = this.#vm.dump(usage) as { memory_used_size?: number }
-    usage.dispose()
-    return bytes
+    const grownBytes = (this.#engine?.memory.heapBytes ?? 0) - 4 * this.#snapshot.heap.words
+    const copyBytes = this.#preview?.copy.memoryBytes() ?? 0
+    return snapshotBytes(this.#snapshot) + Math.max(grownBytes, 0) + copyBytes
+  }
+
+  /** QuickJS cannot measure its allocations here, and so may collect cyclic garbage too late. A new instance is cheap. */
+  isWorn(): boolean {
+    const freeBytes = this.#engine?.memory.freeBytes ?? Infinity
+    this.#freeBytes ??= freeBytes
+    return this.#services.hasDrawn || freeBytes < this.#freeBytes / 2
   }
 
   dispose(): void {
-    this.#release()
-    for (const handle of [this.#begin, this.#take, this.#guest]) handle.dispose()
-    this.#vm.dispose()
-    this.#runtime.dispose()
+    this.#endPreview()
+    if (this.#engine !== null) this.#engine.occupant = null
+    this.#engine = null
   }
 
-  #load({ name, code, env, state }: SandboxPlan): QuickJSHandle {
-    const vm = this.#vm
-    const source = Buffer.from(code).toString()
-    const agent = this.#exportsOf(
-      vm.unwrapResult(vm.evalCode(source, `${name}.js`, { type: 'module' })),
-    )
-    const make = vm.unwrapResult(vm.evalCode(guestSource, 'caxton.js'))
-    const given = [JSON.stringify(env), JSON.stringify(state)].map((text) => vm.newString(text))
+  leave(engine: Engine): void {
+    this.#snapshot = engine.memory.capture(this.#snapshot)
+    this.#engine = null
+    this.#engines.left.add(this)
+  }
+
+  serve(request: string): string {
+    return JSON.stringify(this.#services.serve(JSON.parse(request) as HostRequest) ?? null)
+  }
+
+  isOverdue(): boolean {
+    return performance.now() > this.#deadline
+  }
+
+  #fork(): JavaScriptSandbox {
+    const snapshot = this.#engine?.memory.capture(this.#snapshot) ?? this.#snapshot
+    return new JavaScriptSandbox(this.#engines, this.#limits, snapshot, this.#services.fork())
+  }
+
+  #endPreview(): void {
+    this.#preview?.copy.dispose()
+    this.#preview = null
+  }
+
+  #progress(text: string): Progress {
+    return Object.assign(JSON.parse(text) as Progress, { notices: this.takeNotices() })
+  }
+
+  /** Runs the guest within its limits, and on the clock of its turn. */
+  #run<Value>(step: (engine: Engine) => Value): Value {
+    const { memoryBytes, turnMs } = this.#limits
+    const engine = (this.#engine ??= this.#engines.take(memoryBytes, this, this.#snapshot))
+    const [start, realNow] = [performance.now(), Date.now]
+    this.#deadline = start + turnMs - this.#computedMs
+    Date.now = () => this.#services.now
     try {
-      return vm.unwrapResult(vm.callFunction(make, vm.undefined, agent, ...given))
-    } finally {
-      for (const handle of [agent, make, ...given]) handle.dispose()
-    }
-  }
-
-  /** A module with a top-level `await` evaluates to a promise of its exports. */
-  #exportsOf(evaluated: QuickJSHandle): QuickJSHandle {
-    this.#vm.unwrapResult(this.#runtime.executePendingJobs())
-    const state = this.#vm.getPromiseState(evaluated)
-    if (state.type === 'pending') throw new Error('its top-level await stays pending for ever')
-    const exports = this.#vm.unwrapResult(state)
-    if (exports !== evaluated) evaluated.dispose()
-    return exports
-  }
-
-  #runJobs(): Progress {
-    const ran = this.#runtime.executePendingJobs()
-    if (ran.error !== undefined) this.#vm.unwrapResult(ran)
-    else ran.dispose()
-    return JSON.parse(this.#call(this.#take)) as Progress
-  }
-
-  #call(callee: QuickJSHandle, ...given: QuickJSHandle[]): string {
-    const vm = this.#vm
-    const result = vm.callFunction(callee, vm.undefined, ...given)
-    for (const handle of given) handle.dispose()
-    const value = vm.unwrapResult(result)
-    try {
-      return vm.getString(value)
-    } finally {
-      value.dispose()
-    }
-  }
-
-  /** The clock of the agent stands still in a turn, so that the turn can run again alike. */
-  #atTime<Value>(at: number, run: () => Value): Value {
-    const realNow = Date.now
-    Date.now = () => at
-    try {
-      return this.#timed(run)
+      return engine.guard(() => step(engine))
+    } catch (cause) {
+      if (this.isOverdue()) throw new Error(`it computed for more than ${turnMs} ms`, { cause })
+      if (!engine.memory.isExhausted) throw cause
+      const remedy = 'raise --memory, or limits.memoryBytes in app.yaml'
+      throw new Error(`it ran out of memory: it may use ${memoryBytes} bytes; ${remedy}`, { cause })
     } finally {
       Date.now = realNow
-    }
-  }
-
-  #timed<Value>(run: () => Value): Value {
-    const start = performance.now()
-    this.#deadline = start + this.#turnMs - this.#computedMs
-    try {
-      return run()
-    } catch (error) {
-      if (performance.now() <= this.#deadline) throw error
-      throw new Error(`it computed for more than ${this.#turnMs} ms`, { cause: error })
-    } finally {
       this.#computedMs += performance.now() - start
     }
+  }
+}
+
+/** Runs promise jobs and zero-delay timers until the turn ends or waits for the host. */
+function settle(engine: Engine): string {
+  for (;;) {
+    engine.runJobs()
+    const result = engine.call('take')
+    if (result !== '') return result
   }
 }

@@ -85,7 +85,7 @@ function limit(
 }
 
 /** LEB128. @returns the number, and where it ends. */
-function readNumber(bytes: Buffer, offset: number): [number, number] {
+export function readNumber(bytes: Buffer, offset: number): [number, number] {
   let value = 0
   for (let shift = 0, at = offset; ; shift += 7, at += 1) {
     const byte = bytes[at] ?? 0
@@ -94,6 +94,6 @@ function readNumber(bytes: Buffer, offset: number): [number, number] {
   }
 }
 
-function writeNumber(value: number): number[] {
+export function writeNumber(value: number): number[] {
   return value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...writeNumber(Math.floor(value / 128))]
 }

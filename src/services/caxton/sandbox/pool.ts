@@ -1,30 +1,43 @@
+import { createHash } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
 import type { Message, Offers } from '../state/types.js'
-import { watchSlots } from './protocol.js'
-import type { FromWorker, Outcome, Ran, SandboxPlan, Task } from './protocol.js'
+import { loadMsOf, watchSlots } from './protocol.js'
+import type { FromWorker, Notice, Outcome, Ran, SandboxPlan, Task } from './protocol.js'
+import { Residency } from './residency.js'
+import type { Cached } from './residency.js'
 
 interface Member {
   readonly worker: Worker
   readonly watch: Int32Array
   readonly pending: Map<
     number,
-    { readonly turnMs: number; readonly resolve: (outcome: Outcome) => void }
+    {
+      readonly turnMs: number
+      /** The limit of its first turn, which may include loading. */
+      readonly firstMs: number
+      readonly resolve: (outcome: Outcome) => void
+    }
   >
-  /** The number of its sandboxes, by app. */
+  /** The number of its programs, by app. */
   readonly apps: Map<string, number>
+  readonly programs: Map<string, Program>
   /** The turn that the watchdog saw last, and since when. */
   seen: { readonly task: number; readonly position: number; readonly since: number }
 }
 
+/** An agent's code on a worker. */
+interface Program extends Cached {
+  sandboxes: number
+  /** Until the worker has said so, each plan brings the code. */
+  isLoaded: boolean
+}
+
 /** Where a sandbox is. */
-interface Home {
+interface Home extends Cached {
   readonly member: Member
-  readonly app: string
+  readonly program: Program
   readonly turnMs: number
   turns: number
-  memoryBytes: number
-  /** Infinity during a turn. */
-  idleSince: number
 }
 
 interface Batch {
@@ -41,23 +54,27 @@ const validationMs = 2_000
 const batchCharacters = 1024 * 1024
 const watchEveryMs = 100
 const turnsPerSandboxMax = 1_000
-const idleMsMax = 60_000
+const idleMsMax = { sandbox: 60_000, program: 30 * 60_000 }
+const defaultBudgetBytes = 512 * 1024 * 1024
 
 /** Worker threads that run the turns of a node's agents. An agent stays on one worker, and so do those of its app. A turn that
  *  computes for too long takes its worker with it; the neighbours start again on another one. */
 export class WorkerPool {
   readonly #sizeMax: number
+  readonly #residency: Residency
   readonly #members = new Set<Member>()
   readonly #homes = new Map<string, Home>()
   /** How many turns of a sandbox had run well when the next one took their results down with the worker. */
   readonly #harmless = new Map<string, number>()
   readonly #timers = [
     setInterval(() => this.#endLoops(), watchEveryMs).unref(),
-    setInterval(() => this.#dropIdle(), idleMsMax / 10).unref(),
+    setInterval(() => this.#residency.evictExpired(), idleMsMax.sandbox / 10).unref(),
   ]
   #tasks = 0
 
-  constructor(sizeMax: number) {
+  /** @param budgetBytes the memory above which idle sandboxes are evicted. */
+  constructor(sizeMax: number, budgetBytes = defaultBudgetBytes) {
+    this.#residency = new Residency(budgetBytes)
     this.#sizeMax = sizeMax
   }
 
@@ -66,18 +83,18 @@ export class WorkerPool {
     return this.#homes.has(sandbox)
   }
 
-  /** Memory of all sandboxes, as it was last measured. */
+  /** Memory of all sandboxes, programs and engines, as it was last measured. */
   memoryBytes(): number {
-    return [...this.#homes.values()].reduce((sum, home) => sum + home.memoryBytes, 0)
+    return this.#residency.totalBytes
   }
 
   /** Runs turns one after the other.
    *  @returns what came of the first few; only the last may have failed or wait. The others had no effect and may be given again. */
   async run(sandbox: string, { messages, at, seeds, plan }: Batch): Promise<Ran[]> {
-    if (plan !== null) this.#settle(sandbox, plan)
+    const placed = plan === null ? null : this.#settle(sandbox, plan)
     const texts = firstTexts(messages.slice(0, this.#harmless.get(sandbox)))
     this.#harmless.delete(sandbox)
-    return this.#proceed({ op: 'turns', sandbox, messages: texts, at, seeds, plan })
+    return this.#proceed({ op: 'turns', sandbox, messages: texts, at, seeds, plan: placed })
   }
 
   /** Goes on with a turn that waited for an answer. @returns null when its sandbox is gone. */
@@ -86,12 +103,23 @@ export class WorkerPool {
     return ran ?? null
   }
 
+  /** Shows a part of a response to a copy of the waiting sandbox. @returns what that copy wrote. */
+  async preview(
+    sandbox: string,
+    given: { readonly call: number; readonly part: string; readonly isFirst: boolean },
+  ): Promise<readonly Notice[]> {
+    const home = this.#homes.get(sandbox)
+    if (home === undefined) return []
+    const task = { op: 'preview', sandbox, ...given } as const
+    return (await this.#ask(home.member, task, home.turnMs)).notices ?? []
+  }
+
   /** What an agent offers that does not run yet, or why it does not load. */
   async describe(plan: SandboxPlan): Promise<Offers | string> {
     const { offers, failure } = await this.#ask(
       this.#memberFor(plan.app),
       { op: 'describe', plan },
-      plan.limits.turnMs,
+      loadMsOf(plan) + plan.limits.turnMs,
     )
     return offers ?? failure?.error ?? 'its worker was lost; try again'
   }
@@ -111,11 +139,10 @@ export class WorkerPool {
     const home = this.#homes.get(sandbox)
     if (home === undefined) return
     this.#homes.delete(sandbox)
-    const { apps, worker } = home.member
-    const left = (apps.get(home.app) ?? 1) - 1
-    if (left === 0) apps.delete(home.app)
-    else apps.set(home.app, left)
-    worker.postMessage({ op: 'drop', sandbox })
+    this.#residency.forget(home)
+    home.program.sandboxes -= 1
+    if (home.program.sandboxes === 0) this.#residency.release(home.program)
+    home.member.worker.postMessage({ op: 'drop', sandbox })
   }
 
   /** Ends all workers at once, whatever they do. No turn is to blame. */
@@ -136,50 +163,78 @@ export class WorkerPool {
     await this.endAll()
   }
 
-  async #proceed(task: Extract<Task, { sandbox: string }>): Promise<Ran[]> {
+  async #proceed(task: Extract<Task, { op: 'turns' | 'answer' }>): Promise<Ran[]> {
     const home = this.#homes.get(task.sandbox)
     if (home === undefined) return []
-    home.idleSince = Infinity
+    this.#residency.use(home)
     const since = performance.now()
-    const {
-      results = '[]',
-      memoryBytes = 0,
-      failure,
-    } = await this.#ask(home.member, task, home.turnMs)
+    const loadMs = task.op === 'turns' && task.plan !== null ? loadMsOf(task.plan) : 0
+    const turnMs = home.program.isLoaded ? home.turnMs : home.turnMs + loadMs
+    const outcome = await this.#ask(home.member, task, home.turnMs, turnMs)
+    const { results = '[]', programBytes, isWorn = false, failure } = outcome
     const ran = JSON.parse(results) as Ran[]
     if (failure?.position === 0)
       ran.push({ kind: 'failed', error: failure.error, tookMs: performance.now() - since })
     else if (failure !== undefined) this.#harmless.set(task.sandbox, failure.position)
-    home.memoryBytes = memoryBytes
+    if (this.#homes.get(task.sandbox) !== home) return ran
+    if (programBytes !== undefined) {
+      home.program.isLoaded = true
+      this.#residency.resize(home.program, programBytes)
+    }
     home.turns += ran.length
     const last = ran.at(-1)?.kind
-    if (last === 'waiting') return ran
-    home.idleSince = performance.now()
-    if (last !== 'done' || home.turns >= turnsPerSandboxMax) this.drop(task.sandbox)
+    if (last === 'done' && !isWorn && home.turns < turnsPerSandboxMax) this.#residency.release(home)
+    else if (last !== 'waiting') this.drop(task.sandbox)
+    this.#residency.trim()
     return ran
   }
 
-  #ask({ worker, pending }: Member, task: Task, turnMs: number): Promise<Outcome> {
+  #ask(
+    { worker, pending }: Member,
+    task: Task,
+    turnMs: number,
+    firstMs = turnMs,
+  ): Promise<Outcome> {
     this.#tasks = (this.#tasks % 1_000_000_000) + 1
     const id = this.#tasks
     return new Promise((resolve) => {
-      pending.set(id, { turnMs, resolve })
+      pending.set(id, { turnMs, firstMs, resolve })
       worker.postMessage({ id, ...task })
     })
   }
 
-  #settle(sandbox: string, { app, limits: { turnMs } }: SandboxPlan): void {
+  /** @returns the plan as the worker needs it. */
+  #settle(sandbox: string, plan: SandboxPlan): SandboxPlan & { program: string } {
     this.drop(sandbox)
-    const member = this.#memberFor(app)
-    member.apps.set(app, (member.apps.get(app) ?? 0) + 1)
+    const member = this.#memberFor(plan.app)
+    const id = `${plan.app} ${plan.name} ${plan.limits.memoryBytes} ${digestOf(plan.code)}`
+    const program = member.programs.get(id) ?? this.#addProgram(member, id, plan.app)
+    program.sandboxes += 1
+    this.#residency.use(program)
     this.#homes.set(sandbox, {
       member,
-      app,
-      turnMs,
+      program,
+      turnMs: plan.limits.turnMs,
       turns: 0,
-      memoryBytes: 0,
-      idleSince: Infinity,
+      idleMsMax: idleMsMax.sandbox,
+      evict: this.drop.bind(this, sandbox),
     })
+    return { ...plan, program: id, code: program.isLoaded ? new Uint8Array() : plan.code }
+  }
+
+  #addProgram({ apps, programs, worker }: Member, id: string, app: string): Program {
+    const evict = (): void => {
+      programs.delete(id)
+      this.#residency.forget(program)
+      const left = (apps.get(app) ?? 1) - 1
+      if (left === 0) apps.delete(app)
+      else apps.set(app, left)
+      worker.postMessage({ op: 'unload', program: id })
+    }
+    const program = { sandboxes: 0, isLoaded: false, idleMsMax: idleMsMax.program, evict }
+    programs.set(id, program)
+    apps.set(app, (apps.get(app) ?? 0) + 1)
+    return program
   }
 
   /** Beside the app's other agents, else the worker with the fewest apps. */
@@ -199,9 +254,11 @@ export class WorkerPool {
       watch: new Int32Array(watch),
       pending: new Map(),
       apps: new Map(),
+      programs: new Map(),
       seen: { task: 0, position: 0, since: 0 },
     }
     worker.on('message', (outcome: FromWorker) => {
+      if (this.#members.has(member)) this.#measure(member, outcome)
       member.pending.get(outcome.id)?.resolve(outcome)
       member.pending.delete(outcome.id)
     })
@@ -218,23 +275,26 @@ export class WorkerPool {
       const { task, position } = runningOn(member)
       if (task !== member.seen.task || position !== member.seen.position)
         member.seen = { task, position, since: now }
-      const turnMs = member.pending.get(task)?.turnMs ?? Infinity
-      if (now - member.seen.since <= turnMs + graceMs) continue
+      const { turnMs = Infinity, firstMs = Infinity } = member.pending.get(task) ?? {}
+      if (now - member.seen.since <= (position === 0 ? firstMs : turnMs) + graceMs) continue
       this.#lose(member, `it computed for more than ${turnMs} ms`)
       member.worker.terminate().catch(() => undefined)
     }
   }
 
-  #dropIdle(): void {
-    const now = performance.now()
-    for (const [sandbox, { idleSince }] of this.#homes)
-      if (now - idleSince > idleMsMax) this.drop(sandbox)
+  #measure(member: Member, { sizes = [], engineBytes }: Outcome): void {
+    if (engineBytes !== undefined) this.#residency.resize(member, engineBytes)
+    for (const [sandbox, bytes] of sizes) {
+      const home = this.#homes.get(sandbox)
+      if (home !== undefined) this.#residency.resize(home, bytes)
+    }
   }
 
   /** The turn that ran has failed with the error; nothing comes of the other tasks of this worker. */
   #lose(member: Member, error: string | null): void {
     if (!this.#members.delete(member)) return
-    for (const [name, home] of this.#homes) if (home.member === member) this.#homes.delete(name)
+    for (const [name, home] of this.#homes) if (home.member === member) this.drop(name)
+    for (const gone of [member, ...member.programs.values()]) this.#residency.forget(gone)
     const { task, position } = runningOn(member)
     for (const [id, { resolve }] of member.pending)
       resolve(id === task && error !== null ? { failure: { error, position } } : {})
@@ -258,4 +318,12 @@ function firstTexts(messages: readonly Message[]): string[] {
     if (characters >= batchCharacters) break
   }
   return texts
+}
+
+const digests = new WeakMap<Uint8Array, string>()
+
+function digestOf(code: Uint8Array): string {
+  const digest = digests.get(code) ?? createHash('sha256').update(code).digest('base64')
+  digests.set(code, digest)
+  return digest
 }

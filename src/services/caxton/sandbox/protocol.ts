@@ -33,9 +33,17 @@ export interface CallerQuestion {
   readonly params: Record<string, unknown>
 }
 
-/** A line of the agent's log, or how far its turn has come. */
+/** A line of the agent's log, how far its turn has come, or text for the client that asked. */
 export type Notice =
-  string | { readonly progress: number; readonly total?: number; readonly message?: string }
+  | string
+  | { readonly progress: number; readonly total?: number; readonly message?: string }
+  | Output
+
+/** What `ctx.write` wrote, and its place in all that the turn writes. A part may come more than once. */
+export interface Output {
+  readonly offset: number
+  readonly text: string
+}
 
 /** What an agent waits for in the middle of a turn. */
 export type Call =
@@ -49,6 +57,10 @@ export type Call =
       readonly method: string
       readonly headers: Readonly<Record<string, string>>
       readonly body: string | null
+      /** A binary body. */
+      readonly base64?: string
+      /** Whether the agent can take a response that is not text. */
+      readonly binary?: boolean
     }
 
 /** What came of a turn, or of a part of it. */
@@ -70,7 +82,10 @@ export type Progress =
     }
 
 /** The same as the node hears of it. */
-export type Ran = (Progress | { readonly kind: 'failed'; readonly error: string }) & {
+export type Ran = (
+  | Progress
+  | { readonly kind: 'failed'; readonly error: string; readonly notices?: readonly Notice[] }
+) & {
   readonly tookMs: number
 }
 export type Ended = Exclude<Ran, { kind: 'waiting' }>
@@ -90,6 +105,10 @@ export interface Sandbox {
   begin(input: TurnInput): Progress
   /** Goes on with the answer to a call: JSON text. */
   answer(call: number, answer: string): Progress
+  /** What a turn that failed had logged. */
+  takeNotices?(): Notice[]
+  /** Whether the next turn should get a new instance. */
+  isWorn?(): boolean
   /** Memory that it holds, bytes. */
   memoryBytes(): number
   dispose(): void
@@ -104,8 +123,8 @@ export type Task =
       readonly at: number
       /** One for each message. */
       readonly seeds?: readonly (string | undefined)[] | undefined
-      /** Present when the sandbox is to be made first. */
-      readonly plan: SandboxPlan | null
+      /** Present when the sandbox is to be made first. Its code is empty if the worker has the program. */
+      readonly plan: (SandboxPlan & { readonly program: string }) | null
     }
   | {
       readonly op: 'answer'
@@ -113,19 +132,36 @@ export type Task =
       readonly call: number
       readonly answer: string
     }
+  | {
+      readonly op: 'preview'
+      readonly sandbox: string
+      readonly call: number
+      readonly part: string
+      readonly isFirst: boolean
+    }
   /** Loads an agent once, to see whether it does and what it offers. */
   | { readonly op: 'describe'; readonly plan: SandboxPlan }
   | { readonly op: 'validate'; readonly schema: string; readonly value: string }
   | { readonly op: 'profile'; readonly durationMs: number }
 
 export type ToWorker =
-  (Task & { readonly id: number }) | { readonly op: 'drop'; readonly sandbox: string }
+  | (Task & { readonly id: number })
+  | { readonly op: 'drop'; readonly sandbox: string }
+  | { readonly op: 'unload'; readonly program: string }
 
 /** What came of a task; empty when nothing did. */
 export interface Outcome {
   /** A list of `Ran`. */
   readonly results?: string
-  readonly memoryBytes?: number
+  /** Bytes of the sandboxes whose size has changed. */
+  readonly sizes?: readonly (readonly [sandbox: string, bytes: number])[]
+  /** Bytes of the program that the plan named, if it is loaded. */
+  readonly programBytes?: number | undefined
+  /** Bytes of the worker's engines. */
+  readonly engineBytes?: number
+  /** The sandbox should be dropped. */
+  readonly isWorn?: boolean
+  readonly notices?: readonly Notice[]
   readonly offers?: Offers
   readonly profile?: string
   /** Empty for a valid value. */
@@ -139,3 +175,7 @@ export type FromWorker = Outcome & { readonly id: number }
 /** Shared between a worker and its node: which task computes, and which of its turns. A worker in an endless loop answers no message,
  *  but this can be read. */
 export const watchSlots = { task: 0, position: 1, count: 2 } as const
+
+/** How long an agent may take to load. The libraries in a bundle are parsed and run, which takes longer than a turn. */
+export const loadMsOf = ({ code, limits }: Pick<SandboxPlan, 'code' | 'limits'>): number =>
+  limits.turnMs + Math.min(50 * (code.length >> 10), 60_000)

@@ -2,21 +2,19 @@
 import { Session } from 'node:inspector/promises'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Message } from '../state/types.js'
-import { loadEngine } from './engine.js'
-import type { Engine } from './engine.js'
-import { Inspection, checkOffers } from './inspection.js'
+import { Engines } from './engines.js'
+import { Inspection, checkOffers, isNotice } from './inspection.js'
 import { JavaScriptSandbox } from './javascript.js'
-import { ModuleSandbox } from './module.js'
-import { ProgramSandbox } from './program.js'
+import { loadProgram } from './loading.js'
+import type { Program } from './loading.js'
 import { watchSlots } from './protocol.js'
-import type { Outcome, Progress, Sandbox, SandboxPlan, Task, ToWorker } from './protocol.js'
+import type { Notice, Outcome, Progress, Sandbox, SandboxPlan, Task, ToWorker } from './protocol.js'
 
 interface Held {
   readonly sandbox: Sandbox
   readonly inspection: Inspection
-  readonly app: string
-  steps: number
-  memoryBytes: number
+  /** The memory limit, if it runs in an engine. */
+  readonly engineLimit: number | undefined
 }
 
 /** After so long a batch gives back what it has, so that neighbours get their turn. */
@@ -28,19 +26,25 @@ const port = parentPort
 if (port === null) throw new Error('this file runs in a worker thread')
 const watch = new Int32Array((workerData as { watch: SharedArrayBuffer }).watch)
 const held = new Map<string, Held>()
-const engines = new Map<string, Engine>()
+const names = new WeakMap<object, string>()
+const programs = new Map<string, Program>()
+const engines = new Engines()
 let queue = Promise.resolve()
 
 port.on('message', (request: ToWorker) => {
   queue = queue.then(() => handle(request))
 })
 setInterval(() => {
-  for (const [app, { memory }] of engines) if (memory.grantedBytes === 0) engines.delete(app)
+  queue = queue.then(() => engines.sweep())
 }, engineSweepMs)
 
 async function handle(request: ToWorker): Promise<void> {
   if (request.op === 'drop') {
     drop(request.sandbox)
+    return
+  }
+  if (request.op === 'unload') {
+    programs.delete(request.program)
     return
   }
   const answer = (outcome: Outcome): void => port?.postMessage({ id: request.id, ...outcome })
@@ -55,19 +59,24 @@ async function perform(
   task: Exclude<Task, { op: 'profile' | 'validate' }> & { id: number },
 ): Promise<Outcome> {
   const since = performance.now()
-  const make = task.op === 'answer' || task.plan === null ? null : await prepare(task.plan)
+  const plan = 'plan' in task ? task.plan : null
+  const known = task.op === 'describe' ? undefined : held.get(task.sandbox)
+  const limit = plan === null ? known?.engineLimit : engineLimitOf(plan)
+  if (limit !== undefined) await engines.prepare(limit)
   Atomics.store(watch, watchSlots.position, 0)
   Atomics.store(watch, watchSlots.task, task.id)
   try {
-    const made = make?.()
-    if (task.op === 'describe') return offersOf(made as Held)
-    if (made !== undefined) held.set(task.sandbox, made)
+    if (task.op === 'describe') return offersOf(loadProgram(engines, task.plan).start(task.plan))
+    const programBytes =
+      task.op === 'turns' && task.plan !== null ? start(task.sandbox, task.plan) : undefined
     const found = held.get(task.sandbox)
-    return found === undefined ? {} : runSteps(found, stepsOf(task, found.sandbox), since)
-  } catch (error) {
-    // What failed while it loaded may have left anything behind in its engine.
-    if (task.op !== 'answer' && task.plan !== null) engines.delete(task.plan.app)
-    throw error
+    if (found === undefined) return {}
+    const outcome =
+      task.op === 'preview'
+        ? { notices: preview(found.sandbox, task) }
+        : runSteps(found, stepsOf(task, found.sandbox), since)
+    const sizes = changedSizes(found.sandbox)
+    return { ...outcome, sizes, programBytes, engineBytes: engines.residentBytes }
   } finally {
     Atomics.store(watch, watchSlots.task, 0)
   }
@@ -88,37 +97,46 @@ async function check({
   }
 }
 
-async function prepare(plan: SandboxPlan): Promise<() => Held> {
-  const hold = (sandbox: Sandbox): Held => ({
-    sandbox,
-    inspection: new Inspection(plan),
-    app: plan.app,
-    steps: 0,
-    memoryBytes: 0,
+const engineLimitOf = ({ kind, limits }: SandboxPlan): number | undefined =>
+  kind === 'javascript' ? limits.memoryBytes : undefined
+
+/** Makes a sandbox, and loads its program unless another one did. @returns the bytes of the program. */
+function start(name: string, plan: SandboxPlan & { program: string }): number {
+  const program = programs.get(plan.program) ?? loadProgram(engines, plan)
+  programs.set(plan.program, program)
+  const sandbox = program.start(plan)
+  held.set(name, { sandbox, inspection: new Inspection(plan), engineLimit: engineLimitOf(plan) })
+  names.set(sandbox, name)
+  return program.bytes
+}
+
+function changedSizes(active: Sandbox): [string, number][] {
+  const changed = [active, ...engines.left] as Sandbox[]
+  engines.left.clear()
+  return changed.flatMap((sandbox) => {
+    const name = names.get(sandbox)
+    return name === undefined ? [] : [[name, sandbox.memoryBytes()]]
   })
-  if (plan.kind === 'javascript') {
-    const engine = engines.get(plan.app) ?? (await loadEngine())
-    engines.set(plan.app, engine)
-    return () => hold(new JavaScriptSandbox(engine, plan))
+}
+
+function preview(sandbox: Sandbox, task: Extract<Task, { op: 'preview' }>): Notice[] {
+  if (!(sandbox instanceof JavaScriptSandbox)) return []
+  return sandbox.preview(task.call, task.part, task.isFirst).filter(isNotice)
+}
+
+function offersOf(sandbox: Sandbox): Outcome {
+  try {
+    const none = { tools: [], prompts: [], resources: [] }
+    return { offers: checkOffers(sandbox instanceof JavaScriptSandbox ? sandbox.offers() : none) }
+  } finally {
+    sandbox.dispose()
   }
-  const module = new WebAssembly.Module(plan.code as Uint8Array<ArrayBuffer>)
-  return () =>
-    hold(
-      plan.kind === 'module' ? new ModuleSandbox(module, plan) : new ProgramSandbox(module, plan),
-    )
 }
 
-function offersOf({ sandbox }: Held): Outcome {
-  const offers = checkOffers(
-    sandbox instanceof JavaScriptSandbox
-      ? sandbox.offers()
-      : { tools: [], prompts: [], resources: [] },
-  )
-  sandbox.dispose()
-  return { offers }
-}
-
-function stepsOf(task: Extract<Task, { sandbox: string }>, sandbox: Sandbox): (() => Progress)[] {
+function stepsOf(
+  task: Extract<Task, { op: 'turns' | 'answer' }>,
+  sandbox: Sandbox,
+): (() => Progress)[] {
   if (task.op === 'answer') return [() => sandbox.answer(task.call, task.answer)]
   return task.messages.map(
     (text, position) => () =>
@@ -135,39 +153,36 @@ function stepsOf(task: Extract<Task, { sandbox: string }>, sandbox: Sandbox): ((
 function runSteps(found: Held, steps: readonly (() => Progress)[], since: number): Outcome {
   const results: string[] = []
   let start = since
+  let isWorn = false
   for (const step of steps) {
     Atomics.store(watch, watchSlots.position, results.length)
     const { kind, text } = attempt(found, step)
     const end = performance.now()
     results.push(`${text.slice(0, -1)},"tookMs":${Math.round((end - start) * 1_000)}e-3}`)
     start = end
-    if (kind !== 'done' || end - since > sliceMs) break
+    isWorn = kind === 'done' && found.sandbox.isWorn?.() === true
+    if (kind !== 'done' || isWorn || end - since > sliceMs) break
   }
-  return { results: `[${results.join(',')}]`, memoryBytes: found.memoryBytes }
+  return { results: `[${results.join(',')}]`, isWorn }
 }
 
 function attempt(found: Held, step: () => Progress): { kind: string; text: string } {
+  let progress: Progress | undefined
   try {
-    const progress = step()
-    // Measured now and then: it costs more than a small turn.
-    if (found.steps % 256 === 0) found.memoryBytes = found.sandbox.memoryBytes()
-    found.steps += 1
+    progress = step()
     return { text: found.inspection.pass(progress), kind: progress.kind }
   } catch (error) {
-    return { kind: 'failed', text: JSON.stringify({ kind: 'failed', error: describe(error) }) }
+    const notices = (progress?.notices ?? found.sandbox.takeNotices?.() ?? []).filter(isNotice)
+    // Its engine may be broken, so no snapshot must be taken of it.
+    found.sandbox.dispose()
+    const failed = { kind: 'failed', error: describe(error), notices }
+    return { kind: 'failed', text: JSON.stringify(failed) }
   }
 }
 
 function drop(name: string): void {
-  const found = held.get(name)
-  if (found === undefined) return
+  held.get(name)?.sandbox.dispose()
   held.delete(name)
-  try {
-    found.sandbox.dispose()
-  } catch {
-    // An engine that cannot let go of a runtime is in an unknown state: the next agents get a new one.
-    engines.delete(found.app)
-  }
 }
 
 function describe(error: unknown): string {

@@ -1,0 +1,86 @@
+import type { FetchAnswer, Listener } from './bridge.js'
+import { causesOf, describeError, log } from './console.js'
+
+/** A loop of zero-delay timers must not keep the answers out that it waits for. */
+const deferredInRowMax = 100
+
+/** The errors with which calls were answered. */
+const callErrors = new WeakSet<object>()
+
+/** What a turn waits for. */
+export class OpenCalls {
+  readonly #listeners = new Map<number, Listener>()
+  /** The calls that the host has not heard of yet. */
+  readonly #fresh = new Map<number, object>()
+  readonly #aborted: number[] = []
+  readonly #deferred: (() => void)[] = []
+  /** Calls are counted in each turn, so that a turn that runs again finds its answers. */
+  #count = 0
+  #deferredInRow = 0
+
+  get isAwaited(): boolean {
+    return [...this.#listeners.values()].some(({ isOptional }) => isOptional?.() !== true)
+  }
+
+  /** @returns a function that cancels the call. */
+  start(request: object, listener: Listener): () => void {
+    const id = this.#count++
+    this.#listeners.set(id, listener)
+    this.#fresh.set(id, { id, ...request })
+    return () => {
+      if (this.#listeners.delete(id) && !this.#fresh.delete(id)) this.#aborted.push(id)
+    }
+  }
+
+  answer(id: number, text: string): void {
+    const listener = this.#listeners.get(id)
+    if (listener === undefined) return
+    this.#listeners.delete(id)
+    const { value, error } = JSON.parse(text) as { value?: unknown; error?: string }
+    if (error === undefined) {
+      listener.resolve(value)
+      return
+    }
+    const failure = new Error(error)
+    callErrors.add(failure)
+    listener.reject(failure)
+  }
+
+  feed(id: number, part: string): void {
+    this.#listeners.get(id)?.onPart?.(JSON.parse(part) as FetchAnswer)
+  }
+
+  defer(task: () => void): boolean {
+    if (this.#deferredInRow >= deferredInRowMax) return false
+    this.#deferredInRow += 1
+    this.#deferred.push(task)
+    return true
+  }
+
+  /** @returns whether there was a task. */
+  runDeferred(): boolean {
+    const task = this.#deferred.shift()
+    task?.()
+    return task !== undefined
+  }
+
+  /** What was started and cancelled since the host last heard. */
+  takeNews(): { calls: object[]; aborted?: number[] } {
+    const calls = [...this.#fresh.values()]
+    this.#fresh.clear()
+    this.#deferredInRow = 0
+    return this.#aborted.length === 0 ? { calls } : { calls, aborted: this.#aborted.splice(0) }
+  }
+}
+
+/** Rejected promises that have no handler yet, with their reasons. */
+export const rejections = new Map<unknown, unknown>()
+
+/** Logs the unhandled rejections. @returns those that stem from a failed call. */
+export function reportRejections(): unknown[] {
+  const reasons = [...rejections.values()]
+  rejections.clear()
+  for (const reason of reasons)
+    log(`Unhandled promise rejection: ${describeError(reason)}`.trimEnd())
+  return reasons.filter((reason) => causesOf(reason).some((each) => callErrors.has(each as object)))
+}

@@ -1,0 +1,96 @@
+import type { FetchAnswer } from './bridge.js'
+import { log } from './console.js'
+import { fetchCall, fetchResult } from './fetch.js'
+import type { FetchOptions } from './fetch.js'
+import { host } from './host.js'
+import { said } from './offers.js'
+import { openCalls, turn } from './turn.js'
+import { copy, toJson } from './values.js'
+
+/** The agent's state, as JSON by key. */
+const texts = new Map<string, string>()
+
+const state = {
+  get(key: unknown): unknown {
+    const text = texts.get(String(key))
+    return text === undefined ? undefined : JSON.parse(text)
+  },
+  set(key: unknown, value: unknown): void {
+    const text = toJson(value)
+    texts.set(String(key), text)
+    turn().changes.set(String(key), text)
+  },
+  delete(key: unknown): void {
+    texts.delete(String(key))
+    turn().changes.set(String(key), null)
+  },
+  keys: (prefix = ''): string[] => [...texts.keys()].filter((key) => key.startsWith(prefix)),
+}
+
+const call = (request: object): Promise<unknown> =>
+  new Promise((resolve, reject) => openCalls().start(request, { resolve, reject }))
+
+/** The second argument of every handler. */
+export const ctx = {
+  env: {},
+  get key(): string | undefined {
+    const { receiver } = turn().message
+    const slash = receiver.startsWith('capability:') ? -1 : receiver.indexOf('/')
+    return slash < 0 ? undefined : receiver.slice(slash + 1)
+  },
+  get now(): number {
+    return Date.now()
+  },
+  state,
+  send(to: unknown, content: unknown, options: object = {}): void {
+    turn().sends.push({ ...options, to: String(to), content: copy(content) })
+  },
+  reply(content: unknown): void {
+    const own = turn()
+    const { sender, message_id: inReplyTo } = own.message
+    own.sends.push({ to: sender, content: copy(content), inReplyTo })
+    own.isAnswered = true
+  },
+  after(afterMs: unknown, content: unknown, { id }: { id?: string | number } = {}): string {
+    const own = turn()
+    const { receiver, message_id: message } = own.message
+    const timer = String(id ?? `${message}#${++own.timers}`)
+    own.sends.push({ to: receiver, content: copy(content), afterMs: Number(afterMs), timer })
+    return timer
+  },
+  cancel(id: unknown): void {
+    const own = turn()
+    own.sends = own.sends.filter(({ timer }) => timer !== String(id))
+    own.cancels ??= []
+    own.cancels.push(String(id))
+  },
+  ask: (to: unknown, content: unknown): Promise<unknown> =>
+    call({ op: 'ask', to: String(to), content: copy(content) }),
+  fetch: async (url: unknown, options: FetchOptions = {}): Promise<object> =>
+    fetchResult((await call(fetchCall(url, options))) as FetchAnswer),
+  log,
+  write(text: unknown): void {
+    if (typeof text !== 'string')
+      throw new TypeError(`ctx.write takes a string, and got ${typeof text}`)
+    if (text !== '' && turn().message.caller !== undefined) host({ op: 'write', text })
+  },
+  progress(progress: unknown, total: unknown, message: unknown): void {
+    host({ op: 'progress', notice: { progress, total, message } })
+  },
+  sample: (given: string | object): Promise<unknown> =>
+    call({
+      op: 'sample',
+      params: {
+        maxTokens: 1000,
+        ...(typeof given === 'string' ? { messages: said(given) } : given),
+      },
+    }),
+  elicit: (message: unknown, requestedSchema: unknown): Promise<unknown> =>
+    call({ op: 'elicit', params: { message, requestedSchema } }),
+}
+
+/** Gives a new instance its settings and its state, both as JSON. */
+export function start(envText: string, stateText: string): void {
+  ctx.env = Object.freeze(JSON.parse(envText) as object)
+  for (const [key, text] of JSON.parse(stateText) as [string, string][]) texts.set(key, text)
+}

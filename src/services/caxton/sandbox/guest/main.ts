@@ -1,0 +1,120 @@
+// The entry points of the guest. A turn that waits for nothing is one call and one text: crossing the boundary is what costs.
+import type { Message } from '../../state/types.js'
+import type { Bridge } from './bridge.js'
+import { fromBase64, toBase64 } from './bytes.js'
+import { rejections, reportRejections } from './calls.js'
+import { console, describeError } from './console.js'
+import { ctx } from './context.js'
+import { host } from './host.js'
+import { dispatch, offersOf } from './offers.js'
+import type { AgentModule } from './offers.js'
+import { random, reseed } from './random.js'
+import { current, openCalls, turn } from './turn.js'
+import { mode } from './values.js'
+
+export { start } from './context.js'
+export { connect } from './host.js'
+
+let agent: AgentModule
+/** How the handler ended. */
+let outcome: { readonly error: unknown } | { readonly result: () => object } | undefined
+/** Recorded turns of earlier releases ended when their handler returned, whatever was still open. */
+let endsAtReturn = false
+const turnEndListeners: (() => void)[] = []
+
+const bridge: Bridge = {
+  host,
+  call: (request, listener) => openCalls().start(request, listener),
+  defer: (task) => openCalls().defer(task),
+  isInTurn: () => current.turn !== undefined,
+  onTurnEnd: (listener) => turnEndListeners.push(listener),
+  toBase64,
+  fromBase64,
+}
+Object.assign(globalThis, { console, [Symbol.for('caxton')]: bridge })
+Math.random = random
+
+/** Comes before the agent's module is evaluated. */
+export function prepare(seed: string, strictness: string): void {
+  reseed(seed)
+  mode.isStrict = strictness === 'strict'
+}
+
+export function adopt(exports: AgentModule): void {
+  agent = exports
+  reportRejections()
+}
+
+export const offers = (): string => JSON.stringify(offersOf(agent))
+
+/** @returns what came of the turn, or '' if promise jobs must run before `take`. */
+export function begin(messageText: string, seed: string): string {
+  const message = JSON.parse(messageText) as Message
+  current.turn = {
+    message,
+    changes: new Map(),
+    sends: [],
+    cancels: undefined,
+    calls: undefined,
+    timers: 0,
+    isAnswered: false,
+  }
+  outcome = undefined
+  endsAtReturn = !mode.isStrict && seed.length !== 32
+  reseed(seed)
+  const value = dispatch(agent, message, ctx)
+  if (isThenable(value)) {
+    value.then(finish).catch((error: unknown) => (outcome = { error }))
+    return ''
+  }
+  finish(value)
+  return endsAtReturn || (current.turn.calls === undefined && rejections.size === 0) ? take() : ''
+}
+
+export function answer(id: string, text: string): void {
+  openCalls().answer(Number(id), text)
+}
+
+export function feed(id: string, part: string): void {
+  openCalls().feed(Number(id), part)
+}
+
+/** To be called when no promise job is left. @returns what came of the turn, or '' after it ran a task that may have queued jobs. */
+export function take(): string {
+  const { calls } = turn()
+  if (outcome !== undefined && 'error' in outcome) {
+    reportRejections()
+    throw new Error(describeError(outcome.error))
+  }
+  if (calls?.runDeferred() === true) return ''
+  if (outcome === undefined || (!endsAtReturn && calls?.isAwaited === true))
+    return JSON.stringify({ kind: 'waiting', ...openCalls().takeNews() })
+  if (calls !== undefined) for (const listener of turnEndListeners) listener()
+  const [failedCall] = rejections.size === 0 ? [] : reportRejections()
+  if (failedCall !== undefined && !endsAtReturn)
+    throw new Error(`a call that was not awaited failed: ${describeError(failedCall)}`)
+  return JSON.stringify(outcome.result())
+}
+
+/** QuickJS tells of each promise that is rejected without a handler, and again when it gets one. */
+export function track(promise: unknown, reason: unknown, isHandled: boolean): void {
+  if (isHandled) rejections.delete(promise)
+  else rejections.set(promise, reason)
+}
+
+function finish(value: unknown): void {
+  const own = turn()
+  if (own.message.ask === true && !own.isAnswered) ctx.reply(value)
+  const atReturn = endsAtReturn ? [...own.changes] : undefined
+  outcome = {
+    result: () => ({
+      kind: 'done',
+      state: atReturn ?? [...own.changes],
+      sends: own.sends,
+      cancels: own.cancels,
+    }),
+  }
+}
+
+const isThenable = (value: unknown): value is Promise<unknown> =>
+  typeof value === 'object' && typeof (value as { then?: unknown } | null)?.then === 'function'

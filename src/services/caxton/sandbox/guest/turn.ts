@@ -1,0 +1,24 @@
+import type { Message } from '../../state/types.js'
+import { OpenCalls } from './calls.js'
+
+/** What a turn has done so far. */
+export interface Turn {
+  readonly message: Message
+  readonly changes: Map<string, string | null>
+  sends: Record<string, unknown>[]
+  cancels: string[] | undefined
+  /** Made with the first call: most turns have none. */
+  calls: OpenCalls | undefined
+  timers: number
+  isAnswered: boolean
+}
+
+export const current: { turn: Turn | undefined } = { turn: undefined }
+
+/** @throws while the module loads. */
+export function turn(): Turn {
+  if (current.turn !== undefined) return current.turn
+  throw new Error('calls can only be made while a message is handled, not while the module loads')
+}
+
+export const openCalls = (): OpenCalls => (turn().calls ??= new OpenCalls())

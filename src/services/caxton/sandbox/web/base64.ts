@@ -1,0 +1,2 @@
+import 'core-js/stable/atob.js'
+import 'core-js/stable/btoa.js'

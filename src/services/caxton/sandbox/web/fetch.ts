@@ -1,0 +1,155 @@
+import './abort.js'
+import { Headers } from 'headers-polyfill'
+import type { FetchAnswer } from '../guest/bridge.js'
+import { Body, consume, duplicate } from './body.js'
+import { bridge, install } from './install.js'
+
+const redirectStatuses = [301, 302, 303, 307, 308]
+const emptyStatuses = [204, 205, 304]
+const redirectsMax = 20
+
+class Request extends Body {
+  readonly url: string
+  readonly method: string
+  readonly signal: AbortSignal
+  readonly redirect: RequestRedirect
+  readonly [Symbol.toStringTag] = 'Request'
+
+  constructor(input: Request | URL | string, init: RequestInit | null = null) {
+    const base = input instanceof Request ? input : undefined
+    const body = init?.body ?? base?.[duplicate]() ?? null
+    super(body, init?.headers ?? base?.headers)
+    this.url = input instanceof Request ? input.url : new URL(input).href
+    const method = init?.method ?? base?.method ?? 'GET'
+    this.method = /^(delete|get|head|options|post|put)$/i.test(method)
+      ? method.toUpperCase()
+      : method
+    this.signal = init?.signal ?? base?.signal ?? new AbortController().signal
+    this.redirect = init?.redirect ?? base?.redirect ?? 'follow'
+    if (body !== null && ['GET', 'HEAD'].includes(this.method))
+      throw new TypeError(`a ${this.method} request cannot have a body`)
+  }
+
+  clone(): Request {
+    return new Request(this)
+  }
+}
+
+class Response extends Body {
+  readonly status: number
+  readonly statusText: string
+  readonly type = 'default'
+  readonly url = ''
+  readonly redirected = false
+  readonly [Symbol.toStringTag] = 'Response'
+
+  static json(value: unknown, init: ResponseInit = {}): Response {
+    const headers = new Headers(init.headers)
+    if (!headers.has('content-type')) headers.set('content-type', 'application/json')
+    return new Response(JSON.stringify(value), { ...init, headers })
+  }
+
+  constructor(body?: unknown, { status = 200, statusText = '', headers }: ResponseInit = {}) {
+    super(body, headers)
+    this.status = status
+    this.statusText = statusText
+  }
+
+  get ok(): boolean {
+    return this.status >= 200 && this.status < 300
+  }
+
+  clone(): Response {
+    const { url, redirected } = this
+    return Object.assign(new Response(this[duplicate](), this), { url, redirected })
+  }
+}
+
+/** A call of the journal, as `ctx.fetch` makes it. */
+interface Hop {
+  readonly url: string
+  readonly method: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: string | null
+  readonly base64?: string
+}
+
+/** Each redirect is a call of its own, so the node checks its host too. */
+async function fetch(input: Request | URL | string, init?: RequestInit): Promise<Response> {
+  const request = new Request(input, init)
+  const content = await request[consume]()
+  let hop: Hop = {
+    url: request.url,
+    method: request.method,
+    headers: Object.fromEntries(request.headers),
+    ...(content instanceof Uint8Array
+      ? { body: null, base64: bridge.toBase64(content) }
+      : { body: content }),
+  }
+  for (let count = 0; count <= redirectsMax; count += 1) {
+    const response = await send(hop, request.signal)
+    const location = redirectStatuses.includes(response.status) && response.headers.get('location')
+    if (typeof location !== 'string' || request.redirect === 'manual')
+      return Object.assign(response, { url: hop.url, redirected: count > 0 })
+    if (request.redirect === 'error') throw new TypeError(`fetch failed: ${hop.url} redirects`)
+    hop = follow(hop, response.status, new URL(location, hop.url))
+  }
+  throw new TypeError(`fetch failed: more than ${redirectsMax} redirects from ${request.url}`)
+}
+
+function follow(hop: Hop, status: number, target: URL): Hop {
+  const dropsBody = status === 303 ? hop.method !== 'HEAD' : status < 303 && hop.method === 'POST'
+  const isForeign = target.origin !== new URL(hop.url).origin
+  const isKept = ([name]: [string, string]): boolean =>
+    !(dropsBody && name.startsWith('content-')) &&
+    !(isForeign && /^((proxy-)?authorization|cookie)$/.test(name))
+  const headers = Object.fromEntries(Object.entries(hop.headers).filter(isKept))
+  const url = target.href
+  return dropsBody ? { url, method: 'GET', headers, body: null } : { ...hop, url, headers }
+}
+
+function send(hop: Hop, signal: AbortSignal): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted()
+    let arriving: ReadableStreamDefaultController<Uint8Array> | undefined
+    const cancel = bridge.call(
+      { op: 'fetch', ...hop, binary: true },
+      {
+        resolve(value) {
+          signal.removeEventListener('abort', abort)
+          const answer = value as FetchAnswer
+          const isEmpty = emptyStatuses.includes(answer.status) || hop.method === 'HEAD'
+          const content = answer.body ?? bridge.fromBase64(answer.base64 ?? '')
+          resolve(responseOf(answer, isEmpty ? null : content))
+        },
+        reject(cause) {
+          signal.removeEventListener('abort', abort)
+          reject(
+            new TypeError(cause.message.replace(/^(fetch failed: )?/, 'fetch failed: '), { cause }),
+          )
+        },
+        onPart(part) {
+          if (arriving === undefined)
+            resolve(responseOf(part, new ReadableStream({ start: (made) => (arriving = made) })))
+          arriving?.enqueue(new TextEncoder().encode(part.body))
+        },
+      },
+    )
+    function abort(): void {
+      cancel()
+      reject(signal.reason as Error)
+    }
+    signal.addEventListener('abort', abort, { once: true })
+  })
+}
+
+function responseOf(answer: FetchAnswer, body: unknown): Response {
+  const { status, statusText = '', headers, cookies = [] } = answer
+  const response = new Response(body, { status, statusText, headers })
+  if (!('content-type' in headers)) response.headers.delete('content-type')
+  if (cookies.length > 0) response.headers.delete('set-cookie')
+  for (const cookie of cookies) response.headers.append('set-cookie', cookie)
+  return response
+}
+
+install({ fetch, Headers, Request, Response })

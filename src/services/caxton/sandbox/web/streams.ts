@@ -1,0 +1,2 @@
+import './text.js'
+import 'web-streams-polyfill/polyfill'
