@@ -9,6 +9,7 @@ export type {
   KeyRow,
   MemberRow,
   NodeRow,
+  OverrideRequest,
   PartitionRow,
   RoleTable,
   UpgradeReport,
@@ -21,6 +22,7 @@ export type {
   Warmup,
   WarmupRecord,
 } from './control-plane/feeds.js'
+export type { Override } from './control-plane/overrides.js'
 export type { ControlFeeds } from './node/control/control-feeds.js'
 export type { Credits, Throttle, ThrottleReason } from './flow/throttle.js'
 export { votersMax } from './control-plane/wanted-members.js'

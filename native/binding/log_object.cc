@@ -166,6 +166,7 @@ Napi::Function LogObject::Class(Napi::Env env, std::vector<PropertyDescriptor> m
                      InstanceMethod<&LogObject::Prove>("prove"),
                      InstanceMethod<&LogObject::MerkleRoot>("merkleRoot"),
                      InstanceMethod<&LogObject::SetKeys>("setKeys"),
+                     InstanceMethod<&LogObject::SetStrict>("setStrict"),
                      InstanceMethod<&LogObject::NewScrub>("newScrub"),
                      InstanceMethod<&LogObject::Stats>("stats"),
                      InstanceMethod<&LogObject::SyncTimes>("syncTimes"),
@@ -412,6 +413,13 @@ Napi::Value LogObject::Stats(const Napi::CallbackInfo& info) {
     return Throw(info.Env(), ArgumentError("stats(numbers)"));
   }
   FillStats(handle_->log().Stats(), into->first<kStatsNumbers>());
+  return info.Env().Undefined();
+}
+
+Napi::Value LogObject::SetStrict(const Napi::CallbackInfo& info) {
+  if (!info[0].IsBoolean()) return Throw(info.Env(), ArgumentError("setStrict(isStrict)"));
+  const bool is_strict = info[0].As<Napi::Boolean>().Value();
+  handle_->log().SetDurability(is_strict ? Durability::kStrict : Durability::kGroup);
   return info.Env().Undefined();
 }
 

@@ -60,6 +60,9 @@ class Log::Impl {
   StatusOr<ScrubStep> Scrub(ScrubCursor* cursor, uint64_t bytes_max);
   void Quarantine(const Status& damage) EXCLUDES(close_mutex_);
   Status SetKeys(std::shared_ptr<const KeyRing> keys) EXCLUDES(close_mutex_);
+  void SetDurability(Durability durability) {
+    if (committer_) committer_->SetDurability(durability);
+  }
   Status GiveUp(const std::vector<NonceRange>& ranges) { return committer_->GiveUp(ranges); }
   LogStats Stats() const { return committer_->Stats(); }
   Status Close() EXCLUDES(close_mutex_);
@@ -356,6 +359,8 @@ StatusOr<ScrubStep> Log::Scrub(ScrubCursor* cursor, uint64_t bytes_max) {
 void Log::Quarantine(const Status& damage) { impl_->Quarantine(damage); }
 
 Status Log::SetKeys(std::shared_ptr<const KeyRing> keys) { return impl_->SetKeys(std::move(keys)); }
+
+void Log::SetDurability(Durability durability) { impl_->SetDurability(durability); }
 
 Status Log::GiveUp(const std::vector<NonceRange>& ranges) { return impl_->GiveUp(ranges); }
 

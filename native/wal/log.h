@@ -104,6 +104,10 @@ class Log {
   // kCryptoUnavailable, kLogPoisoned, kLogQuarantined, kClosed.
   Status SetKeys(std::shared_ptr<const KeyRing> keys);
 
+  // Changes whether queued writes share a sync. Recovery does not depend on the mode, so the ledger
+  // keeps the one that the log was opened with.
+  void SetDurability(Durability durability);
+
   // Records that nobody will use these crypto counters of other segments: durable on return, for
   // people and tools; nothing reads it back. Errors: kLogPoisoned, and the shortages.
   Status GiveUp(const std::vector<NonceRange>& ranges);

@@ -2,6 +2,7 @@ import { ClustorError } from '../base/errors.js'
 import { administrationCalls } from '../control-plane/administration.js'
 import type { AdministrationCall } from '../control-plane/administration.js'
 import { argumentsOf, typeOfArgument } from '../control-plane/call-arguments.js'
+import { authorOf } from './entrance.js'
 import type { AdminRequest } from './http.js'
 import { bodyOf, optionsOf, text } from './request-body.js'
 import { parameter } from './route.js'
@@ -71,6 +72,19 @@ const rows: readonly Row[] = [
     'thawPartition',
     'Makes a frozen partition accept writes again.',
   ],
+  ['get', '/v1/overrides', 'overrides', 'The overrides of run-time settings.'],
+  [
+    'post',
+    '/v1/overrides',
+    'setOverride',
+    'Sets `name` to `value` for `forMs`, recording `reason`; `node` and `partition` narrow it.',
+  ],
+  [
+    'post',
+    '/v1/overrides/:name::clear',
+    'clearOverride',
+    'Ends the override with this `node` and `partition`.',
+  ],
   [
     'get',
     '/v1/upgrade',
@@ -103,7 +117,9 @@ function readArguments(call: AdministrationCall, request: AdminRequest): object 
   for (const name of all) {
     const value =
       parameter(request, name) ??
-      (required.includes(name) ? text(request, name) : bodyOf(request)[name])
+      (required.includes(name) && typeOfArgument(name) === 'string'
+        ? text(request, name)
+        : bodyOf(request)[name])
     if ((value ?? '') === '' && !required.includes(name)) continue
     if (typeof value !== typeOfArgument(name)) {
       const message = `"${name}" in the body must be a ${typeOfArgument(name)}`
@@ -111,5 +127,5 @@ function readArguments(call: AdministrationCall, request: AdminRequest): object 
     }
     given[name] = value
   }
-  return given
+  return call === 'setOverride' ? { ...given, author: authorOf(request) } : given
 }

@@ -33,10 +33,15 @@ export interface EntranceOptions {
   readonly guard: CallGuard
 }
 
+const callers = new WeakMap<object, Caller>()
+
+/** The name of whoever made an audited call. */
+export const authorOf = (request: AdminRequest): string =>
+  callers.get(request.raw)?.name ?? 'unknown'
+
 /** The one way to all routes. */
 export class Entrance {
   readonly #options: EntranceOptions
-  readonly #callers = new WeakMap<object, Caller>()
   /** Requests that came by an address which does not serve everything. */
   readonly #narrow = new WeakMap<object, Serve>()
 
@@ -63,13 +68,13 @@ export class Entrance {
       await gate.authorizeAudited(caller, guarded(request, call, role))
     } else {
       guard.assertVerified(caller)
-      this.#callers.set(request.raw, caller)
+      callers.set(request.raw, caller)
     }
   }
 
   /** Behind it. @throws ERR_FORBIDDEN */
   async pass(request: AdminRequest, { role = 'admin', call }: RouteConfig): Promise<void> {
-    const caller = this.#callers.get(request.raw)
+    const caller = callers.get(request.raw)
     if (caller === undefined || call === undefined) return
     await this.#options.gate.authorizeAudited(caller, guarded(request, call, role))
   }

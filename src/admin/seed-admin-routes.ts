@@ -1,4 +1,5 @@
 import { ClustorError } from '../base/errors.js'
+import { authorOf } from './entrance.js'
 import type { AdminRequest, AdminRole } from './http.js'
 import { bodyOf, optionalText, optionsOf, text } from './request-body.js'
 import type { Route } from './route.js'
@@ -49,23 +50,15 @@ export function seedAdminRoutes(subject: AdminSubject): readonly Route[] {
     post(
       'snapshot-throttle',
       pause,
-      "With `enable` false, pauses a partition's automatic snapshots on this node, recording `reason`.",
-      (request) => {
-        const { partition } = partitionOf(subject, text(request, 'partition_id'))
-        const isOpen = bodyOf(request)['enable'] === true
-        subject.pauseSnapshots(partition, isOpen ? null : text(request, 'reason'))
-        return Promise.resolve({
-          partition_id: partition,
-          throttle_state: isOpen ? 'Open' : 'Throttled',
-        })
-      },
+      "With `enable` false, pauses a partition's automatic snapshots on this node until it restarts, recording `reason`.",
+      (request) => throttleSnapshots(subject, request),
     ),
-    {
-      ...{ method: 'post', path: '/admin/set-durability-mode', role: 'operator' },
-      summary: 'Reports whether this node uses `target_mode`, and how to configure it.',
-      refusal: seedRefusal,
-      handle: (request) => durabilityOf(subject, request),
-    },
+    post(
+      'set-durability-mode',
+      { role: 'operator', call: 'setDurability' },
+      "Sets a partition's durability on this node to `target_mode` until it restarts.",
+      (request) => setDurability(subject, request),
+    ),
     report(subject, 'throttle', "A partition's admission state.", throttleOf),
     report(subject, 'apply-report', "A state machine's progress.", applyReport),
   ]
@@ -91,20 +84,41 @@ const report = (
   },
 })
 
-/** Both modes sync before they answer, so nothing has to change in a hurry: the mode is an option of the node.
- *  @throws ERR_INVALID_ARGUMENT with the way to the other one */
-function durabilityOf(subject: AdminSubject, request: AdminRequest): object {
+async function throttleSnapshots(subject: AdminSubject, request: AdminRequest): Promise<object> {
+  const { overrides } = subject
+  const { partition } = partitionOf(subject, text(request, 'partition_id'))
+  const isOpen = bodyOf(request)['enable'] === true
+  const reason = isOpen ? 'set through the admin API' : text(request, 'reason')
+  const about = { partition, author: authorOf(request), reason }
+  await overrides.setUntilRestart('snapshots', isOpen ? null : 'paused', about)
+  if (isOpen && overrides.tuningOf(partition).snapshotsPausedFor !== null) {
+    // An override with a wider scope pauses them too.
+    await overrides.setUntilRestart('snapshots', 'enabled', about)
+  }
+  if (isOpen) subject.resumeSnapshots(partition)
+  return { partition_id: partition, throttle_state: isOpen ? 'Open' : 'Throttled' }
+}
+
+/** @throws ERR_INVALID_ARGUMENT; ERR_CONTROL_UNAVAILABLE for `Group` during the fallback to strict. */
+async function setDurability(subject: AdminSubject, request: AdminRequest): Promise<object> {
+  const { overrides } = subject
   const { partition } = partitionOf(subject, text(request, 'partition_id'))
   const mode = text(request, 'target_mode')
   const wanted = mode === 'Strict' ? 'strict' : 'group'
   if (!['Strict', 'Group', 'Relaxed'].includes(mode)) {
     throw new ClustorError('ERR_INVALID_ARGUMENT', `target_mode is Strict or Group, not ${mode}`)
   }
-  if (wanted === subject.durability) {
-    return { partition_id: partition, applied_mode: mode, durability_mode_epoch: '1' }
+  if (wanted === 'group' && overrides.isInFallback) {
+    const message = `this node's copy of the control plane has expired, so it syncs strictly; clustor why shows the cause`
+    throw new ClustorError('ERR_CONTROL_UNAVAILABLE', message)
   }
-  const message = `this node runs with durability = "${subject.durability}": set durability = "${wanted}" in its configuration and restart it, one node after the other`
-  throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  const reason = optionalText(request, 'reason') ?? 'set through the admin API'
+  const about = { partition, author: authorOf(request), reason }
+  const differs = (): boolean => overrides.tuningOf(partition).durability !== wanted
+  // Going back to the configured mode leaves no override behind.
+  if (differs()) await overrides.setUntilRestart('durability', null, about)
+  if (differs()) await overrides.setUntilRestart('durability', wanted, about)
+  return { partition_id: partition, applied_mode: mode, durability_mode_epoch: '1' }
 }
 
 const throttleOf = ({ flow, pending }: PlainPartition): object => ({

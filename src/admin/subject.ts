@@ -37,8 +37,20 @@ export interface AdminSubject {
   signed(document: object): object
   /** Who may change what. */
   readonly guard: CallGuard
-  /** The option of that name. */
-  readonly durability: 'strict' | 'group'
+  /** The run-time settings of this node's replicas. */
+  readonly overrides: {
+    readonly isInFallback: boolean
+    tuningOf(partition: string): {
+      readonly durability: string
+      readonly snapshotsPausedFor: string | null
+    }
+    /** @param value null ends the override. */
+    setUntilRestart(
+      name: 'durability' | 'snapshots',
+      value: string | null,
+      about: Record<'partition' | 'author' | 'reason', string>,
+    ): Promise<void>
+  }
   /** Work on this node's replica of a partition, which may take minutes. */
   work(kind: SnapshotWork, partition: string): Promise<unknown>
   /** What the node does about damaged data of its own. */
@@ -52,8 +64,8 @@ export interface AdminSubject {
   readonly auditFile: string
   /** What helps somebody who looks at the node from outside. */
   diagnostics(): Promise<object>
-  /** Lets a partition take no snapshots by itself, or again. @param why null: again. */
-  pauseSnapshots(partition: string, why: string | null): void
+  /** Ends a pause that the program itself has set. */
+  resumeSnapshots(partition: string): void
   /** What the charts of the console begin with. */
   past(): readonly object[]
   /** The whole cluster as this node sees it: what the console shows. */

@@ -60,6 +60,12 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'partitions thaw': ['clustor partitions thaw orders'],
   'partitions undelete': ['clustor partitions undelete orders'],
   'partitions delete': ['clustor partitions delete orders --yes'],
+  'override set': [
+    'clustor override set logLevel warn --for 1h --reason "noisy import"',
+    'clustor override set snapshotBytesPerSecondMax 8MiB --node n1 --for 30m --reason "slow link"',
+  ],
+  'override list': ['clustor override list'],
+  'override clear': ['clustor override clear logLevel'],
   'upgrade status': ['clustor upgrade status'],
   'upgrade next': ['clustor upgrade next', 'clustor upgrade next --to 0.1.0'],
   'upgrade finalize': ['clustor upgrade finalize'],

@@ -14,6 +14,7 @@ import { addLog } from './commands/log.js'
 import { addMembers, addTransfer } from './commands/members.js'
 import { addNodes } from './commands/nodes.js'
 import { addPartitions } from './commands/partitions.js'
+import { addOverride } from './commands/override.js'
 import { addPut } from './commands/put.js'
 import { addRecover } from './commands/recover.js'
 import { addRoles } from './commands/roles.js'
@@ -91,7 +92,7 @@ const groups = {
   ],
   'Leases and locks:': [addLease, addTtl, addLock, addElect, addLeader],
   'Monitor:': [addStatus, addWhy, addWait, addConsole, addMembers, addDiagnostics],
-  'Change the cluster:': [addNodes, addPartitions, addTransfer, addUpgrade],
+  'Change the cluster:': [addNodes, addPartitions, addTransfer, addOverride, addUpgrade],
   'Storage and recovery:': [addSnapshot, addBackup, addRepair, addLog, addRecover],
   'Security:': [addSecurity, addRoles, addKeys, addAudit],
   'Tools:': [addSelfTest, addCompletion],

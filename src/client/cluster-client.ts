@@ -11,6 +11,7 @@ import type {
   RoleTable,
   UpgradeReport,
 } from '../control-plane/administration.js'
+import type { Override } from '../control-plane/overrides.js'
 import type { Operation } from '../transport/wire/client-service.js'
 
 type Request<Call extends AdministrationCall> = Parameters<ClusterAdministration[Call]>[0]
@@ -105,6 +106,18 @@ export class ClusterClient implements ClusterAdministration {
 
   revokeCertificate(request: Request<'revokeCertificate'>): Promise<void> {
     return this.#change('revokeCertificate', request)
+  }
+
+  overrides(): Promise<readonly Override[]> {
+    return this.#ask('overrides')
+  }
+
+  setOverride(request: Request<'setOverride'>): Promise<void> {
+    return this.#change('setOverride', request)
+  }
+
+  clearOverride(request: Request<'clearOverride'>): Promise<void> {
+    return this.#change('clearOverride', request)
   }
 
   upgrade(request: Request<'upgrade'> = {}): Promise<UpgradeReport> {

@@ -1,6 +1,7 @@
 /** What people and programs ask of a cluster: the same calls on a node, through a client, as a command and over HTTP. */
 
 import type { Role } from './control-state.js'
+import type { Override } from './overrides.js'
 
 /** A node, as `nodes list` shows it. */
 export interface NodeRow {
@@ -82,6 +83,15 @@ export interface AdministrationOptions {
   /** A repetition with the same key has no second effect, and hears the first answer, for a day. */
   readonly idempotencyKey?: string | undefined
   readonly timeoutMs?: number | undefined
+}
+
+/** Which override is meant. */
+export interface OverrideRequest extends AdministrationOptions {
+  readonly name: string
+  /** Absent: on every node. */
+  readonly node?: string | undefined
+  /** Absent: for every partition. */
+  readonly partition?: string | undefined
 }
 
 /** The calls. Any node takes them, and passes them on to the one that can answer.
@@ -172,6 +182,22 @@ export interface ClusterAdministration {
   ): Promise<void>
   /** Brings a partition back that was deleted within the last day. @throws ERR_NOT_FOUND */
   undeletePartition(request: { readonly partition: string } & AdministrationOptions): Promise<void>
+  /** The overrides that have not expired. */
+  overrides(): Promise<readonly Override[]>
+  /** Changes a run-time setting without a restart, until the override expires or is cleared. It replaces one with the same scope.
+   *  @param request.value as in a configuration file, such as `8MiB`.
+   *  @param request.author ignored for remote callers, whose identity is recorded.
+   *  @throws ERR_INVALID_ARGUMENT for an unknown name or invalid value; ERR_NODE_UNKNOWN, ERR_NOT_FOUND for the scope; ERR_GATE_CLOSED */
+  setOverride(
+    request: {
+      readonly value: string
+      readonly forMs: number
+      readonly reason: string
+      readonly author?: string | undefined
+    } & OverrideRequest,
+  ): Promise<void>
+  /** Ends the override with exactly this scope. @throws ERR_NOT_FOUND */
+  clearOverride(request: OverrideRequest): Promise<void>
   /** How far an upgrade is, and which node comes next.
    *  @param request.to the version that every node is to run; by default the newest that a node runs, or `version` when that is newer. */
   upgrade(request?: { readonly to?: string; readonly version?: string }): Promise<UpgradeReport>
@@ -202,6 +228,9 @@ export const administrationCalls = {
   thawPartition: 'admin',
   deletePartition: 'admin',
   undeletePartition: 'admin',
+  overrides: 'observer',
+  setOverride: 'operator',
+  clearOverride: 'operator',
   upgrade: 'observer',
   finalizeUpgrade: 'admin',
 } as const satisfies Record<keyof ClusterAdministration, 'observer' | 'operator' | 'admin'>

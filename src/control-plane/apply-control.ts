@@ -18,6 +18,13 @@ import { beginEpoch } from './control-epochs.js'
 import type { KnownMember } from './known-member.js'
 import { gateClosedText, gateOfChange } from './gates.js'
 import type { Gate } from './gates.js'
+import {
+  changeOverrides,
+  describeScope,
+  hasExpired,
+  isSameScope,
+  overridesMax,
+} from './overrides.js'
 import { noteProofs } from './proofs.js'
 
 /** How long the answer to a command with a key is kept. */
@@ -78,6 +85,8 @@ function applyChange(state: ControlState, { change, atMs }: ControlCommand): Con
       return noteHolders(state, change)
     case 'feeds':
       return applyFeedChange(state, change.change, atMs)
+    case 'overrides':
+      return applyOverrides(state, change, atMs)
     case 'note-proofs':
       return noteProofs(state, change.proofs)
     case 'activate-keys':
@@ -176,6 +185,25 @@ function activateKeys(state: ControlState, { epoch }: ChangeOf<'activate-keys'>)
     'ERR_INVALID_ARGUMENT',
     `key epochs only rise, and the cluster uses ${keyEpoch}`,
   )
+}
+
+function applyOverrides(
+  state: ControlState,
+  { change }: ChangeOf<'overrides'>,
+  atMs: number,
+): ControlOutcome {
+  const ledger = state.overrides ?? []
+  if (change.what === 'clear') {
+    const { scope } = change
+    if (!ledger.some((each) => isSameScope(each, scope) && !hasExpired(each, atMs))) {
+      const message = `there is no override of ${scope.name} ${describeScope(scope)}; clustor override list shows those in force`
+      return refuse(state, 'ERR_NOT_FOUND', message)
+    }
+  }
+  const overrides = changeOverrides(ledger, change, atMs)
+  if (overrides.length <= overridesMax) return accept(state, { overrides })
+  const message = `a cluster has at most ${overridesMax} overrides; clear some`
+  return refuse(state, 'ERR_INVALID_ARGUMENT', message)
 }
 
 function setRole(state: ControlState, { name, role }: ChangeOf<'set-role'>): ControlOutcome {

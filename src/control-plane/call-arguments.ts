@@ -24,6 +24,9 @@ const argumentTable: Readonly<Record<AdministrationCall, readonly string[]>> = {
   roles: [],
   setRole: ['name', 'role'],
   revokeCertificate: ['serial', 'untilMs'],
+  overrides: [],
+  setOverride: ['name', 'value', 'forMs', 'reason', 'node?', 'partition?'],
+  clearOverride: ['name', 'node?', 'partition?'],
   upgrade: [],
   finalizeUpgrade: [],
 }

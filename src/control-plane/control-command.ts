@@ -16,6 +16,8 @@ import {
   readWord,
   readWords,
 } from './known-member.js'
+import { readOverrideChange } from './overrides.js'
+import type { OverrideChange } from './overrides.js'
 import { readProofNote } from './proofs.js'
 import type { ProofNote } from './proofs.js'
 
@@ -70,6 +72,7 @@ export type ControlChange =
   /** Leaders tell who belongs to their partitions. */
   | { readonly kind: 'note-holders'; readonly partitions: readonly HoldersNote[] }
   | { readonly kind: 'feeds'; readonly change: FeedChange }
+  | { readonly kind: 'overrides'; readonly change: OverrideChange }
   | { readonly kind: 'note-proofs'; readonly proofs: readonly ProofNote[] }
   | { readonly kind: 'activate-keys'; readonly epoch: number }
   /** Null takes the role away. */
@@ -153,6 +156,8 @@ function readChange(value: unknown): ControlChange {
       return { kind, partitions: readRows(map['partitions'], readHoldersNote) }
     case 'feeds':
       return { kind, change: readFeedChange(map['change']) }
+    case 'overrides':
+      return { kind, change: readOverrideChange(map['change']) }
     case 'note-proofs':
       return { kind, proofs: readRows(map['proofs'], readProofNote) }
     case 'activate-keys':

@@ -2,6 +2,7 @@
 import type { ReplicaId } from '../base/ids.js'
 import type { FeedState } from './feeds.js'
 import type { KnownMember } from './known-member.js'
+import type { Override } from './overrides.js'
 
 /** A node of the cluster. */
 export interface ControlNode extends KnownMember {
@@ -105,6 +106,8 @@ export interface ControlState {
   readonly deleted: readonly DeletedPartition[]
   /** Absent until something is kept there, so that snapshots before the gate `feeds` stay as they were. */
   readonly feeds?: FeedState
+  /** Absent before the first. */
+  readonly overrides?: readonly Override[]
   /** Name in a certificate → role. */
   readonly roles: Readonly<Record<string, Role>>
   /** Serial number of a revoked certificate → when it ends anyway, in ms since 1970. */

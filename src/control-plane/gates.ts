@@ -23,6 +23,7 @@ export const gateTable = {
     '`_control` is backed up like any other partition, backups record their gaps, and nodes compare their clocks and corrupt replicas.',
   transactions:
     'The key-value store has transactions, leases and locks, and its snapshots hold leases and recent changes.',
+  overrides: '`_control` holds overrides of run-time settings.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable
@@ -48,6 +49,7 @@ export const gateOfChange: Readonly<Record<ControlChange['kind'], Gate | null>> 
   'move-partition': 'placement',
   'note-holders': 'placement',
   feeds: 'feeds',
+  overrides: 'overrides',
   'note-proofs': 'proofs',
   'activate-keys': 'key-epochs',
   'set-role': null,

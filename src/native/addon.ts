@@ -151,6 +151,8 @@ export interface NativeLog {
   truncatePrefix(before: number): Promise<void>
   /** Null ends encryption and sealing of new segments. */
   setKeys(keys: NativeKeys | null): Promise<void>
+  /** Whether every write from now on gets a sync of its own. */
+  setStrict(isStrict: boolean): void
   /** A scrub from the beginning: each call verifies the next piece; one call at a time. */
   newScrub(): (bytesMax: number) => Promise<{ readonly bytes: number; readonly passDone: boolean }>
   prove(index: number): Promise<NativeProof>

@@ -5,8 +5,8 @@ import { adoptionGate, ownGates } from '../control-plane/gates.js'
 import { Credentials } from '../security/credentials.js'
 import { openArchive } from '../snapshot/backup/archive.js'
 import type { Archive } from '../snapshot/backup/archive.js'
+import { LeveledLogger } from '../telemetry/log-level.js'
 import { problemTeller } from '../telemetry/logger.js'
-import type { Logger } from '../telemetry/logger.js'
 import type { KeyRing } from '../wal/key-ring.js'
 import type { Machines } from './control/keeper.js'
 import { prepareDataDirectory } from './data-directory.js'
@@ -33,7 +33,7 @@ export interface Foundation {
   /** Hears that the data of this node count no more, and that the others go on without it. */
   readonly leftBehind: LeftBehind
   readonly replacesStaleLogs: () => boolean
-  readonly logger: Logger | undefined
+  readonly logger: LeveledLogger | undefined
   readonly onProblem: (error: ClustorError) => void
 }
 
@@ -42,8 +42,16 @@ export async function openFoundation(
   options: Omit<NodeOptions, 'admin' | 'registry'>,
   install: (ring: KeyRing) => Promise<void>,
 ): Promise<Foundation> {
-  const { logger, machines, gates = [], keys: given, onProblem: tell, ...others } = options
+  const {
+    logger: ownLogger,
+    machines,
+    gates = [],
+    keys: given,
+    onProblem: tell,
+    ...others
+  } = options
   const { adopt = false, rejoinWhenStale = false, votersMax, ...rest } = others
+  const logger = ownLogger && new LeveledLogger(ownLogger)
   const onProblem = problemTeller(tell, logger)
   const config = readConfig(rest)
   const keys = new NodeKeys({ config, given, install })

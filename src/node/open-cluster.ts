@@ -10,6 +10,7 @@ import { CopyCensus } from './control/copy-census.js'
 import { LeaderCalls } from './control/leader-calls.js'
 import { leaderHandlers } from './control/leader-handlers.js'
 import { noControl } from './control/no-control.js'
+import { NodeOverrides } from './control/node-overrides.js'
 import { PlacementViews } from './control/placement-views.js'
 import { Upgrades } from './control/upgrades.js'
 import type { Foundation } from './foundation.js'
@@ -38,6 +39,7 @@ export interface ClusterParts {
   readonly membership: Membership
   /** What people ask of the cluster. */
   readonly operations: ClusterOperations
+  readonly overrides: NodeOverrides
   readonly anchors: AnchorExchange
   readonly census: CopyCensus
   readonly copies: UnusedCopies
@@ -89,7 +91,8 @@ export function openCluster(ports: ClusterPorts): ClusterParts {
   })
   const upgrades = new Upgrades({ ...common, control, leaderCalls })
   const keys = new ClusterKeys(common)
-  const parts = { control, leaderCalls, views, upgrades, adoption, keys, census }
+  const overrides = new NodeOverrides({ ...common, control })
+  const parts = { control, leaderCalls, views, upgrades, adoption, keys, census, overrides }
   const operations = new ClusterOperations({ ...common, ...parts })
   for (const part of [membership.contact, anchors, census, keys, views, leaderCalls])
     calls.add(part.peerHandlers())
@@ -97,7 +100,7 @@ export function openCluster(ports: ClusterPorts): ClusterParts {
     'admit-gates': (request) => members.admitGates(readWords(request, 'gates')).then(() => ({})),
   })
   const staleLogs = new StaleLogs({ ...common, anchors, leaderCalls })
-  return { membership, operations, anchors, census, copies, staleLogs, signal }
+  return { membership, operations, overrides, anchors, census, copies, staleLogs, signal }
 }
 
 /** `_control` reaches its leader through the leader calls, and these ask `_control` where partitions are. */

@@ -199,7 +199,7 @@ export class NodeParts {
 
   #openAdministration({ call }: PeerNetwork): Administration {
     const { config, members, keys, logger } = this.base
-    const { membership, operations, copies, signal } = this.cluster
+    const { membership, operations, overrides, copies, signal } = this.cluster
     return new Administration({
       cluster: config.cluster,
       node: config.nodeId,
@@ -215,6 +215,8 @@ export class NodeParts {
         ...standingOf(membership, members),
         keptCopies: signal.aborted ? [] : copies.kept(),
         keyProblem: keys.problem,
+        overrides: overrides.inForce,
+        isControlExpired: overrides.isInFallback,
       }),
       isInsecure: config.insecure && config.tls === null,
       options: config.options,
@@ -223,6 +225,7 @@ export class NodeParts {
       partition: (name) => this.partition(name),
       administration: () => operations,
       feeds: this.feeds,
+      overrides,
       guard: this.guard,
       opening: () => this.opener.opening(),
       repairs: () => this.repairs,

@@ -143,6 +143,11 @@ export class Core {
     this.#state.skippedTicks += count
   }
 
+  /** While suspended, no read is served by a lease. */
+  suspendLease(isSuspended: boolean): void {
+    this.#state.leaseSuspended = isSuspended
+  }
+
   /** Whether a lease runs: this replica leads, and may serve reads without asking anybody. */
   hasLease(): boolean {
     return hasLease(this.#state)

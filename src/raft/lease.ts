@@ -13,6 +13,7 @@ import type { CoreState } from './state.js'
 export function hasLease(state: CoreState): boolean {
   const { role, limits, reads, log, commitIndex, term, leaseWaived } = state
   if (role !== 'leader' || limits.leaseTicks === 0 || leaseWaived) return false
+  if (state.leaseSuspended) return false
   if (leaseClock(state) - reads.confirmedTicks >= limits.leaseTicks) return false
   return log.holds(commitIndex, term)
 }

@@ -59,6 +59,8 @@ export interface CoreState {
   ledSinceTicks: number
   /** A follower was told to campaign at once: no lease holds it back, for the rest of this leadership. */
   leaseWaived: boolean
+  /** Reads ask a quorum even while a lease runs. Promises to other leaders still hold. */
+  leaseSuspended: boolean
   /** Frame bytes of this leader's proposals beyond the commit index. */
   uncommittedBytes: number
   /** The empty entry of this leadership: proposals come after it. */
@@ -138,6 +140,7 @@ export function createState(options: CoreOptions): CoreState {
     steppedBack: false,
     ledSinceTicks: 0,
     leaseWaived: false,
+    leaseSuspended: false,
     uncommittedBytes: 0,
     noopIndex: 0 as LogIndex,
     membershipIndex: appliedIndex,

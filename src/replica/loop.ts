@@ -182,6 +182,10 @@ export class ReplicaLoop {
     this.#core.compactBefore(index)
   }
 
+  suspendLease(isSuspended: boolean): void {
+    this.#core.suspendLease(isSuspended)
+  }
+
   /** Lets the state machine stand still between two batches. */
   pause(pause: Pause): void {
     this.#pump.pause(pause)

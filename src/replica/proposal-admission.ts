@@ -37,7 +37,7 @@ const sessionsMax = 4_096
  *  comes again: in the log they would be gaps in the session, which are applied never and cost as much as any entry. */
 export class ProposalAdmission {
   readonly #parts: AdmissionParts
-  readonly #control: AdmissionControl
+  #control: AdmissionControl
   readonly #tenants: Tenants
   readonly #shared = new SharedRefusal()
   readonly #sessions = new Map<LogIndex, RefusedSession>()
@@ -87,6 +87,11 @@ export class ProposalAdmission {
     if (done.entries === 0) return
     const nowMs = ticks.nowMs()
     this.#control.done({ ...done, tookMs: nowMs - done.queuedMs }, queue.backlog, nowMs)
+  }
+
+  /** Changes the option `admissionMs`. The drain rate is measured again. */
+  retarget(admissionMs: number): void {
+    this.#control = controlOf({ ...this.#parts.settings, admissionMs })
   }
 
   leadershipLost(): void {

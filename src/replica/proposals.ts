@@ -103,7 +103,7 @@ export interface ProposalBatch {
  *  log, in index order. When leadership is lost they become `lost`: what is applied at their index decides (the same
  *  term: they were committed after all; another term: they never will be), or a deadline does, with outcome unknown. */
 export class ProposalQueue {
-  readonly #limits: ProposalLimits
+  #limits: ProposalLimits
   readonly #observer: ReplicaObserver
   readonly #waiting = new Fifo<Proposal>()
   readonly #inFlight = new Fifo<Proposal>()
@@ -115,6 +115,11 @@ export class ProposalQueue {
   constructor(limits: ProposalLimits, observer: ReplicaObserver) {
     this.#limits = limits
     this.#observer = observer
+  }
+
+  /** Changes how many proposals may wait. Those that wait already stay. */
+  limitCount(countMax: number): void {
+    this.#limits = { ...this.#limits, countMax }
   }
 
   get waitingCount(): number {

@@ -48,6 +48,8 @@ import type { Compaction, Snapshots, SnapshotStatus } from './snapshots/snapshot
 import { changes } from './subscription.js'
 import type { Change } from './subscription.js'
 import { Subscriptions } from './subscriptions.js'
+import { retune } from './tuning.js'
+import type { Tuning } from './tuning.js'
 
 export type { ProposeOptions, SessionOptions, SubscribeOptions }
 
@@ -395,6 +397,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   /** New segments of the log take the active epochs of these keys. */
   rotateKeys(ring: KeyRing): Promise<void> {
     return this.#options.log.rotateKeys(ring)
+  }
+
+  /** Changes run-time settings. */
+  retune(from: Tuning, to: Tuning): void {
+    retune({ log: this.#options.log, loop: this.#loop, snapshots: this.#snapshots }, from, to)
   }
 
   /** Campaigns at once instead of waiting for an election timeout. */

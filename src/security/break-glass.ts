@@ -14,6 +14,8 @@ export const breakGlassScopes = {
   ],
   SnapshotOverride: ['snapshot', 'compact', 'backup', 'pauseSnapshots'],
   QuarantineOverride: ['freezePartition', 'thawPartition', 'repair'],
+  DurabilityOverride: ['setOverride'],
+  ThrottleOverride: ['setOverride'],
 } as const satisfies Readonly<Record<string, readonly string[]>>
 
 export type BreakGlassScope = keyof typeof breakGlassScopes

@@ -6,6 +6,7 @@ import type { BreakGlass } from './break-glass.js'
 import { breakGlassScopes } from './break-glass.js'
 import type { Caller, CallerRole } from './identity.js'
 import { mayDo } from './identity.js'
+import { scopeOfRiskyOverride } from './risky-overrides.js'
 
 /** A call that somebody makes on a node. */
 export interface GuardedCall {
@@ -70,7 +71,7 @@ export class CallGuard {
 
   /** Lets a call pass that its caller may make. What only reads leaves no trace. @throws ERR_FORBIDDEN, ERR_TOO_LARGE, ERR_UNAVAILABLE */
   async pass(caller: Caller, call: GuardedCall): Promise<void> {
-    const isAllowed = mayDo(caller.role, call.needed)
+    const isAllowed = mayDo(caller.role, call.needed) && mayTakeRisk(caller, call)
     // A call that is sent elsewhere writes no audit record and uses up no break-glass certificate.
     if (isAllowed || caller.breakGlass !== undefined) this.#node.assertServes(call)
     if (mayDo('observer', call.needed)) {
@@ -142,6 +143,10 @@ export class CallGuard {
   }
 }
 
+/** A role is not enough for a risky override, except that of an administrator who has no certificate, as on the node's own machine. */
+const mayTakeRisk = (caller: Caller, { call, arguments: given }: GuardedCall): boolean =>
+  scopeOfRiskyOverride(call, given) === null || (!hasCertificate(caller) && caller.role === 'admin')
+
 const pick = ({ scope, ticket, serial }: BreakGlass): AuditEntry['breakGlass'] => ({
   scope,
   ticket,
@@ -158,7 +163,13 @@ function whyNot(
   used: ReadonlyMap<string, string | null>,
 ): ClustorError | null {
   const { breakGlass } = caller
-  if (breakGlass === undefined) return forbidden(caller, call)
+  const risk = scopeOfRiskyOverride(call.call, call.arguments)
+  if (risk !== null && breakGlass?.scope !== risk) {
+    const message = `this override relaxes a safeguard, and needs a break-glass certificate: clustor security issue --break-glass ${risk}`
+    return new ClustorError('ERR_FORBIDDEN', message, { fields: { scope: risk, call: call.call } })
+  }
+  const isOtherOverride = call.call === 'setOverride' && risk === null
+  if (breakGlass === undefined || isOtherOverride) return forbidden(caller, call)
   const { scope, serial } = breakGlass
   const calls: readonly string[] = breakGlassScopes[scope]
   if (!calls.includes(call.call)) {

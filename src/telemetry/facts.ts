@@ -77,6 +77,10 @@ export interface StandingFacts extends CopyFacts {
   readonly awaitsAdoption?: boolean
   /** Why it does not write with the key epoch of the cluster. */
   readonly keyProblem: string | null
+  /** Those in force on this node. */
+  readonly overrides?: readonly OverrideFacts[]
+  /** Its copy of `_control` has expired, and it has fallen back to strict. */
+  readonly isControlExpired?: boolean
   /** Activation barriers that partitions are not warm for. */
   readonly barriers: readonly {
     readonly id: string
@@ -84,6 +88,16 @@ export interface StandingFacts extends CopyFacts {
     readonly missing: readonly string[]
   }[]
   readonly proofs: readonly ProofFacts[]
+}
+
+export interface OverrideFacts {
+  readonly name: string
+  readonly value: string | number
+  readonly node: string | null
+  readonly partition: string | null
+  readonly author: string
+  readonly reason: string
+  readonly untilMs: number | null
 }
 
 export interface RepairFacts {

@@ -26,7 +26,7 @@ export const metricTable = {
     'Time since the last contact with the leader of `_control`; 0 while in contact.',
   ),
   clustor_strict_fallback_state: gauge(
-    '1 while a local partition cannot store durability proofs in `_control`.',
+    '1 while a local partition cannot store durability proofs in `_control`, or the copy of `_control` has expired.',
   ),
   clustor_wal_fsync_latency_ms: histogram('Latency of log segment syncs.'),
   clustor_raft_commit_latency_ms: histogram('Latency from proposal to commit, on the leader.'),

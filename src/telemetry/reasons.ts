@@ -3,6 +3,7 @@ import type { Reason } from './explanations.js'
 import { throttleReasons } from '../flow/throttle.js'
 import { controlReasons } from './control-reasons.js'
 import { copyReasons } from './copy-reasons.js'
+import { overrideReasons } from './override-reasons.js'
 import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
 import { peerReasons } from './peer-reasons.js'
 import { inPartitions, row, when } from './reason-row.js'
@@ -175,6 +176,7 @@ export const reasonTable = {
     help: "Reduce the tenant's load, or raise its `perSecondMax`: check the file with `clustor start --config FILE --validate`, and restart the nodes one at a time.",
   }),
   ...controlReasons,
+  ...overrideReasons,
   'state-machine-behind': row({
     meaning: 'A state machine is at least 10,000 committed entries behind.',
     check: null,

@@ -144,6 +144,10 @@ class NativeReplicaLog implements ReplicaLog {
     await this.#driver.rotateKeys(ring)
   }
 
+  setDurability(durability: 'strict' | 'group'): void {
+    if (!this.#driver.closed) this.#driver.native.setStrict(durability === 'strict')
+  }
+
   status(): LogStatus {
     return readStatus(this.#driver, {
       lastIndex: this.#lastIndex,

@@ -26,6 +26,7 @@ export class RenewableLog implements ReplicaLog {
   readonly #held: Held[] = []
   #log: ReplicaLog
   #renewing: Promise<void> | null = null
+  #durability: 'strict' | 'group' | null = null
   #closed = false
 
   constructor(log: ReplicaLog, begin: BeginLog) {
@@ -87,6 +88,11 @@ export class RenewableLog implements ReplicaLog {
     await this.#log.rotateKeys(ring)
   }
 
+  setDurability(durability: 'strict' | 'group'): void {
+    this.#durability = durability
+    this.#log.setDurability(durability)
+  }
+
   status(): LogStatus {
     return this.#log.status()
   }
@@ -107,6 +113,7 @@ export class RenewableLog implements ReplicaLog {
       // What was written before is durable then, and nobody else holds the lock of the directory.
       await this.#log.close()
       this.#log = await this.#begin(at, hardState)
+      if (this.#durability !== null) this.#log.setDurability(this.#durability)
       for (const listener of this.#listeners) this.#log.listen(listener)
     } catch (error) {
       failure = error as ClustorError

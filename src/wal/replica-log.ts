@@ -88,6 +88,9 @@ export interface ReplicaLog {
   /** New segments take the active epochs of these keys; as DurableLog.rotateKeys. */
   rotateKeys(ring: KeyRing): Promise<void>
 
+  /** Changes the option `durability` for the writes that are not committed yet. */
+  setDurability(durability: 'strict' | 'group'): void
+
   status(): LogStatus
 
   /** How long the syncs of segments took since the log was opened. */

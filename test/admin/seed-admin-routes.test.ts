@@ -58,15 +58,34 @@ test('scripts of an earlier system create partitions, and hold snapshots back', 
   t.like(json, { partition_id: 'orders', pending_entries: '0' })
 })
 
-test('the durability of a node is told, and the way to another one', async (t) => {
-  const { post } = await start(t)
+test('set-durability-mode overrides one replica until its node restarts', async (t) => {
+  const dataDir = path.join(temporaryDirectory(t), 'n1')
+  const { node, post } = await start(t, { dataDir })
   const ask = (mode: string): Promise<Answer> =>
     post('/admin/set-durability-mode', { partition_id: 'default', target_mode: mode })
 
   t.like((await ask('Strict')).json, { partition_id: 'default', applied_mode: 'Strict' })
-  const other = await ask('Relaxed')
-  t.is(other.status, 400)
-  t.regex(other.text, /set durability = .*group.* in its configuration/)
+  t.deepEqual(await node.cluster.overrides(), [])
+  t.like((await ask('Relaxed')).json, { applied_mode: 'Relaxed' })
+  const scope = { name: 'durability', node: 'n1', partition: 'default' }
+  t.like(await node.cluster.overrides(), [{ ...scope, value: 'group', untilMs: null }])
+  await ask('Strict')
+  t.deepEqual(await node.cluster.overrides(), [])
+  t.is((await ask('Loose')).status, 400)
+
+  await ask('Group')
+  await node.close()
+  const again = await start(t, { dataDir })
+  await again.node.cluster.setOverride({
+    name: 'logLevel',
+    value: 'warn',
+    forMs: 60_000,
+    reason: 'a',
+  })
+  t.deepEqual(
+    (await again.node.cluster.overrides()).map(({ name }) => name),
+    ['logLevel'],
+  )
 })
 
 test('a plan to shrink lets whole nodes leave once it is armed', async (t) => {

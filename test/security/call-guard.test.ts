@@ -114,3 +114,28 @@ test('a call whose arguments the audit log could not hold is refused', async (t)
     await t.throwsAsync(guard.pass(maria('operator'), padded), { code: 'ERR_TOO_LARGE' })
   }
 })
+
+test('a risky override needs a break-glass certificate of its scope, whatever the role', async (t) => {
+  const guard = guards(t).start()
+  t.teardown(() => guard.close())
+  const set = (name: string, value: string): GuardedCall => ({
+    ...call('setOverride', 'operator'),
+    arguments: { name, value },
+  })
+  const certified = { ...maria('admin'), validUntilMs: Date.now() + 60_000 }
+
+  await guard.pass(maria('operator'), set('durability', 'strict'))
+  await guard.pass(maria('admin'), set('durability', 'group'))
+  for (const caller of [certified, maria('operator'), emergency('ThrottleOverride')]) {
+    await t.throwsAsync(guard.pass(caller, set('durability', 'group')), {
+      message: /--break-glass DurabilityOverride/,
+    })
+  }
+  await t.throwsAsync(guard.pass(certified, set('admissionMs', '0ms')), { code: 'ERR_FORBIDDEN' })
+  const glass = emergency('DurabilityOverride')
+  await t.throwsAsync(guard.pass(glass, set('logLevel', 'error')), { code: 'ERR_FORBIDDEN' })
+  await t.throwsAsync(guard.pass(glass, set('durability', 'grup')), {
+    code: 'ERR_INVALID_ARGUMENT',
+  })
+  await t.notThrowsAsync(guard.pass(glass, set('durability', 'group')))
+})

@@ -226,6 +226,10 @@ export class WatchedLog implements ReplicaLog {
     this.#log.listen(listener)
   }
 
+  setDurability(durability: 'strict' | 'group'): void {
+    this.#log.setDurability(durability)
+  }
+
   rotateKeys(ring: KeyRing): Promise<void> {
     return this.#log.rotateKeys(ring)
   }

@@ -153,6 +153,10 @@ export class MemoryLog implements ReplicaLog {
     for (const listener of this.#listeners) listener.quarantined(error)
   }
 
+  setDurability(): void {
+    // Tests decide when a write is durable.
+  }
+
   rotateKeys(): Promise<void> {
     return Promise.resolve()
   }

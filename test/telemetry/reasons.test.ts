@@ -80,6 +80,26 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ snapshotsPaused: 'a sale' }),
     'Snapshots of orders are paused on n1, so its log keeps growing: a sale.',
   ],
+  'control-plane-expired': [
+    { isControlExpired: true },
+    'n1 has fallen back to strict because its copy of the control plane has expired: it ignores risky overrides, serves no lease reads and syncs every write separately.',
+  ],
+  'override-active': [
+    {
+      overrides: [
+        {
+          name: 'admissionMs',
+          value: 20,
+          node: null,
+          partition: 'orders',
+          author: 'ann',
+          reason: 'a sale',
+          untilMs: 0,
+        },
+      ],
+    },
+    'admissionMs is overridden to 20 ms for partition orders until 1970-01-01T00:00:00.000Z, by ann: a sale.',
+  ],
   'strict-fallback': [
     { proofs: [unproven, { ...unproven, partition: 'stock' }] },
     'n1 cannot store a durability proof of orders and 1 more; writes continue, and so do reads.',

@@ -226,3 +226,19 @@ test('a log that is made may begin at any index, and opens there again', async (
   t.deepEqual(again.recovered.hardState, hardState)
   t.like(again.recovered.entries, { firstIndex: 1001, lastIndex: 1001 })
 })
+
+test('the durability of an open log can be changed', async (t) => {
+  const log = await openLog(t, temporaryDirectory(t))
+  const syncs = (): number => log.syncTimes().reduce((sum, { count }) => sum + count, 0)
+  const syncsOf200 = async (first: number): Promise<number> => {
+    const before = syncs()
+    const writes = Array.from({ length: 200 }, (_, at) => batch(log, 1, first + at, 'a'))
+    await Promise.all(writes.map((frames) => persisted(log, { frames })))
+    return syncs() - before
+  }
+
+  log.setDurability('strict')
+  t.true((await syncsOf200(1)) >= 200)
+  log.setDurability('group')
+  t.true((await syncsOf200(201)) < 200)
+})

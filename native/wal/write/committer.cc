@@ -30,7 +30,8 @@ Committer::Committer(Env* env, LogPaths paths, const LogOptions& options, Segmen
                      DurableWriter::Threads threads, CompletionSink* sink)
     : env_(env),
       paths_(paths),
-      group_limits_(GroupLimitsOf(options)),
+      group_limits_{options.group_bytes_max, options.group_writes_max},
+      durability_(options.durability),
       plan_limits_(PlanLimitsOf(options, pattern)),
       stall_ns_(uint64_t{options.sync_stall_ms} * 1'000'000),
       sink_(sink),
@@ -78,7 +79,8 @@ bool Committer::Step() {
   Group group;  // Lives as long as the block, which may stand in its memory.
   {
     const MutexLock lock(&commit_mutex_);
-    group = queue_.TakeGroup(group_limits_);
+    const bool is_strict = durability_.load(std::memory_order_relaxed) == Durability::kStrict;
+    group = queue_.TakeGroup(is_strict ? kStrictLimits : group_limits_);
     if (group.empty()) return false;
     completion = CommitGroup(&group);
     UpdateMaintenance();

@@ -47,6 +47,9 @@ class Committer final : public CommitTask {
   WriteQueue* queue() { return &queue_; }
   const Catalog* catalog() const { return &catalog_; }
 
+  // Applies from the next group on. Any thread.
+  void SetDurability(Durability mode) { durability_.store(mode, std::memory_order_relaxed); }
+
   // Commits one group; true when more writes wait. One thread at a time.
   bool Step() EXCLUDES(commit_mutex_);
   bool RunCommitStep() override { return Step(); }
@@ -103,6 +106,7 @@ class Committer final : public CommitTask {
   Env* const env_;
   const LogPaths paths_;
   const GroupLimits group_limits_;
+  std::atomic<Durability> durability_;                // Constant but for SetDurability.
   PlanLimits plan_limits_ GUARDED_BY(commit_mutex_);  // Constant but for SetKeys.
   const uint64_t stall_ns_;
   CompletionSink* const sink_;

@@ -26,7 +26,8 @@ struct GroupLimits {
   uint32_t writes_max = 1;
 };
 
-GroupLimits GroupLimitsOf(const LogOptions& options);
+// Every write is a group of its own.
+inline constexpr GroupLimits kStrictLimits{UINT64_MAX, 1};
 
 class WriteQueue {
  public:

@@ -6,15 +6,19 @@ import type {
   KeyRow,
   MemberRow,
   NodeRow,
+  OverrideRequest,
   RoleTable,
   UpgradeReport,
 } from '../../control-plane/administration.js'
+import { gateClosedText } from '../../control-plane/gates.js'
 import type { ControlNode } from '../../control-plane/control-state.js'
 import { readList } from '../../control-plane/known-member.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
+import type { Override, OverrideChange } from '../../control-plane/overrides.js'
 import { certificateName, readSerial } from '../../security/certificate.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { readWhereabouts } from '../members/cluster-search.js'
+import { readNewOverride, readOverrideScope } from './override-requests.js'
 import { longTimeoutMs, PartitionOperations, until } from './partition-operations.js'
 import type { ClusterOperationsPorts } from './partition-operations.js'
 import { prepareSuccessor } from './succession.js'
@@ -199,6 +203,35 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     ...options
   }: Parameters<ClusterAdministration['revokeCertificate']>[0]): Promise<void> {
     await this.control().decide({ kind: 'revoke', serial: readSerial(serial), untilMs }, options)
+  }
+
+  overrides(): Promise<readonly Override[]> {
+    return Promise.resolve(this.#ports.overrides.list())
+  }
+
+  async setOverride(request: Parameters<ClusterAdministration['setOverride']>[0]): Promise<void> {
+    const { node, partition } = request
+    const change = readNewOverride(request, `the program on ${this.#ports.members.own.node}`)
+    if (partition !== undefined) await this.assertExists(partition)
+    const nodes = this.#nodes()
+    if (node !== undefined && !nodes.some((each) => each.node === node))
+      throw unknownNode(node, nodes)
+    await this.#changeOverrides(change, request)
+  }
+
+  async clearOverride(request: OverrideRequest): Promise<void> {
+    await this.#changeOverrides({ what: 'clear', scope: readOverrideScope(request) }, request)
+  }
+
+  async #changeOverrides(change: OverrideChange, options: AdministrationOptions): Promise<void> {
+    const control = this.control()
+    // A leader of an older version would not know the change.
+    if (control.state.version > 0 && !control.gates.includes('overrides')) {
+      throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('overrides'))
+    }
+    await control.decide({ kind: 'overrides', change }, options)
+    await control.hearsAll()
+    this.#ports.overrides.refresh()
   }
 
   /** Who belongs to the cluster. A node that leaves stops hearing from `_control`, so it asks those that stay. */

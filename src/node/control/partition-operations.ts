@@ -18,6 +18,7 @@ import type { ClusterMembers } from '../members/cluster-members.js'
 import type { ControlPlane } from './control-plane.js'
 import type { CopyCensus } from './copy-census.js'
 import type { LeaderCalls } from './leader-calls.js'
+import type { NodeOverrides } from './node-overrides.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { withSilentNodes } from './placement-views.js'
 import { noControl } from './no-control.js'
@@ -37,6 +38,7 @@ export interface ClusterOperationsPorts {
   /** Null without the option `adopt`. */
   readonly adoption: { finalize(options: AdministrationOptions): Promise<readonly string[]> } | null
   readonly keys: ClusterKeys
+  readonly overrides: NodeOverrides
   readonly isConnected: (replica: ReplicaId) => boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   /** Ends with the node. */

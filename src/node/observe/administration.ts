@@ -64,6 +64,7 @@ export interface NodeView extends Pick<
   whyNotSettled(partition: string): string | null
   administration(): ClusterAdministration
   readonly feeds: FeedViews
+  readonly overrides: AdminSubject['overrides']
   /** Who may change what. */
   readonly guard: CallGuard
   /** Partitions whose logs are being recovered. */
@@ -258,7 +259,7 @@ export class Administration {
 
   async #samples(): Promise<Samples> {
     const status = this.#status()
-    const { proofs } = this.#facts()
+    const { proofs, isControlExpired = false } = this.#facts()
     const health = await this.health.report()
     const gauges = nodeSamples({
       status,
@@ -267,7 +268,7 @@ export class Administration {
       eventLoopLagMs: this.#eventLoop.lagMs,
       controlAgeMs: this.#controlAgeMs(),
       certificateMs: this.#certificateMs(),
-      isInStrictFallback: proofs.some(({ state }) => state === 'LocalOnly'),
+      isInStrictFallback: isControlExpired || proofs.some(({ state }) => state === 'LocalOnly'),
       syncTimes: this.#view.syncTimes(),
       shown: this.#busiest.of(status.partitions),
     })
@@ -305,12 +306,10 @@ export class Administration {
       feeds: this.#view.feeds,
       signed: (document) => this.#credentials?.signed(document) ?? { ...document, signature: '' },
       guard: this.#view.guard,
-      durability: this.#view.options.durability,
+      overrides: this.#view.overrides,
       auditFile: auditFileIn(this.#view.dataDir),
       diagnostics: () => this.diagnostics(),
-      pauseSnapshots: (partition, why) => {
-        this.#view.partition(partition)?.snapshots.pause(why)
-      },
+      resumeSnapshots: (partition) => this.#view.partition(partition)?.snapshots.pause(null),
       work: async (kind, name) => {
         const partition = this.#view.partition(name)
         return partition && (await replicaOperations[kind]?.(partition))

@@ -24,7 +24,8 @@ export async function operate(
   assertArguments(operation, request)
   // Every argument that it reads was checked to be a text.
   const call = cluster[operation].bind(cluster) as (request: unknown) => Promise<unknown>
-  return (await call(request)) ?? null
+  const author = operation === 'setOverride' && { author: caller.name }
+  return (await call({ ...request, ...author })) ?? null
 }
 
 function assertArguments(call: AdministrationCall, request: Readonly<Record<string, unknown>>) {

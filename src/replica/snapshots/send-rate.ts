@@ -1,6 +1,6 @@
 /** Holds back what would be sent faster than allowed. Time comes from the ticks of the replica. */
 export class SendRate {
-  readonly #bytesPerSecond: number
+  #bytesPerSecond: number
   readonly #waiting: (() => void)[] = []
   /** What may still be sent now; below zero while a large piece is being paid off. */
   #allowance = 0
@@ -9,6 +9,13 @@ export class SendRate {
   /** @param bytesPerSecond 0: no limit. */
   constructor(bytesPerSecond: number) {
     this.#bytesPerSecond = bytesPerSecond
+  }
+
+  /** @param bytesPerSecond 0: no limit. */
+  change(bytesPerSecond: number): void {
+    this.#bytesPerSecond = bytesPerSecond
+    if (bytesPerSecond > 0) return
+    for (const goOn of this.#waiting.splice(0)) goOn()
   }
 
   tick(nowMs: number): void {
@@ -23,9 +30,10 @@ export class SendRate {
 
   /** Resolves when so many bytes may be sent. */
   async take(bytes: number): Promise<void> {
-    if (this.#bytesPerSecond === 0) return
-    while (this.#allowance <= 0) await new Promise<void>((resolve) => this.#waiting.push(resolve))
-    this.#allowance -= bytes
+    while (this.#bytesPerSecond > 0 && this.#allowance <= 0) {
+      await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    }
+    if (this.#bytesPerSecond > 0) this.#allowance -= bytes
   }
 
   /** Nobody waits any more. */

@@ -35,7 +35,7 @@ export class SnapshotTransfers {
   readonly #ports: TransferPorts
   readonly #installation: Installation
   readonly #offers: Offers
-  readonly #rate: SendRate
+  readonly rate: SendRate
   readonly #stallMs: number
   readonly #holds = new Set<Hold>()
   #nowMs = 0
@@ -53,7 +53,7 @@ export class SnapshotTransfers {
     this.#installation = new Installation(store, ports)
     this.#offers = new Offers(snapshotStallMs)
     this.#stallMs = snapshotStallMs
-    this.#rate = new SendRate(snapshotBytesPerSecondMax)
+    this.rate = new SendRate(snapshotBytesPerSecondMax)
   }
 
   /** How far the transfer to this replica is; null while there is none. */
@@ -73,7 +73,7 @@ export class SnapshotTransfers {
 
   tick(nowMs: number): void {
     this.#nowMs = nowMs
-    this.#rate.tick(nowMs)
+    this.rate.tick(nowMs)
     this.#installation.tick(nowMs)
     for (const hold of this.#holds) {
       if (nowMs < hold.untilMs) continue
@@ -127,14 +127,14 @@ export class SnapshotTransfers {
         this.#offers.progressed(to, this.#nowMs)
         hold.untilMs = this.#nowMs + this.#stallMs
         const bytes = await pieces.piece(position)
-        await this.#rate.take(bytes.length)
+        await this.rate.take(bytes.length)
         return bytes
       },
     }
   }
 
   close(): void {
-    this.#rate.close()
+    this.rate.close()
     this.#installation.close()
   }
 

@@ -1,0 +1,2 @@
+clustor dev
+prints 'protect reads' type_next
