@@ -1,42 +1,99 @@
 import { isUtf8 } from 'node:buffer'
+import type { Agent, Response } from 'undici'
 import type { FetchAnswer } from '../sandbox/guest/bridge.js'
 import type { Call } from '../sandbox/protocol.js'
 import type { AgentPlan } from '../state/types.js'
 
-const timeoutMs = 30_000
+type FetchCall = Extract<Call, { op: 'fetch' }>
+
+export interface FetchOptions {
+  /** For the whole exchange. */
+  readonly timeoutMs?: number
+  /** Aborted when the agent no longer wants the answer. */
+  readonly signal?: AbortSignal
+  /** Hears the text of a successful response of unknown length while it arrives. */
+  readonly onPart?: ((part: FetchAnswer & { readonly body: string }) => void) | undefined
+}
+
+/** As long as the SDKs of OpenAI and Anthropic wait. */
+const defaultTimeoutMs = 600_000
 /** A model's event stream takes about 250 bytes a token. */
 const bodyBytesMax = 8 * 1024 * 1024
 
+/** Unlike the default one, it does not give up on a silent server after five minutes. */
+let dispatcher: Agent | undefined
+
 /** Calls a host that the agent was granted, and adds the secret headers for it. @throws for any other host. */
 export async function fetchGranted(
-  { name, hosts, secrets = {} }: Pick<AgentPlan, 'name' | 'hosts' | 'secrets'>,
-  call: Extract<Call, { op: 'fetch' }>,
+  agent: Pick<AgentPlan, 'name' | 'hosts' | 'secrets'>,
+  call: FetchCall,
   idempotencyKey: string,
+  { timeoutMs = defaultTimeoutMs, signal, onPart }: FetchOptions = {},
 ): Promise<unknown> {
   const url = new URL(call.url)
+  const headers = grantedHeaders(agent, url, call.headers)
+  if (!headers.has('idempotency-key')) headers.set('idempotency-key', idempotencyKey)
+  const undici = await import('undici')
+  dispatcher ??= new undici.Agent({ headersTimeout: 0, bodyTimeout: 0 })
+  const ended = new AbortController()
+  const abort = (): void => ended.abort()
+  const timer = setTimeout(
+    () => ended.abort(timedOut(url, timeoutMs)),
+    Math.min(timeoutMs, 2 ** 31 - 1),
+  )
+  signal?.addEventListener('abort', abort)
+  try {
+    signal?.throwIfAborted()
+    const response = await undici.fetch(url, {
+      method: call.method,
+      headers: [...headers],
+      body: call.base64 === undefined ? call.body : Buffer.from(call.base64, 'base64'),
+      // A granted host must not lead to another one.
+      redirect: 'manual',
+      signal: ended.signal,
+      dispatcher,
+    })
+    const head = headOf(response)
+    const bytes = await readBody(response, url, onPart)
+    if (call.binary === true) return { ...head, ...losslessBody(bytes) }
+    return { status: head.status, headers: head.headers, body: new TextDecoder().decode(bytes) }
+  } catch (error) {
+    throw withReason(error as Error)
+  } finally {
+    clearTimeout(timer)
+    signal?.removeEventListener('abort', abort)
+  }
+}
+
+/** The headers of a request, with the agent's secrets for its host. @throws for a host that was not granted. */
+export function grantedHeaders(
+  { name, hosts, secrets = {} }: Pick<AgentPlan, 'name' | 'hosts' | 'secrets'>,
+  url: URL,
+  given: HeadersInit,
+): Headers {
   const granted = grantFor(url, hosts)
   if (granted === undefined) {
     throw new Error(
       `${name} may not reach ${url.protocol}//${url.host}: grant ${addressOf(url)} with --hosts, or \`hosts\` in app.yaml`,
     )
   }
-  const headers = new Headers(call.headers)
+  const headers = new Headers(given)
   // Another name would reach another site behind the same address.
   headers.delete('host')
   for (const [header, value] of Object.entries(secrets[granted] ?? {})) headers.set(header, value)
-  if (!headers.has('idempotency-key')) headers.set('idempotency-key', idempotencyKey)
-  const response = await fetch(url, {
-    method: call.method,
-    headers,
-    body: call.base64 === undefined ? call.body : Buffer.from(call.base64, 'base64'),
-    // A granted host must not lead to another one.
-    redirect: 'manual',
-    signal: AbortSignal.timeout(timeoutMs),
-  })
-  const bytes = await readBody(response, url)
-  if (call.binary === true) return { ...headOf(response), ...losslessBody(bytes) }
-  const { status, headers: received } = headOf(response)
-  return { status, headers: received, body: new TextDecoder().decode(bytes) }
+  return headers
+}
+
+const timedOut = ({ host }: URL, timeoutMs: number): Error =>
+  new Error(
+    `the request to ${host} exceeded its timeout of ${timeoutMs} ms; raise node.fetch_timeout`,
+  )
+
+/** "fetch failed" says what went wrong only in its cause, and the agent gets nothing but the message. */
+function withReason(error: Error): Error {
+  const { message = '', code = '' } = (error.cause ?? {}) as { message?: string; code?: string }
+  const reason = message === '' ? code : message
+  return reason === '' ? error : new Error(`${error.message}: ${reason}`, { cause: error })
 }
 
 function headOf({ status, statusText, headers }: Response): FetchAnswer {
@@ -60,14 +117,21 @@ function grantFor(url: URL, hosts: readonly string[]): string | undefined {
 const addressOf = ({ hostname, port, protocol }: URL): string =>
   `${hostname}:${port === '' ? (protocol === 'http:' ? 80 : 443) : port}`
 
-async function readBody({ body }: Response, { host }: URL): Promise<Buffer> {
+async function readBody(
+  response: Response,
+  { host }: URL,
+  onPart: FetchOptions['onPart'],
+): Promise<Buffer> {
+  const listener = response.ok && !response.headers.has('content-length') ? onPart : undefined
+  const [head, decoder] = [headOf(response), new TextDecoder()]
   const chunks: Uint8Array[] = []
   let bytes = 0
-  for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
+  for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {
     bytes += chunk.length
     if (bytes > bodyBytesMax)
       throw new Error(`the answer of ${host} has more than ${bodyBytesMax} bytes`)
     chunks.push(chunk)
+    listener?.({ ...head, body: decoder.decode(chunk, { stream: true }) })
   }
   return Buffer.concat(chunks)
 }

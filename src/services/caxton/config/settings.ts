@@ -22,6 +22,8 @@ export const settings = {
   'node.id': setting('text', hostname().split('.')[0] ?? 'node-1', 'name of this node'),
   'node.data_dir': setting('text', '/var/lib/caxton', 'data directory'),
   'node.workers': setting('number', 2, 'threads that run agents'),
+  'node.sandbox_memory_mb': setting('number', 512, 'MiB above which idle sandboxes are evicted'),
+  'node.fetch_timeout': setting('duration', 600 * second, "limit of an agent's HTTP request"),
   'api.listen': setting('text', '0.0.0.0:8080', 'where clients reach this node'),
   'metrics.listen': setting('text', '0.0.0.0:9090', 'where Prometheus reads /metrics'),
   'coordination.cluster.name': setting('text', 'caxton', 'nodes of another cluster are refused'),

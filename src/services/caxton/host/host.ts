@@ -102,7 +102,7 @@ export class Host {
     this.config = config
     this.id = values['node.id']
     this.directory = path.resolve(values['node.data_dir'])
-    this.pool = new WorkerPool(values['node.workers'])
+    this.pool = new WorkerPool(values['node.workers'], values['node.sandbox_memory_mb'] * 2 ** 20)
     const [key] = values['security.api.keys']
     this.peers = new Peers(
       this.id,
@@ -269,7 +269,11 @@ export class Host {
       logs,
       callers,
       settings: this.config.values,
-      fetch: fetchGranted,
+      fetch: (agent, call, key, options) =>
+        fetchGranted(agent, call, key, {
+          ...options,
+          timeoutMs: this.config.values['node.fetch_timeout'],
+        }),
       isStopped: () => !this.isOpen || this.emergency.isStopped || this.#awaitsEmergencyCheck(),
       hasEnded: (name) => this.#ended.has(name),
     })

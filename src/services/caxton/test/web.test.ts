@@ -5,6 +5,7 @@ import { buffer } from 'node:stream/consumers'
 import test from 'ava'
 import { defaultLimits } from '../agents/deploy.js'
 import { fetchGranted } from '../agents/fetch.js'
+import type { FetchOptions } from '../agents/fetch.js'
 import { WorkerPool } from '../sandbox/pool.js'
 import type { Call } from '../sandbox/protocol.js'
 import { unpackScript } from '../sandbox/script-format.js'
@@ -17,6 +18,7 @@ const pool = new WorkerPool(1)
 const server = createServer((request, response) => {
   const { pathname, searchParams } = new URL(request.url ?? '', 'http://host')
   const { 'content-type': type = '', authorization = '' } = request.headers
+  if (pathname === '/silent') return
   if (pathname === '/to') {
     const location = searchParams.get('location') ?? ''
     response.writeHead(Number(searchParams.get('status')), { location }).end()
@@ -144,6 +146,30 @@ test('a redirect does not lead to a host that was not granted', async (t) => {
   const { error } = await play(`await fetch(origin + '/to?status=302&location=${elsewhere}')`)
 
   t.regex(error ?? '', /^TypeError: fetch failed: agent may not reach/)
+})
+
+test("a request ends at the node's timeout or when it is aborted, and an error names its reason", async (t) => {
+  const call = {
+    id: 0,
+    op: 'fetch',
+    url: `${origin}/silent`,
+    method: 'GET',
+    headers: {},
+    body: null,
+  } as const
+  const request = (options: FetchOptions, more = {}): Promise<unknown> =>
+    fetchGranted({ name: 'agent', hosts: [origin] }, { ...call, ...more }, 'key', options)
+  const controller = new AbortController()
+  const aborted = request({ signal: controller.signal }).catch(
+    (error: unknown) => (error as Error).name,
+  )
+
+  await t.throwsAsync(request({ timeoutMs: 20 }), { message: /20 ms; raise node.fetch_timeout/ })
+  await t.throwsAsync(request({}, { headers: { upgrade: 'x' } }), {
+    message: /^fetch failed: .*upgrade/,
+  })
+  controller.abort()
+  t.is(await aborted, 'AbortError')
 })
 
 test('a deadline aborts a request, and the clock advances by the timers that fired', async (t) => {

@@ -45,10 +45,10 @@ export const ctx = {
   send(to: unknown, content: unknown, options: object = {}): void {
     turn().sends.push({ ...options, to: String(to), content: copy(content) })
   },
-  reply(content: unknown): void {
+  reply(content: unknown, { performative }: { performative?: string } = {}): void {
     const own = turn()
     const { sender, message_id: inReplyTo } = own.message
-    own.sends.push({ to: sender, content: copy(content), inReplyTo })
+    own.sends.push({ to: sender, content: copy(content), inReplyTo, performative })
     own.isAnswered = true
   },
   after(afterMs: unknown, content: unknown, { id }: { id?: string | number } = {}): string {
