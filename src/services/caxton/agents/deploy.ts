@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { CaxtonError } from '../base/errors.js'
 import { isListOf, isRecord, isText } from '../base/json.js'
 import type { AgentKind, AgentPlan, Limits } from '../state/types.js'
-import { priorities } from '../state/types.js'
+import { defaultConcurrency, priorities } from '../state/types.js'
 import { limitMemory } from '../sandbox/memory-limit.js'
 import { polyfillsFor } from '../sandbox/polyfills.js'
 import { packScript, unpackScript } from '../sandbox/script-format.js'
@@ -16,6 +16,7 @@ export const defaultLimits: Limits = {
   mailbox: 1_000,
   mailboxBytes: 16 * MiB,
   stateBytes: MiB,
+  concurrency: defaultConcurrency,
 }
 
 /** A script of this size contains libraries, which need more memory, and more time to parse a model's stream. */

@@ -1,51 +1,82 @@
-import { createHash } from 'node:crypto'
-import type { Call, SandboxPlan, Sent } from '../sandbox/protocol.js'
-import type { Resident } from '../state/agents.js'
+import { randomBytes } from 'node:crypto'
+import type { Ended, SandboxPlan, Sent } from '../sandbox/protocol.js'
+import { instancesGate } from '../state/commands.js'
+import type { Format } from '../state/commands.js'
+import { areTimersFull } from '../state/fill.js'
+import type { Instance } from '../state/instances.js'
 import type { AgentMachine } from '../state/machine.js'
 import type { Message } from '../state/types.js'
-import { askPrefix } from '../state/call-answers.js'
 
-interface Origin {
+interface Sending {
   readonly sender: string
   /** Unique among all turns; the ids of the messages begin with it. */
   readonly turn: string
   readonly message: Message
   readonly at: number
+  readonly format: Format
 }
 
 /** Makes messages of what an agent sent in a turn. */
 export function messagesOf(
   sends: readonly Sent[],
-  { sender, turn, message, at }: Origin,
+  { sender, turn, message, at, format }: Sending,
 ): Message[] {
+  // An agent knows itself as the receiver of its message, which may be a capability.
+  const isOwnTimer = ({ to, afterMs, timer }: Sent): boolean =>
+    format !== undefined && timer !== undefined && afterMs !== undefined && to === message.receiver
   return sends.map((sent, position) => ({
     message_id: `${turn}-${position}`,
     performative: sent.performative ?? 'inform',
     sender,
-    receiver: sent.to,
+    receiver: isOwnTimer(sent) ? sender : sent.to,
     content: sent.content ?? null,
     conversation_id: sent.conversation ?? message.conversation_id,
     in_reply_to: sent.inReplyTo,
     due: sent.afterMs === undefined ? undefined : at + sent.afterMs,
+    timer: isOwnTimer(sent) ? sent.timer : undefined,
   }))
 }
 
-export function sandboxPlanOf({ codes }: AgentMachine, { agent, state }: Resident): SandboxPlan {
+/** Why the timers of a turn cannot be set or cancelled, or null. */
+export function timerProblem(
+  instance: Instance,
+  message: Message,
+  { sends, cancels }: Extract<Ended, { kind: 'done' }>,
+  format: Format,
+): string | null {
+  if (format === undefined) {
+    const hasIds = sends.some(({ timer }) => timer?.startsWith(`${message.message_id}#`) === false)
+    return hasIds || cancels !== undefined
+      ? `timer ids need the feature gate ${instancesGate}: upgrade every node, then run \`caxton cluster upgrade finalize\``
+      : null
+  }
+  const { timers, address } = instance
+  if (!areTimersFull(instance) || cancels !== undefined) return null
+  const adds = ({ to, afterMs, timer = '' }: Sent): boolean =>
+    afterMs !== undefined &&
+    (to === address || to === message.receiver) &&
+    timers?.get(timer) === undefined
+  return sends.some(adds)
+    ? `it has ${timers?.size} timers with ${timers?.bytes} bytes and may set no more; cancel some, or spread them over keys`
+    : null
+}
+
+export function sandboxPlanOf(
+  { codes }: AgentMachine,
+  { agent, key, state }: Instance,
+): SandboxPlan {
   const { name, app, kind, limits, env } = agent
   const code = codes.get(agent.code)
   if (code === undefined) throw new Error(`the code of ${name} is not here`)
-  return { name, app, kind, code, limits, env, state: [...state] }
+  return { name, key, app, kind, code, limits, env, state: [...state] }
 }
 
-/** Names the calls of a turn by what they ask and how often that was asked before. A turn that runs again finds its answers, in
- *  whatever order it makes its calls. */
-export function callKeys(messageId: string): (call: Call) => string {
-  const counts = new Map<string, number>()
-  return (call) => {
-    const request = JSON.stringify([messageId, { ...call, id: undefined }])
-    const hash = createHash('sha256').update(request).digest('base64url').slice(0, 24)
-    const count = (counts.get(hash) ?? 0) + 1
-    counts.set(hash, count)
-    return `${call.op === 'ask' ? askPrefix : 'call-'}${hash}-${count}`
-  }
+const seedDigits = 32
+
+/** 128 random bits for each of so many turns. */
+export function newSeeds(count: number): string[] {
+  const digits = randomBytes((count * seedDigits) / 2).toString('hex')
+  return Array.from({ length: count }, (_, position) =>
+    digits.slice(position * seedDigits, (position + 1) * seedDigits),
+  )
 }

@@ -3,12 +3,14 @@ import type { Measures } from '../observe/measures.js'
 import type { WorkerPool } from '../sandbox/pool.js'
 import type { Ended } from '../sandbox/protocol.js'
 import type { Resident } from '../state/agents.js'
+import type { Format } from '../state/commands.js'
 import type { AgentMachine } from '../state/machine.js'
 import { failureOf } from '../state/post.js'
 import type { Message } from '../state/types.js'
 import { isOver } from './calls.js'
-import type { Calls, OpenTurn } from './calls.js'
-import { messagesOf, sandboxPlanOf } from './effects.js'
+import type { Calls } from './calls.js'
+import { messagesOf, newSeeds, sandboxPlanOf } from './effects.js'
+import type { OpenTurn } from './open-steps.js'
 import { weightOf } from '../base/json.js'
 
 export interface FastPorts {
@@ -18,6 +20,7 @@ export interface FastPorts {
   readonly calls: Calls
   /** Whether agents may run here at all. It takes no lease, so fast agents go on in a minority. */
   readonly mayRun: () => boolean
+  readonly format: () => Format
   readonly answer: (message: Message) => void
   readonly forward: (messages: readonly Message[]) => Promise<void>
   readonly log: (agent: string, text: string) => void
@@ -67,13 +70,16 @@ export class FastLane {
       const plan = pool.has(this.#sandbox) ? null : sandboxPlanOf(machine, this.#resident)
       const messages = this.#waiting.slice(0, batchMax)
       const at = Date.now()
-      const results = await pool.run(this.#sandbox, { messages, at, plan })
+      const results = await pool.run(this.#sandbox, {
+        messages,
+        at,
+        seeds: newSeeds(messages.length),
+        plan,
+      })
       for (const [position, ran] of results.entries()) {
         const message = messages[position] as Message
         // A turn that has reached out must not run again.
-        const ended = isOver(ran)
-          ? ran
-          : ((await calls.serve(this.#open(message, at), ran)) ?? lost)
+        const ended = isOver(ran) ? ran : ((await calls.serve(this.#open(message), ran)) ?? lost)
         measures.ended(this.#resident.agent.name, ended, {
           isFirst: position === 0 && plan !== null,
         })
@@ -86,15 +92,21 @@ export class FastLane {
     }
   }
 
-  #open(message: Message, at: number): OpenTurn {
+  /** Its journal lasts for one run. A client that repeats a message causes the same keys. */
+  #open(message: Message): OpenTurn {
+    const answers: Record<string, string> = {}
     return {
+      address: this.#resident.address,
       agent: this.#resident.agent,
       sandbox: this.#sandbox,
       message,
-      at,
-      settled: () => Promise.resolve(this.#ports.mayRun()),
-      recall: () => undefined,
-      keep: () => Promise.resolve(true),
+      scope: { message: message.message_id, seed: undefined },
+      mayCall: () => Promise.resolve(this.#ports.mayRun()),
+      read: () => answers,
+      keep: (key, answer) => {
+        answers[key] = answer
+        return Promise.resolve()
+      },
     }
   }
 
@@ -103,12 +115,17 @@ export class FastLane {
       this.#fail(message, ended.error)
       return
     }
+    if (ended.cancels !== undefined) {
+      this.#fail(message, 'a fast agent cannot cancel timers; deploy it without --fast')
+      return
+    }
     this.#turns += 1
     const origin = {
       sender: this.#resident.agent.name,
       turn: `${this.#sandbox}-${this.#turns}`,
       message,
       at,
+      format: this.#ports.format(),
     }
     const others: Message[] = []
     for (const sent of messagesOf(ended.sends, origin)) {

@@ -1,17 +1,22 @@
 import { randomBytes } from 'node:crypto'
+import { weightOf } from '../base/json.js'
 import type { Measures } from '../observe/measures.js'
 import type { WorkerPool } from '../sandbox/pool.js'
-import type { Ended } from '../sandbox/protocol.js'
-import type { Resident } from '../state/agents.js'
-import type { Answer, Command, Turn } from '../state/commands.js'
+import type { Ran } from '../sandbox/protocol.js'
+import { addressOf } from '../state/address.js'
+import { brokenMs } from '../state/agents.js'
+import { originEntries, originOf } from '../state/call-answers.js'
+import type { Origin } from '../state/call-answers.js'
+import type { Answer, Command, Format, Turn } from '../state/commands.js'
+import { firedCount, firedMax, instanceOf } from '../state/instances.js'
+import type { Instance } from '../state/instances.js'
 import type { AgentMachine } from '../state/machine.js'
 import { readyMessages } from '../state/mailbox.js'
-import type { Agent, Waiting } from '../state/types.js'
+import type { CallAnswers, Message, Waiting } from '../state/types.js'
 import { isOver } from './calls.js'
-import type { Calls, OpenTurn } from './calls.js'
-import { messagesOf, sandboxPlanOf } from './effects.js'
-import { weightOf } from '../base/json.js'
-import { clockOf } from '../state/call-answers.js'
+import type { Calls, Served } from './calls.js'
+import { messagesOf, newSeeds, sandboxPlanOf, timerProblem } from './effects.js'
+import type { OpenTurn } from './open-steps.js'
 
 /** What a loop needs of its node. */
 export interface LoopPorts {
@@ -25,6 +30,15 @@ export interface LoopPorts {
   /** Whether a majority knows the agent under this epoch still: what is applied here may be old. */
   readonly confirm: (agent: string, epoch: number) => Promise<boolean>
   readonly propose: (command: Command) => Promise<Answer>
+  /** The newest format that all nodes can apply. */
+  readonly format: () => Format
+}
+
+/** Who gives a loop its time. */
+interface Scheduler {
+  wakeAt(time: number): void
+  /** It has nothing to do and nothing under way. */
+  rested(): void
 }
 
 const batchMax = 32
@@ -33,16 +47,21 @@ const uncommittedMax = 64
 const uncommittedBytesMax = 1024 * 1024
 const pauseMs = 100
 const fullPauseMs = 250
+const fireAgainMs = 1_000
 
-/** Handles the messages of one agent on this node, one after the other. A turn runs on what the turn before it left, while that
+/** Handles the messages of one instance on this node, one after the other. A turn runs on what the turn before it left, while that
  *  one's entry is still on its way; if an entry is refused, the sandbox is thrown away and all goes on from the replicated state. */
 export class AgentLoop {
   readonly #name: string
+  readonly #key: string | undefined
+  /** Also the name of its sandbox. */
+  readonly #address: string
   readonly #ports: LoopPorts
+  readonly #scheduler: Scheduler
   /** Messages whose turns were proposed and are not applied here yet. */
   readonly #taken = new Set<string>()
-  /** An agent that is deleted and deployed again counts its epochs anew. */
-  #id = ''
+  /** What the sandbox was made from. An agent or a key that is removed and comes back counts anew. */
+  #instance: Instance | undefined
   #epoch = 0
   /** Of the latest turn that was proposed. */
   #sequence = 0
@@ -58,16 +77,28 @@ export class AgentLoop {
   #working: Promise<void> | null = null
   #woken = false
   #isEnded = false
-  #timer: NodeJS.Timeout | undefined
+  /** Of the turn that waits for its calls. */
+  #interruption: AbortController | undefined
+  /** The timers as they were when their firing was last proposed. */
+  #fired = { timers: '', at: 0 }
 
-  constructor(name: string, ports: LoopPorts) {
+  constructor(
+    { name, key }: { name: string; key: string | undefined },
+    ports: LoopPorts,
+    scheduler: Scheduler,
+  ) {
     this.#name = name
+    this.#key = key
+    this.#address = addressOf(name, key)
+    this.#scheduler = scheduler
     this.#ports = ports
   }
 
   /** Something may have changed: mail, a turn that was applied, a lease. */
   wake(): void {
     this.#woken = true
+    if (this.#interruption !== undefined && !this.#isCurrent(this.#find()))
+      this.#interruption.abort()
     // In a later microtask, so that all that one batch of entries brought is seen together.
     this.#working ??= Promise.resolve().then(() => this.#work())
   }
@@ -75,7 +106,6 @@ export class AgentLoop {
   /** A turn of this agent is part of the state of this node. */
   applied(message: string): void {
     this.#taken.delete(message)
-    this.wake()
   }
 
   /** The state was replaced as a whole, so nobody tells which turns are in it. */
@@ -88,136 +118,218 @@ export class AgentLoop {
     this.#mustRestart = true
   }
 
-  /** Lets go of the agent; resolves when the turn under way has ended. */
+  /** Lets go of the instance; resolves when the turn under way has ended. */
   async stop(): Promise<void> {
     this.end()
     await this.#working
-    this.#ports.pool.drop(this.#name)
+    this.discard()
+  }
+
+  /** The same for a loop that rests. */
+  discard(): void {
+    this.end()
+    this.#ports.pool.drop(this.#address)
   }
 
   end(): void {
     this.#isEnded = true
-    clearTimeout(this.#timer)
+    this.#interruption?.abort()
+  }
+
+  #find(): Instance | undefined {
+    return instanceOf(this.#ports.machine.residents.get(this.#name), this.#key)
   }
 
   async #work(): Promise<void> {
     try {
       while (this.#woken && !this.#isEnded) {
         this.#woken = false
-        const resident = this.#ports.machine.residents.get(this.#name)
-        if (resident === undefined || !this.#isMine(resident) || !this.#isReady(resident)) return
-        const { ready, wakeAt } = readyMessages(resident.mailbox, {
-          now: Date.now(),
+        const instance = this.#find()
+        if (instance === undefined || !this.#isMine(instance) || !this.#isReady(instance)) return
+        const now = Date.now()
+        const until = this.#key === undefined ? instance.agent.brokenUntil : 0
+        const { ready, wakeAt } = readyMessages(instance.mailbox, {
+          now,
           taken: this.#taken,
-          begun: resident.begun,
+          begun: instance.begun,
           countMax: batchMax,
+          breaker: { since: until - brokenMs, until },
         })
-        if (ready.length > 0) await this.#turns(resident, ready)
-        else if (wakeAt !== Infinity) this.#later(wakeAt - Date.now())
+        const fireAt = this.#fire(instance, now)
+        if (ready.length > 0) await this.#turns(instance, ready)
+        else this.#scheduler.wakeAt(Math.min(wakeAt, fireAt))
       }
     } catch (error) {
-      console.error(`${this.#name} starts over: ${(error as Error).message}`)
+      console.error(`${this.#address} starts over: ${(error as Error).message}`)
       this.#refused = true
       this.#later(10 * pauseMs)
     } finally {
       this.#working = null
+      if (this.#underWay === 0) this.#scheduler.rested()
     }
   }
 
-  #isMine({ agent }: Resident): boolean {
-    if (agent.node !== this.#ports.node || agent.wanted !== 'running') return false
-    const restMs = agent.brokenUntil - Date.now()
-    if (restMs > 0) this.#later(restMs)
-    return restMs <= 0 && this.#ports.mayAct()
+  #isMine({ agent }: Instance): boolean {
+    return agent.node === this.#ports.node && agent.wanted === 'running' && this.#ports.mayAct()
+  }
+
+  #isCurrent(instance: Instance | undefined): boolean {
+    return instance === this.#instance && instance?.agent.epoch === this.#epoch
   }
 
   /** Whether a turn may begin now; if not, the entry that is waited for wakes the loop. */
-  #isReady({ agent }: Resident): boolean {
+  #isReady(instance: Instance): boolean {
+    const { sequence } = instance.counters
     // A node that catches up after a restart meets turns of its earlier life.
-    if (
-      agent.id !== this.#id ||
-      agent.epoch !== this.#epoch ||
-      agent.sequence > this.#sequence ||
-      this.#refused
-    ) {
+    if (!this.#isCurrent(instance) || sequence > this.#sequence || this.#refused) {
       if (this.#underWay > 0) return false
-      this.#startOver(agent)
+      this.#startOver(instance)
     }
     if (this.#underWay >= uncommittedMax || this.#underWayBytes >= uncommittedBytesMax) return false
-    if (this.#mustRestart) this.#ports.pool.drop(this.#name)
+    if (this.#mustRestart) this.#ports.pool.drop(this.#address)
     this.#mustRestart = false
     // A new sandbox begins with the replicated state, so everything before must be in it.
-    return this.#ports.pool.has(this.#name) || agent.sequence === this.#sequence
+    return this.#ports.pool.has(this.#address) || sequence === this.#sequence
   }
 
-  #startOver({ id, epoch, sequence, run = '' }: Agent): void {
-    this.#ports.pool.drop(this.#name)
-    this.#id = id
-    this.#epoch = epoch
-    this.#sequence = sequence
-    this.#follows = run
+  #startOver(instance: Instance): void {
+    this.#ports.pool.drop(this.#address)
+    this.#instance = instance
+    this.#epoch = instance.agent.epoch
+    this.#sequence = instance.counters.sequence
+    this.#follows = instance.counters.run ?? ''
     this.#run = randomBytes(6).toString('base64url')
     this.#refused = false
     this.#taken.clear()
   }
 
+  /** Has the timers that are due moved into the mailbox. @returns when to look at them again. */
+  #fire(instance: Instance, now: number): number {
+    const { timers } = instance
+    if (timers === undefined || timers.earliest > now) return timers?.earliest ?? Infinity
+    const seen = `${timers.earliest} ${timers.size}`
+    const isProposed = seen === this.#fired.timers && now < this.#fired.at + fireAgainMs
+    if (!isProposed && firedCount(instance) <= firedMax / 2) {
+      this.#fired = { timers: seen, at: now }
+      // If it is lost, the timers are still due at the next look.
+      this.#ports.propose({ kind: 'fire', at: now, address: this.#address }).catch(() => undefined)
+    }
+    return now + fireAgainMs
+  }
+
   /** Sends several messages to the sandbox at a time: each way to a thread and back costs more than a turn. */
-  async #turns(resident: Resident, batch: readonly Waiting[]): Promise<void> {
+  async #turns(instance: Instance, batch: readonly Waiting[]): Promise<void> {
     this.#woken = true
-    const { pool, machine, measures, calls } = this.#ports
-    const plan = pool.has(this.#name) ? null : sandboxPlanOf(machine, resident)
+    const { pool, machine, measures } = this.#ports
+    const plan = pool.has(this.#address) ? null : sandboxPlanOf(machine, instance)
     const messages = batch.map(({ message }) => message)
-    const at = Date.now()
-    const clock = clockOf(batch[0]?.answers, at)
+    const [at, format] = [Date.now(), this.#ports.format()]
+    // A message that has a journal comes alone.
+    const recorded = originOf(batch[0]?.answers)
+    const clock = recorded?.at ?? at
+    const seeds = recorded === undefined ? format && newSeeds(batch.length) : [recorded.seed]
     measures.begun(this.#name)
-    const results = await pool.run(this.#name, { messages, at: clock, plan })
+    const results = await pool.run(this.#address, { messages, at: clock, seeds, plan })
     for (const [position, ran] of results.entries()) {
-      const waiting = batch[position] as Waiting
-      const ended = isOver(ran) ? ran : await calls.serve(this.#open(resident, waiting, clock), ran)
+      const message = messages[position] as Message
+      const seed = seeds?.[position]
+      const ended = isOver(ran)
+        ? ran
+        : await this.#serve(instance, message, { at: clock, seed }, ran)
       if (ended === null) {
         await new Promise((resolve) => setTimeout(resolve, pauseMs))
         return
       }
-      this.#commit(this.#turnOf(resident, waiting, ended, at))
-      measures.ended(this.#name, ended, { isFirst: position === 0 && plan !== null })
+      const error = ended.kind === 'done' ? timerProblem(instance, message, ended, format) : null
+      const outcome: Served =
+        error === null ? ended : { kind: 'failed', error, tookMs: ended.tookMs }
+      this.#commit(this.#turnOf(message, outcome, { at, seed, format }))
+      measures.ended(this.#name, outcome, { isFirst: position === 0 && plan !== null })
+      if (error !== null) {
+        pool.drop(this.#address)
+        return
+      }
     }
   }
 
-  #open({ agent }: Resident, { message }: Waiting, at: number): OpenTurn {
-    const { machine, propose } = this.#ports
+  async #serve(
+    { agent }: Instance,
+    message: Message,
+    origin: Origin,
+    ran: Ran,
+  ): Promise<Served | null> {
     const id = message.message_id
-    return {
+    let hasBegun: Promise<boolean> | undefined
+    this.#interruption = new AbortController()
+    const turn: OpenTurn = {
       agent,
-      sandbox: this.#name,
+      address: this.#address,
+      sandbox: this.#address,
       message,
-      at,
-      settled: () => this.#settled(),
-      recall: (key) =>
-        machine.residents.get(agent.name)?.mailbox.find((each) => each.message.message_id === id)
-          ?.answers?.[key],
-      keep: async (key, value) => {
-        const answer = await propose({
-          kind: 'answer',
-          at: Date.now(),
-          agent: agent.name,
-          message: id,
-          sequence: this.#sequence + 1,
-          key,
-          value,
-        })
-        return answer.kind === 'done' && answer.count === 1
+      scope: { message: id, seed: origin.seed },
+      signal: this.#interruption.signal,
+      read: () => this.#journalOf(id),
+      mayCall: async () => {
+        if (hasBegun === undefined) return (hasBegun = this.#begin(id, origin))
+        return (await hasBegun) && this.#settled()
+      },
+      keep: async (key, answer) => {
+        await this.#keep(id, key, answer)
+        // The leader may have answered before this node applied the entry.
+        if (this.#journalOf(id)?.[key] === undefined)
+          await this.#ports.confirm(this.#name, this.#epoch)
       },
     }
+    try {
+      return await this.#ports.calls.serve(turn, ran)
+    } finally {
+      this.#interruption = undefined
+    }
   }
 
-  #turnOf({ agent }: Resident, { message }: Waiting, ended: Ended, at: number): Turn {
+  #journalOf(id: string): CallAnswers | undefined {
+    return this.#find()?.mailbox.find(({ message }) => message.message_id === id)?.answers
+  }
+
+  /** Makes sure that this message comes next, with this clock and seed, whoever runs it. */
+  async #begin(id: string, origin: Origin): Promise<boolean> {
+    if (!(await this.#settled())) return false
+    const kept = await Promise.all(
+      originEntries(origin).map(([key, value]) => this.#keep(id, key, value)),
+    )
+    if (!(await this.#settled()) || kept.includes(false)) return false
+    const first = originOf(this.#journalOf(id))
+    return first?.at === origin.at && first.seed === origin.seed
+  }
+
+  /** @returns false when another value was committed first, or the turn is not the next one. */
+  async #keep(message: string, key: string, value: string): Promise<boolean> {
+    const answer = await this.#ports.propose({
+      kind: 'answer',
+      at: Date.now(),
+      agent: this.#address,
+      message,
+      sequence: this.#sequence + 1,
+      key,
+      value,
+    })
+    return answer.kind === 'done' && answer.count === 1
+  }
+
+  #turnOf(
+    message: Message,
+    ended: Served,
+    { at, seed, format }: Origin & { format: Format },
+  ): Turn {
     const sequence = this.#sequence + 1
     const isDone = ended.kind === 'done'
-    const origin = { sender: agent.name, turn: `${this.#run}-${sequence}`, message, at }
+    const sending = { sender: this.#address, turn: `${this.#run}-${sequence}`, message, at, format }
     return {
       kind: 'turn',
       at,
-      agent: agent.name,
+      format,
+      agent: this.#name,
+      key: this.#key,
       epoch: this.#epoch,
       sequence,
       run: this.#run,
@@ -226,8 +338,11 @@ export class AgentLoop {
       node: this.#ports.node,
       tookMs: ended.tookMs,
       state: isDone ? ended.state : [],
-      sends: isDone ? messagesOf(ended.sends, origin) : [],
+      sends: isDone ? messagesOf(ended.sends, sending) : [],
       error: isDone ? undefined : ended.error,
+      seed,
+      forget: ended.forget,
+      cancels: isDone ? ended.cancels : undefined,
     }
   }
 
@@ -264,22 +379,23 @@ export class AgentLoop {
     if (verdict !== 'committed') this.#refused = true
     if (this.#refused) this.#later(pauseMs)
     else this.wake()
+    if (this.#underWay === 0 && this.#working === null) this.#scheduler.rested()
   }
 
   /** Resolves when every earlier turn is committed: only then may this one touch the world. */
   async #settled(): Promise<boolean> {
     if (this.#underWay > 0) await new Promise<void>((resume) => this.#onDrained.push(resume))
-    const { confirm, mayAct, machine } = this.#ports
+    const { confirm, mayAct } = this.#ports
     const isConfirmed = await confirm(this.#name, this.#epoch).catch(() => false)
-    const isNext = machine.residents.get(this.#name)?.agent.sequence === this.#sequence
+    const isNext =
+      this.#isCurrent(this.#find()) && this.#instance?.counters.sequence === this.#sequence
     if (isConfirmed && isNext && mayAct()) return !this.#refused
     this.#refused = true
     return false
   }
 
   #later(afterMs: number): void {
-    clearTimeout(this.#timer)
-    this.#timer = setTimeout(() => this.wake(), Math.min(Math.max(afterMs, 0), 2 ** 31 - 1)).unref()
+    if (!this.#isEnded) this.#scheduler.wakeAt(Date.now() + afterMs)
   }
 }
 

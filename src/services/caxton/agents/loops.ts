@@ -1,30 +1,38 @@
-import type { AppliedEvent } from '../state/events.js'
-import { AgentLoop } from './loop.js'
-import type { LoopPorts } from './loop.js'
+import { splitAddress } from '../state/address.js'
 import type { Turn } from '../state/commands.js'
+import type { AppliedEvent } from '../state/events.js'
+import { Alarms } from './alarms.js'
+import { KeyLoops } from './key-loops.js'
+import type { LoopPorts } from './loop.js'
 
 /** The loops of the agents that are placed on this node. */
 export class AgentLoops {
   readonly #ports: LoopPorts
-  readonly #loops = new Map<string, AgentLoop>()
+  readonly #agents = new Map<string, KeyLoops>()
   readonly #ending = new Map<string, Promise<void>>()
+  readonly #alarms = new Alarms((address) => {
+    const { name, key } = splitAddress(address)
+    this.#agents.get(name)?.wake(key)
+  })
 
   constructor(ports: LoopPorts) {
     this.#ports = ports
-    this.#arrange()
+    this.#arrange(true)
   }
 
   hear(events: readonly AppliedEvent[]): void {
     for (const event of events) {
-      if (event.kind === 'restored') for (const loop of this.#loops.values()) loop.distrust()
+      if (event.kind === 'restored') for (const loops of this.#agents.values()) loops.distrust()
       if (event.kind === 'turn') this.#applied(event.turn)
-      else if (event.kind === 'mail') this.#deliver(event.agent)
-      else if (event.kind === 'changed' || event.kind === 'restored') this.#arrange()
+      else if (event.kind === 'mail') this.#deliver(event.agent, event.key)
+      else if (event.kind === 'timer') this.#agents.get(event.agent)?.watch(event.key)
+      else if (event.kind === 'changed') this.#arrange(event.what === 'set')
+      else if (event.kind === 'restored') this.#arrange(true)
     }
   }
 
   wakeAll(): void {
-    for (const loop of this.#loops.values()) loop.wake()
+    for (const loops of this.#agents.values()) loops.review(true)
   }
 
   /** Resolves when none of these agents does anything here any more. */
@@ -33,45 +41,51 @@ export class AgentLoops {
   }
 
   close(): void {
-    for (const loop of this.#loops.values()) loop.end()
-    this.#loops.clear()
+    for (const loops of this.#agents.values()) loops.end()
+    this.#agents.clear()
+    this.#alarms.close()
   }
 
-  #applied({ agent, message, error }: Turn): void {
-    this.#loops.get(agent)?.applied(message)
+  #applied({ agent, key, message, error }: Turn): void {
+    const loops = this.#agents.get(agent)
+    loops?.find(key)?.applied(message)
+    loops?.wake(key)
     if (error === undefined) return
     for (const name of this.#ports.machine.residents.get(agent)?.agent.restarts ?? [])
-      this.#loops.get(name)?.restart()
+      this.#agents.get(name)?.find(key)?.restart()
   }
 
-  #deliver(receiver: string): void {
-    const loop = this.#loops.get(receiver)
-    if (loop === undefined) return
-    this.#ports.measures.arrived(receiver)
-    loop.wake()
+  #deliver(agent: string, key: string | undefined): void {
+    const loops = this.#agents.get(agent)
+    if (loops === undefined) return
+    this.#ports.measures.arrived(agent)
+    loops.wake(key)
   }
 
-  /** A loop for each agent that is placed here, and for no other. */
-  #arrange(): void {
+  /** Loops for each agent that is placed here, and for no other. @param isForced something may have changed for all keys. */
+  #arrange(isForced: boolean): void {
     for (const { name, node } of this.#ports.machine.agents()) {
-      if (node === this.#ports.node && !this.#loops.has(name) && !this.#ending.has(name)) {
-        this.#loops.set(name, new AgentLoop(name, this.#ports))
+      if (node === this.#ports.node && !this.#agents.has(name) && !this.#ending.has(name)) {
+        this.#agents.set(name, new KeyLoops(name, this.#ports, this.#alarms))
       }
     }
-    for (const [name, loop] of this.#loops) {
-      if (this.#ports.machine.residents.get(name)?.agent.node === this.#ports.node) {
-        loop.wake()
+    for (const [name, loops] of this.#agents) {
+      if (this.#isHere(name)) {
+        loops.review(isForced)
       } else {
-        this.#loops.delete(name)
-        const ended = loop.stop().finally(() => {
+        this.#agents.delete(name)
+        const ended = loops.stop().finally(() => {
           this.#ending.delete(name)
           this.#ports.measures.forget(name)
           // It may have come back while its last turn ended.
-          if (this.#ports.machine.residents.get(name)?.agent.node === this.#ports.node)
-            this.#arrange()
+          if (this.#isHere(name)) this.#arrange(false)
         })
         this.#ending.set(name, ended)
       }
     }
+  }
+
+  #isHere(name: string): boolean {
+    return this.#ports.machine.residents.get(name)?.agent.node === this.#ports.node
   }
 }

@@ -6,7 +6,7 @@ import { CaxtonError } from '../base/errors.js'
 import { isListOf, isRecord } from '../base/json.js'
 import type { Host } from '../host/host.js'
 import type { Resident } from '../state/agents.js'
-import type { Wanted } from '../state/types.js'
+import type { AgentPlan, Wanted } from '../state/types.js'
 
 const partBytes = 1024 * 1024
 
@@ -15,12 +15,16 @@ export function agentRoutes(host: Host, app: FastifyInstance): void {
   app.get('/v1/agents', () => ({
     agents: [...host.machine.residents.values()].map(describeAgent),
   }))
-  app.post<{ Body: { agents: GivenAgent[] } }>('/v1/agents', async ({ body }, reply) => {
-    if (!isRecord(body) || !isListOf(body.agents, isRecord) || body.agents.length === 0)
-      throw new CaxtonError('ERR_INVALID_AGENT', 400, 'the request names no agents')
-    const agents = await deploy(host, body.agents)
-    return reply.status(201).send({ agents })
-  })
+  app.post<{ Body: { agents: GivenAgent[]; take_over?: unknown } }>(
+    '/v1/agents',
+    async ({ body }, reply) => {
+      if (!isRecord(body) || !isListOf(body.agents, isRecord) || body.agents.length === 0)
+        throw new CaxtonError('ERR_INVALID_AGENT', 400, 'the request names no agents')
+      const agents = await deploy(host, body.agents, { takeOver: body.take_over === true })
+      const unlisted = unlistedBeside(host, body.agents)
+      return reply.status(201).send(unlisted.length === 0 ? { agents } : { agents, unlisted })
+    },
+  )
   app.get<{ Params: { name: string } }>('/v1/agents/:name', ({ params }) =>
     describeAgent(residentOf(host, params.name)),
   )
@@ -84,12 +88,46 @@ export function residentOf(host: Host, name: string): Resident {
 }
 
 /** Stores the code, then names the agents in one entry: an app is there as a whole or not at all. */
-export async function deploy(host: Host, given: readonly GivenAgent[]): Promise<unknown[]> {
+export async function deploy(
+  host: Host,
+  given: readonly GivenAgent[],
+  { takeOver = false } = {},
+): Promise<unknown[]> {
   const checked = await Promise.all(given.map((agent) => checkAgent(host.pool, agent)))
+  const plans = checked.map(({ plan }) => plan)
+  if (!takeOver && host.machine.ofOtherApps(plans).length > 0) throw owned(host, plans)
   for (const agent of checked) await storeCode(host, agent)
-  const agents = checked.map(({ plan }) => ({ ...plan, id: randomUUID() }))
-  await host.proposals.settle({ kind: 'deploy', at: Date.now(), agents })
+  const agents = plans.map((plan) => ({ ...plan, id: randomUUID() }))
+  const answer = await host.proposals.settle({
+    kind: 'deploy',
+    at: Date.now(),
+    agents,
+    ...(takeOver && host.format !== undefined ? { takeOver } : {}),
+  })
+  if (answer.kind === 'done' && answer.count < 0) throw owned(host, plans)
   return agents.map(({ name }) => describeAgent(residentOf(host, name)))
+}
+
+function owned({ machine }: Host, plans: readonly AgentPlan[]): CaxtonError {
+  const owners = machine
+    .ofOtherApps(plans)
+    .map(({ name, app }) => `${name} belongs to the app ${app}`)
+  return new CaxtonError('ERR_AGENT_OWNED', 409, `nothing was deployed: ${owners.join('; ')}`, {
+    help: 'rename the agent, or take it over with its state and mailbox: --take-over, or "take_over": true',
+  })
+}
+
+/** The agents that the apps of a deployment still have although it does not name them. */
+function unlistedBeside(
+  { machine }: Host,
+  given: readonly GivenAgent[],
+): { name: string; app: string }[] {
+  const apps = new Set(given.map(({ app }) => app))
+  const names = new Set(given.map(({ name }) => name))
+  return machine
+    .agents()
+    .filter(({ name, app }) => apps.has(app) && !names.has(name))
+    .map(({ name, app }) => ({ name, app }))
 }
 
 async function storeCode(host: Host, { plan, code }: CheckedAgent): Promise<void> {
@@ -104,9 +142,9 @@ async function storeCode(host: Host, { plan, code }: CheckedAgent): Promise<void
   }
 }
 
-export function describeAgent({ agent, mailbox }: Resident): Record<string, unknown> {
+export function describeAgent({ agent, totals, instances }: Resident): Record<string, unknown> {
   const { id, name, app, kind, node, turns, failures, lastError, description, tools } = agent
-  const status = statusOf({ agent, mailbox })
+  const status = statusOf(agent)
   return {
     id,
     name,
@@ -116,7 +154,8 @@ export function describeAgent({ agent, mailbox }: Resident): Record<string, unkn
     fast: agent.fast === true,
     node,
     messages: turns,
-    waiting: mailbox.length,
+    waiting: totals.waiting,
+    keys: instances.size,
     failures,
     last_error: lastError,
     description,
@@ -125,7 +164,7 @@ export function describeAgent({ agent, mailbox }: Resident): Record<string, unkn
   }
 }
 
-function statusOf({ agent }: Pick<Resident, 'agent' | 'mailbox'>): string {
+function statusOf(agent: Resident['agent']): string {
   if (agent.wanted !== 'running') return agent.wanted
   if (agent.brokenUntil > Date.now()) return 'failed'
   return agent.node === null ? 'loaded' : 'running'

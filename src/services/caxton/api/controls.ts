@@ -4,6 +4,7 @@ import { deadLetterRow } from '../control/queues.js'
 import type { QueueRow } from '../control/queues.js'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
+import { busyInstances } from '../state/instances.js'
 import type { LatencySummary } from '../observe/latency.js'
 import type { Resources } from '../observe/resources.js'
 import { admittedPercentage, breakerOf, sheddingOf } from '../state/admission.js'
@@ -48,7 +49,9 @@ function queueRoutes(host: Host, app: FastifyInstance): void {
 /** Takes nothing new from outside until the mailboxes are empty. What is left then stays where it is. */
 async function drainQueues(host: Host, timeoutMs: number): Promise<{ done: number; left: number }> {
   const waiting = (): number => {
-    const boxes = [...host.machine.residents.values()].map(({ mailbox }) => mailbox)
+    const boxes = [...host.machine.residents.values()]
+      .flatMap(busyInstances)
+      .map(({ mailbox }) => mailbox)
     // What an agent put off to a later time is no backlog.
     return boxes.flat().filter(({ notBefore }) => notBefore <= Date.now()).length
   }

@@ -19,11 +19,18 @@ export function messageRoutes(host: Host, app: FastifyInstance): void {
   app.post<{ Body: { timeout_ms?: unknown } }>('/v1/ask', ({ body }) =>
     host.delivery.router.ask(readQuestion(body), readTimeout(body.timeout_ms), readAfter(body)),
   )
-  app.get<{ Params: { id: string } }>('/v1/answers/:id', ({ params }) => {
-    const answer = host.machine.post.answers.get(params.id)
-    if (answer !== undefined) return answer
-    throw new CaxtonError('ERR_NO_ANSWER', 404, `there is no answer to ${params.id} yet`)
-  })
+  app.get<{ Params: { id: string }; Querystring: { receiver?: unknown } }>(
+    '/v1/answers/:id',
+    ({ params, query }) => {
+      const { post } = host.machine
+      const answer =
+        query.receiver === undefined
+          ? post.answers.get(params.id)
+          : post.answerTo({ message_id: params.id, receiver: readId('receiver', query.receiver) })
+      if (answer !== undefined) return answer
+      throw new CaxtonError('ERR_NO_ANSWER', 404, `there is no answer to ${params.id} yet`)
+    },
+  )
 }
 
 const readAfter = (body: unknown): string | undefined =>

@@ -9,6 +9,7 @@ import { contentBytesMax } from '../state/types.js'
 import { a2aRoutes } from './a2a.js'
 import { accessOf, refusalStatuses } from './access.js'
 import { agentRoutes } from './agents.js'
+import { keyRoutes } from './keys.js'
 import { backupRoutes } from './backups.js'
 import { clusterRoutes } from './cluster.js'
 import { controlRoutes } from './controls.js'
@@ -27,6 +28,7 @@ const bodyLimitOf = (url: string): number =>
 const forClients = [messageRoutes, mcpRoutes, a2aRoutes]
 const forOperators = [
   agentRoutes,
+  keyRoutes,
   clusterRoutes,
   operationRoutes,
   controlRoutes,

@@ -1,5 +1,6 @@
-import { outputField } from 'clustor/service'
+import { outputField, shellWord } from 'clustor/service'
 import type { Command } from 'commander'
+import { splitAddress } from '../state/address.js'
 import { readApp } from './app-files.js'
 import type { DeployFlags } from './app-files.js'
 import { ApiClient } from './api-client.js'
@@ -14,6 +15,15 @@ interface AgentRow {
   readonly node: string | null
   readonly messages: number
   readonly waiting: number
+}
+
+interface KeyRow {
+  readonly key: string
+  readonly messages: number
+  readonly waiting: number
+  readonly timers: number
+  readonly state_bytes: number
+  readonly failures: number
 }
 
 export function agentCommands(program: Command): void {
@@ -34,16 +44,25 @@ export function agentCommands(program: Command): void {
     .option('--hosts <list>', 'hosts that ctx.fetch may reach, separated by commas', readList)
     .option('--memory <size>', 'memory limit; default: 10MB', readMemory)
     .option('--fast', 'bypass the log: run on every node, with at-most-once delivery and no state')
+    .option('--take-over', 'replace agents of the same names in other apps, and keep their state')
     .option(
       '--header <text...>',
       'for a URL: sent with each call, such as "authorization: Bearer KEY"',
     )
-    .action(async (path: string, flags: DeployFlags, command: Command) => {
+    .action(async (path: string, flags: DeployFlags & { takeOver?: true }, command: Command) => {
       const agents = await readApp(path, flags)
-      const answer = await ApiClient.of(command).post<{ agents: AgentRow[] }>('/v1/agents', {
+      const answer = await ApiClient.of(command).post<{
+        agents: AgentRow[]
+        unlisted?: { name: string; app: string }[]
+      }>('/v1/agents', {
         agents,
+        take_over: flags.takeOver,
       })
       print(command, answer, printAgents)
+      for (const { name, app } of answer.unlisted ?? [])
+        console.error(
+          `caxton: ${name} is no longer listed in the app ${outputField(app)} and is still deployed; remove it with \`caxton agent delete ${name}\``,
+        )
     })
   agent
     .command('list')
@@ -52,7 +71,55 @@ export function agentCommands(program: Command): void {
       const answer = await ApiClient.of(command).get<{ agents: AgentRow[] }>('/v1/agents')
       print(command, answer, printAgents)
     })
+  keys(agent)
   steering(agent)
+}
+
+function keys(agent: Command): void {
+  agent
+    .command('keys')
+    .description('list the keys of an agent that have state, messages or timers')
+    .argument('<name>')
+    .option('--prefix <text>', 'only keys that begin with this text')
+    .option('--after <key>', 'continue a long list after this key')
+    .action(
+      async (
+        name: string,
+        { prefix = '', after = '' }: { prefix?: string; after?: string },
+        command: Command,
+      ) => {
+        const answer = await ApiClient.of(command).get<{ keys: KeyRow[]; next: string | null }>(
+          `/v1/agents/${encodeURIComponent(name)}/keys?${new URLSearchParams({ prefix, after })}`,
+        )
+        print(command, answer, ({ keys: rows, next }) => {
+          printTable(
+            ['KEY', 'MESSAGES', 'WAITING', 'TIMERS', 'STATE-BYTES', 'FAILURES'],
+            rows.map((row) => [
+              row.key,
+              row.messages,
+              row.waiting,
+              row.timers,
+              row.state_bytes,
+              row.failures,
+            ]),
+          )
+          if (next !== null) console.error(`caxton: there are more; add --after ${shellWord(next)}`)
+        })
+      },
+    )
+  agent
+    .command('show')
+    .description('print an agent as JSON; for NAME/KEY, the state, mailbox and timers of that key')
+    .argument('<name>')
+    .action(async (name: string, _flags: unknown, command: Command) => {
+      console.log(JSON.stringify(await ApiClient.of(command).get(pathOf(name)), null, 2))
+    })
+}
+
+function pathOf(address: string): string {
+  const { name, key } = splitAddress(address)
+  const agent = `/v1/agents/${encodeURIComponent(name)}`
+  return key === undefined ? agent : `${agent}/keys/${encodeURIComponent(key)}`
 }
 
 function steering(agent: Command): void {
@@ -97,11 +164,12 @@ function steering(agent: Command): void {
     })
   agent
     .command('delete')
-    .description('delete an agent and its state; its pending messages become dead letters')
+    .description(
+      'delete an agent, or one NAME/KEY, and its state; its pending messages become dead letters',
+    )
     .argument('<name>')
     .action(async (name: string, _flags: unknown, command: Command) => {
-      const path = `/v1/agents/${encodeURIComponent(name)}`
-      const answer = await ApiClient.of(command).delete<AgentRow>(path)
+      const answer = await ApiClient.of(command).delete<AgentRow>(pathOf(name))
       print(command, answer, ({ name: found, status }) => console.log(`${found} ${status}`))
     })
   watching(agent)

@@ -14,6 +14,8 @@ export const examples = [
   'agent deploy filter.wasm --memory 32MB --fast',
   'agent deploy http://maps.internal:3000/mcp --name maps',
   'agent list',
+  'agent keys chat --prefix customer-',
+  'agent show chat/customer-7',
   'agent suspend desk',
   'agent suspend --priority low',
   'agent resume desk',

@@ -23,7 +23,7 @@ export function messageCommands(program: Command): void {
   const sendCommand = program
     .command('send')
     .description('send a message to an agent')
-    .argument('<agent>')
+    .argument('<agent>', 'NAME, NAME/KEY or capability:NAME')
     .argument('[text]', 'text or JSON; - reads standard input and sends its lines in batches')
     .option('--demo', 'send the sample log')
     .option('--file <file>', 'send this text or JSON file as one message, up to 8 MiB')
@@ -33,7 +33,7 @@ export function messageCommands(program: Command): void {
   program
     .command('ask')
     .description('ask an agent and wait for its answer')
-    .argument('<agent>')
+    .argument('<agent>', 'NAME, NAME/KEY or capability:NAME')
     .argument('[text]', 'text or JSON; - reads standard input')
     .option('--file <file>', 'send this text or JSON file as one message, up to 8 MiB')
     .option('--conversation-id <id>', 'continue this conversation')

@@ -1,4 +1,5 @@
 import type { Host } from '../host/host.js'
+import { busyInstances } from '../state/instances.js'
 
 export interface QueueRow {
   readonly queue: string
@@ -17,9 +18,9 @@ const agentsShown = 10
 export function ownQueues(host: Host): QueueRow[] {
   const here = [...host.machine.residents.values()].filter(({ agent }) => agent.node === host.id)
   const now = Date.now()
-  const boxes = here.map(({ agent, mailbox }) => {
+  const boxes = here.flatMap(busyInstances).map(({ address, mailbox }) => {
     const oldest = mailbox[0]?.at
-    return row(`agent ${agent.name}`, mailbox.length, oldest === undefined ? null : now - oldest)
+    return row(`agent ${address}`, mailbox.length, oldest === undefined ? null : now - oldest)
   })
   const depth = boxes.reduce((sum, box) => sum + box.depth, 0)
   const ages = boxes.flatMap(({ oldest_ms }) => oldest_ms ?? [])

@@ -12,9 +12,10 @@ import type { AgentLogs } from '../observe/agent-logs.js'
 import type { Measures } from '../observe/measures.js'
 import type { WorkerPool } from '../sandbox/pool.js'
 import { breakerOf } from '../state/admission.js'
-import type { Answer, Command } from '../state/commands.js'
+import type { Answer, Command, Format } from '../state/commands.js'
 import type { AppliedEvent } from '../state/events.js'
 import type { AgentMachine } from '../state/machine.js'
+import type { Question } from '../state/post.js'
 import type { Message } from '../state/types.js'
 import { Lease } from './leases.js'
 import { Placement } from './placement.js'
@@ -31,6 +32,8 @@ interface DeliveryPorts {
   readonly logs: AgentLogs
   readonly callers: Callers
   readonly fetch: typeof fetchGranted
+  /** The newest format that all nodes can apply. */
+  readonly format: () => Format
   readonly isStopped: () => boolean
   /** Whether the process of a node is known to have ended. */
   readonly hasEnded: (node: string) => boolean
@@ -48,12 +51,14 @@ export class Delivery {
   readonly loops: AgentLoops
   readonly router: Router
   readonly #ports: DeliveryPorts
-  readonly #answers = new AnswerBoard()
+  readonly #answers = new AnswerBoard((question, answer) =>
+    this.#ports.machine.post.isAnswerTo(question, answer),
+  )
 
   constructor(ports: DeliveryPorts) {
     const { partition, machine, peers, settings } = ports
     this.#ports = ports
-    this.proposals = new Proposals(partition, peers, proposeTimeoutMs)
+    this.proposals = new Proposals(partition, peers, proposeTimeoutMs, ports.format)
     const propose = (command: Command): Promise<Answer> => this.proposals.propose(command)
     const shared = { ...ports, propose, answerTo: this.#answerTo.bind(this) }
     const calls = new Calls(shared)
@@ -100,7 +105,7 @@ export class Delivery {
     this.loops.hear(events)
     this.#answers.hear(events)
     if (events.some(({ kind }) => kind === 'restored'))
-      this.#answers.recheck((message) => this.#ports.machine.post.answers.get(message))
+      this.#answers.recheck((question) => this.#ports.machine.post.answerTo(question))
   }
 
   /** Resolves when agents that were taken from this node do nothing here any more. */
@@ -121,9 +126,9 @@ export class Delivery {
   }
 
   /** The answer to a message that asked, as soon as it is committed. */
-  #answerTo(message: string, timeoutMs: number): Promise<Message | null> {
-    const known = this.#ports.machine.post.answers.get(message)
-    return known === undefined ? this.#answers.wait(message, timeoutMs) : Promise.resolve(known)
+  #answerTo(question: Question, timeoutMs: number): Promise<Message | null> {
+    const known = this.#ports.machine.post.answerTo(question)
+    return known === undefined ? this.#answers.wait(question, timeoutMs) : Promise.resolve(known)
   }
 
   #mayRun(): boolean {

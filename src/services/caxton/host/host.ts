@@ -18,6 +18,8 @@ import { Measures } from '../observe/measures.js'
 import { ResourceMeter } from '../observe/resources.js'
 import { TraceStore } from '../observe/trace-store.js'
 import { openCredentials } from '../config/credentials.js'
+import { instancesGate } from '../state/commands.js'
+import type { Format } from '../state/commands.js'
 import type { AppliedEvent } from '../state/events.js'
 import { AgentMachine } from '../state/machine.js'
 import { emergencyGate } from '../state/types.js'
@@ -90,6 +92,7 @@ export class Host {
   isOpen = false
   /** The newest machine; unlike `machine`, it can be read before and after the node is open. */
   #machine: AgentMachine | null = null
+  #format: Format
   #doors: readonly SharedPort[] = []
   readonly #listeners: ((events: readonly AppliedEvent[]) => void)[] = []
   readonly #ended: EndedNodes
@@ -136,7 +139,7 @@ export class Host {
       clientListen: 'none',
       machines: { [partitionName]: () => this.#newMachine() },
       partitions: [partitionName],
-      gates: [emergencyGate],
+      gates: [emergencyGate, instancesGate],
       adopt: true,
       rejoinWhenStale: true,
       votersMax: everyNode,
@@ -184,6 +187,20 @@ export class Host {
     return this.credentials === null && listen !== undefined
       ? listen
       : this.config.values['api.listen']
+  }
+
+  /** The newest format of entries that every node can apply. */
+  get format(): Format {
+    if (this.#format !== undefined) return this.#format
+    // Unlike `node.usesGate`, `features` holds right after a restart, while `_control` is still replayed.
+    const isOpen =
+      this.#machine?.hasSeenFormat === true ||
+      (this.node.hasControl &&
+        this.node.control
+          .features()
+          .some(({ gate, isEnabled }) => gate === instancesGate && isEnabled))
+    if (isOpen) this.#format = 2
+    return this.#format
   }
 
   get proposals(): Delivery['proposals'] {
@@ -274,6 +291,7 @@ export class Host {
           ...options,
           timeoutMs: this.config.values['node.fetch_timeout'],
         }),
+      format: () => this.format,
       isStopped: () => !this.isOpen || this.emergency.isStopped || this.#awaitsEmergencyCheck(),
       hasEnded: (name) => this.#ended.has(name),
     })

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { ClustorError } from 'clustor'
 import type { LogIndex, Partition } from 'clustor'
-import type { Answer, CodePart, Command } from '../state/commands.js'
+import type { Answer, CodePart, Command, Format } from '../state/commands.js'
 import { decodeAnswers, encodeCode, encodeEntry, writeCommand } from '../state/codec.js'
 import { ownPayloads } from '../state/own-entries.js'
 import { pieceCharacters, splitCommand } from '../state/pieces.js'
@@ -46,12 +46,19 @@ export class Proposals {
   readonly #partition: Partition<AgentMachine>
   readonly #peers: Peers
   readonly #timeoutMs: number
+  readonly #format: () => Format
   #queue: Waiting[] = []
   #forwarding = false
   #gathered: Gathered[] = []
   #gatheredCharacters = 0
 
-  constructor(partition: Partition<AgentMachine>, peers: Peers, timeoutMs: number) {
+  constructor(
+    partition: Partition<AgentMachine>,
+    peers: Peers,
+    timeoutMs: number,
+    format: () => Format,
+  ) {
+    this.#format = format
     this.#partition = partition
     this.#peers = peers
     this.#timeoutMs = timeoutMs
@@ -60,7 +67,7 @@ export class Proposals {
   /** The commands of one turn of the event loop share an entry.
    *  @throws ERR_NO_LEADER when no majority took it in time; it may still take effect. */
   propose(command: Command): Promise<Answer> {
-    const text = writeCommand(command)
+    const text = this.#write(command)
     if (text.length > pieceCharacters) return this.#inPieces(text)
     return new Promise((resolve, reject) => {
       if (this.#gatheredCharacters + text.length > entryCharactersMax) this.#flush()
@@ -72,7 +79,7 @@ export class Proposals {
   /** As `propose`, in an entry of its own. */
   proposeAlone(command: Command): Promise<Proposed> {
     this.#flush()
-    return this.#send(encodeEntry([writeCommand(command)]))
+    return this.#send(encodeEntry([this.#write(command)]))
   }
 
   storeCode(part: CodePart): Promise<Proposed> {
@@ -98,6 +105,20 @@ export class Proposals {
         }
       }),
     )
+  }
+
+  /** A turn comes with the format under which it was computed. */
+  #write(command: Command): string {
+    switch (command.kind) {
+      case 'send':
+      case 'replay':
+      case 'revive':
+      case 'deploy':
+      case 'remove':
+        return writeCommand({ ...command, format: this.#format() })
+      default:
+        return writeCommand(command)
+    }
   }
 
   /** No piece tells the outcome when the answer to the completing one was lost, or earlier ones were evicted. */

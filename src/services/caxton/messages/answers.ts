@@ -1,7 +1,9 @@
 import type { AppliedEvent } from '../state/events.js'
+import type { Question } from '../state/post.js'
 import type { Message } from '../state/types.js'
 
 interface Waiter {
+  readonly question: Question
   readonly resolve: (answer: Message | null) => void
   /** Watched by one timer for all: a timer for each would cost more than a turn of a small agent. */
   readonly until: number
@@ -14,20 +16,32 @@ export class AnswerBoard {
   readonly #waiting = new Map<string, Waiter[]>()
   readonly #timer = setInterval(() => this.#sweep(performance.now()), sweepEveryMs).unref()
 
+  readonly #belongs: (question: Question, answer: Message) => boolean
+
+  /** @param belongs tells apart the questions that have one id. */
+  constructor(belongs: (question: Question, answer: Message) => boolean) {
+    this.#belongs = belongs
+  }
+
   /** @returns null when the time is up. */
-  wait(message: string, timeoutMs: number): Promise<Message | null> {
+  wait(question: Question, timeoutMs: number): Promise<Message | null> {
     return new Promise((resolve) => {
-      const waiter = { resolve, until: performance.now() + timeoutMs }
-      const others = this.#waiting.get(message)
-      if (others === undefined) this.#waiting.set(message, [waiter])
+      const waiter = { question, resolve, until: performance.now() + timeoutMs }
+      const others = this.#waiting.get(question.message_id)
+      if (others === undefined) this.#waiting.set(question.message_id, [waiter])
       else others.push(waiter)
     })
   }
 
   give(answer: Message): void {
-    const question = answer.in_reply_to ?? ''
-    for (const { resolve } of this.#waiting.get(question) ?? []) resolve(answer)
-    this.#waiting.delete(question)
+    const id = answer.in_reply_to ?? ''
+    const others: Waiter[] = []
+    for (const waiter of this.#waiting.get(id) ?? []) {
+      if (this.#belongs(waiter.question, answer)) waiter.resolve(answer)
+      else others.push(waiter)
+    }
+    if (others.length === 0) this.#waiting.delete(id)
+    else this.#waiting.set(id, others)
   }
 
   hear(events: readonly AppliedEvent[]): void {
@@ -35,8 +49,10 @@ export class AnswerBoard {
   }
 
   /** The state came from a snapshot, so no event tells of the answers in it. */
-  recheck(answerTo: (message: string) => Message | undefined): void {
-    for (const answer of [...this.#waiting.keys()].map(answerTo))
+  recheck(answerTo: (question: Question) => Message | undefined): void {
+    for (const answer of [...this.#waiting.values()]
+      .flat()
+      .map(({ question }) => answerTo(question)))
       if (answer !== undefined) this.give(answer)
   }
 

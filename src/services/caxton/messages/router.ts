@@ -1,8 +1,10 @@
 import { FastLane } from '../agents/fast.js'
 import type { FastPorts } from '../agents/fast.js'
 import { CaxtonError } from '../base/errors.js'
+import { isCapability, splitAddress } from '../state/address.js'
 import { refusalOf } from '../state/admission.js'
 import type { Resident } from '../state/agents.js'
+import { instancesGate } from '../state/commands.js'
 import type { Answer, Command } from '../state/commands.js'
 import type { Message, Refusal } from '../state/types.js'
 import type { AnswerBoard } from './answers.js'
@@ -14,7 +16,7 @@ interface RouterPorts extends Omit<FastPorts, 'answer' | 'forward'> {
   readonly queuesWrites: boolean
   readonly hasMajority: () => boolean
   readonly propose: (command: Command) => Promise<Answer>
-  readonly answerTo: (message: string, timeoutMs: number) => Promise<Message | null>
+  readonly answerTo: (question: Message, timeoutMs: number) => Promise<Message | null>
 }
 
 /** Empty unless the messages wait on this node's disk. */
@@ -22,6 +24,9 @@ interface Receipt {
   readonly queued?: true
   readonly outbox_id?: number
 }
+
+/** Only the question of an agent can close a cycle. */
+type ClientRefusal = Exclude<Refusal, 'ask-cycle'>
 
 const askTimeoutMs = 60_000
 
@@ -38,6 +43,7 @@ export class Router {
    *  @throws the first refusal; what was taken stays taken, and durable messages may be sent again under the same ids. */
   async send(messages: readonly Message[], after?: string): Promise<Receipt> {
     this.#assertArrived(after)
+    for (const message of messages) this.#assertAddressable(message)
     const durable = messages.filter((message) => !this.#takeFast(message))
     if (durable.length === 0) return {}
     const { outbox, queuesWrites, hasMajority } = this.#ports
@@ -58,19 +64,37 @@ export class Router {
    *  @throws ERR_NO_ANSWER when none came in time; a durable one can be fetched later under the message's id. */
   async ask(message: Message, timeoutMs = askTimeoutMs, after?: string): Promise<Message> {
     this.#assertArrived(after)
-    const { outbox, answers, answerTo } = this.#ports
+    this.#assertAddressable(message)
+    const { outbox, answers, answerTo, machine } = this.#ports
     const id = message.message_id
     const isFast = this.#takeFast(message)
     if (!isFast) await (outbox.holds(message) ? this.#queue([message]) : this.#deliver([message]))
-    const answer = await (isFast ? answers.wait(id, timeoutMs) : answerTo(id, timeoutMs))
+    const answer = await (isFast ? answers.wait(message, timeoutMs) : answerTo(message, timeoutMs))
+    // An id that was accepted before ids were kept per receiver.
+    if (answer !== null && isOfOtherAgent(answer, message))
+      throw refused('id-conflict', message.receiver, { message_id: id })
     if (answer !== null) return answer
+    const query =
+      machine.post.known.slotOf(id, message.receiver) === id
+        ? ''
+        : `?receiver=${encodeURIComponent(message.receiver)}`
     throw new CaxtonError(
       'ERR_NO_ANSWER',
       504,
       `${message.receiver} has not answered within ${timeoutMs} ms`,
       {
-        help: `GET /v1/answers/${id} later, or look at \`caxton agent list\``,
+        help: `GET /v1/answers/${id}${query} later, or look at \`caxton agent list\``,
       },
+    )
+  }
+
+  #assertAddressable({ receiver }: Message): void {
+    if (this.#ports.format() !== undefined || splitAddress(receiver).key === undefined) return
+    throw new CaxtonError(
+      'ERR_GATE_CLOSED',
+      409,
+      `${receiver}: keys need the feature gate ${instancesGate}`,
+      { help: 'upgrade every node, then run `caxton cluster upgrade finalize`' },
     )
   }
 
@@ -141,21 +165,29 @@ export class Router {
     for (const [position, refusal] of answer.refused.entries()) {
       if (refusal === null || refusal === 'duplicate') continue
       const { receiver, message_id } = messages[position] as Message
-      throw refused(refusal, receiver, { message_id })
+      throw refused(refusal as ClientRefusal, receiver, { message_id })
     }
   }
 }
 
-function refused(refusal: Refusal, receiver: string, details: unknown): CaxtonError {
+const isOfOtherAgent = ({ sender }: Message, { receiver }: Message): boolean =>
+  sender !== receiver && !isCapability(receiver) && !isCapability(sender)
+
+function refused(refusal: ClientRefusal, receiver: string, details: unknown): CaxtonError {
   const [status, message, help] = refusals[refusal]
   return new CaxtonError(refusal, status, `${receiver}: ${message}`, { help, details })
 }
 
 /** What a refusal means to a caller. */
-const refusals: Readonly<Record<Refusal, readonly [number, string, string]>> = {
+const refusals: Readonly<Record<ClientRefusal, readonly [number, string, string]>> = {
   'agent-not-found': [404, 'there is no such agent', 'see `caxton agent list`'],
   'queue-full': [503, 'its mailbox is full', 'try again, or see `caxton queue stats`'],
   'breaker-open': [503, 'the circuit breaker is open', 'see `caxton circuit-breaker status`'],
   shed: [503, 'the cluster sheds load', 'try again later'],
+  'id-conflict': [
+    409,
+    'this message id was used for another receiver',
+    'send it under another message_id',
+  ],
   duplicate: [409, 'this message id was taken before', 'nothing is to be done'],
 }

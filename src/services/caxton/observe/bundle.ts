@@ -13,11 +13,11 @@ export async function ownBundle(host: Host): Promise<Record<string, unknown>> {
     steps.push(stepOf(event))
     if (steps.length > stepsMax) steps.shift()
   }
-  const agents = [...host.machine.residents.values()].map(({ agent, mailbox, state }) => ({
+  const agents = [...host.machine.residents.values()].map(({ agent, totals, state }) => ({
     ...agent,
     env: Object.keys(agent.env),
     secrets: Object.keys(agent.secrets ?? {}),
-    waiting: mailbox.length,
+    waiting: totals.waiting,
     stateKeys: [...state.keys()].slice(0, 100),
   }))
   return {

@@ -1,5 +1,6 @@
 import type { RowFacts, SectionFacts } from 'clustor/admin'
 import type { Resident } from '../state/agents.js'
+import { busyInstances } from '../state/instances.js'
 
 interface Counts {
   readonly arrived: number
@@ -17,7 +18,7 @@ export class ConsoleQueues {
   show(residents: readonly Resident[], nowMs: number): SectionFacts {
     this.#looks = this.#looks.filter(({ atMs }) => atMs < nowMs && atMs >= nowMs - windowMs)
     const rows = residents
-      .toSorted((a, b) => b.mailbox.length - a.mailbox.length)
+      .toSorted((a, b) => b.totals.waiting - a.totals.waiting)
       .slice(0, rowsMax)
       .sort((a, b) => a.agent.name.localeCompare(b.agent.name))
       .map((resident) => this.#rowOf(resident, nowMs))
@@ -31,7 +32,10 @@ export class ConsoleQueues {
   }
 
   #rowOf(resident: Resident, nowMs: number): RowFacts {
-    const { agent, mailbox } = resident
+    const { agent, totals } = resident
+    const boxes = busyInstances(resident).map(({ mailbox }) => mailbox)
+    const fullest = boxes.reduce((most, { length }) => Math.max(most, length), 0)
+    const since = boxes.reduce((least, [first]) => Math.min(least, first?.at ?? nowMs), nowMs)
     const [first] = this.#looks
     const before = first?.counts.get(agent.id)
     const rate = (of: keyof Counts): string =>
@@ -39,17 +43,17 @@ export class ConsoleQueues {
         ? tenths((1_000 * (countsOf(resident)[of] - before[of])) / (nowMs - first.atMs))
         : '–'
     const limit = agent.limits.mailbox
-    const gauge = { share: mailbox.length / limit, text: `${mailbox.length} of at most ${limit}` }
-    const oldest = mailbox[0] ? `${tenths((nowMs - mailbox[0].at) / 1_000)} s` : '–'
+    const gauge = { share: fullest / limit, text: `${fullest} of at most ${limit}` }
+    const oldest = fullest > 0 ? `${tenths((nowMs - since) / 1_000)} s` : '–'
     return {
-      cells: [agent.name, gauge, String(mailbox.length), oldest, rate('arrived'), rate('handled')],
+      cells: [agent.name, gauge, String(totals.waiting), oldest, rate('arrived'), rate('handled')],
     }
   }
 }
 
 /** A message that ends as a dead letter counts as neither. */
-function countsOf({ agent: { turns, failures }, mailbox }: Resident): Counts {
-  return { arrived: turns - failures + mailbox.length, handled: turns - failures }
+function countsOf({ agent: { turns, failures }, totals }: Resident): Counts {
+  return { arrived: turns - failures + totals.waiting, handled: turns - failures }
 }
 
 const tenths = (value: number): string => Math.max(0, value).toFixed(1)

@@ -44,7 +44,7 @@ export const metricTable = {
     'gauge',
     'Messages that wait in the whole cluster.',
     (host) =>
-      [...host.machine.residents.values()].reduce((sum, { mailbox }) => sum + mailbox.length, 0),
+      [...host.machine.residents.values()].reduce((sum, { totals }) => sum + totals.waiting, 0),
   ],
   caxton_dead_letters_total: [
     'gauge',

@@ -1,14 +1,18 @@
 import { shellWord } from 'clustor/service'
 import { WorkerPool } from '../sandbox/pool.js'
-import { callKeys } from '../agents/effects.js'
-import type { Call, Ran, SandboxPlan, Sent } from '../sandbox/protocol.js'
-import type { Resident } from '../state/agents.js'
-import type { StateChange } from '../state/commands.js'
+import { messagesOf } from '../agents/effects.js'
+import { Journal } from '../agents/journal.js'
+import type { Ran, SandboxPlan } from '../sandbox/protocol.js'
+import { addressOf } from '../state/address.js'
+import type { Turn } from '../state/commands.js'
+import { instanceOf } from '../state/instances.js'
+import type { Resident } from '../state/instances.js'
+import type { Message } from '../state/types.js'
 import { turnsOf } from './analysis.js'
 import type { TraceStore, Traced } from './trace-store.js'
 import { checkAgent } from '../agents/deploy.js'
 import { CaxtonError } from '../base/errors.js'
-import { clockOf } from '../state/call-answers.js'
+import { originOf } from '../state/call-answers.js'
 
 /** Later turns may have run on a node whose clock is behind. */
 const clockSkewMsMax = 60_000
@@ -67,8 +71,10 @@ export async function replayConversation(
         code: checked?.code ?? ports.codeOf(code) ?? new Uint8Array(),
       }
       const own = turns.filter(({ turn }) => turn.agent === name)
-      for await (const [traced, state] of statesBefore(ports.trace, resident, own))
-        rows.set(traced, compare(traced, await runAgain(pool, { ...plan, state }, traced)))
+      for (const key of new Set(own.map(({ turn }) => turn.key))) {
+        for await (const [traced, state] of statesBefore(ports.trace, resident, key, own))
+          rows.set(traced, compare(traced, await runAgain(pool, { ...plan, key, state }, traced)))
+      }
     }
     return turns.flatMap((traced) => rows.get(traced) ?? [])
   } finally {
@@ -86,19 +92,23 @@ const nothingToReplay = (conversation: string, agent = 'a deployed agent'): Caxt
     },
   )
 
-/** Undoes the agent's turns, the latest first, and yields the state that each of the wanted ones found. */
+/** Undoes the turns of an instance, the latest first, and yields the state that each of the wanted ones found. */
 async function* statesBefore(
   trace: TraceStore,
-  { agent, state }: Resident,
+  resident: Resident,
+  instanceKey: string | undefined,
   turns: readonly TracedTurn[],
 ): AsyncGenerator<[TracedTurn, SandboxPlan['state']]> {
-  const placeOf = ({ index, turn }: TracedTurn): string => `${index} ${turn.sequence}`
+  const placeOf = ({ index, turn }: TracedTurn): string =>
+    `${index} ${turn.sequence} ${turn.key ?? ''}`
   const wanted = new Map(turns.map((traced) => [placeOf(traced), traced]))
-  const undone = new Map(state)
+  const { agent } = resident
+  const undone = new Map(instanceOf(resident, instanceKey)?.state)
   const steps: { before: TracedTurn['before']; traced: TracedTurn | undefined }[] = []
   const since = (turns[0]?.turn.at ?? 0) - clockSkewMsMax
   for await (const event of trace.read({ since, text: JSON.stringify(agent.name) })) {
-    if (event.kind !== 'turn' || event.turn.agent !== agent.name) continue
+    if (event.kind !== 'turn' || event.turn.agent !== agent.name || event.turn.key !== instanceKey)
+      continue
     const traced = wanted.get(placeOf(event))
     if (traced !== undefined || event.before.length > 0)
       steps.push({ before: event.before, traced })
@@ -112,51 +122,63 @@ async function* statesBefore(
   }
 }
 
-/** Gives the recorded answers in the order in which they came. A question that was not asked then has none. */
+/** A call that was not made then has no answer. */
 async function runAgain(
   pool: WorkerPool,
   plan: SandboxPlan,
-  { message, turn, answers = {} }: TracedTurn,
+  { message, turn, answers }: TracedTurn,
 ): Promise<Ran | null> {
+  const { at, seed } = originOf(answers) ?? turn
   let [ran = null]: (Ran | null)[] = await pool.run(plan.name, {
     messages: [message],
-    at: clockOf(answers, turn.at),
+    at,
+    seeds: [seed],
     plan,
   })
-  const keyOf = callKeys(message.message_id)
-  const open = new Map<string, Call>()
+  const journal = new Journal({ message: message.message_id, seed }, () => answers)
   while (ran?.kind === 'waiting') {
-    for (const call of ran.calls) open.set(keyOf(call), call)
-    const [key = '', answer = ''] = Object.entries(answers).find(([each]) => open.has(each)) ?? []
-    const call = open.get(key)
-    if (call === undefined)
-      return {
-        kind: 'failed',
-        error: `it asks something new: ${JSON.stringify([...open.values()])}`,
-        tookMs: 0,
-      }
-    open.delete(key)
-    ran = await pool.answer(plan.name, call.id, answer)
+    journal.note(ran)
+    const next = journal.next()
+    if (next === undefined) {
+      const error = `it asks something new: ${JSON.stringify([...journal.open.values()])}`
+      return { kind: 'failed', error, tookMs: 0 }
+    }
+    ran = await pool.answer(plan.name, next.id, next.answer)
   }
   return ran
 }
 
 function compare({ turn, message }: TracedTurn, ran: Ran | null): ReplayRow {
-  const common = { agent: turn.agent, message_id: message.message_id }
-  const recorded = effectsOf(
-    turn.state,
-    turn.sends.map(({ receiver, content }) => ({ to: receiver, content })),
-  )
+  const sender = addressOf(turn.agent, turn.key)
+  const common = { agent: sender, message_id: message.message_id }
+  const recorded = effectsOf(turn, turn.at, message)
   if (ran?.kind !== 'done') {
     const now = ran?.kind === 'failed' ? ran.error : 'it did not end'
     return { ...common, verdict: turn.error === now ? 'equal' : 'cannot run', recorded, now }
   }
-  const { state, sends } = ran
-  const now = effectsOf(state, sends)
+  const { at, format } = turn
+  const sends = messagesOf(ran.sends, { sender, turn: '', message, at, format })
+  const now = effectsOf({ state: ran.state, sends, cancels: ran.cancels }, at, message)
   return { ...common, verdict: now === recorded ? 'equal' : 'differs', recorded, now }
 }
 
+/** Leaves out what is the default. */
 const effectsOf = (
-  state: readonly StateChange[],
-  sends: readonly Pick<Sent, 'to' | 'content'>[],
-): string => JSON.stringify({ state, sends: sends.map(({ to, content }) => ({ to, content })) })
+  { state, sends, cancels }: Pick<Turn, 'state' | 'sends' | 'cancels'>,
+  at: number,
+  handled: Message,
+): string =>
+  JSON.stringify({
+    state,
+    sends: sends.map(
+      ({ receiver, content, due, timer, performative, conversation_id: conversation }) => ({
+        to: receiver,
+        content,
+        afterMs: due === undefined ? undefined : due - at,
+        timer,
+        performative: performative === 'inform' ? undefined : performative,
+        conversation: conversation === handled.conversation_id ? undefined : conversation,
+      }),
+    ),
+    cancels,
+  })

@@ -35,7 +35,7 @@ export function refusalOf(
   settings: Settings,
   { conversation_id: conversation }: Message,
   now: number,
-): Refusal | null {
+): Extract<Refusal, 'breaker-open' | 'shed'> | null {
   if (!settings.has('breaker') && !settings.has('shed')) return null
   const place = hashOf(conversation) % 100
   if (place >= admittedPercentage(breakerOf(settings), now)) return 'breaker-open'

@@ -1,23 +1,11 @@
+import { answersWithout, lastingAnswers } from './call-answers.js'
 import type { StateChange, Turn } from './commands.js'
+import { consume, emptyResident } from './instances.js'
+import type { Instance, Resident } from './instances.js'
 import { isOutOfOrder } from './mailbox.js'
-import type { Agent, AgentPlan, Waiting } from './types.js'
-import { weightOf } from '../base/json.js'
-import { lastingAnswers } from './call-answers.js'
+import type { AgentPlan, Waiting } from './types.js'
 
-type Writable<Value> = { -readonly [Key in keyof Value]: Value[Key] }
-
-/** An agent with what belongs to it alone. */
-export interface Resident {
-  readonly agent: Writable<Agent>
-  /** Values are texts: JSON for JavaScript agents, latin1 bytes for modules. */
-  readonly state: Map<string, string>
-  stateCharacters: number
-  mailbox: Waiting[]
-  /** The weight of the contents in the mailbox. */
-  mailboxBytes: number
-  /** The message whose turn has made calls. No other may come first: on another state it would make other calls. */
-  begun?: string | undefined
-}
+export type { Resident } from './instances.js'
 
 /** Pauses before a message is tried again; after the last one it is a dead letter. */
 export const retryDelaysMs = [1_000, 2_000, 4_000] as const
@@ -26,25 +14,19 @@ const crashesMax = 5
 export const brokenMs = 60_000
 
 export function newResident(plan: AgentPlan & { readonly id: string }, at: number): Resident {
-  return {
-    agent: {
-      ...plan,
-      deployedAt: at,
-      wanted: 'running',
-      node: null,
-      epoch: 1,
-      sequence: 0,
-      turns: 0,
-      failures: 0,
-      crashes: [],
-      brokenUntil: 0,
-      lastError: null,
-    },
-    state: new Map(),
-    stateCharacters: 0,
-    mailbox: [],
-    mailboxBytes: 0,
-  }
+  return emptyResident({
+    ...plan,
+    deployedAt: at,
+    wanted: 'running',
+    node: null,
+    epoch: 1,
+    sequence: 0,
+    turns: 0,
+    failures: 0,
+    crashes: [],
+    brokenUntil: 0,
+    lastError: null,
+  })
 }
 
 /** Another version of the code: state, mailbox and place stay, what an older version still does is refused. */
@@ -61,60 +43,84 @@ export function redeploy({ agent }: Resident, plan: AgentPlan, at: number): void
 /** Whether a turn is the next one of its agent.
  *  @returns its message, or why not: `early` when turns before it are still to come. */
 export function admitTurn(
-  { agent, mailbox, begun }: Resident,
+  { agent, counters, mailbox, begun }: Instance,
   turn: Turn,
 ): { readonly position: number } | 'stale' | 'early' {
-  if (turn.epoch !== agent.epoch || turn.sequence <= agent.sequence) return 'stale'
-  if (turn.sequence > agent.sequence + 1) return 'early'
-  if (turn.run !== undefined && (turn.follows ?? turn.run) !== (agent.run ?? '')) return 'stale'
+  if (turn.epoch !== agent.epoch || turn.sequence <= counters.sequence) return 'stale'
+  if (turn.sequence > counters.sequence + 1) return 'early'
+  if (turn.run !== undefined && (turn.follows ?? turn.run) !== (counters.run ?? '')) return 'stale'
   if ((begun ?? turn.message) !== turn.message) return 'stale'
   const position = mailbox.findIndex(({ message }) => message.message_id === turn.message)
   return position < 0 || isOutOfOrder(mailbox, position) ? 'stale' : { position }
 }
 
-export function changeState(resident: Resident, changes: readonly StateChange[]): void {
-  const { state } = resident
+export function changeState(instance: Instance, changes: readonly StateChange[]): void {
+  const { state } = instance
   for (const [key, value] of changes) {
     const before = state.get(key)
-    if (before !== undefined) resident.stateCharacters -= key.length + before.length
+    if (before !== undefined) instance.stateCharacters -= key.length + before.length
     if (value === null) {
       state.delete(key)
     } else {
       state.set(key, value)
-      resident.stateCharacters += key.length + value.length
+      instance.stateCharacters += key.length + value.length
     }
   }
 }
 
-/** Notes a failed turn: its message waits for the next try.
- *  @returns the message when it has had its last try. */
-export function noteFailure(resident: Resident, position: number, turn: Turn): Waiting | null {
-  const { agent, mailbox } = resident
-  const waiting = mailbox[position]
-  if (waiting === undefined) return null
-  agent.failures += 1
-  agent.lastError = turn.error ?? null
-  agent.crashes = [...agent.crashes.filter((time) => time > turn.at - crashWindowMs), turn.at]
-  if (agent.crashes.length >= crashesMax) {
-    agent.brokenUntil = turn.at + brokenMs
-    agent.crashes = []
+/** Counts a committed turn for its instance and its agent. */
+export function countTurn(resident: Resident, instance: Instance, turn: Turn): void {
+  instance.counters.sequence = turn.sequence
+  if (turn.run !== undefined) instance.counters.run = turn.run
+  count(instance.counters, turn)
+  if (instance !== resident) count(resident.agent, turn)
+  else if (turn.format === undefined) countCrash(resident, turn)
+}
+
+function count(counters: Instance['counters'], { error }: Turn): void {
+  counters.turns += 1
+  if (error === undefined) return
+  counters.failures += 1
+  counters.lastError = error
+}
+
+/** The breaker before format 2, which the retries of two messages could open. */
+function countCrash({ agent }: Resident, { at, error }: Turn): void {
+  if (error === undefined) return
+  agent.crashes = [...agent.crashes.filter((time) => time > at - crashWindowMs), at]
+  if (agent.crashes.length < crashesMax) return
+  agent.brokenUntil = at + brokenMs
+  agent.crashes = []
+}
+
+/** Opens the breaker when several conversations have failed and none has succeeded since: then the agent is at fault rather than
+ *  its messages, which should not use up their tries. A success closes it. */
+export function noteOutcome(resident: Resident, conversation: string, { at, error }: Turn): void {
+  if (error === undefined) {
+    resident.failing = undefined
+    resident.agent.brokenUntil = 0
+    return
   }
+  const failing = [...new Set([...(resident.failing ?? []), conversation])]
+  resident.failing = failing.length < crashesMax ? failing : undefined
+  if (failing.length >= crashesMax) resident.agent.brokenUntil = at + brokenMs
+}
+
+/** Lets the message of a failed turn wait for its next try.
+ *  @returns the message when it has had its last try. */
+export function postpone(instance: Instance, position: number, turn: Turn): Waiting | null {
+  const waiting = instance.mailbox[position] as Waiting
   const delayMs = retryDelaysMs[waiting.tries]
-  const answers = lastingAnswers(waiting)
-  if (delayMs === undefined) return { ...consume(resident, position), answers }
-  mailbox[position] = {
+  const answers =
+    turn.format === undefined ? lastingAnswers(waiting) : answersWithout(waiting, turn.forget)
+  if (delayMs === undefined) return { ...consume(instance, position), answers }
+  instance.mailbox[position] = {
     ...waiting,
     tries: waiting.tries + 1,
     notBefore: turn.at + delayMs,
     answers,
   }
+  // A key waits for the retry of a turn that made calls, which so finds the same state and makes the same calls.
+  if (instance.key !== undefined && answers !== undefined) instance.begun = turn.message
   return null
-}
-
-/** Takes a message out of the mailbox. */
-export function consume(resident: Resident, position: number): Waiting {
-  const { mailbox } = resident
-  const waiting = (position === 0 ? mailbox.shift() : mailbox.splice(position, 1)[0]) as Waiting
-  resident.mailboxBytes -= weightOf(waiting.message.content)
-  return waiting
 }

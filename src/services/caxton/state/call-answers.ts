@@ -7,12 +7,34 @@ export const answerBytesMax = 16 * 1024 * 1024
 /** The keys of questions to other agents begin with it. */
 export const askPrefix = 'ask-'
 
-/** Before its first call a turn commits its time under these keys, since a request may contain it. The second outlasts a failure. */
-export const clockKeys = ['clock', `${askPrefix}clock`] as const
+/** What makes every run of a turn alike. Recordings of earlier releases have no seed. */
+export interface Origin {
+  readonly at: number
+  readonly seed: string | undefined
+}
 
-/** The time that a turn sees. */
-export const clockOf = (answers: CallAnswers | undefined, now: number): number =>
-  Number(answers?.[clockKeys[0]] ?? answers?.[clockKeys[1]] ?? now)
+/** Before its first call a turn commits its origin, since a request may contain the time and random numbers. */
+const originKey = 'origin'
+/** The same without a seed. Before format 2, only the second outlasts a failure. */
+const clockKeys = ['clock', `${askPrefix}clock`]
+
+export const isStep = (key: string): boolean => key !== originKey && !clockKeys.includes(key)
+
+/** The first one that was committed counts. */
+export function originOf(answers: CallAnswers | undefined): Origin | undefined {
+  for (const key in answers) {
+    if (isStep(key)) continue
+    const [at, seed] = (answers[key] ?? '').split(' ')
+    return { at: Number(at), seed }
+  }
+  return undefined
+}
+
+export function originEntries({ at, seed }: Origin): [key: string, value: string][] {
+  return seed === undefined
+    ? clockKeys.map((key) => [key, String(at)])
+    : [[originKey, `${at} ${seed}`]]
+}
 
 /** Keeps an answer with the message whose turn asked. The first one counts. */
 export function keepAnswer(
@@ -29,7 +51,13 @@ export function keepAnswer(
   return true
 }
 
-/** What outlasts a failed turn. Another agent has acted on its question and must not be asked again, whereas a host that
+export const answersWithout = (
+  { answers }: Waiting,
+  forget: readonly string[] = [],
+): CallAnswers | undefined =>
+  answers && Object.fromEntries(Object.entries(answers).filter(([key]) => !forget.includes(key)))
+
+/** What outlasts a failed turn before format 2. Another agent has acted on its question and must not be asked again, whereas a host that
  *  answered 503 has to be. */
 export function lastingAnswers({ answers }: Waiting): CallAnswers | undefined {
   if (answers === undefined) return undefined

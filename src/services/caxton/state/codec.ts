@@ -1,4 +1,4 @@
-import type { Answer, CodePart, Command, StateChange, Turn } from './commands.js'
+import type { Answer, CodePart, Command, Format, StateChange, Turn } from './commands.js'
 import type { Message, Performative } from './types.js'
 
 /** Messages and turns are lists in the log and in the trace, because their keys would be half of the bytes and of the time.
@@ -12,7 +12,7 @@ export type PackedMessage = [
   conversation: string,
   inReplyTo: string | null,
   ask: boolean,
-  rare?: Pick<Message, 'due' | 'caller' | 'waiting' | 'during'>,
+  rare?: Pick<Message, 'due' | 'caller' | 'waiting' | 'during' | 'timer'>,
 ]
 
 export type PackedTurn = [
@@ -29,9 +29,13 @@ export type PackedTurn = [
   state: readonly StateChange[],
   sends: PackedMessage[],
   error: string | null,
+  format?: 2,
+  seed?: string | null,
+  rare?: Pick<Turn, 'key' | 'forget' | 'cancels'>,
 ]
 
-type PackedCommand = Command | PackedTurn | [kind: 'send', at: number, messages: PackedMessage[]]
+type PackedCommand =
+  Command | PackedTurn | [kind: 'send', at: number, messages: PackedMessage[], format?: Format]
 
 const codeMark = 1
 const codeHeadBytes = 1 + 32 + 4 + 4
@@ -43,7 +47,9 @@ export const encodeEntry = (commands: readonly string[]): Buffer =>
 export function writeCommand(command: Command): string {
   if (command.kind === 'turn') return JSON.stringify(packTurn(command))
   if (command.kind !== 'send') return JSON.stringify(command)
-  return JSON.stringify(['send', command.at, command.messages.map(packMessage)])
+  const packed: PackedCommand = ['send', command.at, command.messages.map(packMessage)]
+  if (command.format !== undefined) packed[3] = command.format
+  return JSON.stringify(packed)
 }
 
 export const readCommand = (text: string): Command =>
@@ -91,11 +97,11 @@ function unpackCommand(packed: PackedCommand): Command {
   if (!Array.isArray(packed)) return packed
   return packed[0] === 'turn'
     ? unpackTurn(packed)
-    : { kind: 'send', at: packed[1], messages: packed[2].map(unpackMessage) }
+    : { kind: 'send', at: packed[1], format: packed[3], messages: packed[2].map(unpackMessage) }
 }
 
 export function packMessage(message: Message): PackedMessage {
-  const { due, caller, waiting, during } = message
+  const { due, caller, waiting, during, timer } = message
   const packed: PackedMessage = [
     message.message_id,
     message.performative,
@@ -107,7 +113,7 @@ export function packMessage(message: Message): PackedMessage {
     message.ask === true,
   ]
   if ((due ?? caller ?? waiting ?? during) !== undefined)
-    packed[8] = { due, caller, waiting, during }
+    packed[8] = { due, caller, waiting, during, timer }
   return packed
 }
 
@@ -125,21 +131,28 @@ export function unpackMessage(packed: PackedMessage): Message {
   return packed[8] === undefined ? message : { ...message, ...packed[8] }
 }
 
-export const packTurn = (turn: Turn): PackedTurn => [
-  'turn',
-  turn.at,
-  turn.agent,
-  turn.epoch,
-  turn.sequence,
-  turn.run ?? null,
-  turn.follows ?? null,
-  turn.message,
-  turn.node,
-  Math.round(turn.tookMs * 1_000),
-  turn.state,
-  turn.sends.map(packMessage),
-  turn.error ?? null,
-]
+export function packTurn(turn: Turn): PackedTurn {
+  const { format, seed = null, key, forget, cancels } = turn
+  const packed: PackedTurn = [
+    'turn',
+    turn.at,
+    turn.agent,
+    turn.epoch,
+    turn.sequence,
+    turn.run ?? null,
+    turn.follows ?? null,
+    turn.message,
+    turn.node,
+    Math.round(turn.tookMs * 1_000),
+    turn.state,
+    turn.sends.map(packMessage),
+    turn.error ?? null,
+  ]
+  if (format === undefined) return packed
+  packed.push(format, seed)
+  if ((key ?? forget ?? cancels) !== undefined) packed.push({ key, forget, cancels })
+  return packed
+}
 
 export const unpackTurn = (packed: PackedTurn): Turn => ({
   kind: 'turn',
@@ -155,4 +168,9 @@ export const unpackTurn = (packed: PackedTurn): Turn => ({
   state: packed[10],
   sends: packed[11].map(unpackMessage),
   error: packed[12] ?? undefined,
+  format: packed[13],
+  seed: packed[14] ?? undefined,
+  key: packed[15]?.key,
+  forget: packed[15]?.forget,
+  cancels: packed[15]?.cancels,
 })

@@ -1,5 +1,12 @@
 import type { AgentPlan, Message, NodeRecord, Refusal, Wanted } from './types.js'
 
+/** The feature gate of format 2. */
+export const instancesGate = 'caxton-instances'
+
+/** The rules under which a command is applied; entries without it keep the rules under which they were written. Format 2 has keys,
+ *  ids per receiver, the table of timers, journals that outlast a failure, and refuses ask cycles and the agents of other apps. */
+export type Format = 2 | undefined
+
 /** One key of an agent's state: its text, or null when it is removed. */
 export type StateChange = readonly [key: string, value: string | null]
 
@@ -7,7 +14,9 @@ export type StateChange = readonly [key: string, value: string | null]
 export interface Turn {
   readonly kind: 'turn'
   readonly at: number
+  readonly format?: Format
   readonly agent: string
+  readonly key?: string | undefined
   readonly epoch: number
   /** One more than the turns before it. */
   readonly sequence: number
@@ -25,18 +34,35 @@ export interface Turn {
   readonly sends: readonly Message[]
   /** Present: the turn failed, changed nothing, and its message is tried again or becomes a dead letter. */
   readonly error?: string | undefined
+  /** Of a failed turn: the steps that leave the journal, so that the next try repeats them. */
+  readonly forget?: readonly string[] | undefined
+  /** Of its random numbers, for `replay`. */
+  readonly seed?: string | undefined
+  /** Timers that it cancels before it sets its own. */
+  readonly cancels?: readonly string[] | undefined
 }
 
 /** Everything that changes the replicated state. `at` is the proposer's clock. */
 export type Command =
-  | { readonly kind: 'send'; readonly at: number; readonly messages: readonly Message[] }
+  | {
+      readonly kind: 'send'
+      readonly at: number
+      readonly format?: Format
+      readonly messages: readonly Message[]
+    }
   /** Messages from an outbox. Their senders were told that they are accepted, so no limit refuses them. */
-  | { readonly kind: 'replay'; readonly at: number; readonly messages: readonly Message[] }
+  | {
+      readonly kind: 'replay'
+      readonly at: number
+      readonly format?: Format
+      readonly messages: readonly Message[]
+    }
   | Turn
   /** What the world answered to an agent in the middle of a turn, kept until the turn is committed. */
   | {
       readonly kind: 'answer'
       readonly at: number
+      /** The address of the instance. */
       readonly agent: string
       readonly message: string
       /** Of the turn that asked. */
@@ -44,12 +70,23 @@ export type Command =
       readonly key: string
       readonly value: string
     }
+  /** Moves the timers of an instance that are due into its mailbox. Only format 2 makes such timers. */
+  | { readonly kind: 'fire'; readonly at: number; readonly address: string }
   | {
       readonly kind: 'deploy'
       readonly at: number
+      readonly format?: Format
+      /** Agents of other apps may be replaced. */
+      readonly takeOver?: boolean
       readonly agents: readonly (AgentPlan & { readonly id: string })[]
     }
-  | { readonly kind: 'remove'; readonly at: number; readonly agents: readonly string[] }
+  /** In format 2, `name/key` removes one instance. */
+  | {
+      readonly kind: 'remove'
+      readonly at: number
+      readonly format?: Format
+      readonly agents: readonly string[]
+    }
   | {
       readonly kind: 'want'
       readonly at: number
@@ -79,6 +116,7 @@ export type Command =
   | {
       readonly kind: 'revive'
       readonly at: number
+      readonly format?: Format
       readonly conversation: string | null
       readonly since: number
     }

@@ -12,7 +12,7 @@ export type Happened =
       /** What the world answered in the turn, by the key of the question. */
       readonly answers: CallAnswers | undefined
     }
-  | { readonly kind: 'mail'; readonly agent: string }
+  | { readonly kind: 'mail' | 'timer'; readonly agent: string; readonly key: string | undefined }
   | { readonly kind: 'answered'; readonly at: number; readonly message: Message }
   | {
       readonly kind: 'dead'

@@ -1,9 +1,28 @@
 import { createHash } from 'node:crypto'
 import type { CommittedBatch, CommittedEntry, StateMachine } from 'clustor'
-import { admitTurn, changeState, consume, newResident, noteFailure, redeploy } from './agents.js'
-import type { Resident } from './agents.js'
+import {
+  admitTurn,
+  changeState,
+  countTurn,
+  newResident,
+  noteOutcome,
+  postpone,
+  redeploy,
+} from './agents.js'
+import { splitAddress } from './address.js'
+import {
+  cancelTimer,
+  closeIfEmpty,
+  consume,
+  fireTimers,
+  instanceAt,
+  instanceOf,
+} from './instances.js'
+import type { Instance, Resident } from './instances.js'
+import type { KnownId } from './known-ids.js'
+import { loadInstance, loadResident, savedInstance, savedResident } from './saved.js'
+import type { SavedInstance, SavedResident } from './saved.js'
 import type { Answer, CodePart, Command, Turn } from './commands.js'
-import { weightOf } from '../base/json.js'
 import { keepAnswer } from './call-answers.js'
 import { accepted, committed, encodeAnswers, readCommand } from './codec.js'
 import { ownPayloads, tryDecodeEntry } from './own-entries.js'
@@ -35,6 +54,8 @@ export class AgentMachine implements StateMachine {
   readonly post = new Post(this.residents, this.settings, (event) => this.#tell(event))
   /** Hears what a batch did, on this node, after it is applied. Not part of the state. */
   onApplied: (events: readonly AppliedEvent[]) => void = () => undefined
+  /** Whether this node has applied an entry of format 2, which proves that the gate is open. Not part of the state. */
+  hasSeenFormat = false
   readonly #pieces = new Pieces()
   #events: AppliedEvent[] = []
   #index = 0
@@ -55,6 +76,14 @@ export class AgentMachine implements StateMachine {
 
   agents(): Agent[] {
     return [...this.residents.values()].map(({ agent }) => agent)
+  }
+
+  /** The deployed agents whose names these plans of other apps have. */
+  ofOtherApps(plans: readonly Pick<Agent, 'name' | 'app'>[]): Agent[] {
+    return plans.flatMap(({ name, app }) => {
+      const agent = this.residents.get(name)?.agent
+      return agent === undefined || agent.app === app ? [] : [agent]
+    })
   }
 
   /** Whether a turn would be refused for a full mailbox. */
@@ -143,7 +172,10 @@ export class AgentMachine implements StateMachine {
         pieces: this.#pieces.save(),
         retired: this.retired,
       },
-      ...[...this.residents.values()].map(savedResident),
+      ...[...this.residents.values()].flatMap((resident) => [
+        savedResident(resident),
+        ...[...resident.instances.values()].map(savedInstance),
+      ]),
     ]
     return [
       ...saved.map((record) => Buffer.from(JSON.stringify(record))),
@@ -157,12 +189,12 @@ export class AgentMachine implements StateMachine {
       return
     }
     if ('agent' in record) {
-      const mailboxBytes = record.mailbox.reduce(
-        (sum, { message }) => sum + weightOf(message.content),
-        0,
-      )
-      const resident = { ...record, state: new Map(record.state), mailboxBytes }
-      this.residents.set(resident.agent.name, resident)
+      this.residents.set(record.agent.name, loadResident(record))
+      return
+    }
+    if ('of' in record) {
+      loadInstance(this.residents.get(record.of), record)
+      this.hasSeenFormat = true
       return
     }
     for (const [id, node] of record.nodes) this.nodes.set(id, node)
@@ -190,15 +222,18 @@ export class AgentMachine implements StateMachine {
   }
 
   #execute(command: Command): Answer {
+    if ('format' in command && command.format !== undefined) this.hasSeenFormat = true
     switch (command.kind) {
       case 'send':
         return this.#send(command)
       case 'piece':
         return this.#piece(command)
       case 'replay':
-        return { kind: 'done', count: this.post.replay(command.messages, command.at) }
+        return { kind: 'done', count: this.post.replay(command.messages, command) }
       case 'turn':
         return this.#turn(command)
+      case 'fire':
+        return { kind: 'done', count: this.#fire(command) }
       case 'digest':
         this.#tell({ kind: 'digest', digest: this.digest() })
         return { kind: 'done', count: this.#index }
@@ -247,8 +282,8 @@ export class AgentMachine implements StateMachine {
     return 1
   }
 
-  #send({ messages, at }: CommandOf<'send'>): Answer {
-    const refused = this.post.accept(messages, at)
+  #send(command: CommandOf<'send'>): Answer {
+    const refused = this.post.accept(command.messages, command)
     return refused.length === 1 && refused[0] === null ? accepted : { kind: 'sent', refused }
   }
 
@@ -260,54 +295,72 @@ export class AgentMachine implements StateMachine {
   /** @returns where the message of a turn waits, or why the turn is refused. */
   #admit(
     turn: Turn,
-  ): Extract<Answer, { kind: 'turned' }> | { resident: Resident; position: number } {
+  ):
+    | Extract<Answer, { kind: 'turned' }>
+    | { resident: Resident; instance: Instance; position: number } {
     const resident = this.residents.get(turn.agent)
-    if (resident === undefined) return { kind: 'turned', verdict: 'stale' }
-    const admitted = admitTurn(resident, turn)
+    const instance = instanceOf(resident, turn.key)
+    if (resident === undefined || instance === undefined)
+      return { kind: 'turned', verdict: 'stale' }
+    const admitted = admitTurn(instance, turn)
     if (typeof admitted === 'string') return { kind: 'turned', verdict: admitted }
     const { position } = admitted
     const full = this.post.fullMailbox(
-      resident,
-      (resident.mailbox[position] as Waiting).message,
-      turn.sends,
+      instance,
+      (instance.mailbox[position] as Waiting).message,
+      turn,
     )
-    return full === null ? { resident, position } : { kind: 'turned', verdict: 'queue-full', full }
+    return full === null
+      ? { resident, instance, position }
+      : { kind: 'turned', verdict: 'queue-full', full }
   }
 
   #turn(turn: Turn): Answer {
     const admitted = this.#admit(turn)
     if ('verdict' in admitted) return admitted
-    const { resident } = admitted
-    const { agent, mailbox } = resident
-    const { message, answers } = mailbox[admitted.position] as Waiting
-    agent.sequence = turn.sequence
-    if (turn.run !== undefined) agent.run = turn.run
-    agent.turns += 1
-    resident.begun = undefined
+    const { resident, instance, position } = admitted
+    const { message, answers } = instance.mailbox[position] as Waiting
+    countTurn(resident, instance, turn)
+    if (turn.format !== undefined && instance === resident)
+      noteOutcome(resident, message.conversation_id, turn)
+    instance.begun = undefined
     this.#tell({
       kind: 'turn',
       turn,
       message,
-      before: turn.state.map(([key]) => [key, resident.state.get(key) ?? null]),
+      before: turn.state.map(([key]) => [key, instance.state.get(key) ?? null]),
       answers,
     })
 
     if (turn.error === undefined) {
-      consume(resident, admitted.position)
-      changeState(resident, turn.state)
-      for (const sent of turn.sends) this.post.deliver(sent, turn.at)
+      consume(instance, position)
+      changeState(instance, turn.state)
+      for (const id of turn.cancels ?? []) cancelTimer(instance, id)
+      for (const sent of turn.sends) this.post.deliver(sent, turn)
+      closeIfEmpty(resident, instance)
     } else {
-      const given = noteFailure(resident, admitted.position, turn)
+      const given = postpone(instance, position, turn)
       if (given !== null) this.post.bury(given, turn.error, turn.at)
     }
     return committed
+  }
+
+  #fire({ address, at }: CommandOf<'fire'>): number {
+    const instance = instanceAt(this.residents, address)
+    if (instance === undefined) return 0
+    const count = fireTimers(instance, at)
+    for (let told = 0; told < count; told += 1)
+      this.#tell({ kind: 'mail', agent: instance.agent.name, key: instance.key })
+    return count
   }
 
   #storeCode(part: CodePart): Answer {
     return { kind: 'done', count: this.codes.add(part) }
   }
 
-  #deploy({ agents, at }: CommandOf<'deploy'>): number {
+  /** @returns the number of agents; -1 when one of them belongs to another app. */
+  #deploy({ agents, at, format, takeOver }: CommandOf<'deploy'>): number {
+    if (format !== undefined && takeOver !== true && this.ofOtherApps(agents).length > 0) return -1
     for (const plan of agents) {
       const resident = this.residents.get(plan.name)
       if (resident === undefined) this.residents.set(plan.name, newResident(plan, at))
@@ -317,13 +370,20 @@ export class AgentMachine implements StateMachine {
     return agents.length
   }
 
-  #remove({ agents, at }: CommandOf<'remove'>): number {
+  #remove({ agents, at, format }: CommandOf<'remove'>): number {
     let count = 0
-    for (const name of agents) {
+    for (const address of agents) {
+      const { name, key } =
+        format === undefined ? { name: address, key: undefined } : splitAddress(address)
       const resident = this.residents.get(name)
-      if (resident === undefined) continue
-      this.residents.delete(name)
-      for (const waiting of resident.mailbox) this.post.bury(waiting, 'agent-removed', at)
+      const instance = instanceOf(resident, key)
+      if (resident === undefined || instance === undefined) continue
+      if (key === undefined) this.residents.delete(name)
+      else resident.instances.delete(key)
+      for (const each of key === undefined
+        ? [resident, ...resident.instances.values()]
+        : [instance])
+        this.post.buryAll(each, at)
       count += 1
     }
     this.codes.keepOnly(new Set(this.agents().map(({ code }) => code)))
@@ -353,14 +413,14 @@ export class AgentMachine implements StateMachine {
 
   /** Under any epoch: the call was made, and the next owner must not repeat it. */
   #keepAnswer(command: CommandOf<'answer'>): number {
-    const resident = this.residents.get(command.agent)
-    if (resident?.agent.sequence !== command.sequence - 1) return 0
+    const instance = instanceAt(this.residents, command.agent)
+    if (instance?.counters.sequence !== command.sequence - 1) return 0
     if (
-      (resident.begun ?? command.message) !== command.message ||
-      !keepAnswer(resident.mailbox, command)
+      (instance.begun ?? command.message) !== command.message ||
+      !keepAnswer(instance.mailbox, command)
     )
       return 0
-    resident.begun = command.message
+    instance.begun = command.message
     return 1
   }
 
@@ -387,17 +447,9 @@ const changeOf = (command: Command): Happened =>
     ? { kind: 'changed', what: 'set', key: command.key }
     : { kind: 'changed', what: command.kind }
 
-/** The keys in one order, whoever made the object: digests are compared. */
-function savedResident({ agent, mailbox, stateCharacters, state, begun }: Resident): SavedResident {
-  return { agent, mailbox, stateCharacters, state: [...state], begun }
-}
-
-type SavedResident = Omit<Resident, 'state' | 'mailboxBytes'> & {
-  readonly state: [string, string][]
-}
-
 type SavedRecord =
-  | string[]
+  | KnownId[]
+  | SavedInstance
   | SavedResident
   | {
       readonly nodes: [string, NodeRecord][]

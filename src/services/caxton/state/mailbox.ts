@@ -1,30 +1,39 @@
 import type { Waiting } from './types.js'
 
+interface Choice {
+  readonly now: number
+  readonly begun: string | undefined
+  readonly taken: ReadonlySet<string>
+  readonly countMax: number
+  /** An open breaker delays the retries of the messages that had arrived by then, and no first try. */
+  readonly breaker: { readonly since: number; readonly until: number }
+}
+
 /** The messages that an agent handles next: those whose time has come and that no earlier message of their conversation waits
  *  before. Order holds within a conversation only, so one that is tried again later stops nobody else.
  *  @returns also the time at which another one may be ready, or Infinity. */
 export function readyMessages(
   mailbox: readonly Waiting[],
-  {
-    now,
-    taken,
-    begun,
-    countMax,
-  }: { now: number; begun: string | undefined; taken: ReadonlySet<string>; countMax: number },
+  { now, taken, begun, countMax, breaker }: Choice,
 ): { ready: Waiting[]; wakeAt: number } {
-  if (begun !== undefined && !taken.has(begun))
-    return {
-      ready: mailbox.filter(({ message }) => message.message_id === begun),
-      wakeAt: Infinity,
-    }
+  if (begun !== undefined && !taken.has(begun)) {
+    const waiting = mailbox.find(({ message }) => message.message_id === begun)
+    if (waiting === undefined) return { ready: [], wakeAt: Infinity }
+    const isWaiting = waiting.tries > 0 && waiting.notBefore > now
+    return isWaiting
+      ? { ready: [], wakeAt: waiting.notBefore }
+      : { ready: [waiting], wakeAt: Infinity }
+  }
   const ready: Waiting[] = []
   const blocked = new Set<string>()
   let wakeAt = Infinity
   for (const waiting of mailbox) {
     const { message } = waiting
     if (taken.has(message.message_id) || blocked.has(message.conversation_id)) continue
-    if (waiting.notBefore > now) {
-      wakeAt = Math.min(wakeAt, waiting.notBefore)
+    const isHeld = waiting.tries > 0 && waiting.at <= breaker.since
+    const notBefore = isHeld ? Math.max(waiting.notBefore, breaker.until) : waiting.notBefore
+    if (notBefore > now) {
+      wakeAt = Math.min(wakeAt, notBefore)
       if (holdsOthers(waiting)) blocked.add(message.conversation_id)
     } else if (waiting.answers !== undefined) {
       // It has a clock of its own, and a batch has only one.

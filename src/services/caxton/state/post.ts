@@ -1,19 +1,37 @@
-import type { Resident } from './agents.js'
-import type { Happened } from './events.js'
-import { refusalOf } from './admission.js'
-import { KnownIds, Shelf } from './shelf.js'
-import type { CallAnswers, DeadLetter, Message, Refusal } from './types.js'
 import { weightOf } from '../base/json.js'
+import { capabilityPrefix, isCapability, splitAddress } from './address.js'
+import { refusalOf } from './admission.js'
+import { awaitsAnswer, closesCycle } from './ask-cycles.js'
 import { keepAnswer, replyText } from './call-answers.js'
+import type { Format } from './commands.js'
+import type { Happened } from './events.js'
+import { agentsFill, areKeysFull, areTimersFull, fillOf, mayPassOn } from './fill.js'
+import { consume, enqueue, instanceAt, instanceOf, openInstance, setTimer } from './instances.js'
+import type { Instance, Resident, Residents } from './instances.js'
+import { KnownIds } from './known-ids.js'
+import type { KnownId } from './known-ids.js'
+import { Shelf } from './shelf.js'
+import type { CallAnswers, DeadLetter, Message, Refusal } from './types.js'
+
+/** The time and the rules of the command that is applied. */
+interface Stamp {
+  readonly at: number
+  readonly format?: Format
+}
+
+export type Question = Pick<Message, 'message_id' | 'receiver'>
+
+/** Where a message goes. The instance of a key may not exist yet. */
+interface Target {
+  readonly resident: Resident
+  readonly key: string | undefined
+}
 
 /** An open question: the agent that may answer it, or that and the turn that waits. `true` lets any agent answer. */
 type Asked = true | string | { readonly of: string; readonly by: string; readonly during: string }
 
 const knownIdsMin = 1_000_000
 const shelfBounds = { countMax: 10_000, bytesMax: 32 * 1024 * 1024 }
-/** Agents may fill a mailbox twice as far as clients, so that work that was accepted goes on while clients are refused. */
-const agentsFill = 2
-const capabilityPrefix = 'capability:'
 
 /** Takes messages to mailboxes, answers to who asked, and keeps what could not be delivered. Part of the replicated state. */
 export class Post {
@@ -25,12 +43,12 @@ export class Post {
   })
   readonly #asked = new Shelf<Asked>({ countMax: knownIdsMin, bytesMax: 0, bytesOf: () => 0 })
   readonly known = new KnownIds(knownIdsMin)
-  readonly #residents: ReadonlyMap<string, Resident>
+  readonly #residents: Residents
   readonly #settings: ReadonlyMap<string, unknown>
   readonly #tell: (event: Happened) => void
 
   constructor(
-    residents: ReadonlyMap<string, Resident>,
+    residents: Residents,
     settings: ReadonlyMap<string, unknown>,
     tell: (event: Happened) => void,
   ) {
@@ -41,62 +59,75 @@ export class Post {
 
   /** Takes messages from outside, each id once.
    *  @returns for each message why it was not taken, or null. */
-  accept(messages: readonly Message[], at: number): (Refusal | null)[] {
+  accept(messages: readonly Message[], stamp: Stamp): (Refusal | null)[] {
     return messages.map((message) => {
-      if (this.known.has(message.message_id)) return 'duplicate'
-      const resident = this.#receiverOf(message)
-      if (resident === undefined) return 'agent-not-found'
-      // The question of an agent belongs to work that was accepted before, which no brake refuses.
-      const isInternal = message.during !== undefined
-      const refusal = isInternal ? null : refusalOf(this.#settings, message, at)
+      const refusal = this.#idRefusal(message, stamp.format) ?? this.#refusal(message, stamp)
       if (refusal !== null) return refusal
-      if (fillOf(resident) >= (isInternal ? agentsFill : 1)) return 'queue-full'
-      this.known.add(message.message_id)
-      this.deliver(message, at)
+      this.#remember(message, stamp.format)
+      this.deliver(message, stamp)
       return null
     })
   }
 
-  /** Takes messages that were accepted before. @returns how many have no receiver and are dead letters. */
-  replay(messages: readonly Message[], at: number): number {
+  /** Takes messages that were accepted before. @returns how many cannot be delivered and are dead letters. */
+  replay(messages: readonly Message[], stamp: Stamp): number {
     let buried = 0
     for (const message of messages) {
-      if (this.known.has(message.message_id)) continue
-      this.known.add(message.message_id)
-      if (this.#receiverOf(message) === undefined) buried += 1
-      this.deliver(message, at)
+      const refusal = this.#idRefusal(message, stamp.format)
+      if (refusal === 'duplicate') continue
+      this.#remember(message, stamp.format)
+      if (refusal !== null || this.#targetOf(message, stamp.format) === undefined) buried += 1
+      if (refusal === null) this.deliver(message, stamp)
+      else this.bury({ message }, refusal, stamp.at)
     }
     return buried
   }
 
-  /** The agent whose mailbox cannot take its share of a turn's messages, if there is one. */
-  fullMailbox(sender: Resident, consumed: Message, sends: readonly Message[]): string | null {
+  /** The instance that cannot take its share of a turn's messages, if there is one. */
+  fullMailbox(
+    sender: Instance,
+    consumed: Message,
+    { sends, format }: { readonly sends: readonly Message[]; readonly format?: Format },
+  ): string | null {
     const [first, second] = sends.filter((message) => {
-      const receiver = this.#receiverOf(message)
-      return receiver !== undefined && fillOf(receiver) >= agentsFill && !this.#isAnswer(message)
+      const receiver = this.#instanceFor(message, format)
+      if (receiver === undefined) return false
+      // An instance that waited for room among its own timers would handle none of them; its node fails the turn instead.
+      const isFull = isTimer(message, format)
+        ? receiver !== sender && areTimersFull(receiver)
+        : fillOf(receiver, format) >= agentsFill
+      return isFull && !this.#isAnswer(message)
     })
     if (first === undefined) return null
-    const growthBytes = weightOf(first.content) - weightOf(consumed.content)
+    const receiver = this.#instanceFor(first, format) as Instance
     const passes =
-      second === undefined && mayPassOn(sender, this.#receiverOf(first) as Resident, growthBytes)
+      second === undefined &&
+      !isTimer(first, format) &&
+      mayPassOn([sender, consumed], [receiver, first], format)
     return passes ? null : first.receiver
   }
 
   /** @param answers what the turns of a dead letter had been answered. */
-  deliver(message: Message, at: number, answers?: CallAnswers): void {
+  deliver(message: Message, { at, format }: Stamp, answers?: CallAnswers): void {
     if (this.#isAnswer(message)) {
-      this.#answer(message.in_reply_to ?? '', message, at)
+      this.#answer(this.known.slotOf(message.in_reply_to ?? '', message.sender), message, at)
       return
     }
-    const resident = this.#receiverOf(message)
-    if (message.ask === true) this.#expectAnswer(message, resident?.agent.name ?? '')
-    if (resident === undefined) {
+    const target = this.#targetOf(message, format)
+    const instance = target && openInstance(target.resident, target.key)
+    if (message.ask === true) this.#expectAnswer(message, instance?.address ?? '')
+    if (instance === undefined) {
       this.bury({ message }, 'agent-not-found', at)
       return
     }
-    resident.mailbox.push({ message, at, tries: 0, notBefore: message.due ?? 0, answers })
-    resident.mailboxBytes += weightOf(message.content)
-    this.#tell({ kind: 'mail', agent: resident.agent.name })
+    const isDelayed = isTimer(message, format) && answers === undefined
+    if (isDelayed) setTimer(instance, message)
+    else enqueue(instance, { message, at, tries: 0, notBefore: message.due ?? 0, answers })
+    this.#tell({
+      kind: isDelayed ? 'timer' : 'mail',
+      agent: instance.agent.name,
+      key: instance.key,
+    })
   }
 
   /** Keeps a message that has no effect, and tells who waits for its answer. */
@@ -105,29 +136,53 @@ export class Post {
     reason: string,
     at: number,
   ): void {
-    this.deadLetters.put(message.message_id, { message, reason, at, answers })
+    const slot = this.#slotOf(message)
+    this.deadLetters.put(slot, { message, reason, at, answers })
     this.#tell({ kind: 'dead', at, message, reason })
-    if (this.#asked.get(message.message_id) === undefined) return
-    this.#answer(message.message_id, failureOf(message, reason), at)
+    if (this.#asked.get(slot) !== undefined) this.#answer(slot, failureOf(message, reason), at)
+  }
+
+  /** Makes dead letters of the messages and timers of an instance that was removed. */
+  buryAll(instance: Instance, at: number): void {
+    while (instance.mailbox.length > 0) this.bury(consume(instance, 0), 'agent-removed', at)
+    for (const message of instance.timers?.all() ?? []) this.bury({ message }, 'agent-removed', at)
   }
 
   /** Dead letters go back to their receivers, those of one conversation or all. */
-  revive(which: { conversation: string | null; since: number; at: number }): number {
-    const { conversation, since, at } = which
+  revive(which: Stamp & { conversation: string | null; since: number }): number {
+    const { conversation, since, format } = which
     const letters = this.deadLetters
-      .values()
+      .entries()
       .filter(
-        (letter) =>
+        ([, letter]) =>
           letter.at >= since &&
           (conversation === null || letter.message.conversation_id === conversation) &&
-          this.#receiverOf(letter.message) !== undefined,
+          this.#targetOf(letter.message, format) !== undefined,
       )
-    for (const { message, answers } of letters) {
-      this.deadLetters.delete(message.message_id)
-      this.answers.delete(message.message_id)
-      this.deliver(message, at, answers)
+    for (const [slot, { message, answers }] of letters) {
+      this.deadLetters.delete(slot)
+      this.answers.delete(slot)
+      // It must not replace a timer that was set under its id meanwhile.
+      this.deliver(
+        message.timer === undefined ? message : { ...message, timer: undefined },
+        which,
+        answers,
+      )
     }
     return letters.length
+  }
+
+  /** The kept answer to a message. */
+  answerTo(question: Question): Message | undefined {
+    const answer = this.answers.get(this.#slotOf(question))
+    return answer !== undefined && this.isAnswerTo(question, answer) ? answer : undefined
+  }
+
+  /** Whether an answer with the right `in_reply_to` is not meant for the same id at another receiver. */
+  isAnswerTo({ message_id: id, receiver }: Question, { sender }: Message): boolean {
+    return (
+      sender === receiver || isCapability(receiver) || this.known.firstReceiverOf(id) === undefined
+    )
   }
 
   save(): unknown[] {
@@ -140,7 +195,7 @@ export class Post {
       [string, string][],
       [string, string][],
       [string, string][],
-      string[][],
+      KnownId[][],
     ]
     this.answers.load(answers)
     this.deadLetters.load(deadLetters)
@@ -148,31 +203,93 @@ export class Post {
     this.known.load(known)
   }
 
-  #expectAnswer({ message_id: id, sender: by, during }: Message, of: string): void {
-    this.#asked.put(id, during === undefined ? of : { of, by, during })
+  #idRefusal({ message_id: id, receiver }: Message, format: Format): Refusal | null {
+    if (format === undefined) return this.known.has(id) ? 'duplicate' : null
+    if (this.known.has(id, receiver)) return 'duplicate'
+    const first = this.known.firstReceiverOf(id)
+    // A capability may stand for the agent that had the id before, or for another one.
+    return first !== undefined && (isCapability(first) || isCapability(receiver))
+      ? 'id-conflict'
+      : null
+  }
+
+  #remember({ message_id: id, receiver, during }: Message, format: Format): void {
+    const isUnique = format === undefined || (during !== undefined && !this.known.has(id))
+    this.known.add(id, isUnique ? undefined : receiver)
+  }
+
+  #refusal(message: Message, { at, format }: Stamp): Refusal | null {
+    const target = this.#targetOf(message, format)
+    if (target === undefined) return 'agent-not-found'
+    const instance = instanceOf(target.resident, target.key)
+    // The question of an agent belongs to work that was accepted before, which no brake refuses.
+    const isInternal = message.during !== undefined
+    const refusal = isInternal
+      ? this.#questionRefusal(message, instance, format)
+      : refusalOf(this.#settings, message, at)
+    if (refusal !== null) return refusal
+    if (!isInternal && target.key !== undefined && areKeysFull(target.resident)) return 'queue-full'
+    if (instance === undefined) return null
+    const isFull = isTimer(message, format)
+      ? areTimersFull(instance)
+      : fillOf(instance, format) >= (isInternal ? agentsFill : 1)
+    return isFull ? 'queue-full' : null
+  }
+
+  #questionRefusal(question: Message, asked: Instance | undefined, format: Format): Refusal | null {
+    const asker = format && instanceAt(this.#residents, question.sender)
+    if (asker === undefined || asker.agent.fast === true) return null
+    // A proposal that is repeated late must not deliver a question whose refusal the turn has seen.
+    if (!awaitsAnswer(asker, question)) return 'duplicate'
+    return asked !== undefined && closesCycle(this.#residents, asker, asked) ? 'ask-cycle' : null
+  }
+
+  #slotOf({ message_id: id, receiver }: Question): string {
+    return this.known.slotOf(id, receiver)
+  }
+
+  #expectAnswer(question: Message, of: string): void {
+    const { sender: by, during } = question
+    this.#asked.put(this.#slotOf(question), during === undefined ? of : { of, by, during })
   }
 
   /** Only the agent that was asked can answer: another one may have guessed the id. */
   #isAnswer({ in_reply_to: question, sender }: Message): boolean {
-    const asked = question === undefined ? undefined : this.#asked.get(question)
+    if (question === undefined) return false
+    const asked = this.#asked.get(this.known.slotOf(question, sender))
     return asked === true || sender === (typeof asked === 'object' ? asked.of : asked)
   }
 
-  #answer(question: string, message: Message, at: number): void {
-    const asked = this.#asked.get(question)
+  #answer(slot: string, message: Message, at: number): void {
+    const asked = this.#asked.get(slot)
     if (typeof asked === 'object') {
       // A busy cluster turns the shelf over sooner than another node takes over the turn that waits.
-      const mailbox = this.#residents.get(asked.by)?.mailbox ?? []
-      keepAnswer(mailbox, { message: asked.during, key: question, value: replyText(message) })
+      const mailbox = instanceAt(this.#residents, asked.by)?.mailbox ?? []
+      keepAnswer(mailbox, {
+        message: asked.during,
+        key: message.in_reply_to ?? '',
+        value: replyText(message),
+      })
     }
-    this.#asked.delete(question)
-    this.answers.put(question, message)
+    this.#asked.delete(slot)
+    this.answers.put(slot, message)
     this.#tell({ kind: 'answered', at, message })
   }
 
-  /** By name, or any agent with a capability: the one with the fewest messages. */
-  #receiverOf({ receiver }: Message): Resident | undefined {
-    if (!receiver.startsWith(capabilityPrefix)) return this.#residents.get(receiver)
+  #instanceFor(message: Message, format: Format): Instance | undefined {
+    const target = this.#targetOf(message, format)
+    return instanceOf(target?.resident, target?.key)
+  }
+
+  #targetOf({ receiver }: Message, format: Format): Target | undefined {
+    const { name, key } =
+      format === undefined ? { name: receiver, key: undefined } : splitAddress(receiver)
+    const resident = isCapability(name) ? this.#mostIdle(name) : this.#residents.get(name)
+    return resident && { resident, key }
+  }
+
+  /** Of the agents with a capability, the one with the fewest messages. */
+  #mostIdle(receiver: string): Resident | undefined {
     const wanted = receiver.slice(capabilityPrefix.length)
     return [...this.#residents.values()]
       .filter(({ agent }) => agent.capabilities.includes(wanted) && agent.wanted === 'running')
@@ -180,19 +297,8 @@ export class Post {
   }
 }
 
-/** How full a mailbox is: 1 at its limit. */
-const fillOf = (resident: Resident): number =>
-  Math.max(resident.mailbox.length / resident.agent.limits.mailbox, byteFillOf(resident))
-
-const byteFillOf = ({ agent, mailboxBytes }: Resident): number =>
-  mailboxBytes / (agent.limits.mailboxBytes ?? Infinity)
-
-/** Agents with full mailboxes that send to each other, or to themselves, would wait for ever. So the fullest one may exchange a
- *  message for another, which adds nothing. Agents without `mailboxBytes` keep the rule under which their log was written. */
-const mayPassOn = (sender: Resident, receiver: Resident, growthBytes: number): boolean =>
-  sender.agent.limits.mailboxBytes !== undefined &&
-  fillOf(sender) >= fillOf(receiver) &&
-  (growthBytes <= 0 || byteFillOf(receiver) < agentsFill)
+const isTimer = ({ due }: Message, format: Format): boolean =>
+  format !== undefined && due !== undefined
 
 /** The answer to a message that had no effect. */
 export const failureOf = (message: Message, reason: string): Message => ({

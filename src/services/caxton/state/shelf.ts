@@ -42,8 +42,8 @@ export class Shelf<Value> {
     this.#remove(key)
   }
 
-  values(): Value[] {
-    return [...this.#values.values()]
+  entries(): [string, Value][] {
+    return [...this.#values]
   }
 
   /** For snapshots: keys, and values as JSON. */
@@ -65,55 +65,3 @@ export class Shelf<Value> {
     this.#values.delete(key)
   }
 }
-
-/** Remembers at least the latest `countMin` ids, and forgets older ones a hundredth of that at a time. */
-export class KnownIds {
-  readonly #countMin: number
-  #ids = new Set<string>()
-  #open: string[] = []
-  /** Full generations, the newest first. They are serialized once: a million ids in every snapshot would stall Raft. */
-  #sealed: { readonly count: number; readonly json: Buffer }[] = []
-
-  constructor(countMin: number) {
-    this.#countMin = countMin
-  }
-
-  has(id: string): boolean {
-    return this.#ids.has(id)
-  }
-
-  add(id: string): void {
-    this.#ids.add(id)
-    if (this.#open.push(id) < this.#countMin / 100) return
-    this.#sealed.unshift(seal(this.#open.splice(0)))
-    if (this.#ids.size - (this.#sealed.at(-1)?.count ?? 0) < this.#countMin) return
-    for (const old of JSON.parse(String(this.#sealed.pop()?.json)) as string[])
-      this.#ids.delete(old)
-  }
-
-  save(): string[][] {
-    return [this.#open]
-  }
-
-  /** Lists in JSON, for `loadSealed`. */
-  saveSealed(): Buffer[] {
-    return this.#sealed.map(({ json }) => json)
-  }
-
-  load([open = [], ...older]: string[][]): void {
-    this.#open = open
-    this.#sealed = []
-    this.#ids = new Set(open)
-    for (const ids of older) this.loadSealed(ids)
-  }
-
-  loadSealed(ids: readonly string[]): void {
-    this.#sealed.push(seal(ids))
-    for (const id of ids) this.#ids.add(id)
-  }
-}
-
-const seal = (ids: readonly string[]) => ({
-  count: ids.length,
-  json: Buffer.from(JSON.stringify(ids)),
-})

@@ -41,6 +41,8 @@ export interface Message {
   readonly during?: string | undefined
   /** Not to be handled before this time. */
   readonly due?: number | undefined
+  /** The id by which its receiver, who set it, can cancel a delayed message. */
+  readonly timer?: string | undefined
   /** The node at which an MCP client waits for this message's turn. */
   readonly caller?: string | undefined
 }
@@ -49,7 +51,14 @@ export interface Message {
 export const contentBytesMax = 8 * 1024 * 1024
 
 /** Why a message had no effect. */
-export type Refusal = 'agent-not-found' | 'queue-full' | 'breaker-open' | 'shed' | 'duplicate'
+export type Refusal =
+  | 'agent-not-found'
+  | 'queue-full'
+  | 'breaker-open'
+  | 'shed'
+  | 'duplicate'
+  | 'id-conflict'
+  | 'ask-cycle'
 
 /** What an agent may use, at most. */
 export interface Limits {
@@ -63,7 +72,11 @@ export interface Limits {
   readonly mailboxBytes?: number
   /** State that it may keep, bytes. */
   readonly stateBytes: number
+  /** Keys that may be in a turn at the same time. Absent in agents that a build without keys deployed. */
+  readonly concurrency?: number
 }
+
+export const defaultConcurrency = 256
 
 /** How an agent's file runs. */
 export type AgentKind = 'javascript' | 'module' | 'program'
@@ -141,7 +154,7 @@ export interface Agent extends AgentPlan {
   readonly failures: number
   /** Times of the latest crashes, newest last. */
   readonly crashes: readonly number[]
-  /** The breaker lets nothing through before this time. */
+  /** Messages that had failed when the breaker opened are not tried again before this time. */
   readonly brokenUntil: number
   readonly lastError: string | null
 }
@@ -156,7 +169,8 @@ export interface Waiting {
   readonly answers?: CallAnswers | undefined
 }
 
-/** What the calls of a turn were answered, by their keys: JSON with `value` or `error`. */
+/** The journal of a message: its clock and seed, and what its calls were answered, as JSON with `value` or `error`. The keys are
+ *  in commit order. */
 export type CallAnswers = Readonly<Record<string, string>>
 
 /** A message that nobody will handle, and why. */

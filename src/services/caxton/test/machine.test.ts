@@ -6,7 +6,7 @@ import { decodeAnswers, encodeCode, encodeEntry, writeCommand } from '../state/c
 import { AgentMachine } from '../state/machine.js'
 import type { AgentPlan, Message } from '../state/types.js'
 import { splitCommand } from '../state/pieces.js'
-import { KnownIds } from '../state/shelf.js'
+import { KnownIds } from '../state/known-ids.js'
 
 /** A machine that is told commands one by one. */
 class Replica {

@@ -60,6 +60,7 @@ for (const page of [
   'README.md',
   'docs/agents.md',
   'docs/api.md',
+  'docs/keys.md',
   'docs/mcp.md',
   'docs/performance.md',
 ]) {

@@ -57,6 +57,8 @@ export class SimulatedNode {
       logs: new AgentLogs(),
       callers: null as never,
       fetch: (_agent, { url }, key) => this.#fetch(url, key),
+      format: () =>
+        this.machine.hasSeenFormat || Date.now() >= this.#world.gateOpensAt ? 2 : undefined,
       isStopped: () => !this.isAlive,
       hasEnded: () => false,
     })

@@ -153,7 +153,9 @@ export class Scenario {
   #isAtRest(): boolean {
     const { truth } = this.#world
     return (
-      [...truth.residents.values()].every(({ mailbox }) => mailbox.length === 0) &&
+      [...truth.residents.values()].every(
+        ({ totals, timers }) => totals.waiting === 0 && timers === undefined,
+      ) &&
       [...this.#nodes.values()].every(
         ({ outbox, machine }) => outbox.waiting === 0 && machine.digest() === truth.digest(),
       )

@@ -21,10 +21,13 @@ export class World {
   /** The node that reaches no other. */
   cut: string | null = null
   isCalm = false
+  /** Some clusters have the newest format from the start, some get it in the middle, and some never. */
+  gateOpensAt: number
   onAppend: () => void = () => undefined
 
   constructor(seed: number) {
     this.random = seeded(Math.imul(seed, 0x9e3779b1))
+    this.gateOpensAt = Date.now() + ([0, 10_000, 0, Infinity][seed % 4] as number)
     this.truth.onApplied = (events) => this.events.push(...events)
   }
 

@@ -1,0 +1,141 @@
+import { addressOf } from '../state/address.js'
+import { instanceOf } from '../state/instances.js'
+import type { Resident } from '../state/instances.js'
+import { defaultConcurrency } from '../state/types.js'
+import type { Alarms } from './alarms.js'
+import { AgentLoop } from './loop.js'
+import type { LoopPorts } from './loop.js'
+
+/** So many keys of an agent keep their loop and sandbox after their last turn. */
+const warmMax = 256
+
+/** The loops of one agent on this node. A key has one only while it has work, and for a while after; an idle key costs nothing here. */
+export class KeyLoops {
+  readonly #name: string
+  readonly #ports: LoopPorts
+  readonly #alarms: Alarms
+  readonly #main: AgentLoop
+  readonly #active = new Map<string, AgentLoop>()
+  /** The one that was used longest ago comes first. */
+  readonly #warm = new Map<string, AgentLoop>()
+  /** Keys that have work and wait for their turn, first come first. */
+  readonly #queued = new Set<string>()
+  /** Kept between steps: a new iterator would step over every key that was deleted before. */
+  #front: Iterator<string, undefined> | null = null
+  /** The agent as it was when its keys were last looked at. */
+  #seen = ''
+  #isEnded = false
+
+  constructor(name: string, ports: LoopPorts, alarms: Alarms) {
+    this.#name = name
+    this.#ports = ports
+    this.#alarms = alarms
+    this.#main = this.#newLoop(undefined)
+  }
+
+  /** The loop of a key, if it has one now. */
+  find(key: string | undefined): AgentLoop | undefined {
+    return key === undefined ? this.#main : (this.#active.get(key) ?? this.#warm.get(key))
+  }
+
+  wake(key: string | undefined): void {
+    const loop = key === undefined ? this.#main : this.#active.get(key)
+    if (loop !== undefined || key === undefined) {
+      loop?.wake()
+      return
+    }
+    const instance = this.#resident?.instances.get(key)
+    if (instance === undefined) this.#alarms.delete(addressOf(this.#name, key))
+    // The turns that hold all places may be waiting for this key's answer.
+    else if (
+      this.#hasRoom() ||
+      instance.mailbox.some(({ message }) => message.during !== undefined)
+    )
+      this.#activate(key)
+    else this.#queued.add(key)
+  }
+
+  /** A timer was set. */
+  watch(key: string | undefined): void {
+    const { timers, address = '' } = instanceOf(this.#resident, key) ?? {}
+    if (timers !== undefined) this.#alarms.set(address, timers.earliest)
+  }
+
+  /** Wakes all that have work. @param isForced also when the agent is as it was. */
+  review(isForced: boolean): void {
+    this.#main.wake()
+    const resident = this.#resident
+    if (resident === undefined) return
+    const { id, epoch, wanted } = resident.agent
+    const seen = `${id} ${epoch} ${wanted}`
+    if (seen === this.#seen && !isForced) return
+    this.#seen = seen
+    for (const { key, address, mailbox, timers } of resident.instances.values()) {
+      if (mailbox.length > 0) this.wake(key)
+      if (timers !== undefined) this.#alarms.set(address, timers.earliest)
+    }
+  }
+
+  /** The state was replaced as a whole. */
+  distrust(): void {
+    for (const loop of this.#all()) loop.distrust()
+  }
+
+  /** Lets go of the agent; resolves when the turns under way have ended. */
+  async stop(): Promise<void> {
+    this.#isEnded = true
+    await Promise.all(this.#all().map((loop) => loop.stop()))
+  }
+
+  end(): void {
+    this.#isEnded = true
+    for (const loop of this.#all()) loop.end()
+  }
+
+  get #resident(): Resident | undefined {
+    return this.#ports.machine.residents.get(this.#name)
+  }
+
+  #all(): AgentLoop[] {
+    return [this.#main, ...this.#active.values(), ...this.#warm.values()]
+  }
+
+  #hasRoom(): boolean {
+    return this.#active.size < (this.#resident?.agent.limits.concurrency ?? defaultConcurrency)
+  }
+
+  #newLoop(key: string | undefined): AgentLoop {
+    const address = addressOf(this.#name, key)
+    return new AgentLoop({ name: this.#name, key }, this.#ports, {
+      wakeAt: (time) => this.#alarms.set(address, time),
+      rested: () => {
+        if (key !== undefined && !this.#isEnded) this.#rested(key)
+      },
+    })
+  }
+
+  #activate(key: string): void {
+    const loop = this.#warm.get(key) ?? this.#newLoop(key)
+    this.#warm.delete(key)
+    this.#queued.delete(key)
+    this.#active.set(key, loop)
+    loop.wake()
+  }
+
+  #rested(key: string): void {
+    const loop = this.#active.get(key)
+    if (loop === undefined) return
+    this.#active.delete(key)
+    this.#warm.set(key, loop)
+    for (const [oldest, cold] of this.#warm) {
+      if (this.#warm.size <= warmMax) break
+      this.#warm.delete(oldest)
+      cold.discard()
+    }
+    while (this.#queued.size > 0 && this.#hasRoom()) {
+      this.#front ??= this.#queued.values()
+      this.#activate(this.#front.next().value as string)
+    }
+    if (this.#queued.size === 0) this.#front = null
+  }
+}

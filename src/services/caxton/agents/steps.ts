@@ -1,0 +1,78 @@
+/** The kinds of step in a journal. Questions to other agents are not here: the log itself carries them. */
+import { isRecord } from '../base/json.js'
+import type { Call, CallerQuestion } from '../sandbox/protocol.js'
+import type { Agent, Message } from '../state/types.js'
+import type { fetchGranted } from './fetch.js'
+
+/** How a node reaches the world outside the log. */
+export interface StepPorts {
+  readonly fetch: typeof fetchGranted
+  readonly callers: { ask(message: Message, question: CallerQuestion): Promise<unknown> }
+}
+
+export interface StepContext {
+  readonly ports: StepPorts
+  readonly agent: Agent
+  readonly message: Message
+  /** The same in every try, so that the other side can recognize a repetition. */
+  readonly key: string
+  /** Aborted when the agent no longer wants the answer. */
+  readonly signal: AbortSignal
+}
+
+export type OutsideCall = Exclude<Call, { op: 'ask' }>
+
+interface StepKind<Kind> {
+  /** @returns a JSON value. What it throws, the agent gets as an error. */
+  perform(call: Kind, context: StepContext): Promise<unknown>
+  /** Whether an answer is a failure that another try may mend. Errors always are. */
+  hasFailed?(value: unknown): boolean
+}
+
+const timeoutMsMax = 2 ** 31 - 1
+
+const askCaller: StepKind<CallerQuestion> = {
+  perform: (call, { ports, message }) => ports.callers.ask(message, call),
+}
+
+const steps: { readonly [Op in OutsideCall['op']]: StepKind<OutsideCall & { op: Op }> } = {
+  fetch: {
+    perform: (call, { ports, agent, key, signal }) => ports.fetch(agent, call, key, { signal }),
+    hasFailed: (value) => {
+      const status = isRecord(value) ? Number(value.status) : 0
+      return status === 408 || status === 429 || status >= 500
+    },
+  },
+  sleep: {
+    perform: ({ ms }, { signal }) =>
+      new Promise((resolve) => {
+        const timer = setTimeout(() => resolve(null), Math.min(Math.max(ms, 0), timeoutMsMax))
+        signal.addEventListener('abort', () => {
+          clearTimeout(timer)
+          resolve(null)
+        })
+      }),
+  },
+  sample: askCaller,
+  elicit: askCaller,
+}
+
+const kindOf = ({ op }: OutsideCall): StepKind<OutsideCall> => steps[op]
+
+export const errorText = (error: string): string => JSON.stringify({ error })
+
+/** @returns the answer as the journal keeps it. */
+export async function performStep(call: OutsideCall, context: StepContext): Promise<string> {
+  try {
+    return JSON.stringify({ value: await kindOf(call).perform(call, context) })
+  } catch (error) {
+    return errorText((error as Error).message)
+  }
+}
+
+/** @returns the error or the status of a step that failed; undefined for one that did not. */
+export function failureIn(call: Call, answer: string): string | undefined {
+  const { value, error } = JSON.parse(answer) as { value?: { status?: unknown }; error?: string }
+  if (error !== undefined || call.op === 'ask') return error
+  return kindOf(call).hasFailed?.(value) === true ? String(value?.status) : undefined
+}
