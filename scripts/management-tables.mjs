@@ -26,6 +26,7 @@ const describedElsewhere = {
   'POST /v1/nodes/:node:replace': '`clustor nodes replace`, with `by`.',
   'POST /v1/nodes/:node:drain': '`clustor nodes drain`.',
   'POST /v1/nodes/:node:resume': '`clustor nodes resume`.',
+  'POST /v1/partitions/:partition:rebuild': '`clustor rebuild`, optionally with `source`.',
   'GET /v1/partitions/:partition/members': '`clustor members`.',
   'POST /v1/partitions/:partition:transfer': '`clustor transfer`, optionally with `to`.',
   'GET /v1/placement': '`clustor partitions list`.',

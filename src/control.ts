@@ -22,6 +22,7 @@ export type {
   Warmup,
   WarmupRecord,
 } from './control-plane/feeds.js'
+export type { Comparison, ReplicaDigest } from './control-plane/comparison.js'
 export type { Override } from './control-plane/overrides.js'
 export type { ControlFeeds } from './node/control/control-feeds.js'
 export type { Credits, Throttle, ThrottleReason } from './flow/throttle.js'

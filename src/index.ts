@@ -9,6 +9,7 @@ export type {
   MachineContext,
   MachineFactory,
   SnapshotMoment,
+  StateDigest,
   StateMachine,
   StateRoom,
 } from './apply/state-machine.js'

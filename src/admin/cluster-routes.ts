@@ -72,6 +72,18 @@ const rows: readonly Row[] = [
     'thawPartition',
     'Makes a frozen partition accept writes again.',
   ],
+  [
+    'post',
+    '/v1/partitions/:partition::compare',
+    'compareReplicas',
+    'Compares the state of the replicas at one index.',
+  ],
+  [
+    'post',
+    '/v1/partitions/:partition::rebuild',
+    'rebuildReplicas',
+    'Rebuilds diverged replicas from the majority, or from the node `source`.',
+  ],
   ['get', '/v1/overrides', 'overrides', 'The overrides of run-time settings.'],
   [
     'post',

@@ -15,6 +15,7 @@
  *            10 whom it belongs to, 16 bytes, or the end: nobody. Versions that know no owners ignore them
  *    open with an id: as open, with the session's id as u64 at 10 and the owner at 18
  *    close:  2 session u64
+ *    a comparison mark closes session 0, which never exists, and has 16 random bytes at 10
  *    freeze, thaw: 2 fence epoch u64, see fence.ts
  */
 import { allocateBytes, viewOf } from '../base/bytes.js'
@@ -148,6 +149,10 @@ export function encodeSessionCommand(command: SessionCommand): Uint8Array {
   }
   return bytes
 }
+
+/** The entry after which replicas compare their state. It changes nothing, also in versions that do not know it. */
+export const encodeComparisonMark = (id: Uint8Array): Uint8Array =>
+  Buffer.concat([encodeSessionCommand({ kind: 'close-session', session: asIndex(0) }), id])
 
 /** @throws ERR_FORMAT_NEWER for another version or operation; ERR_LOG_CORRUPT for bytes that end too early. */
 export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {

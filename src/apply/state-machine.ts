@@ -20,6 +20,9 @@ export interface SnapshotMoment {
   readonly signal: AbortSignal
 }
 
+/** What `stateDigest` returns. */
+export type StateDigest = string | Uint8Array | AsyncIterable<Uint8Array> | null
+
 /** How much the state of this node's machines may still grow. */
 export interface StateRoom {
   /** Below zero when they hold more than `stateBytesMax`; Infinity without a bound. */
@@ -54,6 +57,10 @@ export interface StateMachine {
    *  Chunks are copied as they are yielded. Anything but bytes fails the snapshot with ERR_INVALID_RETURN_VALUE.
    *  A partition whose machine has no `snapshot` keeps its whole log. */
   snapshot?(at: SnapshotMoment): AsyncIterable<Uint8Array>
+  /** What replicas compare to detect divergence. By default that is the bytes of `snapshot`; define this if equal states can give
+   *  different bytes. Called between two batches. The next batch waits for a promise, and for the first chunk of a stream.
+   *  @returns text, bytes or a stream that equal states have in common; null to take no part in comparisons. */
+  stateDigest?(at: SnapshotMoment): StateDigest | Promise<StateDigest>
   /** Replaces the whole state with that of a snapshot, whose chunks come with other bounds than they were made with. Called
    *  between two batches, and again from the beginning when the process ended in the middle.
    *  A rejection stops the partition. */

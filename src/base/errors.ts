@@ -102,6 +102,7 @@ export const errorCodes = {
   ERR_KEY_PROVIDER_FAILED: row('later', 'the function that provides the keys failed'),
   // Consensus and sessions
   ERR_APPLY_FAULT: row('fault', 'the state machine threw; the partition stopped'),
+  ERR_REPLICAS_DIFFER: row('defect', 'replicas have different states at the same index'),
   ERR_BUSY: row('later', 'the node is overloaded, or a queue is full'),
   ERR_CONTROL_UNAVAILABLE: row('later', 'the control plane has no quorum, or is not enabled'),
   ERR_GATE_CLOSED: row('refused', 'the feature needs an upgrade that has not been finalized'),

@@ -77,6 +77,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'snapshot create': ['clustor snapshot create'],
   'snapshot list': ['clustor snapshot list'],
   'snapshot verify': ['clustor snapshot verify'],
+  rebuild: ['clustor rebuild', 'clustor rebuild --partition default --source n1'],
   repair: ['clustor repair', 'clustor repair n3 --wait', 'clustor repair --forget'],
   'backup create': ['clustor backup create'],
   'backup list': ['clustor backup list backups'],

@@ -16,6 +16,7 @@ import { addNodes } from './commands/nodes.js'
 import { addPartitions } from './commands/partitions.js'
 import { addOverride } from './commands/override.js'
 import { addPut } from './commands/put.js'
+import { addRebuild } from './commands/rebuild.js'
 import { addRecover } from './commands/recover.js'
 import { addRoles } from './commands/roles.js'
 import { addConsole } from './commands/console.js'
@@ -93,7 +94,7 @@ const groups = {
   'Leases and locks:': [addLease, addTtl, addLock, addElect, addLeader],
   'Monitor:': [addStatus, addWhy, addWait, addConsole, addMembers, addDiagnostics],
   'Change the cluster:': [addNodes, addPartitions, addTransfer, addOverride, addUpgrade],
-  'Storage and recovery:': [addSnapshot, addBackup, addRepair, addLog, addRecover],
+  'Storage and recovery:': [addSnapshot, addBackup, addRepair, addRebuild, addLog, addRecover],
   'Security:': [addSecurity, addRoles, addKeys, addAudit],
   'Tools:': [addSelfTest, addCompletion],
 }

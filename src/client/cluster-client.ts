@@ -11,6 +11,7 @@ import type {
   RoleTable,
   UpgradeReport,
 } from '../control-plane/administration.js'
+import type { Comparison } from '../control-plane/comparison.js'
 import type { Override } from '../control-plane/overrides.js'
 import type { Operation } from '../transport/wire/client-service.js'
 
@@ -106,6 +107,16 @@ export class ClusterClient implements ClusterAdministration {
 
   revokeCertificate(request: Request<'revokeCertificate'>): Promise<void> {
     return this.#change('revokeCertificate', request)
+  }
+
+  compareReplicas(request: Request<'compareReplicas'>): Promise<Comparison> {
+    return this.#change('compareReplicas', request)
+  }
+
+  rebuildReplicas(
+    request: Request<'rebuildReplicas'>,
+  ): ReturnType<ClusterAdministration['rebuildReplicas']> {
+    return this.#change('rebuildReplicas', request)
   }
 
   overrides(): Promise<readonly Override[]> {

@@ -1,5 +1,6 @@
 /** What people and programs ask of a cluster: the same calls on a node, through a client, as a command and over HTTP. */
 
+import type { Comparison } from './comparison.js'
 import type { Role } from './control-state.js'
 import type { Override } from './overrides.js'
 
@@ -182,6 +183,20 @@ export interface ClusterAdministration {
   ): Promise<void>
   /** Brings a partition back that was deleted within the last day. @throws ERR_NOT_FOUND */
   undeletePartition(request: { readonly partition: string } & AdministrationOptions): Promise<void>
+  /** Compares the state of a partition's replicas at one index. A replica that does not answer is listed with its problem.
+   *  @throws ERR_GATE_CLOSED */
+  compareReplicas(
+    request: { readonly partition: string } & AdministrationOptions,
+  ): Promise<Comparison>
+  /** Gives each replica that differs the state of the majority, one at a time. Its files are set aside, not deleted.
+   *  @param request.source the node whose state is kept instead; required when no state has a majority.
+   *  @throws ERR_INVALID_ARGUMENT without a source; ERR_REPLICAS_DIFFER if they differ again afterwards. */
+  rebuildReplicas(
+    request: {
+      readonly partition: string
+      readonly source?: string | undefined
+    } & AdministrationOptions,
+  ): Promise<{ readonly source: string | null; readonly rebuilt: readonly string[] }>
   /** The overrides that have not expired. */
   overrides(): Promise<readonly Override[]>
   /** Changes a run-time setting without a restart, until the override expires or is cleared. It replaces one with the same scope.
@@ -228,6 +243,8 @@ export const administrationCalls = {
   thawPartition: 'admin',
   deletePartition: 'admin',
   undeletePartition: 'admin',
+  compareReplicas: 'operator',
+  rebuildReplicas: 'admin',
   overrides: 'observer',
   setOverride: 'operator',
   clearOverride: 'operator',

@@ -24,6 +24,8 @@ const argumentTable: Readonly<Record<AdministrationCall, readonly string[]>> = {
   roles: [],
   setRole: ['name', 'role'],
   revokeCertificate: ['serial', 'untilMs'],
+  compareReplicas: ['partition'],
+  rebuildReplicas: ['partition', 'source?'],
   overrides: [],
   setOverride: ['name', 'value', 'forMs', 'reason', 'node?', 'partition?'],
   clearOverride: ['name', 'node?', 'partition?'],

@@ -23,6 +23,7 @@ export const gateTable = {
     '`_control` is backed up like any other partition, backups record their gaps, and nodes compare their clocks and corrupt replicas.',
   transactions:
     'The key-value store has transactions, leases and locks, and its snapshots hold leases and recent changes.',
+  comparisons: 'Leaders write marks into their logs, at which the replicas compare their state.',
   overrides: '`_control` holds overrides of run-time settings.',
 } as const satisfies Readonly<Record<string, string>>
 

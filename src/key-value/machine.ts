@@ -141,6 +141,11 @@ export class KeyValueMachine implements StateMachine {
     return writeSnapshot(store.rows.copy(), signal, mayExtend ? store.records() : null)
   }
 
+  /** Without the recent changes: how many of those a replica keeps depends on its options and its last restart. */
+  stateDigest({ signal }: SnapshotMoment): AsyncIterable<Uint8Array> {
+    return writeSnapshot(this.#store.rows.copy(), signal, this.#store.leaseRecords())
+  }
+
   async restore(chunks: AsyncIterable<Uint8Array>, at?: { readonly index: number }): Promise<void> {
     // The old rows go first: both together may be more than memory holds.
     this.#views.clear()

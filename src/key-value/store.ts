@@ -80,10 +80,19 @@ export class Store {
   records(): Iterable<readonly unknown[]> {
     const { compactedVersion, changes } = this.changes.newest(snapshotChangeBytesMax)
     const head = [recordTags.head, this.isExtended, this.leases.checkpoints, compactedVersion]
+    const leases = this.leaseRecords()
+    return (function* () {
+      yield head
+      yield* leases
+      yield* recordsOf(recordTags.changes, changes, (change) => change)
+    })()
+  }
+
+  /** The leases and their keys, as they are at the time of the call. */
+  leaseRecords(): Iterable<readonly unknown[]> {
     const leases = [...this.leases.records.values()]
     const [keys, ids] = [[...this.leases.owners.keys()], [...this.leases.owners.values()]]
     return (function* () {
-      yield head
       yield* recordsOf(recordTags.leases, leases, (lease) => [
         lease.name,
         lease.ttlMs,
@@ -91,7 +100,6 @@ export class Store {
         lease.checkpoints,
       ])
       yield* recordsOf(recordTags.owners, keys, (key, at) => [key, ids[at]])
-      yield* recordsOf(recordTags.changes, changes, (change) => change)
     })()
   }
 

@@ -56,3 +56,30 @@ export function objectStamps(): () => ObjectNumbers {
     }
   }
 }
+
+/** Items in a value, at most, that is written again instead of being referred to. */
+const smallItemsMax = 256
+
+/** For digests, which must not depend on whether small values are shared. A constant that commands put into the state is one object
+ *  on a replica that applied them all, and two on a replica that has restored a snapshot in between. */
+export function copyingSmallValues(numbers: ObjectNumbers): ObjectNumbers {
+  return {
+    visit: (object) => {
+      const number = numbers.visit(object)
+      return number >= 0 && isSmall(object) ? numbers.visit({}) : number
+    },
+  }
+}
+
+/** False for a value with a cycle. */
+function isSmall(value: object): boolean {
+  const items: unknown[] = [value]
+  for (const item of items) {
+    if (typeof item !== 'object' || item === null || ArrayBuffer.isView(item)) continue
+    const isIterable = item instanceof Map || item instanceof Set || Array.isArray(item)
+    for (const inner of isIterable ? (item as Iterable<unknown>) : Object.values(item)) {
+      if (items.push(inner) > smallItemsMax) return false
+    }
+  }
+  return true
+}

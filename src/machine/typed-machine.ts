@@ -22,7 +22,8 @@ import type { ActivationChange, CommandCall, Entry } from './entries.js'
 import { IdempotencyKeys } from './idempotency-keys.js'
 import { inactive, isSameActivation } from './machine-code.js'
 import type { Activation, MachineCode, MachineVersion } from './machine-code.js'
-import { objectStamps } from './object-numbers.js'
+import { copyingSmallValues, objectStamps } from './object-numbers.js'
+import type { ObjectNumbers } from './object-numbers.js'
 import { encodeFailure, encodeRejection, encodeResult } from './replies.js'
 import { decodeContents, encodeContents } from './state-snapshot.js'
 import { readValue } from './value-reader.js'
@@ -102,15 +103,23 @@ export class TypedMachine implements StateMachine {
     for (let chunk = chunks.pop(); chunk !== undefined; chunk = chunks.pop()) yield chunk
   }
 
+  async *stateDigest({ signal }: SnapshotMoment): AsyncGenerator<Uint8Array, void> {
+    yield* await this.encode(signal, copyingSmallValues)
+  }
+
   /** The chunks of a snapshot. No entry may be applied until they are there. */
-  encode(signal?: AbortSignal): Promise<Uint8Array[]> {
+  encode(
+    signal?: AbortSignal,
+    adapt = (numbers: ObjectNumbers): ObjectNumbers => numbers,
+  ): Promise<Uint8Array[]> {
     const contents = {
       activation: this.#activation,
       nowMs: this.#nowMs,
       keys: this.#keys.records,
       state: this.#state,
     }
-    const run = (): Promise<Uint8Array[]> => encodeContents(contents, this.#newNumbering(), signal)
+    const run = (): Promise<Uint8Array[]> =>
+      encodeContents(contents, adapt(this.#newNumbering()), signal)
     // One at a time: the numbers are stored on the objects.
     const encoded = this.#encoding.then(run)
     this.#encoding = encoded.then(noop, noop)

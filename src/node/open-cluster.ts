@@ -1,5 +1,5 @@
 /** Builds the parts through which a node takes part in its cluster, in dependency order. */
-import type { ClustorError } from '../base/errors.js'
+import { ClustorError } from '../base/errors.js'
 import type { ClusterFacts } from '../console/facts.js'
 import { readWords } from '../control-plane/known-member.js'
 import type { Replica } from '../replica/replica.js'
@@ -23,7 +23,10 @@ import type { PeerNetwork } from './members/peer-network.js'
 import type { PartitionEvents } from './partitions/host-ports.js'
 import type { PartitionHost } from './partitions/partition-host.js'
 import type { PeerCalls } from './peer-calls.js'
+import { Comparisons } from './recovery/comparisons.js'
+import type { ComparisonPorts } from './recovery/comparisons.js'
 import { CopyGuard } from './recovery/copy-guard.js'
+import { rebuildHandlers } from './recovery/rebuild.js'
 import { StaleLogs } from './recovery/stale-logs.js'
 import { UnusedCopies } from './recovery/unused-copies.js'
 
@@ -40,6 +43,7 @@ export interface ClusterParts {
   /** What people ask of the cluster. */
   readonly operations: ClusterOperations
   readonly overrides: NodeOverrides
+  readonly comparisons: Comparisons
   readonly anchors: AnchorExchange
   readonly census: CopyCensus
   readonly copies: UnusedCopies
@@ -54,6 +58,7 @@ interface Common extends ClusterPorts {
   readonly signal: AbortSignal
   readonly partitions: () => Replica[]
   readonly halt: (reason: ClustorError) => void
+  readonly callReplica: ComparisonPorts['callReplica']
 }
 
 /** Time for an election. */
@@ -70,9 +75,13 @@ export function openCluster(ports: ClusterPorts): ClusterParts {
     signal,
     partitions: () => host.all(),
     halt,
+    callReplica: replicaCaller(ports),
   }
   const census = new CopyCensus(common)
-  const { leaderCalls, copies, adoption, authority } = openAuthority(common)
+  // Without a control plane nobody can open a gate, and older versions ignore a comparison.
+  const isInUse = (): boolean => authority.control?.gates.includes('comparisons') ?? true
+  const comparisons = new Comparisons({ ...common, isInUse })
+  const { leaderCalls, copies, adoption, authority } = openAuthority(common, comparisons)
   const anchors = new AnchorExchange(
     { ...common, anchors: () => host.anchors() },
     ports.anchorTable,
@@ -94,17 +103,40 @@ export function openCluster(ports: ClusterPorts): ClusterParts {
   const overrides = new NodeOverrides({ ...common, control })
   const parts = { control, leaderCalls, views, upgrades, adoption, keys, census, overrides }
   const operations = new ClusterOperations({ ...common, ...parts })
-  for (const part of [membership.contact, anchors, census, keys, views, leaderCalls])
+  for (const part of [membership.contact, anchors, census, keys, views, leaderCalls, comparisons])
     calls.add(part.peerHandlers())
   calls.add({
+    ...rebuildHandlers(host, signal),
     'admit-gates': (request) => members.admitGates(readWords(request, 'gates')).then(() => ({})),
   })
   const staleLogs = new StaleLogs({ ...common, anchors, leaderCalls })
-  return { membership, operations, overrides, anchors, census, copies, staleLogs, signal }
+  return {
+    membership,
+    operations,
+    overrides,
+    comparisons,
+    anchors,
+    census,
+    copies,
+    staleLogs,
+    signal,
+  }
+}
+
+function replicaCaller({ members, calls, call, isConnected }: ClusterPorts): Common['callReplica'] {
+  return async (id, request, timeoutMs) => {
+    if (id === members.self) return calls.answer(request)
+    const peer = members.peers.find(({ replica }) => replica === id)
+    if (peer !== undefined && isConnected(id)) return call(peer.address, request, timeoutMs)
+    throw new ClustorError('ERR_UNAVAILABLE', `${peer?.node ?? `replica ${id}`} is unreachable`)
+  }
 }
 
 /** `_control` reaches its leader through the leader calls, and these ask `_control` where partitions are. */
-function openAuthority(common: Common): {
+function openAuthority(
+  common: Common,
+  comparisons: Comparisons,
+): {
   readonly leaderCalls: LeaderCalls
   readonly copies: UnusedCopies
   readonly adoption: Adoption | null
@@ -123,6 +155,7 @@ function openAuthority(common: Common): {
         () => authority.wishes.idle(),
         (name) => host.historyOf(name),
       ),
+      compare: async ({ name }) => ({ comparison: await comparisons.compare(name) }),
       decide: (partition, request) =>
         authority.control?.decideHere(partition, request) ?? Promise.reject(noControl(members)),
     },

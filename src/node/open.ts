@@ -199,7 +199,7 @@ export class NodeParts {
 
   #openAdministration({ call }: PeerNetwork): Administration {
     const { config, members, keys, logger } = this.base
-    const { membership, operations, overrides, copies, signal } = this.cluster
+    const { membership, operations, overrides, comparisons, copies, signal } = this.cluster
     return new Administration({
       cluster: config.cluster,
       node: config.nodeId,
@@ -216,6 +216,7 @@ export class NodeParts {
         keptCopies: signal.aborted ? [] : copies.kept(),
         keyProblem: keys.problem,
         overrides: overrides.inForce,
+        divergences: comparisons.divergences(),
         isControlExpired: overrides.isInFallback,
       }),
       isInsecure: config.insecure && config.tls === null,

@@ -3,7 +3,8 @@ import { ClustorError } from '../base/errors.js'
 import type { ControlMap } from '../transport/wire/control-codec.js'
 
 /** Answered only by the leader of the partition that the request names. */
-export type LeaderCallName = 'confirm' | 'decide' | 'fence' | 'members' | 'release' | 'transfer'
+export type LeaderCallName =
+  'compare' | 'confirm' | 'decide' | 'fence' | 'members' | 'release' | 'transfer'
 
 /** The names on the wire. */
 export type PeerCallName =
@@ -11,6 +12,7 @@ export type PeerCallName =
   | ('invite' | 'whereabouts' | 'join' | 'introduce' | 'admit')
   | ('admit-gates' | 'prepare-adoption' | 'adopted')
   | ('anchors' | 'note-anchors' | 'copy')
+  | ('expect-mark' | 'digest' | 'note-comparison' | 'offer-snapshot' | 'rebuild')
   | ('keys' | 'prepare-keys')
   | ('facts' | 'led' | 'load' | 'machine-offer')
 

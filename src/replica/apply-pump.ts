@@ -2,6 +2,7 @@ import type { Applier } from '../apply/applier.js'
 import type { ClustorError } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
+import { entryKinds } from '../raft/entry-range.js'
 import type { FrameBatch, ReplicaLog } from '../wal/replica-log.js'
 import type { FrameSource } from './frame-source.js'
 import type { ProposalQueue } from './proposals.js'
@@ -13,6 +14,11 @@ export interface Pause {
   run(appliedIndex: LogIndex): Promise<void> | undefined
   /** The replica stopped first. */
   reject(error: ClustorError): void
+}
+
+/** A pause right after the session entry with this payload. */
+export interface MarkedPause extends Pause {
+  readonly payload: Uint8Array
 }
 
 export interface PumpParts {
@@ -44,6 +50,8 @@ export class ApplyPump {
   readonly #ports: PumpPorts
   #committedIndex: LogIndex
   #pauses: Pause[] = []
+  /** Its index is Infinity until the entry is found. */
+  #mark: { readonly pause: MarkedPause; index: number } | null = null
   /** A read of the log, an asynchronous apply or a pause is under way. */
   #busy = false
   /** A snapshot comes: committed entries before it are not applied any more, and may be gone. */
@@ -84,6 +92,11 @@ export class ApplyPump {
     this.#pauses.push(pause)
   }
 
+  /** Asks for a pause after an entry that is yet to be proposed. There is one such request at a time; null withdraws it. */
+  pauseAtMark(pause: MarkedPause | null): void {
+    this.#mark = pause && { pause, index: Infinity }
+  }
+
   /** Applies what is committed, as far as it is at hand. */
   run(): void {
     let budget = this.#parts.batchBytesMax
@@ -95,9 +108,9 @@ export class ApplyPump {
         return
       }
       const next = asIndex(this.#parts.applier.appliedIndex + 1)
-      const batch = this.#parts.source.recent(next, this.#committedIndex, budget)
+      const batch = this.#parts.source.recent(next, this.#lastIndex, budget)
       if (batch === null) this.#start(this.#readAndApply(next))
-      else this.#apply(batch)
+      else if (!this.#passesMark(batch)) this.#apply(batch)
       budget -= batch?.bytes.length ?? 0
     }
   }
@@ -106,11 +119,40 @@ export class ApplyPump {
   stop(error: ClustorError): void {
     this.#stopped = true
     for (const pause of this.#pauses) pause.reject(error)
+    this.#mark?.pause.reject(error)
+    this.#mark = null
     this.#pauses = []
+  }
+
+  /** Where the next batch ends at the latest. */
+  get #lastIndex(): LogIndex {
+    return asIndex(Math.min(this.#committedIndex, this.#mark?.index ?? Infinity))
+  }
+
+  /** Looks for the awaited entry. @returns whether the batch goes past it, and so has to be fetched again. */
+  #passesMark(batch: FrameBatch): boolean {
+    const mark = this.#mark
+    if (mark === null) return false
+    const { runs, firstIndex, lastIndex } = batch.range
+    let start = 0
+    for (const { kind, count } of runs) {
+      for (let at = start; kind === entryKinds.session && at < start + count; at++) {
+        const payload = this.#parts.log.payload(batch, at)
+        if (Buffer.compare(payload, mark.pause.payload) === 0) mark.index = firstIndex + at
+      }
+      start += count
+    }
+    return lastIndex > mark.index
   }
 
   /** @returns whether the machine must stand still. */
   #startPauses(): boolean {
+    const mark = this.#mark
+    if (mark !== null && mark.index <= this.#parts.applier.appliedIndex) {
+      // An installed snapshot may have skipped the entry.
+      if (mark.index === this.#parts.applier.appliedIndex) this.#pauses.push(mark.pause)
+      this.#mark = null
+    }
     if (this.#pauses.length === 0) return false
     const { appliedIndex } = this.#parts.applier
     const running = this.#pauses.flatMap((pause) => pause.run(appliedIndex) ?? [])
@@ -152,8 +194,8 @@ export class ApplyPump {
   async #readAndApply(next: LogIndex): Promise<void> {
     try {
       const { source, batchBytesMax } = this.#parts
-      const batch = await source.read(next, this.#committedIndex, batchBytesMax)
-      if (!this.#stopped && !this.#superseded) await this.#feed(batch)
+      const batch = await source.read(next, this.#lastIndex, batchBytesMax)
+      if (!this.#stopped && !this.#superseded && !this.#passesMark(batch)) await this.#feed(batch)
     } catch (error) {
       if (!this.#superseded) throw error
     }

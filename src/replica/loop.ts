@@ -17,7 +17,7 @@ import type { Ready, Role, SoftState } from '../raft/ready.js'
 import type { SnapshotDescription } from '../raft/snapshot-description.js'
 import type { PeerMessage } from '../transport/wire/message-codec.js'
 import { ApplyPump } from './apply-pump.js'
-import type { Pause } from './apply-pump.js'
+import type { MarkedPause, Pause } from './apply-pump.js'
 import { FrameSource } from './frame-source.js'
 import { FrameStage } from './frame-stage.js'
 import { createCore } from './loop-parts.js'
@@ -190,6 +190,10 @@ export class ReplicaLoop {
   pause(pause: Pause): void {
     this.#pump.pause(pause)
     this.#schedule()
+  }
+
+  pauseAtMark(pause: MarkedPause | null): void {
+    this.#pump.pauseAtMark(pause)
   }
 
   /** Something waits in `proposals` or `reads`. */

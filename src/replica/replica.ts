@@ -45,6 +45,7 @@ import type { ReplicaLink, ReplicaOptions } from './replica-options.js'
 import { applierState } from './replica-start.js'
 import { createSnapshots } from './snapshots/create-snapshots.js'
 import type { Compaction, Snapshots, SnapshotStatus } from './snapshots/snapshots.js'
+import { StateDigests } from './state-digests.js'
 import { changes } from './subscription.js'
 import type { Change } from './subscription.js'
 import { Subscriptions } from './subscriptions.js'
@@ -63,6 +64,7 @@ export type Partition<Machine extends StateMachine = StateMachine> = Pick<
 export class Replica<Machine extends StateMachine = StateMachine> {
   readonly name: string
   readonly subscriptions: Subscriptions
+  readonly digests: StateDigests
   readonly #proposer: Proposer
   readonly #reader: Reader<Machine>
   readonly #options: ReplicaOptions<Machine>
@@ -104,6 +106,13 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     })
     this.#proposer = new Proposer(options, this.#loop, this.#applier)
     this.#reader = new Reader(options, this.#loop)
+    const snapshots = (): Snapshots => this.snapshots
+    this.digests = new StateDigests({
+      machine,
+      loop: this.#loop,
+      proposer: this.#proposer,
+      snapshots,
+    })
     const waiting = { nextChange: () => this.nextChange(), wake: () => this.wake() }
     this.subscriptions = new Subscriptions({
       options,
@@ -397,6 +406,11 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   /** New segments of the log take the active epochs of these keys. */
   rotateKeys(ring: KeyRing): Promise<void> {
     return this.#options.log.rotateKeys(ring)
+  }
+
+  /** Takes a snapshot. While this replica leads, one that starts empty gets that state instead of replaying the log. */
+  async offerOnlySnapshot(): Promise<void> {
+    this.#loop.compactBefore((await this.snapshot()).index)
   }
 
   /** Changes run-time settings. */

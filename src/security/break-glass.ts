@@ -13,7 +13,7 @@ export const breakGlassScopes = {
     'movePartition',
   ],
   SnapshotOverride: ['snapshot', 'compact', 'backup', 'pauseSnapshots'],
-  QuarantineOverride: ['freezePartition', 'thawPartition', 'repair'],
+  QuarantineOverride: ['freezePartition', 'thawPartition', 'repair', 'rebuildReplicas'],
   DurabilityOverride: ['setOverride'],
   ThrottleOverride: ['setOverride'],
 } as const satisfies Readonly<Record<string, readonly string[]>>

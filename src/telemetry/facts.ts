@@ -77,6 +77,8 @@ export interface StandingFacts extends CopyFacts {
   readonly awaitsAdoption?: boolean
   /** Why it does not write with the key epoch of the cluster. */
   readonly keyProblem: string | null
+  /** Partitions whose replicas are known to differ. */
+  readonly divergences?: readonly DivergenceFacts[]
   /** Those in force on this node. */
   readonly overrides?: readonly OverrideFacts[]
   /** Its copy of `_control` has expired, and it has fallen back to strict. */
@@ -88,6 +90,14 @@ export interface StandingFacts extends CopyFacts {
     readonly missing: readonly string[]
   }[]
   readonly proofs: readonly ProofFacts[]
+}
+
+export interface DivergenceFacts {
+  readonly partition: string
+  readonly index: number
+  /** Empty if no state has a majority. */
+  readonly majority: readonly string[]
+  readonly differing: readonly string[]
 }
 
 export interface OverrideFacts {

@@ -3,6 +3,7 @@ import type { Reason } from './explanations.js'
 import { throttleReasons } from '../flow/throttle.js'
 import { controlReasons } from './control-reasons.js'
 import { copyReasons } from './copy-reasons.js'
+import { divergenceReasons } from './divergence-reasons.js'
 import { overrideReasons } from './override-reasons.js'
 import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
 import { peerReasons } from './peer-reasons.js'
@@ -24,6 +25,7 @@ const transientLagBytesMax = 64 * mib
  *  refusals and docs/reference/reasons.md all read this table. */
 export const reasonTable = {
   ...copyReasons,
+  ...divergenceReasons,
   starting: row({
     meaning: 'The node has not found its cluster, or not opened its partitions yet.',
     check: 'lifecycle',

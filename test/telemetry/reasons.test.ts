@@ -80,6 +80,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     orders({ snapshotsPaused: 'a sale' }),
     'Snapshots of orders are paused on n1, so its log keeps growing: a sale.',
   ],
+  'replicas-differ': [
+    { divergences: [{ partition: 'orders', index: 9, majority: ['n1', 'n2'], differing: ['n3'] }] },
+    'The state of orders on n3 differs from that of the majority (n1, n2) at index 9.',
+  ],
   'control-plane-expired': [
     { isControlExpired: true },
     'n1 has fallen back to strict because its copy of the control plane has expired: it ignores risky overrides, serves no lease reads and syncs every write separately.',

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { compareReplicas } from '../compare-replicas.js'
 import type { CommandContext } from '../context.js'
 import { askEachNode, printAnswers } from '../each-node.js'
 import { exitCodes } from '../exit-codes.js'
@@ -17,7 +18,7 @@ export function addSnapshot(program: Command, context: CommandContext): void {
   }
   add('create', 'take a snapshot and compact the log on every node', create)
   add('list', 'list the snapshots of all nodes, newest first', list)
-  add('verify', 'check every byte; exit code 1 if a snapshot is corrupt', verify)
+  add('verify', 'check every byte; exit code 1 if one is corrupt or replicas differ', verify)
 }
 
 type Run = (flags: ClientFlags, context: CommandContext) => Promise<void>
@@ -41,6 +42,7 @@ const create: Run = async (flags, context) => {
   const answers = await askWithProgress<Taken>({ operation: 'snapshot' }, flags, context)
   const row = ({ index, bytes }: Taken): string[][] => [[String(index), formatSize(bytes)]]
   printAnswers(answers, ['last entry', 'size'], row, { flags, output: context.output })
+  await compareReplicas(flags, context)
 }
 
 const list: Run = async (flags, context) => {
@@ -59,6 +61,7 @@ const verify: Run = async (flags, context) => {
   const rows = (found: readonly Judged[]): string[][] =>
     found.map((each) => [...rowOf(each), each.damage ?? 'intact'])
   printAnswers(answers, head, rows, { flags, output: context.output })
+  if (await compareReplicas(flags, context)) context.exitCode = exitCodes.failed
 }
 
 const hasDamage = ({ damage }: Judged): boolean => damage !== null

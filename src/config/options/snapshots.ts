@@ -16,6 +16,13 @@ export const snapshotRows = {
     30 * 86_400_000,
     'Take a snapshot after this much time, if any entry has been applied.',
   ),
+  compareIntervalMs: milliseconds(
+    'snapshots',
+    300_000,
+    0,
+    30 * 86_400_000,
+    'Least time between two comparisons of the replicas of a partition that has changed; 0 disables them.',
+  ),
   snapshotsKept: count(
     'snapshots',
     2,

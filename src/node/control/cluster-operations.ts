@@ -10,6 +10,7 @@ import type {
   RoleTable,
   UpgradeReport,
 } from '../../control-plane/administration.js'
+import type { Comparison } from '../../control-plane/comparison.js'
 import { gateClosedText } from '../../control-plane/gates.js'
 import type { ControlNode } from '../../control-plane/control-state.js'
 import { readList } from '../../control-plane/known-member.js'
@@ -18,10 +19,15 @@ import type { Override, OverrideChange } from '../../control-plane/overrides.js'
 import { certificateName, readSerial } from '../../security/certificate.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { readWhereabouts } from '../members/cluster-search.js'
+import { isInternal } from '../partitions/partition-settings.js'
+import { rebuildReplicas } from '../recovery/rebuild.js'
 import { readNewOverride, readOverrideScope } from './override-requests.js'
 import { longTimeoutMs, PartitionOperations, until } from './partition-operations.js'
 import type { ClusterOperationsPorts } from './partition-operations.js'
 import { prepareSuccessor } from './succession.js'
+
+/** Time for an election. */
+const leaderTimeoutMs = 3_000
 
 /** What people and programs ask of the cluster, answered by any node. */
 export class ClusterOperations extends PartitionOperations implements ClusterAdministration {
@@ -151,6 +157,46 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     const answer = await this.#ports.leaderCalls.run(partition, { call: 'members' }, timeoutMs)
     // Another node of this cluster made them.
     return readList(answer['members']) as readonly MemberRow[]
+  }
+
+  async compareReplicas({
+    partition,
+    timeoutMs = longTimeoutMs,
+  }: Parameters<ClusterAdministration['compareReplicas']>[0]): Promise<Comparison> {
+    const { leaderCalls, control } = this.#ports
+    await this.assertExists(partition)
+    if (isInternal(partition)) {
+      throw new ClustorError(
+        'ERR_INVALID_ARGUMENT',
+        `the replicas of ${partition} are not compared`,
+      )
+    }
+    if (control()?.gates.includes('comparisons') === false) {
+      throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('comparisons'))
+    }
+    // Digests may take minutes, but a missing leader is reported soon.
+    await leaderCalls.run(partition, { call: 'confirm' }, Math.min(timeoutMs, leaderTimeoutMs))
+    const answer = await leaderCalls.run(partition, { call: 'compare' }, timeoutMs)
+    // Another node of this cluster made it.
+    return answer['comparison'] as Comparison
+  }
+
+  rebuildReplicas({
+    partition,
+    source,
+    timeoutMs = longTimeoutMs,
+  }: Parameters<ClusterAdministration['rebuildReplicas']>[0]): ReturnType<
+    ClusterAdministration['rebuildReplicas']
+  > {
+    const { members, callReplica } = this.#ports
+    const call = async (node: string, request: ControlMap): Promise<ControlMap> => {
+      const target = members.named(node).at(-1)
+      if (target === undefined) throw unknownNode(node, this.#nodes())
+      return callReplica(target.replica, request, timeoutMs)
+    }
+    const compare = (): Promise<Comparison> => this.compareReplicas({ partition, timeoutMs })
+    const lead = (to: string): Promise<unknown> => this.transferLeadership({ partition, to })
+    return rebuildReplicas({ compare, lead, call }, source)
   }
 
   upgrade({ to, version }: { to?: string; version?: string } = {}): Promise<UpgradeReport> {

@@ -65,7 +65,7 @@ export class NodeOverrides {
     ports.events.on('opened', (partition) => this.#tune(partition as Replica))
     const timer = setInterval(() => {
       this.refresh()
-      void this.#record()
+      this.#startRecording()
     }, refreshMs).unref()
     ports.signal.addEventListener('abort', () => {
       clearInterval(timer)
@@ -129,7 +129,8 @@ export class NodeOverrides {
     this.refresh()
     if (this.#controlStatus()?.leader === null) return
     await this.#recording
-    await this.#record()
+    this.#startRecording()
+    await this.#recording
   }
 
   /** Looks at the ledger, the clock and the age of `_control`, and changes what differs. */
@@ -172,11 +173,10 @@ export class NodeOverrides {
   }
 
   /** Brings `_control` up to date with this node. After a failure the next refresh tries again. */
-  #record(): Promise<void> {
+  #startRecording(): void {
     this.#recording ??= this.#recordAll()
       .catch(() => undefined)
       .finally(() => (this.#recording = null))
-    return this.#recording
   }
 
   async #recordAll(): Promise<void> {

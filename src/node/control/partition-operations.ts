@@ -41,6 +41,12 @@ export interface ClusterOperationsPorts {
   readonly overrides: NodeOverrides
   readonly isConnected: (replica: ReplicaId) => boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
+  /** Calls a peer, or this node itself. */
+  readonly callReplica: (
+    id: ReplicaId,
+    request: ControlMap,
+    timeoutMs: number,
+  ) => Promise<ControlMap>
   /** Ends with the node. */
   readonly signal: AbortSignal
 }

@@ -111,6 +111,8 @@ export class Snapshots {
   #taking: Promise<void> | null = null
   /** While the machine gives the first piece. */
   #capturing: Promise<unknown> | null = null
+  /** While something else streams the machine's state. */
+  #reading: Promise<unknown> | null = null
   #recutting: Promise<void> | null = null
   #nextLookMs = 0
   #nextTakeMs = 0
@@ -181,6 +183,15 @@ export class Snapshots {
     return this.status()
   }
 
+  /** @internal Runs work that reads the machine's state while no snapshot is taken: a machine may support only one stream at a time.
+   *  Its signal aborts when the state is replaced or the replica closes. */
+  async exclusively<Value>(work: (signal: AbortSignal) => Promise<Value>): Promise<Value> {
+    while (this.#reading ?? this.#taking) await (this.#reading ?? this.#taking)?.catch(() => null)
+    const done = work(this.#abort.signal).finally(() => (this.#reading = null))
+    this.#reading = done.catch(() => null)
+    return done
+  }
+
   /** Cuts the log behind the newest snapshot, as far as nobody needs it. */
   async compact(): Promise<Compaction> {
     const before = this.#log.status()
@@ -241,6 +252,7 @@ export class Snapshots {
     // One that is being taken is of no use any more, and would read a state that is being replaced.
     this.#abort.abort(new ClustorError('ERR_ABORTED', 'a newer snapshot was installed'))
     await this.#capturing?.catch(() => undefined)
+    await this.#reading
     await this.#taking?.catch(() => undefined)
     this.#abort = new AbortController()
     const { newest } = this.#store
@@ -263,6 +275,7 @@ export class Snapshots {
     this.#abort.abort(new ClustorError('ERR_CLOSED', 'the partition was closed'))
     await Promise.all([
       this.#taking?.catch(() => undefined),
+      this.#reading,
       this.#recutting,
       this.#shipper?.close(),
     ])
@@ -345,6 +358,7 @@ export class Snapshots {
 
   async #take(): Promise<void> {
     const { signal } = this.#abort
+    if (this.#reading !== null) await this.#reading
     signal.throwIfAborted()
     const abort = new AbortController()
     const ended = AbortSignal.any([signal, abort.signal])

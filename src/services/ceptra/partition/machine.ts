@@ -85,6 +85,11 @@ export class EngineMachine implements StateMachine {
     yield* await this.#engine.call('save', null)
   }
 
+  /** A replica on which a staged version is still reading the log takes no part: entries would have to wait for it. */
+  stateDigest(): AsyncGenerator<Uint8Array> | null {
+    return this.view.staged.every(({ live }) => live) ? this.snapshot() : null
+  }
+
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     await this.#engine.call('beginRestore', null)
     for await (const chunk of chunks) await this.#engine.call('restore', new Uint8Array(chunk))

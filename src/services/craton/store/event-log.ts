@@ -244,6 +244,11 @@ export class EventLog implements StateMachine, Log {
     yield* writeSnapshot(head, this.state.entries())
   }
 
+  /** Nodes compare the roots of their records in `cluster status` instead, which needs no pass over the state. */
+  stateDigest(): null {
+    return null
+  }
+
   async restore(
     chunks: AsyncIterable<Uint8Array>,
     { index }: Pick<SnapshotMoment, 'index'>,

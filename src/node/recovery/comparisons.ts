@@ -1,0 +1,189 @@
+import { randomBytes } from 'node:crypto'
+
+import { ClustorError, messageOf } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import { compareDigests, standingDivergence } from '../../control-plane/comparison.js'
+import type { Comparison, ReplicaDigest } from '../../control-plane/comparison.js'
+import { gateClosedText } from '../../control-plane/gates.js'
+import { memberIds } from '../../raft/membership.js'
+import type { Replica } from '../../replica/replica.js'
+import { readText } from '../../transport/wire/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { ClusterMembers } from '../members/cluster-members.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+import type { PeerHandlers } from '../peer-calls.js'
+
+export interface ComparisonPorts {
+  readonly config: NodeConfig
+  readonly host: PartitionHost
+  readonly members: ClusterMembers
+  /** Whether the gate `comparisons` is open. */
+  readonly isInUse: () => boolean
+  /** Calls a peer, or this node itself. */
+  readonly callReplica: (
+    id: ReplicaId,
+    request: ControlMap,
+    timeoutMs: number,
+  ) => Promise<ControlMap>
+  readonly onProblem: (error: ClustorError) => void
+  /** Ends with the node. */
+  readonly signal: AbortSignal
+}
+
+/** What this node knows of the comparisons of one partition. */
+interface Known {
+  /** Of the last mark. */
+  readonly index: number
+  readonly nextMs: number
+  readonly divergence: Comparison | null
+}
+
+const lookMsMax = 5_000
+/** A replica that differs is compared again this soon, so that the reason ends once it has healed. */
+const recheckMs = 30_000
+/** Comparisons take at most a thousandth of the time. */
+const restFactor = 1_000
+/** So much of a comparison's time is taken to be round trips. */
+const freeMs = 300
+/** A snapshot that is being taken ends first. */
+const expectTimeoutMs = 15_000
+const digestTimeoutMs = 10 * 60_000
+
+/** Compares the replicas of the partitions that this node leads, and keeps what any leader has found (docs/explanation/divergence.md). */
+export class Comparisons {
+  readonly #ports: ComparisonPorts
+  /** By replica, so that a partition that is deleted or rebuilt here starts afresh. */
+  readonly #known = new WeakMap<Replica, Known>()
+  readonly #running = new Map<string, Promise<unknown>>()
+  #looking: Promise<void> | null = null
+
+  constructor(ports: ComparisonPorts) {
+    const { compareIntervalMs } = ports.config.options
+    this.#ports = ports
+    if (compareIntervalMs === 0) return
+    const lookMs = Math.min(lookMsMax, compareIntervalMs)
+    const timer = setInterval(() => {
+      this.#looking ??= this.#compareDue().finally(() => (this.#looking = null))
+    }, lookMs).unref()
+    ports.signal.addEventListener('abort', () => clearInterval(timer))
+  }
+
+  /** The newest comparison of each partition whose replicas are known to differ. */
+  divergences(): Comparison[] {
+    return this.#ports.host.all().flatMap((replica) => this.#known.get(replica)?.divergence ?? [])
+  }
+
+  /** Compares now, at the leader, after any comparison that is under way. @throws ERR_GATE_CLOSED; as `propose`. */
+  async compare(partition: string): Promise<Comparison> {
+    while (this.#running.has(partition)) await this.#running.get(partition)
+    const done = this.#compare(partition).finally(() => this.#running.delete(partition))
+    this.#running.set(
+      partition,
+      done.catch(() => null),
+    )
+    return done
+  }
+
+  peerHandlers(): PeerHandlers {
+    const replicaOf = (request: ControlMap): Replica =>
+      this.#replica(readText(request, 'partition'))
+    return {
+      'expect-mark': async (request) => {
+        await replicaOf(request).digests.expect(readText(request, 'id'))
+        return {}
+      },
+      digest: async (request) => ({
+        digest: await replicaOf(request).digests.digest(readText(request, 'id')),
+      }),
+      'note-comparison': (request) => {
+        // Another node of this cluster made it.
+        const comparison = request['comparison'] as Comparison
+        const divergence = (request['divergence'] ?? null) as Comparison | null
+        this.#note(replicaOf(request), comparison.index, divergence, Number(request['tookMs']))
+        return Promise.resolve({})
+      },
+    }
+  }
+
+  async #compare(partition: string): Promise<Comparison> {
+    const { members, callReplica, isInUse } = this.#ports
+    if (!isInUse()) throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('comparisons'))
+    const replica = this.#replica(partition)
+    const { configuration, voters, appliedIndex } = replica.status()
+    const ids = memberIds(configuration)
+    if (ids.length < 2 || !replica.digests.isSupported) {
+      this.#note(replica, appliedIndex, null, 0)
+      return compareDigests(partition, appliedIndex, [])
+    }
+    const request = { partition, id: randomBytes(16).toString('hex') }
+    const expecting = ids.map((id) =>
+      callReplica(id, { ...request, call: 'expect-mark' }, expectTimeoutMs),
+    )
+    await Promise.allSettled(expecting)
+    const index = await replica.digests.mark(request.id)
+    const startMs = performance.now()
+    const digestOf = async (id: ReplicaId, at: number): Promise<ReplicaDigest> => {
+      const row = { node: members.get(id)?.node ?? `replica ${id}`, isVoter: voters.includes(id) }
+      try {
+        await expecting[at]
+        const { digest } = await callReplica(id, { ...request, call: 'digest' }, digestTimeoutMs)
+        return { ...row, digest: typeof digest === 'string' ? digest : null, problem: null }
+      } catch (error) {
+        return { ...row, digest: null, problem: messageOf(error) }
+      }
+    }
+    const digests = await Promise.all(ids.map(digestOf))
+    const comparison = compareDigests(
+      partition,
+      index,
+      digests.sort((a, b) => (a.node < b.node ? -1 : 1)),
+    )
+    const divergence = standingDivergence(this.#known.get(replica)?.divergence ?? null, comparison)
+    const tookMs = Math.round(performance.now() - startMs)
+    const note = { call: 'note-comparison', partition, comparison, divergence, tookMs }
+    await Promise.allSettled(ids.map((id) => callReplica(id, note, expectTimeoutMs)))
+    return comparison
+  }
+
+  #note(replica: Replica, index: number, divergence: Comparison | null, tookMs: number): void {
+    const { config, onProblem } = this.#ports
+    const wasKnown = (this.#known.get(replica)?.divergence ?? null) !== null
+    const intervalMs = Math.max(config.options.compareIntervalMs, restFactor * (tookMs - freeMs))
+    const waitMs = divergence === null ? intervalMs : Math.min(intervalMs, recheckMs + 20 * tookMs)
+    this.#known.set(replica, { index, nextMs: performance.now() + waitMs, divergence })
+    if (divergence === null || wasKnown) return
+    const { partition, differing } = divergence
+    const message = `the state of ${partition} differs on ${differing.join(', ')} at index ${index}; clustor why shows the remedy`
+    onProblem(new ClustorError('ERR_REPLICAS_DIFFER', message, { fields: { partition, index } }))
+  }
+
+  /** One partition at a time, so that a node with thousands of them is not busy with all at once. */
+  async #compareDue(): Promise<void> {
+    const { host, isInUse, signal } = this.#ports
+    if (!isInUse()) return
+    for (const replica of host.ofUser() as Replica[]) {
+      if (signal.aborted || !this.#isDue(replica)) continue
+      await this.compare(replica.name).catch(() => {
+        // Whatever keeps the mark from being committed has a reason of its own.
+        const { index = 0, divergence = null } = this.#known.get(replica) ?? {}
+        this.#note(replica, index, divergence, 0)
+      })
+    }
+  }
+
+  #isDue(replica: Replica): boolean {
+    const known = this.#known.get(replica)
+    if (known === undefined) this.#note(replica, 0, null, 0)
+    if (known === undefined || !replica.activity.leads || performance.now() < known.nextMs)
+      return false
+    return known.divergence !== null || replica.readLocal(() => null).appliedIndex > known.index
+  }
+
+  #replica(partition: string): Replica {
+    const found = this.#ports.host.get(partition)
+    if (found !== undefined) return found as Replica
+    const message = `${this.#ports.config.nodeId} does not run ${partition} at present`
+    throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition } })
+  }
+}

@@ -1,0 +1,110 @@
+/** Replaces diverged replicas with the state of another one (docs/explanation/divergence.md). */
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { ClustorError } from '../../base/errors.js'
+import type { Comparison } from '../../control-plane/comparison.js'
+import type { Replica } from '../../replica/replica.js'
+import { readText } from '../../transport/wire/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+import type { PeerHandlers } from '../peer-calls.js'
+
+/** The steps of a rebuild, which other nodes carry out. */
+export interface RebuildSteps {
+  compare(): Promise<Comparison>
+  /** Makes a node the leader. */
+  lead(node: string): Promise<unknown>
+  call(node: string, request: ControlMap): Promise<ControlMap>
+}
+
+const lookMs = 100
+const comparisonsMax = 5
+
+/** Rebuilds one replica at a time, so that the partition keeps its majority.
+ *  @param source the node whose state is kept; by default one of the majority.
+ *  @throws ERR_INVALID_ARGUMENT without a majority or a source; ERR_REPLICAS_DIFFER if they still differ afterwards. */
+export async function rebuildReplicas(
+  steps: RebuildSteps,
+  source: string | undefined,
+): Promise<{ readonly source: string | null; readonly rebuilt: readonly string[] }> {
+  const before = await steps.compare()
+  const { partition } = before
+  if (source === undefined && before.differing.length === 0) return { source: null, rebuilt: [] }
+  const kept = chooseSource(before, source)
+  const rebuilt = differingFrom(before, kept)
+  for (const node of rebuilt) {
+    await steps.lead(kept)
+    await steps.call(kept, { call: 'offer-snapshot', partition })
+    await steps.call(node, { call: 'rebuild', partition })
+  }
+  const after = rebuilt.length === 0 ? before : await compareAll(steps, [kept, ...rebuilt])
+  if (after.differing.length === 0) return { source: kept, rebuilt }
+  const message = `${rebuilt.join(', ')} got the state of ${kept}, but ${partition} differs again on ${after.differing.join(', ')}. Deploy a deterministic state machine, or one with a stateDigest if its snapshots are not canonical, and rebuild again`
+  throw new ClustorError('ERR_REPLICAS_DIFFER', message, { fields: { partition } })
+}
+
+/** A replica that has just been rebuilt may still be installing its snapshot. */
+async function compareAll(steps: RebuildSteps, nodes: readonly string[]): Promise<Comparison> {
+  for (let count = 1; ; count++) {
+    const comparison = await steps.compare()
+    const missing = comparison.replicas.find(
+      ({ node, problem }) => nodes.includes(node) && problem !== null,
+    )
+    if (missing === undefined) return comparison
+    if (count === comparisonsMax) {
+      const message = `the replicas were rebuilt, but ${missing.node} could not be compared: ${missing.problem}`
+      throw new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown' })
+    }
+    await pause(count * lookMs)
+  }
+}
+
+function chooseSource({ partition, replicas, majority }: Comparison, source?: string): string {
+  const candidates = replicas
+    .filter(({ digest, isVoter }) => digest !== null && isVoter)
+    .map(({ node }) => node)
+  const chosen = source ?? candidates.find((node) => majority.includes(node))
+  if (chosen !== undefined && candidates.includes(chosen)) return chosen
+  const cause =
+    source === undefined
+      ? `no state of ${partition} has a majority`
+      : `${source} is not a voter of ${partition} that could be compared`
+  const message = `${cause}; name the source whose state is to be kept: ${candidates.join(', ') || 'there is none'}`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition } })
+}
+
+function differingFrom({ replicas }: Comparison, source: string): string[] {
+  const wanted = replicas.find(({ node }) => node === source)?.digest
+  return replicas
+    .filter(({ digest }) => digest !== null && digest !== wanted)
+    .map(({ node }) => node)
+}
+
+/** What a node does for a rebuild. */
+export function rebuildHandlers(host: PartitionHost, signal: AbortSignal): PeerHandlers {
+  const replicaOf = (request: ControlMap): Promise<Replica> =>
+    host.whenOpen(readText(request, 'partition')) as Promise<Replica>
+  return {
+    'offer-snapshot': async (request) => {
+      await (await replicaOf(request)).offerOnlySnapshot().catch(unlessUnsupported)
+      return {}
+    },
+    rebuild: async (request) => {
+      const replica = await replicaOf(request)
+      // The copy that is set aside then holds the diverged state itself, which a replay might not give again.
+      await replica.snapshot().catch(unlessUnsupported)
+      host.replace(replica.name)
+      const isDone = (): boolean =>
+        host.repairs
+          .list()
+          .some(({ partition, state }) => partition === replica.name && state === 'done')
+      while (!isDone()) await pause(lookMs, undefined, { signal })
+      return {}
+    },
+  }
+}
+
+/** A machine without snapshots is rebuilt from the log. */
+function unlessUnsupported(error: unknown): void {
+  if (!(error instanceof ClustorError && error.code === 'ERR_SNAPSHOT_UNSUPPORTED')) throw error
+}
