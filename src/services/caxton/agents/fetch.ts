@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import type { Agent, Response } from 'undici'
+import type { Agent } from 'undici'
 import type { FetchAnswer } from '../sandbox/guest/bridge.js'
 import type { Call } from '../sandbox/protocol.js'
 import type { AgentPlan } from '../state/types.js'
@@ -11,6 +11,8 @@ export interface FetchOptions {
   readonly timeoutMs?: number
   /** Aborted when the agent no longer wants the answer. */
   readonly signal?: AbortSignal
+  /** Replaces the network in the test harness. */
+  readonly transport?: typeof fetch
   /** Hears the text of a successful response of unknown length while it arrives. */
   readonly onPart?: ((part: FetchAnswer & { readonly body: string }) => void) | undefined
 }
@@ -23,18 +25,24 @@ const bodyBytesMax = 8 * 1024 * 1024
 /** Unlike the default one, it does not give up on a silent server after five minutes. */
 let dispatcher: Agent | undefined
 
+/** `fetch` over that dispatcher. It takes no `Request`. */
+export const networkFetch: typeof fetch = async (url, init) => {
+  const undici = await import('undici')
+  dispatcher ??= new undici.Agent({ headersTimeout: 0, bodyTimeout: 0 })
+  const options = { ...(init as object), dispatcher }
+  return (await undici.fetch(url as URL, options)) as unknown as Response
+}
+
 /** Calls a host that the agent was granted, and adds the secret headers for it. @throws for any other host. */
 export async function fetchGranted(
   agent: Pick<AgentPlan, 'name' | 'hosts' | 'secrets'>,
   call: FetchCall,
   idempotencyKey: string,
-  { timeoutMs = defaultTimeoutMs, signal, onPart }: FetchOptions = {},
+  { timeoutMs = defaultTimeoutMs, signal, onPart, transport = networkFetch }: FetchOptions = {},
 ): Promise<unknown> {
   const url = new URL(call.url)
   const headers = grantedHeaders(agent, url, call.headers)
   if (!headers.has('idempotency-key')) headers.set('idempotency-key', idempotencyKey)
-  const undici = await import('undici')
-  dispatcher ??= new undici.Agent({ headersTimeout: 0, bodyTimeout: 0 })
   const ended = new AbortController()
   const abort = (): void => ended.abort()
   const timer = setTimeout(
@@ -44,14 +52,13 @@ export async function fetchGranted(
   signal?.addEventListener('abort', abort)
   try {
     signal?.throwIfAborted()
-    const response = await undici.fetch(url, {
+    const response = await transport(url, {
       method: call.method,
       headers: [...headers],
       body: call.base64 === undefined ? call.body : Buffer.from(call.base64, 'base64'),
       // A granted host must not lead to another one.
       redirect: 'manual',
       signal: ended.signal,
-      dispatcher,
     })
     const head = headOf(response)
     const bytes = await readBody(response, url, onPart)

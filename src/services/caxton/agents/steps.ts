@@ -1,11 +1,17 @@
 /** The kinds of step in a journal. Questions to other agents are not here: the log itself carries them. */
 import { isRecord } from '../base/json.js'
+import type { Settings } from '../config/settings.js'
+import { performRemote } from '../remote/step.js'
 import type { Call, CallerQuestion } from '../sandbox/protocol.js'
 import type { Agent, Message } from '../state/types.js'
+import { grantedHeaders, networkFetch } from './fetch.js'
 import type { fetchGranted } from './fetch.js'
 
 /** How a node reaches the world outside the log. */
 export interface StepPorts {
+  readonly settings: Pick<Settings, 'node.fetch_timeout'>
+  /** Replaces the network for the MCP and A2A clients, in the test harness. */
+  readonly transport?: typeof fetch
   readonly fetch: typeof fetchGranted
   readonly callers: { ask(message: Message, question: CallerQuestion): Promise<unknown> }
 }
@@ -42,6 +48,16 @@ const steps: { readonly [Op in OutsideCall['op']]: StepKind<OutsideCall & { op: 
       const status = isRecord(value) ? Number(value.status) : 0
       return status === 408 || status === 429 || status >= 500
     },
+  },
+  remote: {
+    perform: (call, { ports, agent, key, signal }) =>
+      performRemote(call, {
+        transport: ports.transport ?? networkFetch,
+        headersFor: (url, given) => grantedHeaders(agent, url, given),
+        timeoutMs: ports.settings['node.fetch_timeout'],
+        key,
+        signal,
+      }),
   },
   sleep: {
     perform: ({ ms }, { signal }) =>

@@ -2,9 +2,10 @@ import { fileURLToPath } from 'node:url'
 import type { GivenAgent } from '../agents/deploy.js'
 import { ConfigError } from '../config/config.js'
 import { reasonOf } from '../network/peers.js'
-import type { Remote, RemoteAnswer, RemoteFetch } from '../remote/http.js'
-import { listTools } from '../remote/mcp.js'
+import type { Connection } from '../remote/calls.js'
 import { bundle } from './bundle.js'
+
+const discoveryTimeoutMs = 30_000
 
 export const isRemote = (source: string): boolean => /^https?:\/\//.test(source)
 
@@ -12,62 +13,53 @@ export const isRemote = (source: string): boolean => /^https?:\/\//.test(source)
  *  alone. */
 export async function readRemote(
   url: string,
-  flags: { readonly name?: string; readonly header?: readonly string[] },
+  flags: { readonly name?: string; readonly header?: readonly string[]; readonly fast?: boolean },
 ): Promise<GivenAgent> {
   const headers = readHeaders(flags.header ?? [])
-  const card = await findCard(url, headers)
-  const { origin, hostname } = new URL(card ?? url)
-  const [kind, given] =
-    card === null
-      ? ['mcp', [{ url, headers: {} }, await toolsOf({ url, headers })]]
-      : ['a2a', [{ url: card, headers: { 'a2a-version': '1.0' } }]]
-  const text = `import { ${kind}Agent } from './${kind}.js'
-const agent = ${kind}Agent(...${JSON.stringify(given)})
+  const { kind, endpoint, given } = await discover(url, connectionWith(headers)).catch(
+    (error: unknown) => {
+      const { cause, message } = error as Error
+      const reason = cause === undefined ? message : reasonOf(error)
+      throw new ConfigError(`${url} is neither an A2A agent nor an MCP server: ${reason}`)
+    },
+  )
+  const { origin, hostname } = new URL(endpoint)
+  if (origin !== new URL(url).origin && Object.keys(headers).length > 0)
+    console.error(`note: the agent card names ${origin}, which will receive the --header values`)
+  const text = `import { ${kind}Agent } from './proxy.js'
+const agent = ${kind}Agent(...${JSON.stringify([...given, { hasState: flags.fast !== true }])})
 export default agent.handle
 export const tools = agent.tools`
   const folder = fileURLToPath(new URL('../remote', import.meta.url))
   return {
     name: flags.name ?? hostname.replace(/[^a-zA-Z0-9._-]/g, ''),
-    description: `${kind === 'mcp' ? 'the MCP server' : 'the A2A agent'} at ${card ?? url}`,
+    description: `${kind === 'mcp' ? 'the MCP server' : 'the A2A agent'} at ${endpoint}`,
     hosts: [origin],
     secrets: { [origin]: headers },
     code: await bundle(url, { stdin: { contents: text, resolveDir: folder } }),
   }
 }
 
-const plainFetch: RemoteFetch = async (url, options): Promise<RemoteAnswer> => {
-  const response = await fetch(url, { ...options, signal: AbortSignal.timeout(10_000) })
-  const { ok, status } = response
-  const headers = Object.fromEntries(response.headers)
-  return { ok, status, headers, body: await response.text() }
+/** The SDKs are loaded here, so that other commands start without them. */
+async function discover(
+  url: string,
+  connection: Connection,
+): Promise<{ kind: 'a2a' | 'mcp'; endpoint: string; given: unknown[] }> {
+  const { findEndpoint } = await import('../remote/a2a.js')
+  const found = await findEndpoint(url, connection)
+  if (found !== null) return { kind: 'a2a', endpoint: new URL(found.url).href, given: [found] }
+  const { listTools } = await import('../remote/mcp.js')
+  return { kind: 'mcp', endpoint: url, given: [url, await listTools(url, connection)] }
 }
 
-async function toolsOf(remote: Remote): ReturnType<typeof listTools> {
-  try {
-    return await listTools(plainFetch, remote)
-  } catch (error) {
-    throw new ConfigError(
-      `${remote.url} is neither an A2A agent nor an MCP server: ${reasonOf(error)}`,
-    )
-  }
-}
-
-interface Card {
-  readonly supportedInterfaces?: readonly {
-    readonly url: string
-    readonly protocolBinding: string
-  }[]
-}
-
-/** @returns where an A2A agent takes JSON-RPC; null when there is no card of one. */
-async function findCard(url: string, headers: Record<string, string>): Promise<string | null> {
-  const place = `${url.replace(/\/$/, '')}/.well-known/agent-card.json`
-  const response = await fetch(place, { headers }).catch(() => null)
-  if (response?.ok !== true) return null
-  const card = (await response.json().catch(() => null)) as Card | null
-  const known = card?.supportedInterfaces?.find(({ protocolBinding: by }) => by === 'JSONRPC')
-  return known?.url ?? null
-}
+const connectionWith = (secrets: Readonly<Record<string, string>>): Connection => ({
+  signal: AbortSignal.timeout(discoveryTimeoutMs),
+  fetch: (target, init) => {
+    const headers = new Headers(init?.headers)
+    for (const [name, value] of Object.entries(secrets)) headers.set(name, value)
+    return fetch(target, { ...init, headers })
+  },
+})
 
 function readHeaders(given: readonly string[]): Record<string, string> {
   return Object.fromEntries(

@@ -32,6 +32,7 @@ interface DeliveryPorts {
   readonly logs: AgentLogs
   readonly callers: Callers
   readonly fetch: typeof fetchGranted
+  readonly transport?: typeof fetch
   /** The newest format that all nodes can apply. */
   readonly format: () => Format
   readonly isStopped: () => boolean

@@ -12,7 +12,8 @@ import { readQuestion } from '../messages/intake.js'
 import type { Agent, Prompt, Resource } from '../state/types.js'
 import { askAgent, contentOf } from './exchange.js'
 import type { Visit } from './exchange.js'
-import { publicName, textOf } from './tools.js'
+import { publicNames } from './names.js'
+import { textOf } from './tools.js'
 
 /** Something of an agent, with the name or URI by which clients know it. */
 interface Offered<Offer> {
@@ -23,10 +24,12 @@ interface Offered<Offer> {
 
 const completionsMax = 100
 
-export const offeredPrompts = (agents: readonly Agent[]): Offered<Prompt>[] =>
-  agents.flatMap(({ name: agent, prompts = [] }) =>
-    prompts.map((offer) => ({ id: publicName(`${agent}_${offer.name}`), agent, offer })),
+export function offeredPrompts(agents: readonly Agent[]): Offered<Prompt>[] {
+  const publicName = publicNames()
+  return agents.flatMap(({ name: agent, prompts = [] }) =>
+    prompts.map((offer) => ({ id: publicName(agent, offer.name), agent, offer })),
   )
+}
 
 export const offeredResources = (agents: readonly Agent[]): Offered<Resource>[] =>
   agents.flatMap(({ name: agent, resources = [] }) =>

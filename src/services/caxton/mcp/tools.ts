@@ -10,6 +10,7 @@ import { isRecord, isText } from '../base/json.js'
 import type { Agent } from '../state/types.js'
 import { askAgent } from './exchange.js'
 import type { Visit } from './exchange.js'
+import { publicNames } from './names.js'
 
 /** A tool as MCP clients see it, and what the agent gets when it is called. */
 interface OfferedTool {
@@ -29,6 +30,7 @@ const messageSchema = {
 
 /** Every agent is a tool that takes a message, and so is each tool that an agent exports. */
 export function offeredTools(agents: readonly Agent[]): OfferedTool[] {
+  const publicName = publicNames()
   return agents.flatMap(({ name: agent, description, tools }) => [
     {
       name: publicName(agent),
@@ -38,7 +40,7 @@ export function offeredTools(agents: readonly Agent[]): OfferedTool[] {
       contentOf: ({ message }) => message,
     },
     ...tools.map((tool) => ({
-      name: publicName(`${agent}_${tool.name}`),
+      name: publicName(agent, tool.name),
       agent,
       description: tool.description ?? `${tool.name} of the agent ${agent}`,
       inputSchema: tool.inputSchema ?? anySchema,
@@ -49,9 +51,6 @@ export function offeredTools(agents: readonly Agent[]): OfferedTool[] {
     })),
   ])
 }
-
-/** Names of tools have letters, digits, dashes and underscores only. */
-export const publicName = (name: string): string => name.replace(/[^a-zA-Z0-9_-]/g, '_')
 
 /** What a model can put right, such as wrong arguments or a full mailbox, is a result with `isError`. */
 export async function callTool(
@@ -74,6 +73,7 @@ export async function callTool(
       { receiver: tool.agent, content: tool.contentOf(given) },
       ({ content, performative }) => ({
         content: partsOf(content),
+        ...structuredOf(content),
         isError: performative === 'failure' || (isRecord(content) && content.isError === true),
       }),
     )
@@ -82,6 +82,11 @@ export async function callTool(
     throw error
   }
 }
+
+const structuredOf = (answer: unknown): Pick<CallToolResult, 'structuredContent'> =>
+  isRecord(answer) && Array.isArray(answer.content) && isRecord(answer.structuredContent)
+    ? { structuredContent: answer.structuredContent }
+    : {}
 
 const refusal = (text: string): CallToolResult => ({ content: partsOf(text), isError: true })
 

@@ -1,41 +1,116 @@
-import type { Remote, RemoteFetch } from './http.js'
-import { callRemote } from './http.js'
+/** The A2A client, for versions 1.0 and 0.3. It runs on the node, and in the command that deploys a proxy. */
+import { setTimeout as delay } from 'node:timers/promises'
+import { AgentCard, SendMessageRequest, TaskState, taskStateToJSON } from '@a2a-js/sdk'
+import type { Message, Task } from '@a2a-js/sdk'
+import {
+  ClientFactory,
+  DefaultAgentCardResolver,
+  JsonRpcTransportFactory,
+  RestTransportFactory,
+} from '@a2a-js/sdk/client'
+import type { Client } from '@a2a-js/sdk/client'
+import { A2AError } from '@a2a-js/sdk/errors'
+import { isText } from '../base/json.js'
+import type { A2aCall, A2aEndpoint, A2aOutcome, Connection } from './calls.js'
+import { contentOfParts, includesJson, partsOfContent } from './parts.js'
 
-interface Message {
-  readonly message_id: string
-  readonly conversation_id: string
-  readonly content: unknown
-}
+const legacyCompat = { enabled: true }
+const bindings = ['JSONRPC', 'HTTP+JSON']
+const pollMsMin = 100
+const pollMsMax = 2_000
 
-interface Parts {
-  readonly parts?: readonly { readonly text?: string }[]
-}
-
-/** What an agent answers: a message, or a task with what it made. */
-interface Sent {
-  readonly message?: Parts
-  readonly task?: {
-    readonly artifacts?: readonly Parts[]
-    readonly status?: { readonly message?: Parts }
+/** @returns null when there is no agent card below the URL. @throws when the card offers no interface over HTTP. */
+export async function findEndpoint(
+  url: string,
+  connection: Connection,
+): Promise<A2aEndpoint | null> {
+  const found = await readCard(url, connection).catch(() => null)
+  if (found === null || found.supportedInterfaces.length === 0) return null
+  const usable = bindings.flatMap((binding) =>
+    found.supportedInterfaces.filter((each) => each.protocolBinding.toUpperCase() === binding),
+  )
+  const chosen = usable.find(({ protocolVersion }) => protocolVersion.startsWith('1.')) ?? usable[0]
+  if (chosen === undefined)
+    throw new Error(`its agent card offers neither ${bindings.join(' nor ')}`)
+  return {
+    ...chosen,
+    protocolVersion: chosen.protocolVersion === '' ? '1.0' : chosen.protocolVersion,
+    inputModes: found.defaultInputModes,
+    outputModes: found.defaultOutputModes,
   }
 }
 
-/** An agent that is an A2A agent elsewhere: messages go there, in the same conversation. */
-export const a2aAgent = (remote: Remote): object => ({
-  handle: async (message: Message, ctx: { readonly fetch: RemoteFetch }): Promise<string> => {
-    const { content, message_id: id, conversation_id: contextId } = message
-    // A repetition has the same id, and none that the other side may know already when it is of this cluster.
-    const messageId = `${id}-sent`
-    const text = typeof content === 'string' ? content : JSON.stringify(content)
-    const sent = { messageId, contextId, role: 'ROLE_USER', parts: [{ text }] }
-    const request = { method: 'SendMessage', params: { message: sent }, id: 1 }
-    return textOf((await callRemote(ctx.fetch, remote, request)).result as Sent)
-  },
-  tools: {},
-})
+/** Fields that are required but not needed here may be missing. */
+async function readCard(url: string, { fetch, signal }: Connection): Promise<AgentCard | null> {
+  const place = `${url.replace(/\/$/, '')}/.well-known/agent-card.json`
+  const response = await fetch(place, { headers: { 'a2a-version': '1.0' }, signal })
+  if (!response.ok) return null
+  const lists = { defaultInputModes: [], defaultOutputModes: [] }
+  const card = { capabilities: {}, ...lists, ...((await response.json()) as object), skills: [] }
+  return AgentCard.fromJSON(new DefaultAgentCardResolver({ legacyCompat }).normalizeAgentCard(card))
+}
 
-function textOf({ message, task }: Sent): string {
-  const made = [message, ...(task?.artifacts ?? [])]
-  const said = made.some((one) => one !== undefined) ? made : [task?.status?.message]
-  return said.flatMap((one) => one?.parts?.map(({ text = '' }) => text) ?? []).join('\n')
+/** Sends a message and follows its task until that ends or needs input. What the agent reports is an outcome, and is not tried again.
+ *  @throws when the agent gave no answer. */
+export async function sendMessage(call: A2aCall, connection: Connection): Promise<A2aOutcome> {
+  const { messageId, contextId, taskId, inputModes, outputModes } = call
+  const client = await clientOf(call, connection)
+  const request = SendMessageRequest.fromJSON({
+    message: { messageId, contextId, taskId, role: 'ROLE_USER' },
+    configuration: { acceptedOutputModes: outputModes },
+  })
+  const acceptsJson = inputModes.length === 0 || includesJson(inputModes)
+  request.message?.parts.push(...partsOfContent(call.content, { acceptsJson }))
+  let sent: Message | Task
+  try {
+    sent = await client.sendMessage(request, { signal: connection.signal })
+  } catch (error) {
+    if (!isRefusal(error)) throw error
+    return { content: null, failure: { error: error.message, state: 'rejected' } }
+  }
+  if ('messageId' in sent) return { content: contentOfParts(sent.parts, '\n') }
+  return outcomeOf(await follow(client, sent, connection))
+}
+
+function clientOf(endpoint: A2aEndpoint, { fetch: fetchImpl }: Connection): Promise<Client> {
+  const options = { fetchImpl, legacyCompat }
+  // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- The SDK declares its options as classes, but does not export them all.
+  const transports = [new JsonRpcTransportFactory(options), new RestTransportFactory(options)]
+  const card = AgentCard.fromJSON({ supportedInterfaces: [endpoint] })
+  return new ClientFactory({ transports }).createFromAgentCard(card)
+}
+
+/** The SDK reports an overloaded or broken HTTP server as an A2AError too. */
+function isRefusal(error: unknown): error is A2AError {
+  const { statusCode = 400 } = error as { statusCode?: number }
+  return error instanceof A2AError && statusCode < 500 && statusCode !== 429
+}
+
+/** @returns the task as it was last seen, when the deadline comes first. The message is delivered, so a failed poll does not throw. */
+async function follow(client: Client, first: Task, { signal }: Connection): Promise<Task> {
+  const running = [TaskState.TASK_STATE_SUBMITTED, TaskState.TASK_STATE_WORKING]
+  let task = first
+  let pauseMs = pollMsMin
+  while (running.some((state) => state === task.status?.state) && !signal.aborted) {
+    const known = task
+    task = await delay(pauseMs, undefined, { signal })
+      .then(() => client.getTask({ id: known.id, tenant: '' }, { signal }))
+      .catch(() => known)
+    pauseMs = Math.min(2 * pauseMs, pollMsMax)
+  }
+  return task
+}
+
+function outcomeOf({ id, contextId, status, artifacts }: Task): A2aOutcome {
+  const said = contentOfParts(status?.message?.parts ?? [], '\n')
+  const made = artifacts.flatMap(({ parts }) => parts)
+  const content = made.length === 0 ? said : contentOfParts(made, '\n')
+  if (status?.state === TaskState.TASK_STATE_COMPLETED) return { content }
+  const state = taskStateToJSON(status?.state ?? TaskState.TASK_STATE_UNSPECIFIED)
+    .replace('TASK_STATE_', '')
+    .replace('_', '-')
+    .toLowerCase()
+  const reason = said === '' ? '' : `: ${isText(said) ? said : JSON.stringify(said)}`
+  const error = `the remote task is in state ${state}${reason}`
+  return { content, failure: { error, state, task_id: id, context_id: contextId } }
 }

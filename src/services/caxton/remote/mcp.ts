@@ -1,67 +1,72 @@
-import type { Remote, RemoteFetch } from './http.js'
-import { callRemote } from './http.js'
+/** The MCP client. It runs on the node, and in the command that deploys a proxy. */
+import { isDeepStrictEqual } from 'node:util'
+import { Client, ProtocolError, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
+import type { CallToolResult, RequestOptions } from '@modelcontextprotocol/client'
+import { version } from '../version.js'
+import type { Connection, McpCall, RemoteTool } from './calls.js'
 
-const protocolVersion = '2025-06-18'
+/** The connection's signal is the only deadline; the SDK would give up after a minute. */
+const noTimeoutMs = 2 ** 31 - 1
+const goodbyeMs = 2_000
 
-/** A tool as a server lists it. */
-export interface RemoteTool {
-  readonly name: string
-  readonly description?: string
-  readonly inputSchema: object
+/** The tools of all pages. */
+export function listTools(url: string, connection: Connection): Promise<RemoteTool[]> {
+  return inSession(url, connection, async (client, options) => {
+    const { tools } = await client.listTools(undefined, options)
+    return tools.map(({ name, description, inputSchema }) => ({ name, description, inputSchema }))
+  })
 }
 
-/** Greets an MCP server. @returns how to speak to it from then on. */
-async function greet(fetch: RemoteFetch, remote: Remote): Promise<Remote> {
-  const clientInfo = { name: 'caxton', version: '1' }
-  const params = { protocolVersion, capabilities: {}, clientInfo }
-  const { headers } = await callRemote(fetch, remote, { method: 'initialize', params, id: 0 })
-  const session = headers['mcp-session-id']
-  const greeted = {
-    url: remote.url,
-    headers: {
-      ...remote.headers,
-      'mcp-protocol-version': protocolVersion,
-      ...(session === undefined ? {} : { 'mcp-session-id': session }),
+/** An error that the server reports is a result with `isError`: the tool may have had its effect, so it must not run again.
+ *  @throws when the server gave no answer. */
+export function callTool(call: McpCall, connection: Connection): Promise<unknown> {
+  const params = { name: call.tool, arguments: call.arguments as Record<string, unknown> }
+  return inSession(call.url, connection, (client, options) =>
+    client.callTool(params, options).then(contentOf, (error: unknown) => {
+      if (!(error instanceof ProtocolError)) throw error
+      return { content: [{ type: 'text', text: error.message }], isError: true }
+    }),
+  )
+}
+
+async function inSession<Result>(
+  url: string,
+  { fetch, signal }: Connection,
+  use: (client: Client, options: RequestOptions) => Promise<Result>,
+): Promise<Result> {
+  const client = new Client({ name: 'caxton', version }, { versionNegotiation: { mode: 'auto' } })
+  const transport = new StreamableHTTPClientTransport(new URL(url), {
+    // The session is also ended after the deadline, but the result does not wait long for that.
+    fetch: (target, init = {}) => {
+      const end = init.method === 'DELETE' ? AbortSignal.timeout(goodbyeMs) : signal
+      return fetch(target, { ...init, signal: AbortSignal.any([end, init.signal ?? end]) })
     },
+  })
+  const options = { signal, timeout: noTimeoutMs }
+  try {
+    await client.connect(transport, options)
+    return await use(client, options)
+  } finally {
+    await transport.terminateSession().catch(() => undefined)
+    await client.close()
   }
-  await callRemote(fetch, greeted, { method: 'notifications/initialized', params: {} })
-  return greeted
 }
 
-export async function listTools(fetch: RemoteFetch, remote: Remote): Promise<RemoteTool[]> {
-  const greeted = await greet(fetch, remote)
-  const { result } = await callRemote(fetch, greeted, { method: 'tools/list', params: {}, id: 1 })
-  return (result as { readonly tools: RemoteTool[] }).tools
-}
-
-interface ToolResult {
-  readonly isError?: boolean
-  readonly content: readonly { readonly type: string; readonly text?: string }[]
-}
-
-async function callTool(
-  fetch: RemoteFetch,
-  remote: Remote,
-  params: { readonly name: string; readonly arguments: unknown },
-): Promise<unknown> {
-  const greeted = await greet(fetch, remote)
-  const { result } = await callRemote(fetch, greeted, { method: 'tools/call', params, id: 1 })
-  const { content, isError } = result as ToolResult
+/** A result that is one text is that text. */
+function contentOf({ content, structuredContent, isError }: CallToolResult): unknown {
   const [first] = content
-  const text = content.map((part) => part.text ?? '').join('\n')
-  if (isError === true) throw new Error(text)
-  return content.length === 1 && first?.type === 'text' ? text : { content }
+  if (isError === true) return { content, structuredContent, isError }
+  const isOnlyText =
+    content.length === 1 && first?.type === 'text' && addsNothing(structuredContent, first.text)
+  return isOnlyText ? first.text : { content, structuredContent }
 }
 
-/** An agent that is an MCP server elsewhere: its tools are the agent's. A plain message is answered with what there is. */
-export function mcpAgent(remote: Remote, tools: readonly RemoteTool[]): object {
-  const run =
-    (name: string) =>
-    (given: unknown, ctx: { readonly fetch: RemoteFetch }): Promise<unknown> =>
-      callTool(ctx.fetch, remote, { name, arguments: given })
-  const offered = tools.map(({ name, description = '' }) => `${name}: ${description}`)
-  return {
-    handle: () => `Call one of my tools:\n${offered.join('\n')}`,
-    tools: Object.fromEntries(tools.map((tool) => [tool.name, { ...tool, run: run(tool.name) }])),
+/** Servers repeat structured content as text, and some wrap a text in `{ result }`. */
+function addsNothing(structured: unknown, text: string): boolean {
+  if (structured === undefined || isDeepStrictEqual(structured, { result: text })) return true
+  try {
+    return isDeepStrictEqual(structured, JSON.parse(text))
+  } catch {
+    return false
   }
 }

@@ -8,6 +8,7 @@ import {
   isTooDeep,
   weightOf,
 } from '../base/json.js'
+import { isRemoteCall } from '../remote/step.js'
 import type { StateChange } from '../state/commands.js'
 import { contentBytesMax, isPerformative } from '../state/types.js'
 import type { Offers } from '../state/types.js'
@@ -120,6 +121,7 @@ const isChange = (change: unknown): boolean =>
 
 function isCall(call: unknown): boolean {
   if (!isRecord(call) || !Number.isInteger(call.id)) return false
+  if (call.op === 'remote') return isRemoteCall(call)
   if (call.op === 'sleep') return Number.isFinite(call.ms)
   if (call.op === 'ask') return isId(call.to) && call.content !== undefined
   return (

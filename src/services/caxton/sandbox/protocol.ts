@@ -1,3 +1,4 @@
+import type { RemoteCall } from '../remote/calls.js'
 import type { StateChange } from '../state/commands.js'
 import type { AgentKind, Limits, Message, Offers, Performative } from '../state/types.js'
 
@@ -48,6 +49,7 @@ export interface Output {
 /** What an agent waits for in the middle of a turn. */
 export type Call =
   | (CallerQuestion & { readonly id: number })
+  | (RemoteCall & { readonly id: number; readonly op: 'remote' })
   | { readonly id: number; readonly op: 'sleep'; readonly ms: number }
   | { readonly id: number; readonly op: 'ask'; readonly to: string; readonly content: unknown }
   | {

@@ -1,0 +1,84 @@
+/** Runs a proxy's call on the node, within the hosts that the agent was granted. */
+import { isListOf, isText } from '../base/json.js'
+import type { Connection, RemoteCall } from './calls.js'
+
+interface Reach {
+  readonly transport: typeof fetch
+  /** For the whole call. */
+  readonly timeoutMs: number
+  /** Adds the agent's secrets. @throws for a host that it was not granted. */
+  readonly headersFor: (url: URL, given: Headers) => Headers
+  /** The same for every try of this step. */
+  readonly key: string
+  readonly signal: AbortSignal
+}
+
+/** A result is stored in the log. */
+const responseBytesMax = 4 * 1024 * 1024
+
+/** The SDKs are loaded on first use, so a node without proxies does not pay for them. */
+export async function performRemote(call: RemoteCall, reach: Reach): Promise<unknown> {
+  const ended = new AbortController()
+  const { signal, timeoutMs } = reach
+  const abort = (): void => ended.abort(signal.reason)
+  const expire = (): void =>
+    ended.abort(new Error(`no answer within ${timeoutMs} ms (node.fetch_timeout)`))
+  const timer = setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1))
+  signal.addEventListener('abort', abort)
+  const connection = connectionOf(reach, ended)
+  try {
+    signal.throwIfAborted()
+    return await (call.protocol === 'mcp'
+      ? (await import('./mcp.js')).callTool(call, connection)
+      : (await import('./a2a.js')).sendMessage(call, connection))
+  } catch (error) {
+    const { message, cause } = (connection.signal.reason ?? error) as Error
+    const detail = cause instanceof Error ? ` (${cause.message})` : ''
+    throw new Error(`${call.url}: ${message.slice(0, 500)}${detail}`, { cause: error })
+  } finally {
+    clearTimeout(timer)
+    signal.removeEventListener('abort', abort)
+  }
+}
+
+/** Whether what a sandbox sent is a call. Any agent can send one, not only a proxy. */
+export function isRemoteCall(call: Readonly<Record<string, unknown>>): boolean {
+  if (call.protocol === 'mcp') return isText(call.url) && isText(call.tool)
+  const { url, protocolBinding, protocolVersion, messageId, contextId } = call
+  return (
+    call.protocol === 'a2a' &&
+    isListOf([url, protocolBinding, protocolVersion, messageId, contextId], isText) &&
+    isListOf(call.inputModes, isText) &&
+    isListOf(call.outputModes, isText)
+  )
+}
+
+function connectionOf({ transport, headersFor, key }: Reach, ended: AbortController): Connection {
+  let posts = 0
+  return {
+    signal: ended.signal,
+    fetch: async (target, init = {}) => {
+      const url = new URL(target instanceof Request ? target.url : target)
+      const headers = headersFor(url, new Headers(init.headers))
+      if (init.method === 'POST') headers.set('idempotency-key', `${key}-${(posts += 1)}`)
+      // A granted host must not lead to another one.
+      const response = await transport(url, { ...init, headers: [...headers], redirect: 'manual' })
+      if (response.body === null) return response
+      return new Response(response.body.pipeThrough(limitBytes(ended)), response)
+    },
+  }
+}
+
+/** Aborts the whole call, since an SDK would answer a broken stream by connecting again. */
+function limitBytes(call: AbortController): TransformStream<Uint8Array, Uint8Array> {
+  let bytes = 0
+  return new TransformStream({
+    transform(chunk, stream) {
+      bytes += chunk.length
+      if (bytes > responseBytesMax)
+        call.abort(new Error(`its response has more than ${responseBytesMax} bytes`))
+      call.signal.throwIfAborted()
+      stream.enqueue(chunk)
+    },
+  })
+}
