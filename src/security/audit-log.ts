@@ -7,7 +7,7 @@ import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { ClustorError, messageOf } from '../base/errors.js'
-import { replaceFile } from '../os/replace-file.js'
+import { replaceFile, syncDirectory } from '../os/replace-file.js'
 import type { BreakGlass } from './break-glass.js'
 import type { CallerRole } from './identity.js'
 
@@ -56,7 +56,7 @@ export interface OpenedAuditLog {
 /** The log of one node, open for more. */
 export class AuditLog {
   readonly #path: string
-  readonly #file: FileHandle
+  #file: FileHandle
   readonly #node: string
   #previous: string
   /** Where the last whole line ends, while a failed write may have left a part of one behind it. */
@@ -119,6 +119,8 @@ export class AuditLog {
     const line = JSON.stringify(record)
     try {
       if (this.#tornAt !== null) await this.#truncate(this.#tornAt)
+      this.#tornAt = null
+      await this.#reopenIfMoved()
       this.#tornAt = (await this.#file.stat()).size
       await this.#file.appendFile(`${line}\n`)
       await this.#file.datasync()
@@ -127,6 +129,15 @@ export class AuditLog {
       throw cannotWrite('the audit log', cause)
     }
     this.#previous = hashOf(line)
+  }
+
+  /** After a rotation the chain continues in a new file of the usual name. */
+  async #reopenIfMoved(): Promise<void> {
+    const [held, named] = await Promise.all([this.#file.stat(), stat(this.#path).catch(() => null)])
+    if (named?.ino === held.ino && named.dev === held.dev) return
+    const old = this.#file
+    this.#file = await open(this.#path, 'a', 0o600)
+    await Promise.all([old.close(), syncDirectory(path.dirname(this.#path))])
   }
 
   /** On Windows a handle that appends may not truncate. */

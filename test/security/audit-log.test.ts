@@ -1,4 +1,4 @@
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import {
@@ -111,4 +111,17 @@ mountingTest('a line that a full disk tore does not spoil the next one', async (
   await log.close()
 
   t.like(await verifyAuditLog(file), { lines: 2, brokenAt: null })
+})
+
+test('after the file was renamed, the chain continues in a new one', async (t) => {
+  const file = await logOf(t, 'a')
+  const { log } = await AuditLog.open(file, 'n1')
+  renameSync(file, `${file}.1`)
+
+  await log.write(removal('b'))
+  await log.close()
+
+  const old = await verifyAuditLog(`${file}.1`)
+  t.is(old.lines, 1)
+  t.like(await readAuditLog(file), [{ previous: old.head, arguments: { node: 'b' } }])
 })
