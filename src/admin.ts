@@ -34,7 +34,13 @@ export type {
 } from './console/page-facts.js'
 export type { Mark, MarkKind, Message, Picture, Track } from './console/picture.js'
 export type { Caller } from './security/identity.js'
-export type { Explain, Explanations, Reason } from './telemetry/explanations.js'
+export type {
+  Explain,
+  Explanations,
+  ProgramCommands,
+  Reason,
+  ReasonRank,
+} from './telemetry/explanations.js'
 export type {
   Health,
   HealthCheck,

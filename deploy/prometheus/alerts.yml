@@ -16,7 +16,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Half of the nodes or more do not answer.'
-          description: 'Without a majority nothing is written. If they are lost for good: clustor recover compare.'
+          description: 'Without a majority nothing is written. clustor why prints the remedy.'
 
       - alert: ClustorPartitionWithoutLeader
         expr: max by (job, partition) (clustor_partition_leader) == 0

@@ -1,4 +1,5 @@
 import { ClustorError } from '../base/errors.js'
+import { flatten, rankReasons } from '../telemetry/ranking.js'
 import type { AdminRequest } from './http.js'
 import { parameter, readRoute } from './route.js'
 import type { Route } from './route.js'
@@ -6,9 +7,11 @@ import type { AdminSubject, PlainPartition } from './subject.js'
 
 /** What the node and its partitions are doing. */
 export function statusRoutes(subject: AdminSubject): readonly Route[] {
-  const why = async (request: AdminRequest): Promise<object> => ({
-    reasons: await subject.why.reasons(parameter(request, 'subject')),
-  })
+  const why = async (request: AdminRequest): Promise<object> => {
+    const reasons = await subject.why.reasons(parameter(request, 'subject'))
+    const { node: toldBy } = subject
+    return { reasons: flatten(rankReasons(reasons.map((reason) => ({ ...reason, toldBy })))) }
+  }
   return [
     readRoute('/v1/status', "This node's identity, addresses and peer connections.", () =>
       subject.status(),

@@ -15,6 +15,8 @@ export interface AdminSubject {
   /** Option adminRequestsMax. */
   readonly requestsMax: number
   readonly health: HealthChecks
+  /** The name of the node. */
+  readonly node: string
   readonly why: Explanations
   /** What the program around the node adds to the console. */
   readonly pages: ConsolePages

@@ -101,6 +101,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'log reencrypt': ['clustor log reencrypt data/n1/default --keys keys.json'],
   'recover compare': ['clustor recover compare data/n1 data/n3'],
   'recover force': ['clustor recover force data/n1'],
+  'recover set-aside': ['clustor recover set-aside data/n3'],
   'keys create': ['clustor keys create keys.json'],
   'keys status': ['clustor keys status'],
   'keys activate': ['clustor keys activate', 'clustor keys activate 2 --timeout 5min'],

@@ -52,7 +52,8 @@ export async function requireDataDirectory(
   throw new ClustorError('ERR_INVALID_ARGUMENT', 'which node? Name its directory with --data-dir')
 }
 
-const dataDirectory = async (
+/** The same; undefined when nothing does. */
+export const dataDirectory = async (
   dataDir: string | undefined,
   environment: NodeJS.ProcessEnv,
 ): Promise<string | undefined> =>
@@ -90,7 +91,9 @@ function tooDeep(socket: string): ClustorError | null {
 }
 
 const notRunning = (directory: string): ClustorError =>
-  new ClustorError('ERR_UNAVAILABLE', `no node runs with the data directory ${directory}`)
+  new ClustorError('ERR_UNAVAILABLE', `no node runs with the data directory ${directory}`, {
+    fields: { isStopped: true },
+  })
 
 const notYours = (directory: string): ClustorError =>
   new ClustorError(

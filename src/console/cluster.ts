@@ -164,7 +164,8 @@ function follower(
     leader,
   }: { here: PartitionFacts | null; known: MemberFacts; leader: PartitionFacts },
 ): MemberView {
-  if (known.snapshotIndex !== null) return view('behind', 'snapshot', `${as}, gets its snapshot`)
+  if (known.snapshotIndex !== null)
+    return view('behind', 'snapshot', `${as}, is receiving a snapshot`)
   if (!known.isActive) return view('gone', '✕', `${as}, does not answer its leader`)
   const missing = leader.commitIndex - known.matchIndex
   if (missing > stepMax) return view('behind', count(missing), `${as}, ${count(missing)} behind`)
@@ -176,7 +177,7 @@ function follower(
       `${as}, its disk takes ${milliseconds(diskMs)} ms`,
     )
   }
-  return view(as, '', `${as}, in step`)
+  return view(as, '', `${as}, in sync`)
 }
 
 /** The two sentences over the Overview: how it is, and what is not right. */
@@ -188,19 +189,21 @@ export function headline(facts: ClusterFacts): { readonly state: string; readonl
   const deadCount = total - unlisted - (views.length - dead.length)
   if (deadCount <= 0) return { state: wellState(views, total), wrong: reasonsInShort(facts) }
   const wrong = silenceOf(facts) ?? reasonsInShort(facts)
-  if (deadCount === total) return { state: 'Nothing takes writes.', wrong }
-  if (deadCount === 1 && dead[0]) return { state: `${dead[0].name} takes no writes.`, wrong }
+  if (deadCount === total) return { state: 'No partition accepts writes.', wrong }
+  if (deadCount === 1 && dead[0]) return { state: `${dead[0].name} rejects writes.`, wrong }
   const many = unlisted > 0 ? `At least ${count(deadCount)}` : spelled(deadCount)
-  const take = deadCount === 1 ? 'takes' : 'take'
+  const reject = deadCount === 1 ? 'rejects' : 'reject'
   return {
-    state: `${many} of ${spelled(total).toLowerCase()} partitions ${take} no writes.`,
+    state: `${many} of ${spelled(total).toLowerCase()} partitions ${reject} writes.`,
     wrong,
   }
 }
 
 function wellState([first]: readonly PartitionView[], total: number): string {
   if (first === undefined) return 'No partition is open yet.'
-  return total === 1 ? `${first.name} takes writes.` : `All ${count(total)} partitions take writes.`
+  return total === 1
+    ? `${first.name} accepts writes.`
+    : `All ${count(total)} partitions accept writes.`
 }
 
 /** It names the node that looks: that may be the one which is cut off, while the others go on. */

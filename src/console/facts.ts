@@ -89,6 +89,8 @@ export interface ReasonFacts {
   readonly code: string
   readonly subject: string
   readonly sentence: string
+  /** The sentences of the reasons that this one causes. */
+  readonly effects?: readonly string[]
   /** What helps, and the command in it; null when there is none to type. */
   readonly help: string
   readonly command: string | null

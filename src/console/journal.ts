@@ -51,10 +51,10 @@ function memberChanges(old: PartitionView, view: PartitionView): string[] {
 
 function leaderChanges({ leader: old, obstacle }: PartitionView, view: PartitionView): string[] {
   const { leader, leaderNode } = view
-  if (leader === null) return old === null ? [] : ['No node leads']
+  if (leader === null) return old === null ? [] : ['No leader']
   if (leader.term !== old?.term) return [`${leaderNode ?? ''} leads in term ${leader.term}`]
   if ((view.obstacle === null) !== (obstacle === null)) {
-    return [view.obstacle === null ? 'Writes are taken again' : 'Writes are refused']
+    return [view.obstacle === null ? 'Writes are accepted again' : 'Writes are refused']
   }
   return leader.snapshot?.index === old.snapshot?.index ? [] : ['Snapshot taken']
 }

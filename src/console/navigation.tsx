@@ -51,7 +51,7 @@ export const keyTable: readonly (readonly [key: string, does: string])[] = [
   ['j k', 'next and previous link'],
   ['y', 'copy the command that has the focus, or the first'],
   ['p', 'pause'],
-  ['w', 'for the wall'],
+  ['w', 'wall display'],
   ['t', 'light or dark'],
   ['?', 'these keys'],
   ['Esc', 'close'],

@@ -78,9 +78,9 @@ export const inShort = (said: string): string => said.replace(/^\w+, |: .*/g, ''
 
 /** What the picture of a write is made of. */
 export function writeCaption({ name, leader, obstacle }: PartitionView): string {
-  if (obstacle !== null) return `it ends here: ${name} ${inShort(obstacle)}`
+  if (obstacle !== null) return `blocked: ${name} ${inShort(obstacle)}`
   return leader?.stages === null
-    ? 'an example: nobody writes now'
+    ? 'example: there are no writes now'
     : 'the median of the last 10 s, drawn to scale'
 }
 

@@ -149,9 +149,8 @@ function ifMajorityIsThere(
 ): MembershipStep {
   const activeCount = voters.filter((voter) => isActive(view, voter)).length
   if (activeCount > voters.length / 2) return change(kind, id)
-  return wait(
-    `only ${activeCount} of the ${voters.length} voters would be reachable without replica ${id}`,
-  )
+  const why = `only ${activeCount} of the ${voters.length} voters would be reachable without replica ${id}`
+  return { kind: 'wait', why, late: voters.filter((voter) => !isActive(view, voter)) }
 }
 
 const isActive = ({ self, peers }: LeaderView, id: ReplicaId): boolean =>

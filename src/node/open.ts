@@ -204,6 +204,7 @@ export class NodeParts {
       cluster: config.cluster,
       node: config.nodeId,
       dataDir: config.dataDir,
+      keysFile: config.keysFile,
       directories: directoriesOf(config),
       members,
       wanted: () => membership.control?.state ?? emptyControlState,

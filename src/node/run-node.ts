@@ -1,5 +1,6 @@
 /** The lifetime of a node in a server process (docs/guide/production.md). */
 import { ClustorError } from '../base/errors.js'
+import { clearLastError, writeLastError } from './last-error.js'
 import type { Node } from './node.js'
 import { setAside } from './recovery/set-aside.js'
 
@@ -46,8 +47,23 @@ type Ending =
   | { readonly kind: 'failed'; readonly error: unknown }
 
 /** Runs a node until it is told to stop. A node that was left behind has its data set aside, and joins its cluster again.
+ *  An error that ends it is kept in the data directory, for `clustor why`.
  *  @throws what `open`, `start` or a task throws, and the error given to `fail`. */
 export async function runNode(options: RunNodeOptions): Promise<void> {
+  const open: RunNodeOptions['open'] = async (run) => {
+    const program = await options.open(run)
+    await clearLastError(options.dataDir)
+    return program
+  }
+  try {
+    await runUntilStopped({ ...options, open })
+  } catch (error) {
+    await writeLastError(options.dataDir, error)
+    throw error
+  }
+}
+
+async function runUntilStopped(options: RunNodeOptions): Promise<void> {
   const stopping = new AbortController()
   const stopped = options.stopped.finally(() => stopping.abort())
   do {

@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { namesOf, plainSerial } from './certificate.js'
+import { chainExpiryMs } from './trust-anchors.js'
 
 const dayMs = 86_400_000
 const warningDays = 30
@@ -18,16 +19,25 @@ export interface CertificateSummary {
   readonly status: 'OK' | 'WARNING' | 'CRITICAL' | 'EXPIRED'
 }
 
-/** Reads a certificate, without its key. @throws ERR_CERTIFICATE_FILES */
-export async function readCertificate(file: string, nowMs: number): Promise<CertificateSummary> {
+/** Reads a certificate, without its key.
+ *  @param caFile its CAs, if that file exists. The validity ends when the first certificate of the chain expires.
+ *  @throws ERR_CERTIFICATE_FILES */
+export async function readCertificate(
+  file: string,
+  nowMs: number,
+  caFile?: string,
+): Promise<CertificateSummary> {
   try {
-    const certificate = new X509Certificate(await readFile(file))
-    const daysLeft = (Date.parse(certificate.validTo) - nowMs) / dayMs
+    const pem = await readFile(file)
+    const certificate = new X509Certificate(pem)
+    const trusted = caFile === undefined ? '' : await readFile(caFile).catch(() => '')
+    const expiryMs = chainExpiryMs(pem, trusted)
+    const daysLeft = (expiryMs - nowMs) / dayMs
     return {
       file,
       names: namesOf(certificate),
       serial: plainSerial(certificate.serialNumber),
-      validUntil: new Date(certificate.validTo).toISOString(),
+      validUntil: new Date(expiryMs).toISOString(),
       daysLeft: Math.floor(daysLeft),
       status: statusOf(daysLeft),
     }

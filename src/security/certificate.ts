@@ -35,6 +35,10 @@ export function certificateError(
 export const namesOf = ({ subjectAltName = '' }: X509Certificate): string[] =>
   subjectAltName.split(', ').filter((name) => name !== '')
 
+/** The host names and addresses among the names of a certificate. */
+export const hostsIn = (names: readonly string[]): string[] =>
+  names.flatMap((name) => /^(?:DNS|IP Address):(.+)$/.exec(name)?.[1] ?? [])
+
 /** A name as `namesOf` gives it: `URI:spiffe://mesh/web`, `DNS:web.example`. People write what is behind the colon. */
 export function certificateName(name: string): string {
   if (/^(URI|DNS|IP Address):/.test(name)) return name

@@ -9,7 +9,7 @@ import { admitSocket } from './admission.js'
 import { certificateName, identityOf, namesOf, plainSerial } from './certificate.js'
 import type { CallerRole, Identity } from './identity.js'
 import { completeRenewal } from './next-key.js'
-import { certificatesIn, withTrustAnchors } from './trust-anchors.js'
+import { certificatesIn, chainExpiryMs, withTrustAnchors } from './trust-anchors.js'
 
 /** The files in a directory that `clustor security issue` made. */
 export const filesIn = (directory: string): TlsSettings => ({
@@ -38,6 +38,7 @@ interface Material {
   readonly ca: Buffer | undefined
   readonly revoked: ReadonlySet<string>
   readonly certificate: X509Certificate
+  readonly expiresAtMs: number
 }
 
 /** A connection that lasts no longer than the certificate of the other side counts. */
@@ -123,8 +124,9 @@ export class Credentials {
     return identityOf(this.certificate)
   }
 
+  /** When the first certificate of the chain expires, the CA included. */
   get expiresAtMs(): number {
-    return Date.parse(this.certificate.validTo)
+    return this.#material.expiresAtMs
   }
 
   /** Adds this node's certificates to a document, and a signature in hex over the JSON of both. */
@@ -380,6 +382,7 @@ function readMaterial(files: CredentialFiles): Material {
       ...material,
       secureContext,
       certificate: new X509Certificate(material.cert),
+      expiresAtMs: chainExpiryMs(cert, ca),
       revoked: new Set(revoked.split(/\s+/).filter(Boolean).map(plainSerial)),
     }
   } catch (cause) {

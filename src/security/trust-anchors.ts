@@ -9,6 +9,26 @@ export const certificatesIn = (pem: Buffer | string): X509Certificate[] =>
     (block) => new X509Certificate(block),
   )
 
+/** When the first certificate of `pem` stops being accepted: the earliest expiry on its longest-lived path to a trusted CA. */
+export function chainExpiryMs(pem: Buffer | string, trusted: Buffer | string = ''): number {
+  const [leaf = new X509Certificate(pem), ...intermediates] = certificatesIn(pem)
+  const expiryOf = (certificate: X509Certificate, others: readonly X509Certificate[]): number => {
+    const paths = others
+      .filter((issuer) => certificate.checkIssued(issuer))
+      .map((issuer) =>
+        expiryOf(
+          issuer,
+          others.filter((each) => each !== issuer),
+        ),
+      )
+    const issuersMs = paths.length === 0 || isRoot(certificate) ? Infinity : Math.max(...paths)
+    return Math.min(Date.parse(certificate.validTo), issuersMs)
+  }
+  return expiryOf(leaf, [...intermediates, ...certificatesIn(trusted)])
+}
+
+const isRoot = ({ subject, issuer }: X509Certificate): boolean => subject === issuer
+
 /** Makes every CA of a file a trust anchor, also an intermediate whose root is missing. OpenSSL ends a chain only at a self-signed
  *  certificate or at one with trust settings, and a Node.js 20 server ignores `allowPartialTrustChain`. */
 export function withTrustAnchors(pem: Buffer): Buffer {

@@ -17,7 +17,7 @@ export const controlReasons = {
     },
     sentence: ({ ageMs, state }, node) =>
       `${node} has had no contact with a control plane leader for ${Math.round(ageMs / 1_000)} s (its copy is ${state}); nodes, partitions, keys and roles cannot be changed`,
-    help: 'Check that a majority of the voters of `_control` is running: `clustor status`. Keep every data directory. If the majority is lost for good, start with `clustor recover compare`.',
+    help: 'Check that a majority of the voters of `_control` is running: `clustor nodes list`. Keep every data directory.',
   }),
   'strict-fallback': row({
     meaning:
@@ -42,6 +42,7 @@ export const controlReasons = {
     help: 'Check that a majority of the voters of `_control` is running: `clustor nodes list`.',
   }),
   'history-lost': row({
+    rank: 'data',
     meaning: 'A partition has lost an entry for which `_control` holds a durability proof.',
     check: null,
     errors: [],
@@ -50,9 +51,10 @@ export const controlReasons = {
         .filter(({ loss }) => loss !== null)
         .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ loss }, node) => `${node} has detected lost acknowledged writes: ${loss}`,
-    help: 'Stop the nodes, delete nothing, and find the newest copy with `clustor recover compare DATA_DIRS`. Recover from it with `clustor recover force`, or restore a backup.',
+    help: 'Stop the nodes, delete nothing, and find the newest copy by running `clustor recover compare DATA_DIR` on each. Force the recovery from that copy (docs/specification.md, "Lost quorum"), or restore a backup.',
   }),
   'key-epoch-missing': row({
+    rank: 'fault',
     meaning: 'A node cannot write with the key epoch that the cluster has activated.',
     check: null,
     errors: [],
@@ -87,7 +89,7 @@ export const controlReasons = {
     find: inPartitions(({ placementWaitsFor }) => placementWaitsFor),
     sentence: ({ partition, value }) =>
       `${partition} has not reached its target placement: ${value}`,
-    help: 'It continues once that node is running and has caught up: `clustor members --partition PARTITION`.',
+    help: 'The change continues once the replicas it needs are running and have caught up; `clustor members --partition PARTITION` shows them.',
   }),
   'barrier-waits': row({
     meaning: 'An activation barrier waits for partitions to warm up, or has expired.',
@@ -103,11 +105,11 @@ export const controlReasons = {
     check: null,
     errors: [],
     find: ({ state, node }) => when(state !== 'active', node, { state }),
-    sentence: ({ state }, node) => `${node} is ${state} and takes no leaderships`,
+    sentence: ({ state }, node) => `${node} is ${state} and does not lead any partition`,
     help: 'To return it to service, run `clustor nodes resume NODE`.',
-    helpOf: ({ state }) =>
+    helpOf: ({ state }, { node }) =>
       state === 'leaving'
-        ? 'Stop it once `clustor nodes list` no longer shows it. Until then, `clustor nodes resume NODE` keeps it.'
+        ? `Stop it once \`clustor nodes list\` no longer shows it. Until then, \`clustor nodes resume ${node}\` cancels the removal.`
         : null,
   }),
   frozen: row({

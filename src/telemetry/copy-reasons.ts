@@ -1,10 +1,14 @@
+import { shellWord } from '../base/shell-word.js'
+import type { ReplacedFacts } from './facts.js'
 import { row, when } from './reason-row.js'
+import { keysFlag } from './remedies.js'
 
 /** The rows of the table in reasons.ts that are about data that a node has stopped serving. */
 export const copyReasons = {
   'node-halted': row({
+    rank: 'data',
     meaning:
-      'The node has stopped serving: its former cluster has dialled it, or its data directory is gone.',
+      'The node has stopped serving: its former cluster has connected to it, or its data directory is gone.',
     check: 'lifecycle',
     errors: [],
     find: ({ halted = null, node }) => when(halted !== null, node, { halted }),
@@ -24,6 +28,26 @@ export const copyReasons = {
       })),
     sentence: ({ partition, directory, why }, node) =>
       `${node} keeps ${directory}, which may be the last copy of writes to ${partition}: ${why}`,
-    help: 'Do not delete it while the partition lacks a leader. `clustor recover compare DATA_DIRS` ranks it with the other copies.',
+    help: 'Do not delete it while the partition lacks a leader. `clustor recover compare DATA_DIR` ranks the copies.',
+    helpOf: ({ directory }, { node, site }) =>
+      `Do not delete it while the partition lacks a leader. On ${node}, \`clustor recover compare ${shellWord(directory)} ${shellWord(site.dataDir)}${keysFlag(site)}\` ranks it against the current copy.`,
+  }),
+  'replica-replaced': row<ReplacedFacts>({
+    rank: ({ corruption }) => (corruption === null ? 'note' : 'degraded'),
+    canWait: true,
+    meaning:
+      'A replica was replaced, and its old files are still in `damaged-<ms>/`. It is a note unless the node has found them corrupt since it started.',
+    check: null,
+    errors: [],
+    find: ({ replaced = [], keptCopies = [], repairing }) =>
+      replaced
+        .filter(({ directory }) => !keptCopies.some((kept) => kept.directory === directory))
+        .filter(({ partition }) => !repairing.some((repair) => repair.partition === partition))
+        .map((evidence) => ({ subject: evidence.partition, evidence })),
+    sentence: ({ partition, directory, corruption }, node) =>
+      corruption === null
+        ? `${node} keeps the files of a replaced replica of ${partition} in ${directory}`
+        : `${node} found its replica of ${partition} corrupt and has repaired it (${corruption.split('. ')[0]}); the corrupt files are in ${directory}`,
+    help: "If they were corrupt, check that machine's disk. Then delete the old files with `clustor repair --forget`, which keeps any that may be the last copy.",
   }),
 } as const

@@ -6,6 +6,7 @@ const fixCause = 'If `apply` is not deterministic, deploy a fix first.'
 /** The row of the table in reasons.ts that is about the comparison of replicas. */
 export const divergenceReasons = {
   'replicas-differ': row<DivergenceFacts>({
+    rank: 'data',
     meaning:
       'Replicas of a partition had [different states](../explanation/divergence.md) at the same index.',
     check: null,

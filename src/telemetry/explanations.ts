@@ -1,17 +1,32 @@
 import { ClustorError, messageOf } from '../base/errors.js'
 
-/** One thing that is not as it should be. */
+/** The order in which reasons are listed.
+ *
+ *  - `data`: replicas are at risk, or disagree.
+ *  - `fault`: a named fault keeps a node or replica from serving.
+ *  - `outage`: nodes are down or unreachable.
+ *  - `degraded`: a named fault weakens the service.
+ *  - `symptom`: anything else that affects the service.
+ *  - `warning`: it does not affect the service yet.
+ *  - `note`: for information; `clustor why` still exits with 0. */
+export type ReasonRank = 'data' | 'fault' | 'outage' | 'degraded' | 'symptom' | 'warning' | 'note'
+
+/** A current problem and its remedy. */
 export interface Reason {
   /** Stable; docs/reference/reasons.md lists those of the engine. */
   readonly code: string
-  /** What it is about: a partition, a node, a thing of the product. */
+  /** What it is about: a partition, a node, or an object of the product. */
   readonly subject: string
   /** One sentence that names what happens, the stage and the node. */
   readonly sentence: string
-  /** The command or the step that helps. */
+  /** The remedy, with commands in backticks. */
   readonly help: string
-  /** True for a warning: it does not act on writes or copies yet. */
+  /** True for a warning: it does not affect writes or replicas yet. */
   readonly canWait?: boolean
+  /** Default: `warning` with `canWait`, otherwise `symptom`. */
+  readonly rank?: ReasonRank
+  /** In a ranked list: the code of the earlier reason that explains this one. */
+  readonly causedBy?: string
   /** The figures behind the sentence. */
   readonly evidence?: Readonly<Record<string, unknown>>
   /** Since when it is known, ISO 8601; written by `Explanations`. */
@@ -22,14 +37,14 @@ export interface Reason {
 export type Explain = () => readonly Reason[] | Promise<readonly Reason[]>
 
 /** The commands of a program that embeds a node. */
-interface ProgramCommands {
+export interface ProgramCommands {
   /** Replaces `clustor start`. */
   readonly start: string
   /** Replaces `clustor recover force` for the program's partitions, if it must do more than the engine does. */
   readonly forceRecovery?: string
 }
 
-/** Everybody who can say why something is not as it should be: the engine, and the product around it. */
+/** Collects the reasons of the engine and of the program that embeds it. */
 export class Explanations {
   readonly #explainers = new Map<string, Explain>()
   /** When each present reason was seen first. */
@@ -40,7 +55,7 @@ export class Explanations {
    *  @throws ERR_INVALID_ARGUMENT when the name is taken. */
   add(name: string, explain: Explain): void {
     if (this.#explainers.has(name)) {
-      const message = `there is an explanation ${name} already`
+      const message = `an explanation named ${name} already exists`
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
     }
     this.#explainers.set(name, explain)
@@ -51,25 +66,17 @@ export class Explanations {
     this.#commands = commands
   }
 
+  /** What `setCommands` was given; null without it. */
+  get commands(): ProgramCommands | null {
+    return this.#commands
+  }
+
   /** All present reasons, or those of one area or one subject. */
   async reasons(about?: string): Promise<readonly Reason[]> {
     const found = await Promise.all([...this.#explainers].map(reasonsOf))
     return this.#dated(found.flat())
       .filter(({ area, reason }) => about === undefined || area === about || isAbout(reason, about))
-      .map(({ reason }) => this.#withOwnCommands(reason))
-  }
-
-  #withOwnCommands(reason: Reason): Reason {
-    if (this.#commands === null) return reason
-    const { start, forceRecovery } = this.#commands
-    const help = reason.help
-      .replace('`clustor start --config FILE`', () => `\`${start}\``)
-      .replaceAll(/`clustor recover force[^`]*`/g, (command) =>
-        forceRecovery === undefined || command.includes('/_control')
-          ? command
-          : `\`${forceRecovery}\``,
-      )
-    return { ...reason, help }
+      .map(({ reason }) => reason)
   }
 
   #dated(found: readonly Found[]): readonly Found[] {

@@ -1,8 +1,10 @@
 import type { ThrottleReason } from '../flow/throttle.js'
+import type { ProgramCommands } from './explanations.js'
 
 /** What a node knows of itself and its neighbours at one moment: all that reasons are found in. Plain data. */
 export interface Facts extends StandingFacts {
   readonly node: string
+  readonly site: SiteFacts
   /** It is closing, or about to. */
   readonly isStopping: boolean
   /** Partitions whose logs are being recovered. */
@@ -12,21 +14,28 @@ export interface Facts extends StandingFacts {
   readonly partitions: readonly PartitionFacts[]
   /** Nodes that this one has no connection to. */
   readonly unreachable: readonly UnreachableFacts[]
+  /** Partitions, `_control` included, of whose voters no majority is reachable. */
+  readonly lostQuorums?: readonly LostQuorumFacts[]
+  /** The nodes that it is connected to. */
+  readonly connected?: readonly string[]
+  /** Replicas whose old files are still on the disk. */
+  readonly replaced?: readonly ReplacedFacts[]
   readonly slowWrites: readonly SlowWriteFacts[]
   /** Writes that were refused within the last minute because there was too much to do. */
   readonly refusedWrites: readonly RefusedWriteFacts[]
   /** How long ago the node heard the leader of `_control`, whose copy it holds; 0 while it does, and without one. */
   readonly controlAgeMs: number
   readonly readGate: 'quorum' | 'proven'
-  /** Average time of a sync of the logs; 0 until there were enough to tell. */
+  /** Median time of the logs' recent syncs; 0 if there were too few to tell. */
   readonly syncMs: number
   /** Mount options below the node's directories by which a sync promises nothing. */
   readonly unsafeMounts: readonly { readonly mountPoint: string; readonly option: string }[]
   readonly eventLoopLagMs: number
   /** Where the data are; null while nobody has looked. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | null
-  /** Until the node's certificate ends; null without one. */
+  /** Until the first certificate of the node's chain expires; null without TLS. */
   readonly certificateMs: number | null
+  readonly certificate?: CertificateFacts
   /** Whether it listens beyond this machine without certificates. */
   readonly isInsecure: boolean
   /** Options by which an acknowledged write can be lost: `answerBeforeSync`, `unsafeFileSystem`. */
@@ -34,6 +43,37 @@ export interface Facts extends StandingFacts {
   /** These two are absent unless the other nodes were asked. */
   readonly clockSkew?: ClockSkewFacts | null
   readonly intactCopies?: readonly IntactCopyFacts[]
+}
+
+/** The values that remedies put into commands. Paths are absolute. */
+export interface SiteFacts {
+  readonly dataDir: string
+  readonly keysFile: string | null
+  /** Null unless a program has named its own. */
+  readonly commands: ProgramCommands | null
+}
+
+export interface LostQuorumFacts {
+  readonly partition: string
+  /** The voters that are unreachable. */
+  readonly absent: readonly string[]
+}
+
+export interface ReplacedFacts {
+  readonly partition: string
+  /** Where the old files are. */
+  readonly directory: string
+  /** The corruption that was found; null if the replica was only outdated, or was replaced before the node started. */
+  readonly corruption: string | null
+}
+
+export interface CertificateFacts {
+  /** Whether it is a CA of the chain that expires first. */
+  readonly isAuthority: boolean
+  readonly certFile: string
+  readonly hosts: readonly string[]
+  /** Where `clustor security issue` has put it; null for a certificate from elsewhere. */
+  readonly directory: string | null
 }
 
 /** How this node's clock differs from those of other nodes. */
@@ -71,6 +111,8 @@ export interface StandingFacts extends CopyFacts {
   /** Why it has not opened its partitions yet; null once it has. */
   readonly startWaitsFor: string | null
   readonly state: 'active' | 'drained' | 'leaving'
+  /** Another node has shown that the cluster no longer lists this one. */
+  readonly isRemoved?: boolean
   /** Gates that this version knows and the cluster does not use. */
   readonly closedGates: readonly string[]
   /** The cluster was founded without `_control`, and adopts it when the upgrade is finalized. */
@@ -174,6 +216,8 @@ export interface UnreachableFacts {
   readonly node: string
   readonly address: string
   readonly error: string
+  /** It is running, but one side rejects the other. */
+  readonly isRejected?: boolean
 }
 
 /** A write that took long, and what it waited for most. */

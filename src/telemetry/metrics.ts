@@ -58,7 +58,7 @@ export const metricTable = {
   ),
   clustor_disk_free_bytes: gauge('Free space on the volume of the data directory.'),
   clustor_certificate_expiry_ms: gauge(
-    "Time until the node's certificate expires; absent without one.",
+    "Time until the node's certificate or its CA expires; absent without one.",
   ),
   clustor_disk_log_bytes: gauge('Bytes of all logs of this node.'),
   clustor_backups_failing: gauge('Partitions led by this node whose last backup upload failed.'),

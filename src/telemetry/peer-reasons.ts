@@ -1,10 +1,11 @@
-import { shellWord } from '../base/shell-word.js'
-import type { IntactCopyFacts } from './facts.js'
+import type { Facts, IntactCopyFacts } from './facts.js'
 import { row, when } from './reason-row.js'
+import { forceCommand } from './remedies.js'
 
 /** The rows of the table in reasons.ts that a node finds by asking the other nodes. */
 export const peerReasons = {
   'majority-damaged': row({
+    rank: 'data',
     meaning:
       'So many replicas of a partition are corrupt or missing that the intact ones cannot elect a leader. The node with the most advanced intact copy reports it.',
     check: null,
@@ -17,6 +18,7 @@ export const peerReasons = {
     helpOf: continueFrom,
   }),
   'clock-differs': row({
+    rank: 'degraded',
     canWait: true,
     meaning: "The node's clock is more than 2 s away from those of at least half of the nodes.",
     check: null,
@@ -25,11 +27,14 @@ export const peerReasons = {
       when(clockSkew !== null, node, clockSkew ?? { aheadMs: 0, others: [] }),
     sentence: ({ aheadMs, others }, node) =>
       `The clock of ${node} is ${formatSkew(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} that of ${others.join(' and ')}`,
-    help: 'Synchronize the clocks (NTP), and check with `clustor why`. Certificates and restoring a backup to a time depend on them.',
+    help: 'Synchronize the clock of NODE (NTP), and check with `clustor why NODE`. Certificates and point-in-time restores depend on it.',
   }),
 } as const
 
-function continueFrom({ directory, lastIndex, alsoIntact, unheard }: IntactCopyFacts): string {
+function continueFrom(
+  { partition, lastIndex, alsoIntact, unheard }: IntactCopyFacts,
+  { node, site }: Facts,
+): string {
   const first =
     unheard.length === 0
       ? ''
@@ -37,8 +42,8 @@ function continueFrom({ directory, lastIndex, alsoIntact, unheard }: IntactCopyF
   const compare =
     alsoIntact.length === 0
       ? ''
-      : ` There is also an intact copy on ${alsoIntact.join(' and ')}; \`clustor recover compare\` confirms which is the most advanced.`
-  return `${first}To continue from this copy, stop NODE, run \`clustor recover force ${shellWord(directory)} --yes\` on its machine (with --keys FILE if the log is encrypted), and start NODE again. The other replicas are then replaced automatically. Entries after ${lastIndex}, if the others had any, are lost. Delete nothing.${compare}`
+      : ` There is also an intact copy on ${alsoIntact.join(' and ')}; none is more advanced than this one.`
+  return `${first}To continue from this copy, stop ${node}, run \`${forceCommand(site, partition)}\` on its machine, and start ${node} again. The other replicas are then replaced automatically. Entries after ${lastIndex}, if the others had any, are lost. Delete nothing.${compare}`
 }
 
 function formatSkew(ms: number): string {

@@ -1,4 +1,5 @@
 import type { ErrorCode } from '../base/errors.js'
+import type { ReasonRank } from './explanations.js'
 import type { Facts, PartitionFacts } from './facts.js'
 
 /** What one reason is about, and its figures. */
@@ -15,13 +16,15 @@ export interface ReasonRow<Evidence> {
   readonly errors: readonly ErrorCode[]
   readonly find: (facts: Facts) => Found<Evidence>
   readonly sentence: (evidence: Evidence, node: string) => string
-  /** With a command; NODE and PARTITION in it stand for this node and for the subject. */
+  /** Its place in the list; see ReasonRank for the default. What it causes is in ranking.ts. */
+  readonly rank?: ReasonRank | ((evidence: Evidence) => ReasonRank)
+  /** The remedy, with a command. NODE, PARTITION and DATA_DIR are replaced by this node, the subject and the data directory. */
   readonly help: string
-  /** Takes the place of `help` for some evidence. */
-  readonly helpOf?: (evidence: Evidence) => string | null
-  /** True for a warning: it does not act on writes or copies yet. */
+  /** Replaces `help` for some evidence. Nothing in it is substituted: quote values with `shellWord`. */
+  readonly helpOf?: (evidence: Evidence, facts: Facts) => string | null
+  /** True for a warning: it does not affect writes or replicas yet. */
   readonly canWait?: true
-  /** When it is told, for the documentation. */
+  /** When it is reported, for the documentation. */
   readonly meaning: string
 }
 

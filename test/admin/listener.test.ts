@@ -55,7 +55,7 @@ test('a node that opens its partition, and one that lost its leader, are alive a
   t.is((await ask(address, '/livez')).status, 200)
   t.deepEqual([alone.status, together.status, left.status], [503, 200, 503])
   t.regex(alone.text, /n1 is opening default: contacting its peers/)
-  t.regex(left.text, /n1 knows no leader of default in term \d/)
+  t.regex(left.text, /n1 has no leader for default in term \d/)
 })
 
 test('a product adds routes, checks, explanations and metrics of its own', async (t) => {

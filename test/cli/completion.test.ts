@@ -104,7 +104,7 @@ test('the command that the console shows for a reason is complete', (t) => {
 test('every command that a reason names is one', (t) => {
   const paths = flatten(describeCommands(program)).map(({ path }) => path)
   const named = Object.values(reasonTable).flatMap(({ help }) =>
-    [...help.matchAll(/`clustor ([a-z -]+)`/g)].map(([, words = '']) => words),
+    [...help.matchAll(/`clustor ([a-z -]+)`/g)].map(([, words = '']) => words.replace(/ --.*/, '')),
   )
 
   const without = Object.entries(reasonTable).flatMap(([code, { help }]) =>

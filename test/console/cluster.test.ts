@@ -66,14 +66,14 @@ const clusters = [
     name: 'all answer',
     facts: cluster(node('n1', leader), node('n2', follower), node('n3', follower)),
     states: ['leads', 'votes', 'votes'],
-    says: 'orders takes writes.',
+    says: 'orders accepts writes.',
     line: 'on 2 of 3 disks after 2.2 ms',
   },
   {
     name: 'a voter is gone',
     facts: cluster(node('n1', leader), node('n2', follower), node('n3', follower, silent)),
     states: ['leads', 'votes', 'gone'],
-    says: 'orders takes writes.',
+    says: 'orders accepts writes.',
     line: 'on 2 of 3 disks after 2.2 ms',
   },
   {
@@ -84,7 +84,7 @@ const clusters = [
       node('n3', leader, silent),
     ),
     states: ['behind', 'gone', 'gone'],
-    says: 'Nothing takes writes.',
+    says: 'No partition accepts writes.',
     line: null,
   },
   {
@@ -102,7 +102,7 @@ const clusters = [
       node('n3', follower),
     ),
     states: ['leads', 'votes', 'slow'],
-    says: 'orders takes writes.',
+    says: 'orders accepts writes.',
     line: 'on 2 of 3 disks after 7.9 ms',
   },
   {
@@ -113,14 +113,14 @@ const clusters = [
       node('n3', follower),
     ),
     states: ['refuses', 'votes', 'votes'],
-    says: 'Nothing takes writes.',
+    says: 'No partition accepts writes.',
     line: null,
   },
   {
     name: 'the disks of both followers are full',
     facts: cluster(node('n1', leader), node('n2', full), node('n3', full)),
     states: ['leads', 'refuses', 'refuses'],
-    says: 'Nothing takes writes.',
+    says: 'No partition accepts writes.',
     line: null,
   },
   {
@@ -134,7 +134,7 @@ const clusters = [
       node('n3', follower),
     ),
     states: ['leads', 'votes', 'gone'],
-    says: 'orders takes writes.',
+    says: 'orders accepts writes.',
     line: 'on 2 of 3 disks after 2.2 ms',
   },
   {
@@ -145,7 +145,7 @@ const clusters = [
       node('n3', follower),
     ),
     states: ['leads', 'votes', undefined],
-    says: 'orders takes writes.',
+    says: 'orders accepts writes.',
     line: 'on 2 of 2 disks after 2.2 ms',
   },
   {
@@ -156,7 +156,7 @@ const clusters = [
       node('n3', follower),
     ),
     states: ['leads', 'votes', 'votes'],
-    says: 'orders takes writes.',
+    says: 'orders accepts writes.',
     line: 'on 2 of 3 disks',
   },
   {
@@ -167,7 +167,7 @@ const clusters = [
       node('n3', follower),
     ),
     states: ['leads', 'slow', 'votes'],
-    says: 'orders takes writes.',
+    says: 'orders accepts writes.',
     line: 'on 2 of 3 disks after 2.2 ms',
   },
 ]
@@ -200,13 +200,13 @@ test('a partition that its leader has no room to list is counted, and not taken 
     { leads: 300, partitionsLeftOut: 299 },
   )
 
-  t.is(headline(cluster(crowded, node('n2', follower))).state, 'All 300 partitions take writes.')
+  t.is(headline(cluster(crowded, node('n2', follower))).state, 'All 300 partitions accept writes.')
 })
 
 test('a partition whose nodes were gone before the console was opened takes no writes', (t) => {
   const facts = { ...cluster(node('n1', leader), node('n2', follower)), partitionCount: 2 }
 
-  t.is(headline(facts).state, 'One of two partitions takes no writes.')
+  t.is(headline(facts).state, 'One of two partitions rejects writes.')
 })
 
 test('a console whose node is cut off says whose view it shows', (t) => {

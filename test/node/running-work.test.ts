@@ -79,7 +79,7 @@ const cases = [
     name: 'a drained node hands over',
     nodes: [node('n1', [led('a', ...both)]), node('n2', [led('b', member('n1'))])],
     wanted: [...active('n2', 'n3'), { node: 'n1', state: 'drained' as const }],
-    told: ['n1 hands over what it leads: 1 left, waits for another voter of a to be in step'],
+    told: ['n1 hands over what it leads: 1 left, waits for another voter of a to catch up'],
   },
   {
     name: 'two versions are an upgrade',

@@ -146,13 +146,13 @@ browserTest(
 
 browserTest('a wall does not call a time calm in which it heard nothing', async (t, page) => {
   const stage = await open(t, page, harbor())
-  await page.getByText('Nothing, since 14:32:00.').waitFor()
+  await page.getByText('None since 14:32:00.').waitFor()
 
   stage.fallSilent()
   await page.locator('[data-stale]').waitFor()
   stage.show(harbor(30))
 
-  await page.getByText('Nothing, since 14:32:30.').waitFor()
+  await page.getByText('None since 14:32:30.').waitFor()
 })
 
 browserTest('the memory of a wall stops growing once its charts are full', async (t, page) => {
@@ -255,7 +255,7 @@ browserTest('the page of a product says when writes are not taken', async (t, pa
 
   await go(page, 'craton')
 
-  t.regex(await page.locator('.say').innerText(), /take no writes/)
+  t.regex(await page.locator('.say').innerText(), /reject writes/)
 })
 
 browserTest('who wants no motion gets none', async (t, page) => {

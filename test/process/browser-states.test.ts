@@ -38,8 +38,8 @@ browserTest('the first start has something to try', async (t, page) => {
   t.teardown(() => cluster.interrupt())
   await page.goto(cluster.ready.console)
 
-  await headline(page, 'default takes writes.')
-  await page.getByText('an example: nobody writes now').waitFor()
+  await headline(page, 'default accepts writes.')
+  await page.getByText('example: there are no writes now').waitFor()
   t.is(await page.locator('.matrix .cell.leads').count(), 1)
   t.is(await page.locator('.try .do').count(), 3)
   await assertReadable(t, page, 'first-start')
@@ -52,24 +52,23 @@ browserTest(
     const cluster = await ClusterProcesses.start(temporaryDirectory(t), { admin })
     t.teardown(() => cluster.killAll())
     await open(page, await consoleOf(cluster.endpoint('n1')))
-    await headline(page, 'default takes writes.')
+    await headline(page, 'default accepts writes.')
 
     await cluster.kill('n3')
-    await reason(page, /cannot reach n3/, 'on n3clustor start')
-    await headline(page, 'default takes writes.')
-    t.is(await page.locator('.reasons .now', { hasText: 'gets no answer from n3' }).count(), 0)
+    await reason(page, /cannot reach n3/, 'on n3clustor why')
+    await headline(page, 'default accepts writes.')
+    t.is(await page.locator('.reasons .now', { hasText: 'gets no response from n3' }).count(), 0)
     await assertReadable(t, page, 'node-killed')
     await cluster.kill('n2')
 
-    await headline(page, 'Nothing takes writes.')
-    await reason(page, /n1 knows no leader of default/, 'clustor status')
-    await reason(page, /n1 cannot reach n2/, 'clustor start')
+    await headline(page, 'No partition accepts writes.')
+    await reason(page, /n1 cannot reach n2 and n3, so default has lost quorum/, 'Start n2 and n3')
     await page.getByText('Two of three nodes do not answer n1.').waitFor()
     await assertReadable(t, page, 'no-quorum')
     await assertCommandsHelp(t, page)
     await cluster.startNode('n2')
-    await headline(page, 'default takes writes.')
-    await over(page, /n[12] knows no leader of default/)
+    await headline(page, 'default accepts writes.')
+    await over(page, /has lost quorum/)
     await go(page, 'partition/default')
     await page.getByText('n2 answers again').first().waitFor()
   },
@@ -84,18 +83,18 @@ browserTest(
     const starts = { n1: { admin }, n2: on(disk, 'n2'), n3: {} }
     await Promise.all(Object.entries(starts).map(([name, more]) => cluster.start(name, more)))
     await open(page, cluster.node('n1').admin?.addresses[0])
-    await headline(page, 'default takes writes.')
+    await headline(page, 'default accepts writes.')
 
     disk.fill()
     await writeMuch(t, cluster)
 
-    await reason(page, /default takes no writes on n2/, 'clustor log compact --partition default')
+    await reason(page, /The disk of n2 is full/, 'clustor log compact --partition default')
     await page.getByText('refuses', { exact: true }).first().waitFor()
-    await headline(page, 'default takes writes.')
+    await headline(page, 'default accepts writes.')
     await assertReadable(t, page, 'disk-full')
     await assertCommandsHelp(t, page)
     disk.free()
-    await over(page, /default takes no writes on n2/)
+    await over(page, /The disk of n2 is full/)
   },
   mountingTest,
 )
@@ -109,7 +108,7 @@ browserTest(
     const starts = { n1: { admin }, n2: on(disk, 'n2'), n3: on(disk, 'n3') }
     await Promise.all(Object.entries(starts).map(([name, more]) => cluster.start(name, more)))
     await open(page, cluster.node('n1').admin?.addresses[0])
-    await headline(page, 'default takes writes.')
+    await headline(page, 'default accepts writes.')
 
     // A leadership that is too young is not handed over.
     await poll(async () => {
@@ -123,13 +122,13 @@ browserTest(
     disk.fill()
     writeMuch(t, cluster).catch(() => undefined)
 
-    for (const text of [/no writes on n2/, /no writes on n3/])
+    for (const text of [/disk of n2 is full/, /disk of n3 is full/])
       await reason(page, text, 'clustor log compact')
-    await page.getByText('it ends here: default has no quorum that can write').waitFor()
-    await headline(page, 'Nothing takes writes.')
+    await page.getByText('blocked: default has no quorum that can write').waitFor()
+    await headline(page, 'No partition accepts writes.')
     await assertReadable(t, page, 'disks-full')
     disk.free()
-    await headline(page, 'default takes writes.')
+    await headline(page, 'default accepts writes.')
   },
   mountingTest,
 )
@@ -145,7 +144,7 @@ browserTest(
         hosts: [],
         validMs,
       })
-    await createAuthority(ca, { cluster: 'test', days: 1 })
+    await createAuthority(ca, { cluster: 'test', days: 90 })
     await issue(certificateMs)
     const cluster = await LoopbackCluster.create(['n1'])
     t.teardown(() => cluster.remove())
@@ -185,7 +184,7 @@ browserTest(
     await cluster.start('n1', { admin })
     const listen = cluster.node('n1').admin?.addresses[0] ?? ''
     await open(page, listen)
-    await headline(page, 'default takes writes.')
+    await headline(page, 'default accepts writes.')
 
     await cluster.stop('n1')
     await page.getByText(/n1 has not answered this console for [56] s/).waitFor()
@@ -196,7 +195,7 @@ browserTest(
     await page.route('**/live', (route) => route.fulfill({ status: 503 }), { times: 1 })
     await cluster.start('n1', { admin: { listen } })
 
-    await headline(page, 'default takes writes.')
+    await headline(page, 'default accepts writes.')
   },
 )
 
@@ -228,14 +227,14 @@ browserTest(
     }, 20)
     t.teardown(() => clearInterval(load))
 
-    await reason(page, /default refused \d+ writes.*the state machine/, 'clustor partitions create')
-    await reason(page, /of them for the state machine/, 'clustor partitions create')
+    await reason(page, /default refused \d+ writes.*the state machine/, 'clustor partitions list')
+    await reason(page, /waiting for the state machine/, 'clustor partitions list')
     await reason(page, /trial has exceeded its rate/, '--validate')
     await page.locator('.worst', { hasText: 'apply' }).waitFor()
     clearInterval(load)
     await assertReadable(t, page, 'overload')
     await go(page, 'partition/default')
-    await reason(page, /default refused/, 'clustor partitions create')
+    await reason(page, /default refused/, 'clustor partitions list')
     await reason(page, /trial has exceeded its rate/, '--validate')
     await assertReadable(t, page, 'overload-partition')
   },
@@ -259,13 +258,9 @@ browserTest(
       cluster.node(from).cluster.movePartition({ partition: 'pair', from, to, timeoutMs: 4_000 }),
     )
 
-    await headline(page, 'default takes no writes.')
+    await headline(page, 'default rejects writes.')
     await reason(page, /it is frozen/, 'clustor partitions thaw default')
-    await reason(
-      page,
-      /pair has not reached its target placement/,
-      'clustor members --partition pair',
-    )
+    await reason(page, /pair has not reached its target placement/, `cannot reach ${to}`)
     await page.locator('.running .waits', { hasText: to }).first().waitFor()
     await assertReadable(t, page, 'placement')
     await assertCommandsHelp(t, page)

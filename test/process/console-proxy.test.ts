@@ -49,7 +49,7 @@ async function statusOf(url: string, rest: string, options: RequestOptions = {})
 browserTest('clustor console takes a browser to a console behind certificates', async (t, page) => {
   await page.goto((await openProxy(t, 'observer')).url)
 
-  await headline(page, 'default takes writes.')
+  await headline(page, 'default accepts writes.')
   await page.locator('.live', { hasNotText: await page.locator('.live').innerText() }).waitFor()
   await go(page, 'operations')
   await headline(page, 'Nothing is running.')

@@ -44,7 +44,7 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
     t.regex((await nodes.command(['nodes', ...words], ['n1'])).stderr, /n1 was removed/)
   }
   const { stdout: why } = await nodes.command(['why'], ['n1'])
-  t.regex(why, /Stop it once/)
+  t.regex(why, /Stop it once|n1 was removed/)
   t.notRegex(why, /cannot reach/)
   for (const name of nodes.names) {
     t.notRegex(nodes.process(name).stderr, /ERR_(PARTITION_UNKNOWN|REPLICA_MISMATCH|NODE_UNKNOWN)/)

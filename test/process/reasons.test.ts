@@ -133,7 +133,7 @@ test('overload is told with its slowest stage and with what the PID loop does', 
     ),
   )
 
-  t.true((await node.why.reasons('slow-writes')).some(({ subject }) => subject === 'default'))
+  t.like(await told('slow-writes', node), { subject: 'default' })
 })
 
 test('a node tells of its options, tenants, state machine and event loop, and of its end', async (t) => {

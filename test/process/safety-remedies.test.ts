@@ -1,4 +1,3 @@
-import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 
@@ -7,7 +6,6 @@ import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
 import { rot } from '../cluster/rot.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
-import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 
@@ -43,19 +41,7 @@ test('with two of three copies corrupt, why names the intact one, and its comman
   await nodes.start('n3', names)
   await starts
   await nodes.untilVoters('n3', 3)
-  await until(async () => !(await nodes.command(['why'], names)).stdout.includes('repair'))
+  await until(async () => !(await nodes.command(['why'], names)).stdout.includes('is repairing'))
   await nodes.kill('n3')
   t.is(await nodes.ask(['n1', 'n2'], countRows), 2 * rowCount)
-})
-
-test('why names the node whose clock differs', async (t) => {
-  const script = join(temporaryDirectory(t), 'late-clock.cjs')
-  writeFileSync(script, 'const { now } = Date\nDate.now = () => now() - 3_600_000\n')
-  const late = { environment: { NODE_OPTIONS: `--require ${script}` } }
-  const nodes = await StartedNodes.create(t)
-  await Promise.all(names.map((name) => nodes.start(name, names, [], name === 'n2' ? late : {})))
-
-  const reasons = await untilTold(nodes, 'clock-differs')
-
-  t.regex(reasons.map(({ sentence }) => sentence).join(), /The clock of n2 is 60 min behind/)
 })

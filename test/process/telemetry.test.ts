@@ -62,6 +62,9 @@ test('a slow write is one sentence that names the disk it waited for', async (t)
 
   const line = leading?.said().find((each) => each.includes('A write to default took')) ?? '{}'
   const { message, fields } = JSON.parse(line) as { message: string; fields: { node: string } }
-  t.regex(message, /^A write to default took \d+ ms, \d+ ms of them for the disk of n\d\.$/)
+  t.regex(
+    message,
+    /^A write to default took \d+ ms, including \d+ ms waiting for the disk of n\d\.$/,
+  )
   t.true(followers.some(({ name }) => name === fields.node))
 })

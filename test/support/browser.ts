@@ -112,12 +112,12 @@ const findUnreadable = `(() => {
   return found
 })()`
 
-/** Each reason on the page has one command, and its `--help` exits 0. */
+/** Each reason on the page has a command, alone or within the steps of a recovery, and its `--help` exits 0. */
 export async function assertCommandsHelp(t: ExecutionContext, page: Page): Promise<void> {
   const commands = await page.evaluate<string[][]>(
-    `[...document.querySelectorAll('.reasons > :not(.over, .none), .try > li')].map((item) => [...item.querySelectorAll('.do code')].map((code) => code.textContent))`,
+    `[...document.querySelectorAll('.reasons > :not(.over, .none), .try > li')].map((item) => [...item.querySelectorAll('.do code, .help:last-child code')].map((code) => code.textContent))`,
   )
-  t.deepEqual([...new Set(commands.map(({ length }) => length))], [1])
+  t.true(commands.length > 0 && commands.every(({ length }) => length > 0))
   for (const command of new Set(commands.flat())) {
     const words = command.replace(/^(npx )?clustor /, '').split(' ')
     const { code, stdout } = await clustor([...words, '--help'])

@@ -26,6 +26,7 @@ const fineOrders: PartitionFacts = {
 
 const fine: Facts = {
   node: 'n1',
+  site: { dataDir: '/data/n1', keysFile: null, commands: null },
   isStopping: false,
   opening: [],
   repairing: [],
@@ -60,13 +61,23 @@ const unproven = {
   pendingEntries: 3,
   loss: null,
 } as const
+const lostQuorums = [{ partition: 'orders', absent: ['n2', 'n3'] }]
 const hourMs = 3_600_000
 const refused = { partition: 'orders', count: 7, waitingEntries: 2_000, entriesPerSecond: 20_000 }
 
 /** For every reason what brings it about, and what is said then. */
 const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   starting: [{ startWaitsFor: 'it waits' }, 'n1 has not started: it waits.'],
-  'disk-slow': [{ syncMs: 31 }, 'The disk of n1 takes 31 ms for a sync on average.'],
+  'node-removed': [
+    { isRemoved: true, ...orders({ leader: null }) },
+    'n1 was removed from the cluster, and the other nodes reject it.',
+  ],
+  'quorum-lost': [{ lostQuorums }, 'n1 cannot reach n2 and n3, so orders has lost quorum.'],
+  'replica-replaced': [
+    { replaced: [{ partition: 'orders', directory: '/d/damaged-1/orders', corruption: null }] },
+    'n1 keeps the files of a replaced replica of orders in /d/damaged-1/orders.',
+  ],
+  'disk-slow': [{ syncMs: 31 }, 'The disk of n1 is slow: a sync takes about 31 ms.'],
   'disk-unsafe': [
     {
       unsafeMounts: unsafeMountsIn(
@@ -132,7 +143,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { barriers: [{ id: 'b1', state: 'Pending', missing: ['orders'] }] },
     'The activation barrier b1 is Pending; not warm: orders.',
   ],
-  'node-idle': [{ state: 'drained' }, 'n1 is drained and takes no leaderships.'],
+  'node-idle': [{ state: 'drained' }, 'n1 is drained and does not lead any partition.'],
   frozen: [orders({ frozen: 3 }), 'orders refuses all writes: it is frozen with fence epoch 3.'],
   stopping: [{ isStopping: true }, 'n1 is stopping and transferring leadership.'],
   'partition-opening': [
@@ -178,15 +189,18 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { clockSkew: { aheadMs: -hourMs, others: ['n2', 'n3'] } },
     'The clock of n1 is 60 min behind that of n2 and n3.',
   ],
-  'no-leader': [orders({ leader: null }), 'n1 knows no leader of orders in term 7.'],
-  'disk-full': [orders({ diskFull: 'no space' }), 'orders takes no writes on n1: no space.'],
+  'no-leader': [orders({ leader: null }), 'n1 has no leader for orders in term 7.'],
+  'disk-full': [
+    orders({ diskFull: 'no space' }),
+    'The disk of n1 is full, and its replica of orders rejects writes: no space.',
+  ],
   'disk-stalled': [
     orders({ stalledMs: 412.3 }),
-    'orders waits for the disk of n1, which has not answered for 412 ms.',
+    'The disk of n1 is stalled: a sync of orders has been pending for 412 ms.',
   ],
   'disk-space': [
     { disk: { freeBytes: 512.5 * 2 ** 20, totalBytes: 2 ** 41 } },
-    'n1 has 512 MiB left for its data.',
+    'The disk of n1 is 99 % full: 512 MiB are free.',
   ],
   'slow-writes': [
     {
@@ -201,11 +215,11 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
         },
       ],
     },
-    'A write to orders took 412 ms, 398 ms of them for the disk of n2.',
+    'A write to orders took 412 ms, including 398 ms waiting for the disk of n2.',
   ],
   overloaded: [
     { refusedWrites: [{ ...refused, reason: 'WALDevice', tenant: null }] },
-    'orders refused 7 writes on n1: 20000 per second complete, limited by the disk of the leader.',
+    'orders refused 7 writes on n1: 20000 per second are completing, limited by the disk of the leader.',
   ],
   'tenant-over-rate': [
     { refusedWrites: [{ ...refused, reason: 'TenantQuota', tenant: 'acme' }] },
@@ -229,7 +243,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   ],
   'replica-silent': [
     orders({ silent: ['n2', 'n3'] }),
-    'The leader of orders, n1, gets no answer from n2 and n3.',
+    'The leader of orders, n1, gets no response from n2 and n3.',
   ],
   'replica-behind': [
     orders({ behind: [{ node: 'n3', entries: 12_000, bytes: 1e6, needsSnapshot: true }] }),
@@ -242,7 +256,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   'backup-failed': [orders({ backupError: 'no bucket' }), 'n1 cannot back up orders: no bucket.'],
   'event-loop-lag': [
     { eventLoopLagMs: 300 },
-    'The event loop of n1 was up to 300 ms late within the last minute.',
+    'The event loop of n1 lagged by up to 300 ms within the last minute.',
   ],
   'certificate-ends': [{ certificateMs: 50 * hourMs }, 'The certificate of n1 expires in 2 days.'],
   'no-certificates': [
@@ -265,7 +279,7 @@ for (const code of reasonCodes) {
       [[code, sentence]],
     )
     t.regex(reasons[0]?.help ?? '', /`clustor [a-z]/)
-    t.notRegex(reasons[0]?.help ?? '', /NODE|PARTITION/)
+    t.notRegex(reasons[0]?.help ?? '', /NODE|PARTITION|DATA_DIR/)
   })
 }
 
@@ -276,7 +290,7 @@ test('no remedy advises wiping a node, and that of a failed apply warns against 
   ])
 
   t.deepEqual(
-    helps.filter((help) => /empty (data )?directory|(?<!not )wipe|--forget|\brm /i.test(help)),
+    helps.filter((help) => /empty (data )?directory|(?<!not )wipe|\brm /i.test(help)),
     [],
   )
   t.regex(helpFor('ERR_APPLY_FAULT') ?? '', /Deploy a fixed `apply`.*Do not wipe/)
@@ -320,4 +334,57 @@ test('a partition that is being opened keeps a node out of service at its start 
     checkHealth('partitions', { ...fine, opening: ['stock'], startWaitsFor }).status
 
   t.deepEqual([state('its logs'), state(null)], ['unhealthy', 'degraded'])
+})
+
+const helpOf = (code: ReasonCode, facts: Partial<Facts>): string =>
+  explain({ ...fine, ...cases[code][0], ...facts }).find((each) => each.code === code)?.help ?? ''
+
+test('a forced recovery is suggested only to a sole survivor whose replicas are intact', (t) => {
+  const rejected = { node: 'n2', address: 'h:1', error: 'expired', isRejected: true }
+  const doubts: readonly Partial<Facts>[] = [
+    { connected: ['n4'] },
+    { unreachable: [rejected] },
+    { certificateMs: -1 },
+    cases['partition-repairing'][0],
+    cases['apply-failed'][0],
+  ]
+
+  t.regex(helpOf('quorum-lost', {}), /`clustor recover force \/data\/n1 --yes`/)
+  for (const facts of doubts) t.regex(helpOf('quorum-lost', facts), /compare the surviving copies/)
+})
+
+test('paths in a remedy are quoted, and an encrypted log gets its key file', (t) => {
+  const site = { dataDir: '/NODE data', keysFile: '/etc/my keys', commands: null }
+
+  t.regex(helpOf('apply-failed', { site }), /dump '\/NODE data\/orders' --keys '\/etc\/my keys'`/)
+})
+
+test("remedies suggest a program's own commands, but not to force _control", (t) => {
+  const site = { ...fine.site, commands: { start: 'shop serve', forceRecovery: 'shop recover' } }
+  const control = { partition: '_control', damage: 'a bit flipped', obstacle: 'no leader' }
+
+  t.regex(helpOf('node-unreachable', { site }), /^Start n2 with `shop serve`/)
+  t.regex(helpOf('majority-damaged', { site }), /run `shop recover` on/)
+  t.regex(
+    helpOf('partition-repairing', { site, repairing: [control] }),
+    /recover force \S+_control/,
+  )
+})
+
+test('a large disk is noted at 90 %, long before it is a warning', (t) => {
+  const ranks = (freeBytes: number): unknown[] =>
+    explain({ ...fine, disk: { freeBytes, totalBytes: 1e12 } }).map(({ rank }) => rank)
+
+  t.deepEqual([ranks(11e10), ranks(9e10), ranks(1e9)], [[], ['note'], ['warning']])
+})
+
+test('a node stays ready while at most half of its partitions have stopped', (t) => {
+  const stopped = { ...fineOrders, stopped: 'entry 7 threw', isApplyFault: true }
+  const full = { ...fineOrders, diskFull: 'no space' }
+  const state = (...partitions: PartitionFacts[]): string =>
+    checkHealth('disks', { ...fine, partitions }).status
+
+  t.is(state(stopped, fineOrders), 'degraded')
+  t.is(state(stopped, stopped, fineOrders), 'unhealthy')
+  t.is(state(full, fineOrders, fineOrders), 'unhealthy')
 })

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { InvalidArgumentError, Option } from 'commander'
 import { ClustorError } from '../../base/errors.js'
+import { shellWord } from '../../base/shell-word.js'
 import type { BackupContents, StoppedMember } from '../../index.js'
 import { confirm } from '../confirmation.js'
 import type { CommandContext } from '../context.js'
@@ -161,9 +162,11 @@ async function clone(place: string, flags: RestoreFlags, context: CommandContext
   }
   warn(warnings, context)
   if (flags.json) return
-  const keysFile = flags.keys === undefined ? '' : ` --keys-file ${flags.keys}`
+  const keysFile = flags.keys === undefined ? '' : ` --keys-file ${shellWord(flags.keys)}`
+  // The old configuration names members and certificates of the old cluster.
+  const config = context.environment.CLUSTOR_CONFIG === undefined ? '' : ' --config /dev/null'
   output.line(
-    `start it: clustor start --cluster ${newCluster} --node-id n1 --data-dir ${to}${keysFile} --listen … --client-listen …`,
+    `start it on this machine, or with addresses of your own: \`clustor start${config} --cluster ${newCluster} --node-id n1 --data-dir ${shellWord(to)}${keysFile} --listen 127.0.0.1:26021 --client-listen 127.0.0.1:26031\``,
   )
 }
 
@@ -196,7 +199,9 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
   output.line(
     `start this node first, then the others without waiting; they replace their copy of ${partition}`,
   )
-  output.line(`if the other nodes are lost for good, also run: clustor recover force ${to}`)
+  output.line(
+    `if the other nodes are permanently lost, also run: clustor recover force ${shellWord(to)}${flags.keys === undefined ? '' : ` --keys ${shellWord(flags.keys)}`}`,
+  )
 }
 
 /** A node that has lost its disk gets from the backup what the others need not send it. */
@@ -268,7 +273,10 @@ async function listSome(
 }
 
 const noBackup = (place: string): ClustorError =>
-  new ClustorError('ERR_NOT_FOUND', `${place} holds no backup; name the place as backupTo does`)
+  new ClustorError(
+    'ERR_NOT_FOUND',
+    `${place} holds no backup; use the same location as in backupTo`,
+  )
 
 /** Partitions of one cluster; several only for a new cluster, and not with an index, which means something else in each. */
 async function choose(

@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Command } from 'commander'
 import type { ForcedRecovery, Survivor } from '../../index.js'
 import { ClustorError } from '../../base/errors.js'
@@ -14,11 +16,11 @@ interface ForceFlags extends LogFlags {
   readonly yes?: true
 }
 
-/** `clustor recover`: goes on with what is left when a majority is lost for good. */
+/** `clustor recover`: offline commands for a lost majority, and for a node that must rejoin. */
 export function addRecover(program: Command, context: CommandContext): void {
   const recover = program
     .command('recover')
-    .description('recover from the permanent loss of a majority')
+    .description('recover from the permanent loss of a majority, or prepare a node to rejoin')
   const comparing = recover
     .command('compare')
     .description("rank the survivors' logs, without changing them")
@@ -34,6 +36,28 @@ export function addRecover(program: Command, context: CommandContext): void {
   addLogFlags(forcing, ', one line per log').action(async (path: string, flags: ForceFlags) => {
     await force(path, flags, context)
   })
+  const settingAside = recover
+    .command('set-aside')
+    .description("move a stopped node's data into a subdirectory, so that it joins as a new node")
+    .argument('<dir>', 'the data directory of the node')
+  addLogFlags(settingAside, '').action((path: string, flags: LogFlags) =>
+    setAside(path, flags, context),
+  )
+}
+
+async function setAside(
+  dataDir: string,
+  flags: LogFlags,
+  { output }: CommandContext,
+): Promise<void> {
+  if (!existsSync(join(dataDir, 'node.json'))) {
+    const message = `${dataDir} has no node.json: name the data directory of a node. Nothing was changed.`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: dataDir } })
+  }
+  for (const each of await inspectAll([dataDir], flags)) if (each.locked) throw locked(each)
+  const directory = await (await loadEngine()).setAside(dataDir)
+  if (flags.json) output.json({ directory })
+  else output.line(`moved the old data to ${directory}; start the node to let it join again`)
 }
 
 async function compare(

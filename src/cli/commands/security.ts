@@ -17,6 +17,8 @@ import {
   revokeCertificate,
   rotateAuthority,
 } from '../../security.js'
+import { hostsIn } from '../../security/certificate.js'
+import { formatIdentity } from '../../security/identity.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
@@ -83,7 +85,7 @@ interface IssueFlags extends JsonFlag {
   readonly ticket?: string
   readonly as?: Pick<Identity, 'kind' | 'name'>
   readonly tenant?: string
-  readonly host: readonly string[]
+  readonly host?: readonly string[]
   readonly days: number
   readonly out: string
 }
@@ -101,10 +103,11 @@ function addIssue(security: Command, context: CommandContext): void {
     )
     .option('--ticket <url>', 'URL of the ticket that justifies it')
     .option('--tenant <name>', 'the tenant to which its owner belongs')
-    .option('--host <list>', 'host names and addresses of a node', readList, [
-      'localhost',
-      '127.0.0.1',
-    ])
+    .option(
+      '--host <list>',
+      'host names and addresses of a node (default: those of the certificate that is renewed, or localhost,127.0.0.1)',
+      readList,
+    )
     .option('--days <count>', 'validity in days', readPositive, 90)
     .requiredOption('--out <directory>', 'output directory for cert.pem, key.pem and ca.pem')
     .option('--json', 'print JSON')
@@ -114,17 +117,25 @@ function addIssue(security: Command, context: CommandContext): void {
     })
 }
 
-function issue(flags: IssueFlags, cluster: string): Promise<IssuedCertificate> {
+async function issue(flags: IssueFlags, cluster: string): Promise<IssuedCertificate> {
   const { ca, out, as, breakGlass: scope, ticket } = flags
   if (as === undefined) throw lacks('--as', 'whom it is for, such as node/n1')
   if (scope === undefined) {
     const identity = { ...as, cluster, tenant: flags.tenant ?? null }
-    return issueCertificate(ca, out, { identity, hosts: flags.host, validMs: flags.days * dayMs })
+    const hosts = flags.host ?? (await hostsToKeep(out, identity))
+    return issueCertificate(ca, out, { identity, hosts, validMs: flags.days * dayMs })
   }
   if (ticket === undefined || !URL.canParse(ticket)) {
     throw lacks('--ticket', 'the URL of the ticket that justifies it')
   }
   return issueBreakGlass(ca, out, { cluster, scope, actor: as.name, ticket })
+}
+
+/** A renewal keeps the hosts of the certificate that it replaces: HTTPS clients check them. */
+async function hostsToKeep(directory: string, identity: Identity): Promise<readonly string[]> {
+  const old = await readCertificate(path.join(directory, 'cert.pem'), Date.now()).catch(() => null)
+  const isRenewal = old?.names.includes(`URI:${formatIdentity(identity)}`) === true
+  return isRenewal ? hostsIn(old.names) : ['localhost', '127.0.0.1']
 }
 
 const lacks = (flag: string, what: string): ClustorError =>
@@ -190,9 +201,11 @@ async function status(
 }
 
 const readFrom = (directory: string): ReturnType<typeof readCertificate> =>
-  readCertificate(path.join(directory, 'cert.pem'), Date.now()).catch(() =>
-    readCertificate(path.join(directory, 'ca.pem'), Date.now()),
-  )
+  readCertificate(
+    path.join(directory, 'cert.pem'),
+    Date.now(),
+    path.join(directory, 'ca.pem'),
+  ).catch(() => readCertificate(path.join(directory, 'ca.pem'), Date.now()))
 
 function readOwner(text: string): Pick<Identity, 'kind' | 'name'> {
   const [, kind = '', name = ''] = /^([a-z]+)\/([A-Za-z0-9._-]+)$/.exec(text) ?? []

@@ -1,141 +1,106 @@
-import { setMaxListeners } from 'node:events'
 import type { Command } from 'commander'
-import { Client, ClustorError } from '../../client.js'
-import type { NodeRow } from '../../client.js'
+import { shellWord } from '../../base/shell-word.js'
+import { ClustorError } from '../../client.js'
+import type { Reason } from '../../telemetry/explanations.js'
+import { effectsOf, flatten, rankOf } from '../../telemetry/ranking.js'
+import type { Problem } from '../../telemetry/ranking.js'
+import { askCluster } from '../ask-why.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
-import { addClientFlags, defaultEndpoints } from '../flags.js'
-import { knownNodes } from '../known-nodes.js'
+import { addConnectionFlags, defaultEndpoints, useLocalNode } from '../flags.js'
+import type { Output } from '../output.js'
+import { explainStoppedNode } from '../stopped-node.js'
 
-/** One thing that is not as it should be, as a node tells it. */
-interface Told {
-  readonly code: string
-  readonly subject: string
-  readonly sentence: string
-  readonly help: string
-}
+type WhyFlags = ClientFlags & { readonly dataDir?: string }
 
-/** What one endpoint said. */
-interface Answer {
-  readonly endpoint: string
-  /** Null when nobody answered there. */
-  readonly node: string | null
-  readonly reasons: readonly Told[]
-  /** The nodes that it knows. */
-  readonly members: readonly NodeRow[]
-}
-
-/** These reasons cause others, such as `no-leader`, whose remedies do not help then. They are listed first. */
-const causes = ['node-halted', 'majority-damaged', 'apply-failed']
-
-/** `clustor why`: one sentence for each thing that is not as it should be, with what helps. */
+/** `clustor why`: each current problem once, causes first, with its remedy. */
 export function addWhy(program: Command, context: CommandContext): void {
   const command = program
     .command('why')
     .argument('[subject]', 'a partition, a node or a reason; by default everything')
     .description('list current problems and their remedies')
-  addClientFlags(command, context).action(
-    async (subject: string | undefined, flags: ClientFlags) => {
-      await why(subject, flags, context)
-    },
-  )
+  addConnectionFlags(command, context).action(async (subject: string | undefined) => {
+    const connection = connectionFlags(command)
+    const all = (await findProblems(command, context)).map(({ cause, consequences }) => ({
+      cause: { ...cause, help: withFlags(cause.help, connection, program) },
+      consequences,
+    }))
+    const matches = (reason: Reason): boolean => subject === undefined || isAbout(reason, subject)
+    const reasons = flatten(all).filter(matches)
+    context.exitCode = reasons.every(isNote) ? exitCodes.ok : exitCodes.notReady
+    const shown = all.filter((problem) => flatten([problem]).some(matches))
+    if (command.opts<WhyFlags>().json) context.output.json({ reasons })
+    else if (shown.length === 0 && all.length > 0)
+      context.output.line(
+        `Nothing is reported about ${subject}; clustor why lists ${all.length} more.`,
+      )
+    else print(shown, context.output)
+  })
 }
 
-async function why(
-  subject: string | undefined,
-  flags: ClientFlags,
-  context: CommandContext,
-): Promise<void> {
-  const { output } = context
-  const told = await askCluster(flags, context)
-  // Several nodes may know the same.
-  const all = [...new Map(told.map((reason) => [reason.sentence, reason])).values()]
-  const reasons = all
-    .filter((reason) => subject === undefined || isAbout(reason, subject))
-    .sort((a, b) => Number(causes.includes(b.code)) - Number(causes.includes(a.code)))
-  context.exitCode = reasons.length === 0 ? exitCodes.ok : exitCodes.notReady
-  if (flags.json) {
-    output.json({ reasons })
-    return
+async function findProblems(command: Command, context: CommandContext): Promise<Problem[]> {
+  const { dataDir } = command.opts<WhyFlags>()
+  const stopped = (): ReturnType<typeof explainStoppedNode> =>
+    explainStoppedNode(dataDir, context.environment)
+  try {
+    await useLocalNode(command, context)
+  } catch (error) {
+    const isAbsent = error instanceof ClustorError && error.fields['isStopped'] === true
+    const cause = isAbsent ? await stopped() : null
+    if (cause === null) throw error
+    return [{ cause, consequences: [] }]
   }
-  if (all.length === 0) output.line('No problems found.')
-  else if (reasons.length === 0)
-    output.line(`Nothing is reported about ${subject}; clustor why lists ${all.length} more.`)
-  for (const { sentence, help } of reasons) {
-    output.line(output.bold(sentence))
-    output.line(`  ${help}`)
+  const flags = command.opts<WhyFlags>()
+  const local = flags.endpoints === defaultEndpoints ? await stopped() : null
+  const { CLUSTOR_CONFIG: file, CLUSTOR_DATA_DIR: directory } = context.environment
+  if (local !== null && (file ?? directory) !== undefined)
+    return [{ cause: local, consequences: [] }]
+  // A machine with a configuration in the usual place may be running `clustor dev` instead.
+  const problems = await askCluster(flags, context)
+  const unanswered = problems.filter(({ cause }) => cause.code === 'no-answer')
+  return local !== null && unanswered.length === defaultEndpoints.length
+    ? [{ cause: local, consequences: [] }]
+    : problems
+}
+
+function print(problems: readonly Problem[], output: Output): void {
+  if (problems.every(({ cause }) => isNote(cause))) output.line('No problems found.')
+  for (const problem of problems) {
+    const { cause } = problem
+    output.line(isNote(cause) ? `Note: ${cause.sentence}` : output.bold(cause.sentence))
+    for (const effect of effectsOf(problem)) output.line(`  - ${effect}`)
+    output.line(`  ${cause.help}`)
   }
 }
 
-/** A partition that waits for the disk of n2 is about n2, too. */
-const isAbout = ({ subject, code, sentence }: Told, name: string): boolean =>
+const isNote = (reason: Reason): boolean => rankOf(reason) === 'note'
+
+/** A reason that only mentions n2 is about n2, too. */
+const isAbout = ({ subject, code, sentence }: Reason, name: string): boolean =>
   [subject, code, ...sentence.split(/[.,:;]?(?: |$)/)].includes(name)
 
-/** One address is enough: each node knows only its own troubles, so the others are asked where it says they listen. */
-async function askCluster(flags: ClientFlags, context: CommandContext): Promise<Told[]> {
-  // Every request to every node listens to the signal.
-  setMaxListeners(0, context.signal)
-  const ask = (endpoint: string): Promise<Answer> => askNode(endpoint, flags, context)
-  const first = await Promise.all(flags.endpoints.map(ask))
-  const members = first.flatMap((answer) => answer.members)
-  const missing = members.filter(
-    ({ node, clientListen }) =>
-      clientListen !== '' &&
-      !first.some((answer) => answer.node === node || answer.endpoint === clientListen),
-  )
-  const more = await Promise.all([...new Set(missing.map((row) => row.clientListen))].map(ask))
-  // The default addresses are guesses: a cluster of one node has only the first.
-  const isGuess = ({ node, endpoint }: Answer): boolean =>
-    node === null &&
-    flags.endpoints === defaultEndpoints &&
-    members.length > 0 &&
-    !members.some(({ clientListen }) => clientListen === endpoint)
-  return [...first, ...more].flatMap((answer) => (isGuess(answer) ? [] : answer.reasons))
-}
-
-async function askNode(
-  endpoint: string,
-  { identity, cluster, timeout }: ClientFlags,
-  context: CommandContext,
-): Promise<Answer> {
-  const options = { signal: context.signal, timeoutMs: Math.min(timeout, askMs) }
-  try {
-    const { signal, timeoutMs: requestTimeoutMs } = options
-    await using client = await Client.connect({
-      endpoints: [endpoint],
-      identity,
-      cluster,
-      signal,
-      requestTimeoutMs,
-    })
-    const [status, members, reasons] = (await Promise.all([
-      client.status<unknown>(options),
-      knownNodes(client, options),
-      // With the reasons of the program around the node. Older versions tell their own alone, in the status.
-      client.operate(null, { operation: 'why' }, options).catch(() => null),
-    ])) as [Pick<Answer, 'node' | 'reasons'>, NodeRow[], Told[] | null]
-    return { endpoint, node: status.node, reasons: reasons ?? status.reasons, members }
-  } catch (error) {
-    context.signal.throwIfAborted()
-    if (!(error instanceof ClustorError)) throw error
-    return { endpoint, node: null, reasons: [noAnswer(endpoint, error)], members: [] }
+/** The flags by which the user has named the cluster. */
+function connectionFlags(command: Command): string {
+  const flags = {
+    endpoints: '--endpoints',
+    identity: '--identity',
+    cluster: '--cluster',
+    dataDir: '--data-dir',
   }
+  return Object.entries(flags)
+    .filter(([name]) => command.getOptionValueSource(name) === 'cli')
+    .map(([name, flag]) => ` ${flag} ${shellWord(String(command.getOptionValue(name)))}`)
+    .join('')
 }
 
-function noAnswer(subject: string, { retryable, message, cause }: ClustorError): Told {
-  const why = cause instanceof ClustorError ? cause.message : message
-  return {
-    code: 'no-answer',
-    subject,
-    sentence: retryable
-      ? `No node answers at ${subject}: ${why}.`
-      : `${subject} cannot be asked: ${message}.`,
-    help: retryable
-      ? 'Start it (`clustor start`), or name the nodes with --endpoints.'
-      : 'Look at --identity and --cluster; `clustor security status DIR` shows a certificate.',
-  }
+/** Makes the commands of a remedy reach the same cluster. A bare `clustor why` is meant for another machine. */
+function withFlags(help: string, flags: string, program: Command): string {
+  return help.replace(/`clustor (?!why`)([^`]+)`/g, (whole, line: string) => {
+    let command = program
+    for (const word of line.split(' '))
+      command = command.commands.find((each) => each.name() === word) ?? command
+    const connects = command.options.some(({ long }) => long === '--endpoints')
+    return connects ? `\`clustor ${line}${flags}\`` : whole
+  })
 }
-
-/** A node that takes longer to say how it is has a trouble that the others tell. */
-const askMs = 2_000

@@ -75,7 +75,7 @@ function backups(views: readonly PartitionView[]): SectionFacts {
     return { cells: [name, index === null ? '–' : count(index), behind] }
   })
   if (rows.length === 0) {
-    return { title: 'Backups', note: 'No leader makes one. The setting backupTo turns them on.' }
+    return { title: 'Backups', note: 'No backup is configured. Set backupTo to enable it.' }
   }
   return {
     title: 'Backups',

@@ -110,7 +110,7 @@ const Legend = (): JSX.Element => (
     </span>
     <span>
       <i class="cell behind" />
-      not in step
+      out of sync
     </span>
   </span>
 )
@@ -123,7 +123,7 @@ const Meanwhile = (): JSX.Element => (
     <Head title="Meanwhile" />
     <ol class="try">
       <li>
-        <p>Ask the other nodes directly. If only this one is cut off, they go on without it.</p>
+        <p>Ask the other nodes directly. If only this one is cut off, they continue without it.</p>
         <Command command="clustor status --endpoints HOST:26031" />
       </li>
       <li>
@@ -145,7 +145,7 @@ const FirstSteps = (): JSX.Element => (
     </div>
     <ol class="try">
       <li>
-        <p>Write a value. It is answered when a quorum has it on disk.</p>
+        <p>Write a value. It is acknowledged when a quorum has it on disk.</p>
         <Command command="npx clustor put greeting hello" />
       </li>
       <li>

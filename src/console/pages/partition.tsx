@@ -34,7 +34,7 @@ export function Partition({ name, facts }: { name: string; facts: ClusterFacts }
               href={`#/partition/${each.name}`}
               aria-current={each.name === view.name ? 'page' : undefined}
             >
-              {each.name} {isIll(each) && <span class="count" title="not in step" />}
+              {each.name} {isIll(each) && <span class="count" title="out of sync" />}
             </a>
           </li>
         ))}
@@ -69,12 +69,12 @@ function sentences({ name, leader, members, obstacle }: PartitionView): {
   wrong: string
 } {
   if (obstacle !== null)
-    return { title: `${name} takes no writes.`, wrong: `It ${inShort(obstacle)}.` }
+    return { title: `${name} rejects writes.`, wrong: `It ${inShort(obstacle)}.` }
   const stages = leader?.stages ?? null
   const ill = members.find((member) => member !== null && isWrong(member))
   const wrong = ill ? `${ill.node}: ${inShort(ill.said)}.` : ''
-  if (stages === null) return { title: `${name} takes writes.`, wrong }
-  return { title: `${name} takes a write in ${milliseconds(stages.write.medianMs)} ms.`, wrong }
+  if (stages === null) return { title: `${name} accepts writes.`, wrong }
+  return { title: `${name} commits a write in ${milliseconds(stages.write.medianMs)} ms.`, wrong }
 }
 
 function logPicture(leader: PartitionFacts, members: readonly MemberView[]): Picture {

@@ -85,7 +85,7 @@ function Find(): JSX.Element {
             <small>{kind}</small>
           </a>
         ))}
-        {hits.length === 0 && <p>There is nothing of that name.</p>}
+        {hits.length === 0 && <p>Not found.</p>}
       </form>
     </Modal>
   )

@@ -42,7 +42,7 @@ export function Proof({ receipt }: { receipt: ReceiptFacts }): JSX.Element {
             isChanged.value = !isChanged.value
           }}
         >
-          {isChanged.value ? 'Put it back' : 'Change one digit'}
+          {isChanged.value ? 'Undo the change' : 'Change one digit'}
         </button>
       </p>
     </>

@@ -8,14 +8,12 @@ import { moment } from '../words.js'
 const solvedMs = 60_000
 const wallReasonsMax = 4
 
-/** One sentence and one command for each thing. Those that can wait follow the others, and new ones the old; a solved one stays for a minute, in pencil. */
+/** One sentence and one command for each thing. Warnings come last; a resolved problem stays for a minute, greyed out. */
 export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
   const { reasons, atMs } = facts
   const room = isWall.value ? wallReasonsMax : Infinity
   const solved = useSolved(facts).slice(0, Math.max(0, room - reasons.length))
-  const sorted = reasons.toSorted(
-    (a, b) => Number(a.canWait) - Number(b.canWait) || a.sinceMs - b.sinceMs,
-  )
+  const sorted = reasons.toSorted((a, b) => Number(a.canWait) - Number(b.canWait))
   return (
     <section class="first">
       <div class="head">
@@ -29,6 +27,12 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
         {chosen(sorted, room).map((reason) => (
           <li key={reason.id} class={reason.canWait ? '' : 'now'} title={reason.help}>
             <p>{reason.sentence}</p>
+            {!isWall.value &&
+              reason.effects?.map((effect) => (
+                <p key={effect} class="help">
+                  {effect}
+                </p>
+              ))}
             {reason.command === null ? (
               <p class="help">{withCode(reason.help)}</p>
             ) : (
@@ -38,12 +42,12 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
         ))}
         {solved.map((reason) => (
           <li key={`solved ${reason.id}`} class="over">
-            <p class="waits">It was: {reason.sentence}</p>
+            <p class="waits">Resolved: {reason.sentence}</p>
           </li>
         ))}
         {reasons.length === 0 && solved.length === 0 && (
           <li class="none">
-            <p>Nothing, since {moment(memory.value.calmSinceMs ?? atMs, atMs)}.</p>
+            <p>None since {moment(memory.value.calmSinceMs ?? atMs, atMs)}.</p>
           </li>
         )}
       </ol>

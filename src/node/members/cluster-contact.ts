@@ -47,6 +47,11 @@ export class ClusterContact {
     this.firstStart.catch(() => undefined)
   }
 
+  /** See PeerDiscovery.isRemoved. */
+  get isRemoved(): boolean {
+    return this.#discovery.isRemoved
+  }
+
   /** See ClusterSearch.nextWait. */
   nextWait(): Promise<void> {
     return this.#search.nextWait()

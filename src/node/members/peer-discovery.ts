@@ -41,9 +41,16 @@ export class PeerDiscovery {
   readonly #ports: PeerDiscoveryPorts
   /** Unknown replicas that have dialled since the last round, with the peer addresses that they gave. */
   #strangers = new Map<ReplicaId, string | null>()
+  /** The version of a member list that no longer has this node. */
+  #removedInVersion = 0
 
   constructor(ports: PeerDiscoveryPorts) {
     this.#ports = ports
+  }
+
+  /** Whether another node has shown a newer member list from which this node was removed. */
+  get isRemoved(): boolean {
+    return this.#removedInVersion > 0
   }
 
   /** The keys that `meet` reads in a hello or call of this node. */
@@ -137,12 +144,15 @@ export class PeerDiscovery {
     const { own } = members
     const holder = listed.find(({ replica }) => replica === own.replica)
     if (holder?.node === own.node) {
+      if (version > this.#removedInVersion) this.#removedInVersion = 0
       members.noteNewerMembers(version, listed)
       return
     }
     // A node that was removed has an id that was given out and that nobody else has. One that is joining may be ahead of the peer.
     const isUnissued = own.replica >= Number(answer['nextReplica'] ?? Infinity)
     if (members.version > 0 && (holder !== undefined || isUnissued)) onForgotten(forgotten(own))
+    else if (members.version > 0 && own.replica < Number(answer['nextReplica'] ?? 0))
+      this.#removedInVersion = version
   }
 
   /** Without a control plane lists have no versions, and keep the nodes that have left: only one that dials is taken from them. */

@@ -1,3 +1,5 @@
+import path from 'node:path'
+
 import { AdminListener } from '../../admin/listener.js'
 import type { AdminOptions } from '../../admin/listener.js'
 import { ConsolePages } from '../../admin/pages.js'
@@ -25,6 +27,7 @@ import { createRegistry, registerMetrics } from '../../telemetry/registry.js'
 import type { MetricsRegistry } from '../../telemetry/registry.js'
 import { controlPartition } from '../control/control-plane.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
+import { certificateFactsOf } from './certificate-facts.js'
 import { ClusterWatch } from './cluster-watch.js'
 import type { ClusterWatchPorts } from './cluster-watch.js'
 import { diagnose } from './diagnostics.js'
@@ -41,6 +44,8 @@ import { partitionWork } from './partition-work.js'
 import { plainPeers, plainStatus } from '../node-status.js'
 import type { NodeStatus } from '../node-status.js'
 import { checkHealth } from './readiness.js'
+import { RecentSyncs } from './recent-syncs.js'
+import { ReplacedReplicas } from './replaced-replicas.js'
 import { WriteTelemetry } from './write-telemetry.js'
 
 /** What the node shows of itself. */
@@ -50,7 +55,8 @@ export interface NodeView extends Pick<
 > {
   readonly node: string
   readonly dataDir: string
-  /** That one, and those on other volumes. */
+  readonly keysFile: string | null
+  /** The data directory, and those on other volumes. */
   readonly directories: readonly string[]
   readonly members: Pick<ClusterMembers, 'peers' | 'knownGates' | 'addressOf'>
   /** Whether it listens beyond this machine without certificates. */
@@ -78,8 +84,8 @@ export interface NodeView extends Pick<
 /** By these an acknowledged write can be lost. */
 const riskyOptions = ['answerBeforeSync', 'unsafeFileSystem'] as const
 
-/** For how long a slow write is worth telling. */
-const slowWritesMs = 60_000
+/** For how long slow and refused writes are reported after the last one. */
+const slowWritesMs = 10_000
 
 /** How people, probes and programs see and steer a node. */
 export class Administration {
@@ -93,6 +99,7 @@ export class Administration {
   readonly #busiest: BusiestPartitions
   readonly #eventLoop = new EventLoopLag()
   readonly #disk: DiskSpace
+  readonly #syncs = new RecentSyncs(() => this.#view.syncTimes())
   readonly #unsafeMounts: Facts['unsafeMounts']
   #credentials: Credentials | undefined
   #isStopping = false
@@ -134,8 +141,7 @@ export class Administration {
     for (const check of checkNames) {
       this.health.add(check, () => checkHealth(check, this.#facts()))
     }
-    const peers = new PeerChecks(view)
-    this.why.add('clustor', async () => explain(await peers.complete(this.#facts())))
+    this.#addReasons()
     this.operations.add('clustor', () => {
       const { partitions } = this.#status()
       return [
@@ -161,6 +167,7 @@ export class Administration {
     credentials: Credentials | undefined,
   ): Promise<void> {
     this.#credentials = credentials
+    this.#syncs.start()
     if (admin === undefined && registry === undefined) return
     this.#registry = registry ?? (await createRegistry())
     this.#unregister = registerMetrics(this.#registry, () => this.#samples())
@@ -172,10 +179,11 @@ export class Administration {
   async close(): Promise<void> {
     this.#unregister()
     this.#eventLoop.close()
+    this.#syncs.close()
     await this.#listener?.close()
   }
 
-  /** Everything that is not as it should be, as far as the node itself knows. */
+  /** The engine's reasons, without asking the other nodes. */
   reasons(): readonly Reason[] {
     return explain(this.#facts())
   }
@@ -194,6 +202,21 @@ export class Administration {
   /** From here on the node tells everybody to send traffic elsewhere. */
   stopping(): void {
     this.#isStopping = true
+  }
+
+  /** Whoever asks why also gets what takes a look at the disk or a question to the other nodes. */
+  #addReasons(): void {
+    const view = this.#view
+    const peers = new PeerChecks(view)
+    const replicas = new ReplacedReplicas(view.dataDir, () => view.repairs().list())
+    this.why.add('clustor', async () => {
+      const [facts, disk, replaced] = await Promise.all([
+        peers.complete(this.#facts()),
+        this.#disk.recent(),
+        replicas.recent(),
+      ])
+      return explain({ ...facts, disk, replaced })
+    })
   }
 
   /** The checks of a report run in one turn, and look at the same facts. */
@@ -216,7 +239,8 @@ export class Administration {
   }
 
   #look(status: NodeStatus): Facts {
-    const { node, isInsecure } = this.#view
+    const { node, isInsecure, dataDir, keysFile } = this.#view
+    const control = this.#view.partition(controlPartition)?.status()
     const repairing = this.#view
       .repairs()
       .list()
@@ -228,13 +252,19 @@ export class Administration {
     )
     return {
       node,
+      site: {
+        dataDir: path.resolve(dataDir),
+        keysFile: keysFile === null ? null : path.resolve(keysFile),
+        commands: this.why.commands,
+      },
       isInsecure,
       isStopping: this.#isStopping,
       opening: this.#view
         .opening()
         .filter((name) => !repairing.some((each) => each.partition === name)),
       repairing,
-      ...factsOf({ ...status, peers }, (name) => this.#view.whyNotSettled(name)),
+      ...factsOf({ ...status, peers }, (name) => this.#view.whyNotSettled(name), control),
+      syncMs: this.#syncs.medianMs,
       ...standing,
       readGate: this.#view.options.readGate,
       unsafeMounts: this.#unsafeMounts,
@@ -245,6 +275,7 @@ export class Administration {
       eventLoopLagMs: this.#eventLoop.lagMs,
       disk: this.#disk.space,
       certificateMs: this.#certificateMs(),
+      ...(this.#credentials && { certificate: certificateFactsOf(this.#credentials, node) }),
     }
   }
 
@@ -278,6 +309,7 @@ export class Administration {
   #subject(registry: MetricsRegistry): AdminSubject {
     const { health, why, pages } = this
     return {
+      node: this.#view.node,
       health,
       why,
       pages,

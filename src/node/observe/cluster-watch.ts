@@ -3,10 +3,12 @@ import type { ControlState } from '../../control-plane/control-state.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Reason } from '../../telemetry/explanations.js'
 import { packageVersion } from '../../telemetry/package-version.js'
+import { flatten } from '../../telemetry/ranking.js'
+import type { Problem } from '../../telemetry/ranking.js'
 import type { Operation } from '../../telemetry/running-work.js'
 import type { RecentWrites } from '../../telemetry/recent-writes.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
-import { clusterReasons } from './cluster-reasons.js'
+import { clusterProblems, reasonFactsOf } from './cluster-reasons.js'
 import { clusterWork } from './cluster-work.js'
 import { PartitionReporter, encodeReport, pauseMsMax } from './node-report.js'
 import type { Report } from './node-report.js'
@@ -44,6 +46,7 @@ export class ClusterWatch {
   readonly #lastReports = new Map<string, Report>()
   /** When each reason was first heard of. */
   #since = new Map<string, number>()
+  #problems: readonly Problem[] = []
   #newest: { readonly atMs: number; readonly facts: Promise<ClusterFacts> } | null = null
 
   constructor(ports: ClusterWatchPorts) {
@@ -61,6 +64,12 @@ export class ClusterWatch {
       this.#newest = { atMs, facts: this.#gather(Date.now()) }
     }
     return this.#newest.facts
+  }
+
+  /** The reasons of all nodes, consequences included. */
+  async reasons(): Promise<readonly Reason[]> {
+    await this.facts()
+    return flatten(this.#problems)
   }
 
   /** What the charts of a page begin with. */
@@ -130,7 +139,8 @@ export class ClusterWatch {
   }
 
   #reasonsOf(reports: readonly Report[], atMs: number): ReasonFacts[] {
-    const reasons = clusterReasons(reports, this.#ports.node).map((reason) => ({
+    this.#problems = clusterProblems(reports, this.#ports.node)
+    const reasons = reasonFactsOf(this.#problems).map((reason) => ({
       ...reason,
       sinceMs: this.#since.get(reason.id) ?? atMs,
     }))

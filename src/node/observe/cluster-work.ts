@@ -51,7 +51,7 @@ function drain(node: string, led: readonly Led[]): readonly Operation[] {
       title: `${node} hands over what it leads`,
       done: 1 - left.length / led.length,
       progress: `${left.length} left`,
-      waitsFor: `another voter of ${first.facts.partition} to be in step`,
+      waitsFor: `another voter of ${first.facts.partition} to catch up`,
     },
   ]
 }

@@ -1,35 +1,52 @@
 import type { PartitionStatus } from '../../replica/partition-status.js'
-import type { Facts, LagFacts, PartitionFacts } from '../../telemetry/facts.js'
+import type { Facts, LagFacts, LostQuorumFacts, PartitionFacts } from '../../telemetry/facts.js'
 import type { NodeStatus } from '../node-status.js'
 
 /** Entries that a replica may lack before it is worth a word: less than a second of a busy partition. */
 const behindEntriesMin = 10_000
-/** Fewer syncs say too little about a disk. */
-const syncsMin = 128
+/** The other side has answered with one of these. */
+const rejections: readonly string[] = [
+  'ERR_CERTIFICATE',
+  'ERR_CLUSTER_MISMATCH',
+  'ERR_REPLICA_MISMATCH',
+  'ERR_VERSION_MISMATCH',
+]
 
 /** What a status says of partitions and neighbours. */
 export function factsOf(
   { partitions, peers }: NodeStatus,
   whyNotSettled: (partition: string) => string | null,
-): Pick<Facts, 'partitions' | 'unreachable' | 'syncMs'> {
+  control: PartitionStatus | undefined,
+): Pick<Facts, 'partitions' | 'unreachable' | 'connected' | 'lostQuorums'> {
   const connected = new Set(peers.flatMap(({ state, node }) => (state === 'connected' ? node : [])))
+  const absent = peers.filter(({ state, lastError }) => state !== 'connected' && lastError !== null)
+  const all = control === undefined ? partitions : [...partitions, control]
   return {
     partitions: partitions.map((status) => ({
       ...partitionFacts(status, connected),
       placementWaitsFor: status.role === 'leader' ? whyNotSettled(status.partition) : null,
     })),
-    syncMs: averageSyncMs(partitions),
-    unreachable: peers
-      .filter(({ state, lastError }) => state !== 'connected' && lastError !== null)
-      .map(({ node, address, lastError }) => ({ node, address, error: lastError?.message ?? '' })),
+    connected: [...connected],
+    lostQuorums: absent.length === 0 ? [] : all.flatMap((each) => lostQuorumOf(each, absent)),
+    unreachable: absent.map(({ node, address, lastError }) => ({
+      node,
+      address,
+      error: lastError?.message ?? '',
+      isRejected: rejections.includes(lastError?.code ?? ''),
+    })),
   }
 }
 
-function averageSyncMs(partitions: readonly PartitionStatus[]): number {
-  const syncs = partitions.map(({ log }) => log.stages.sync)
-  const count = syncs.reduce((sum, each) => sum + each.count, 0)
-  const totalUs = syncs.reduce((sum, each) => sum + each.totalUs, 0)
-  return count < syncsMin ? 0 : Math.round(totalUs / count / 1_000)
+function lostQuorumOf(
+  { partition, configuration }: PartitionStatus,
+  absent: NodeStatus['peers'],
+): LostQuorumFacts[] {
+  // During a change of members, both sets of voters need a majority.
+  const lost = [configuration.incoming, configuration.outgoing].flatMap((voters) => {
+    const missing = absent.filter(({ replica }) => voters.includes(replica))
+    return 2 * missing.length >= voters.length ? missing.map(({ node }) => node) : []
+  })
+  return lost.length === 0 ? [] : [{ partition, absent: [...new Set(lost)].sort() }]
 }
 
 function partitionFacts(

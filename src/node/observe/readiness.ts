@@ -15,10 +15,14 @@ export function checkHealth(check: CheckName, facts: Facts): Health {
   }
 }
 
-/** A single partition without a leader must not take a node with many others out of service, nor one that is created on all nodes at once, nor a certificate that is yet to end. */
+/** A node stays in service while at least half of its partitions serve, not counting those that are being created, and until its
+ *  certificate has expired. A full disk affects all partitions, whichever has noticed it first. */
 function stillTakesTraffic(check: CheckName, facts: Facts, count: number): boolean {
   if (check === 'certificate') return (facts.certificateMs ?? 0) > 0
   const { partitions, opening, startWaitsFor } = facts
-  const isServing = startWaitsFor === null && partitions.length > 0
-  return check === 'partitions' && isServing && count - opening.length <= partitions.length / 2
+  if (check === 'lifecycle' || startWaitsFor !== null || partitions.length === 0) return false
+  if (check === 'disks' && partitions.some(({ diskFull }) => diskFull !== null)) return false
+  const stoppedCount = partitions.filter(({ stopped }) => stopped !== null).length
+  const leaderlessCount = check === 'partitions' ? count - opening.length : 0
+  return stoppedCount + leaderlessCount <= partitions.length / 2
 }

@@ -6,13 +6,14 @@ import type { Membership } from '../members/membership.js'
 
 /** How this node stands in its cluster. */
 export function standingOf(
-  { control, progress }: Membership,
+  { control, progress, contact }: Membership,
   members: ClusterMembers,
 ): Omit<StandingFacts, 'keyProblem'> {
   const { self, knownGates, version, awaitsAdoption } = members
   return {
     ...progress,
     state: control?.state.nodes.find(({ replica }) => replica === self)?.state ?? 'active',
+    isRemoved: contact.isRemoved,
     closedGates:
       version === 0 ? [] : knownGates.filter((gate) => control?.gates.includes(gate) === false),
     awaitsAdoption,

@@ -19,6 +19,8 @@ interface SlowWrite extends SlowWriteFacts {
   readonly index: number
   /** On the clock of `performance.now`. */
   readonly atMs: number
+  /** In how many different seconds writes were slow, since the last long pause between them. */
+  readonly seconds: number
 }
 
 export interface WriteTelemetryOptions {
@@ -30,6 +32,9 @@ export interface WriteTelemetryOptions {
 
 /** One sentence a second says enough of a disk that is slow for every write. */
 const sentencePauseMs = 1_000
+/** A slow write now and then is logged, but is no reason. */
+const slowSecondsMin = 3
+const slowPauseMsMax = 10_000
 
 /** Counts and times the writes of all partitions that this node leads. */
 export class WriteTelemetry {
@@ -80,12 +85,12 @@ export class WriteTelemetry {
     }
   }
 
-  /** The newest slow write of each partition within the last milliseconds. */
+  /** The newest slow write, within the last milliseconds, of each partition whose writes are slow repeatedly. */
   slowWrites(withinMs: number): readonly SlowWriteFacts[] {
     const sinceMs = performance.now() - withinMs
     return [...this.#slow.values()]
-      .filter(({ atMs }) => atMs >= sinceMs)
-      .map(({ atMs: _, ...write }) => write)
+      .filter(({ atMs, seconds }) => atMs >= sinceMs && seconds >= slowSecondsMin)
+      .map(({ atMs: _, seconds: __, ...write }) => write)
   }
 
   /** How long the writes of a partition took lately. */
@@ -153,7 +158,8 @@ export class WriteTelemetry {
     const write = slowWrite(partition, batch, this.#options)
     const last = this.#slow.get(partition)
     if (last !== undefined && write.atMs - last.atMs < sentencePauseMs) return
-    this.#slow.set(partition, write)
+    const goesOn = last !== undefined && write.atMs - write.durationMs - last.atMs < slowPauseMsMax
+    this.#slow.set(partition, { ...write, seconds: goesOn ? last.seconds + 1 : 1 })
     const { atMs: _, ...fields } = write
     this.#options.logger?.warn(fields, `${slowSentence(write)}.`)
   }
@@ -170,7 +176,7 @@ function slowWrite(
   partition: string,
   batch: TimedBatch,
   { node, nameOf }: WriteTelemetryOptions,
-): SlowWrite {
+): Omit<SlowWrite, 'seconds'> {
   const [stage] = stageNames.toSorted((a, b) => batch[stages[b]] - batch[stages[a]])
   const { quorumBy, quorumDiskMs, quorumMs, queueMs, diskMs, applyMs } = batch
   const byOther = stage === 'quorum' && quorumBy !== noReplica

@@ -19,6 +19,8 @@ export interface LogRepair {
   readonly partition: string
   /** What was found. */
   readonly damage: string
+  /** Present if the files were corrupt, and not only outdated or missing. */
+  readonly isCorrupt?: true
   /** Milliseconds since 1970. */
   readonly sinceMs: number
   /** `waiting`: until the leader has let go of the lost log. `filling`: its entries come back. `done`: it votes again. */
@@ -140,7 +142,13 @@ export class LogRepairs {
   async replace(log: LostLog, damage: ClustorError, signal: AbortSignal): Promise<void> {
     const { dataDir, logs, clusterId, onProblem } = this.#ports
     const { partition, created } = log
-    const begun = { partition, damage: damage.message, sinceMs: Date.now() }
+    const isCorrupt = isDamage(damage) && damage.code !== 'ERR_INDEX_COMPACTED'
+    const begun = {
+      partition,
+      damage: damage.message,
+      sinceMs: Date.now(),
+      ...(isCorrupt && { isCorrupt }),
+    }
     const note = (state: LogRepair['state'], obstacle: string | null = null): void => {
       this.#repairs.set(partition, { ...begun, state, obstacle })
     }

@@ -56,7 +56,7 @@ export const nodeService = (
       const { why, health, watch } = administration
       if (operation.operation === 'readiness') return health.report()
       // Without client ports the caller cannot ask the other nodes itself.
-      return clientListen === '' ? (await watch.facts()).reasons : why.reasons()
+      return clientListen === '' ? watch.reasons() : why.reasons()
     }
     if (operation.operation === 'diagnostics') {
       await guard.pass(caller, { call: 'diagnostics', needed: 'admin', arguments: {} })

@@ -144,6 +144,7 @@ PUBLISHED_ROOT=$(field root <proof.json) example 'log prove' prints proven
 example 'log salvage'
 example 'recover compare' prints 'most advanced'
 example 'recover force' prints 'only voter' confirmed
+example 'recover set-aside' prints damaged-
 cd
 
 clustor wait --ready

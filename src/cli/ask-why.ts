@@ -1,0 +1,120 @@
+/** Collects the reasons of all nodes for `clustor why`. */
+import { setMaxListeners } from 'node:events'
+import { Client, ClustorError } from '../client.js'
+import type { NodeRow } from '../client.js'
+import type { Reason } from '../telemetry/explanations.js'
+import { rankReasons } from '../telemetry/ranking.js'
+import type { Problem, ReportedReason } from '../telemetry/ranking.js'
+import type { CommandContext } from './context.js'
+import type { ClientFlags } from './flags.js'
+import { defaultEndpoints } from './flags.js'
+import { knownNodes } from './known-nodes.js'
+
+/** What one endpoint said. */
+type Answer =
+  | {
+      readonly endpoint: string
+      readonly node: string
+      readonly reasons: readonly Reason[]
+      /** The nodes that it knows. */
+      readonly members: readonly NodeRow[]
+    }
+  | { readonly endpoint: string; readonly node: null; readonly error: ClustorError }
+
+/** A node that takes longer to answer has a problem that the others report. */
+const askMs = 2_000
+
+/** One address is enough: each node knows only its own problems, so the others are asked where it says they listen. */
+export async function askCluster(flags: ClientFlags, context: CommandContext): Promise<Problem[]> {
+  // Every request to every node listens to the signal.
+  setMaxListeners(0, context.signal)
+  const ask = (endpoint: string): Promise<Answer> => askNode(endpoint, flags, context)
+  const first = await Promise.all(flags.endpoints.map(ask))
+  const members = first.flatMap((answer) => (answer.node === null ? [] : answer.members))
+  const missing = members.filter(
+    ({ node, clientListen }) =>
+      clientListen !== '' &&
+      !first.some((answer) => answer.node === node || answer.endpoint === clientListen),
+  )
+  const more = await Promise.all([...new Set(missing.map((row) => row.clientListen))].map(ask))
+  const answers = [...first, ...more]
+  const reasons = answers.flatMap((answer): readonly ReportedReason[] => {
+    if (answer.node !== null)
+      return answer.reasons.map((each) => ({ toldBy: answer.node, ...each }))
+    const member = members.find(({ clientListen }) => clientListen === answer.endpoint)
+    // The default addresses are guesses: a cluster of one node has only the first.
+    const isGuess = flags.endpoints === defaultEndpoints && members.length > 0 && !member
+    return isGuess ? [] : [noAnswer(answer.endpoint, member?.node, answer.error)]
+  })
+  return rankReasons(
+    reasons,
+    answers.flatMap(({ node }) => node ?? []),
+  )
+}
+
+async function askNode(
+  endpoint: string,
+  { identity, cluster, timeout }: ClientFlags,
+  context: CommandContext,
+): Promise<Answer> {
+  const options = { signal: context.signal, timeoutMs: Math.min(timeout, askMs) }
+  try {
+    const { signal, timeoutMs: requestTimeoutMs } = options
+    await using client = await Client.connect({
+      endpoints: [endpoint],
+      identity,
+      cluster,
+      signal,
+      requestTimeoutMs,
+    })
+    const [status, members, reasons] = (await Promise.all([
+      client.status<unknown>(options),
+      knownNodes(client, options),
+      // With the reasons of the program around the node. Older versions report only their own, in the status.
+      client.operate(null, { operation: 'why' }, options).catch(() => null),
+    ])) as [{ node: string; reasons: Reason[] }, NodeRow[], Reason[] | null]
+    return { endpoint, node: status.node, reasons: reasons ?? status.reasons, members }
+  } catch (error) {
+    context.signal.throwIfAborted()
+    if (!(error instanceof ClustorError)) throw error
+    return { endpoint, node: null, error }
+  }
+}
+
+function noAnswer(endpoint: string, node: string | undefined, error: ClustorError): ReportedReason {
+  const { message, fields } = error.cause instanceof ClustorError ? error.cause : error
+  const check = error.fields['check'] ?? fields['check']
+  const name = node === undefined ? endpoint : `${node} at ${endpoint}`
+  const evidence = { node, check }
+  // A node that rejects the caller's certificate sends its fingerprint.
+  if (check === 'expired' && !('fingerprint' in fields || 'fingerprint' in error.fields)) {
+    const sentence = `The certificate of ${name} has expired.`
+    const help = 'Run `clustor why` on its machine: it prints the command that renews it.'
+    return {
+      code: 'certificate-ends',
+      rank: 'fault',
+      subject: node ?? endpoint,
+      toldBy: '',
+      sentence,
+      help,
+      evidence,
+    }
+  }
+  const reason = {
+    code: 'no-answer',
+    rank: 'outage',
+    subject: endpoint,
+    toldBy: '',
+    evidence,
+  } as const
+  if (!error.retryable) {
+    const help =
+      'Check --identity and --cluster; `clustor security status DIR` shows a certificate.'
+    return { ...reason, sentence: `${name} rejects the connection: ${error.message}.`, help }
+  }
+  return {
+    ...reason,
+    sentence: `${node === undefined ? 'No node answers' : `${node} does not answer`} at ${endpoint}: ${message}.`,
+    help: 'Start the node, or correct --endpoints. If it does not start, `clustor why` on its machine shows its last error.',
+  }
+}

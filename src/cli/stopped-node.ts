@@ -1,0 +1,86 @@
+/** What `clustor why` can tell about the node of this machine while it is not running. */
+import { readFile } from 'node:fs/promises'
+import path from 'node:path'
+import { shellWord } from '../base/shell-word.js'
+import { fileLayer } from '../config/config-layers.js'
+import { readLastError } from '../node/last-error.js'
+import type { LastError } from '../node/last-error.js'
+import type { ReportedReason } from '../telemetry/ranking.js'
+import { dataDirectory, usualConfigFile } from './local-node.js'
+
+/** The configuration file of this machine's node. */
+interface LocalConfig {
+  readonly file: string
+  readonly settings: Readonly<Partial<Record<string, string>>>
+}
+
+/** @param dataDir what a flag says. @returns null if this machine has no node. */
+export async function explainStoppedNode(
+  dataDir: string | undefined,
+  environment: NodeJS.ProcessEnv,
+): Promise<ReportedReason | null> {
+  const found = await dataDirectory(dataDir, environment)
+  if (found === undefined) return null
+  const directory = path.resolve(found)
+  const config = await configOf(directory, environment)
+  const owner = await ownerOf(directory)
+  const node = owner ?? config?.settings['nodeId']
+  if (node === undefined) return null
+  const last = await readLastError(directory)
+  const byHand =
+    config === null ? '' : `, or with \`clustor start --config ${shellWord(config.file)}\``
+  const start = `start ${node} with its service manager${byHand}`
+  const reason = { subject: node, toldBy: node, rank: 'fault' } as const
+  if (last !== null) {
+    const sentence = `${node} exited at ${last.at}: ${last.message}${last.code === null ? '' : ` (${last.code})`}.`
+    const help = `${fixOf(last, config)} Keep the data directory. Then ${start}.`
+    return { ...reason, code: 'node-failed', sentence, help, evidence: { ...last } }
+  }
+  if (owner !== undefined) {
+    return {
+      ...reason,
+      code: 'node-stopped',
+      sentence: `${node} is not running.`,
+      help: `To run it, ${start}.`,
+    }
+  }
+  const sentence = `${node} is not running, and has no data in ${directory}.`
+  const help = `If a volume is missing, mount it. If the cluster is new or its other nodes have the data, ${start}.${restoreOf(directory, config)}`
+  return { ...reason, code: 'node-empty', sentence, help }
+}
+
+function fixOf({ code }: LastError, config: LocalConfig | null): string {
+  if (code?.startsWith('ERR_KEY_') !== true) return 'Fix that error.'
+  const file = config?.settings['keysFile'] ?? "this node's key file"
+  return `Replace ${file} with the cluster's key file, from another node or your key backup, and keep a copy of the old one.`
+}
+
+function restoreOf(directory: string, config: LocalConfig | null): string {
+  const { backupTo, keysFile } = config?.settings ?? {}
+  if (backupTo === undefined) return ''
+  const keys = keysFile === undefined ? '' : ` --keys ${shellWord(keysFile)}`
+  return ` If every node has lost its data, restore the backup as a new cluster instead: \`clustor backup restore ${shellWord(backupTo)} --to ${shellWord(directory)}${keys}\`.`
+}
+
+const ownerOf = (directory: string): Promise<string | undefined> =>
+  readFile(path.join(directory, 'node.json'), 'utf8').then(
+    // A corrupt file still shows that the directory holds a node.
+    (text) => /"node": ?"([^"]+)"/.exec(text)?.[1] ?? directory,
+    (error: unknown) =>
+      (error as NodeJS.ErrnoException).code === 'ENOENT' ? undefined : directory,
+  )
+
+/** Null unless the file is that of the node in this directory. */
+async function configOf(
+  directory: string,
+  environment: NodeJS.ProcessEnv,
+): Promise<LocalConfig | null> {
+  const file = path.resolve(environment['CLUSTOR_CONFIG'] ?? usualConfigFile)
+  const text = await readFile(file, 'utf8').catch(() => '')
+  const texts = Object.entries(fileLayer(text, file).settings).filter(
+    (entry): entry is [string, string] => typeof entry[1] === 'string',
+  )
+  const settings: LocalConfig['settings'] = Object.fromEntries(texts)
+  const { dataDir } = settings
+  return dataDir !== undefined && path.resolve(dataDir) === directory ? { file, settings } : null
+}

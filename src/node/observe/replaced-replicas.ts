@@ -1,0 +1,48 @@
+import path from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { singleFlight } from '../../base/single-flight.js'
+import { diskFiles } from '../../snapshot/files.js'
+import type { ReplacedFacts } from '../../telemetry/facts.js'
+import type { LogRepair } from '../recovery/log-repairs.js'
+
+/** Well below the second after which a node that does not report counts as silent. */
+const waitMsMax = 250
+
+/** The replicas that a node has set aside in `damaged-<ms>/`. */
+export class ReplacedReplicas {
+  readonly #dataDir: string
+  readonly #repairs: () => readonly LogRepair[]
+  #found: readonly ReplacedFacts[] = []
+
+  constructor(dataDir: string, repairs: () => readonly LogRepair[]) {
+    this.#dataDir = dataDir
+    this.#repairs = repairs
+  }
+
+  /** What is on the disk, or what was found last if the disk fails or hangs. */
+  async recent(): Promise<readonly ReplacedFacts[]> {
+    await Promise.race([this.#look().catch(() => null), pause(waitMsMax, null, { ref: false })])
+    return this.#found
+  }
+
+  readonly #look = singleFlight(async (): Promise<void> => {
+    const names = (await diskFiles.list(this.#dataDir)).filter((name) => /^damaged-\d+$/.test(name))
+    this.#found = (await Promise.all(names.map((name) => this.#replicasIn(name)))).flat()
+  })
+
+  async #replicasIn(name: string): Promise<ReplacedFacts[]> {
+    const aside = path.join(this.#dataDir, name)
+    const atMs = Number(name.slice('damaged-'.length))
+    const corrupt = this.#repairs().filter(
+      (each) => each.isCorrupt === true && each.sinceMs <= atMs,
+    )
+    return (await diskFiles.list(aside))
+      .filter((partition) => !partition.endsWith('.json'))
+      .map((partition) => ({
+        partition,
+        directory: path.join(aside, partition),
+        corruption: corrupt.find((each) => each.partition === partition)?.damage ?? null,
+      }))
+  }
+}

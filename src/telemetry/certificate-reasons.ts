@@ -1,0 +1,54 @@
+import { shellWord } from '../base/shell-word.js'
+import type { Facts } from './facts.js'
+import { row, when } from './reason-row.js'
+
+const dayMs = 86_400_000
+
+/** The rows of the table in reasons.ts that are about certificates. */
+export const certificateReasons = {
+  'certificate-ends': row<{ leftMs: number; isAuthority: boolean }>({
+    rank: ({ leftMs }) => (leftMs <= 0 ? 'fault' : 'warning'),
+    meaning: "The node's certificate, or a CA of its chain, expires within 7 days.",
+    check: 'certificate',
+    errors: [],
+    find: ({ certificateMs, certificate, node }) =>
+      when(certificateMs !== null && certificateMs < 7 * dayMs, node, {
+        leftMs: certificateMs ?? 0,
+        isAuthority: certificate?.isAuthority ?? false,
+      }),
+    sentence: ({ leftMs, isAuthority }, node) =>
+      `The ${isAuthority ? 'CA ' : ''}certificate of ${node} ${expiry(leftMs)}`,
+    help: 'Renew it with `clustor security issue --ca CA_DIR --as node/NODE --out IDENTITY_DIR`, after `clustor security rotate --ca CA_DIR` if the CA expires. The node reloads it without a restart.',
+    helpOf: (_, facts) => renew(facts),
+  }),
+  'no-certificates': row({
+    canWait: true,
+    meaning: '`insecure` is set.',
+    check: null,
+    errors: [],
+    find: ({ isInsecure, node }) => when(isInsecure, node, {}),
+    sentence: (_, node) => `${node} accepts connections without authentication: insecure is set`,
+    help: 'Create a CA with `clustor security init-ca --cluster NAME --out ca`, and issue a certificate for each node (docs/guide/security.md).',
+  }),
+} as const
+
+function expiry(leftMs: number): string {
+  if (leftMs <= 0) return 'has expired'
+  const days = Math.floor(leftMs / dayMs)
+  return days === 0 ? 'expires within a day' : `expires in ${days} day${days > 1 ? 's' : ''}`
+}
+
+/** A node does not know where its CA is kept, so the commands take that from a variable. */
+function renew({ certificate, node }: Facts): string | null {
+  if (certificate === undefined) return null
+  const { directory, certFile, hosts, isAuthority } = certificate
+  const reloads = 'The node reloads it within 10 s, without a restart.'
+  if (directory === null) {
+    return `Get a new certificate${isAuthority ? ' and CA certificate' : ''} from its issuer, and replace ${certFile} on ${node}. ${reloads}`
+  }
+  const host = hosts.length === 0 ? '' : ` --host ${shellWord(hosts.join(','))}`
+  const issue = `\`clustor security issue --ca "$CA_DIR" --as node/${node}${host} --out ${shellWord(directory)}\``
+  return isAuthority
+    ? `With CA_DIR set to the directory of the CA, replace the CA with \`clustor security rotate --ca "$CA_DIR"\`, unless that has been done for another node. Then reissue every certificate; on ${node}, run ${issue}. ${reloads}`
+    : `With CA_DIR set to the directory of the CA, run ${issue} on ${node}. ${reloads}`
+}

@@ -1,0 +1,96 @@
+import { shellWord } from '../base/shell-word.js'
+import type { Facts, SiteFacts } from './facts.js'
+import { inPartitions, row, when } from './reason-row.js'
+import { forceCommand, keysFlag, listOf } from './remedies.js'
+
+export interface LostQuorums {
+  readonly nodes: readonly string[]
+  readonly partitions: readonly string[]
+}
+
+/** The rows of the table in reasons.ts that are about nodes that are down, cut off or removed. */
+export const nodeReasons = {
+  'node-removed': row({
+    rank: 'fault',
+    meaning: 'The node was removed from its cluster, and still runs with its old data.',
+    check: 'lifecycle',
+    errors: [],
+    find: ({ isRemoved = false, node }) => when(isRemoved, node, {}),
+    sentence: (_, node) => `${node} was removed from the cluster, and the other nodes reject it`,
+    help: 'Stop it. To add it again as a new node, run `clustor recover set-aside DATA_DIR` on its machine and start it. That deletes nothing.',
+    helpOf: (_, { node, site }) =>
+      site.commands === null
+        ? `Stop ${node}. To add it again as a new node, run \`clustor recover set-aside ${shellWord(site.dataDir)}${keysFlag(site)}\` on its machine and start it. That deletes nothing.`
+        : `Stop ${node}. To add it again as a new node, rename its data directory and start it with \`${site.commands.start}\`. Keep the old directory until the node has caught up.`,
+  }),
+  'quorum-lost': row<LostQuorums>({
+    rank: 'outage',
+    meaning: 'The node cannot reach a majority of the voters of a partition.',
+    check: null,
+    errors: [],
+    find: ({ lostQuorums = [], node }) =>
+      when(lostQuorums.length > 0, node, {
+        nodes: [...new Set(lostQuorums.flatMap(({ absent }) => absent))].sort(),
+        partitions: lostQuorums.map(({ partition }) => partition),
+      }),
+    sentence: ({ nodes, partitions }, node) =>
+      `${node} cannot reach ${listOf(nodes)}, so ${listOf(partitions)} ${partitions.length > 1 ? 'have' : 'has'} lost quorum`,
+    help: 'Start the missing nodes, or repair the network. Keep every data directory. Only if they are permanently lost, stop the most advanced survivor, run `clustor recover force DATA_DIR --yes` there, and start it again.',
+    helpOf: regainQuorum,
+  }),
+  'node-unreachable': row({
+    rank: 'outage',
+    meaning: 'There is no connection to another node.',
+    check: null,
+    errors: ['ERR_CONNECTION_LOST'],
+    find: ({ unreachable }) =>
+      unreachable.map((evidence) => ({ subject: evidence.node, evidence })),
+    sentence: ({ node: other, address, error }, node) =>
+      `${node} cannot reach ${other} at ${address}: ${error}`,
+    help: 'Start that node, or check the network and firewall. If it does not start, `clustor why` on its machine shows its last error.',
+    helpOf: ({ node: other, isRejected = false }, { site }) =>
+      isRejected
+        ? `${other} is running, but the connection is rejected. Run \`clustor why\` on the machines of both nodes.`
+        : startAgain(other, site),
+  }),
+  'replica-silent': row({
+    meaning: 'A replica does not respond to its leader.',
+    check: null,
+    errors: [],
+    find: inPartitions(({ silent }) => (silent.length > 0 ? silent.join(' and ') : null)),
+    sentence: ({ partition, value }, node) =>
+      `The leader of ${partition}, ${node}, gets no response from ${value}`,
+    help: 'Start that node; until then the partition tolerates fewer failures. If it does not start, `clustor why` on its machine shows its last error.',
+    helpOf: ({ value }, { site }) => startAgain(String(value), site),
+  }),
+} as const
+
+const startWith = ({ commands }: SiteFacts): string =>
+  commands === null ? '' : ` with \`${commands.start}\``
+
+const startAgain = (node: string, site: SiteFacts): string =>
+  `Start ${node}${startWith(site)}, or check the network and firewall. If it does not start, \`clustor why\` on its machine shows its last error.`
+
+function regainQuorum({ nodes }: LostQuorums, facts: Facts): string {
+  const { node, site } = facts
+  const restart = `Start ${listOf(nodes)}${startWith(site)}, or repair the network. Keep every data directory.`
+  const risk = 'which can lose the latest acknowledged writes'
+  if (!isSoleSurvivor(facts)) {
+    return `${restart} If they are permanently lost, compare the surviving copies before you force a recovery, ${risk}: docs/specification.md, "Lost quorum".`
+  }
+  const removals = nodes.map((lost) => `\`clustor nodes remove ${lost}\``).join(' and ')
+  const cleanUp = site.commands === null ? ` Then run ${removals}.` : ''
+  return `${restart} Only if they are permanently lost, force a recovery, ${risk}: stop ${node}, run \`${forceCommand(site)}\` on its machine, and start it again.${cleanUp}`
+}
+
+/** Forcing is suggested only where no better copy is in sight: no other node shows a sign of life, and the replicas here are intact. */
+function isSoleSurvivor(facts: Facts): boolean {
+  const { connected = [], unreachable, repairing, partitions, certificateMs } = facts
+  return (
+    connected.length === 0 &&
+    repairing.length === 0 &&
+    (certificateMs ?? Infinity) > 0 &&
+    unreachable.every(({ isRejected }) => isRejected !== true) &&
+    partitions.every(({ stopped }) => stopped === null)
+  )
+}

@@ -1,0 +1,191 @@
+/** Orders reasons so that a cause comes first, and folds its consequences into it. `clustor why`, `/v1/why` and the console all use this. */
+import type { Reason, ReasonRank } from './explanations.js'
+import { reasonCodes, reasonTable } from './reasons.js'
+import type { ReasonCode } from './reasons.js'
+
+/** A reason and the node that reports it. */
+export interface ReportedReason extends Reason {
+  /** Empty for what the command itself has found. */
+  readonly toldBy: string
+}
+
+/** A cause, and the reasons that it explains. */
+export interface Problem {
+  readonly cause: ReportedReason
+  readonly consequences: readonly ReportedReason[]
+}
+
+type Rule = (cause: ReportedReason, other: ReportedReason) => boolean
+
+const ranks: readonly ReasonRank[] = [
+  'data',
+  'fault',
+  'outage',
+  'degraded',
+  'symptom',
+  'warning',
+  'note',
+]
+
+/** These say that a node is down, each in its own way. */
+const absences = ['node-unreachable', 'no-answer', 'replica-silent']
+/** What follows for a partition that lacks a majority. */
+const leaderless = [
+  'no-leader',
+  'control-plane-silent',
+  'control-plane-expired',
+  'strict-fallback',
+  'placement-waits',
+  'barrier-waits',
+]
+const unopened = ['starting', 'partition-opening']
+const lagging = ['replica-behind', 'slow-writes']
+
+const valuesOf = ({ evidence }: Reason, name: string): readonly unknown[] =>
+  [evidence?.[name]].flat()
+
+/** The other nodes that a reason blames. */
+function blamedBy(reason: Reason): readonly unknown[] {
+  if (reason.code === 'replica-silent') return String(reason.evidence?.['value']).split(' and ')
+  return valuesOf(reason, reason.code === 'quorum-lost' ? 'nodes' : 'node')
+}
+
+const isOneOf = ({ code }: Reason, ...codes: readonly (string | readonly string[])[]): boolean =>
+  codes.flat().includes(code)
+const onSameNode: Rule = (cause, other) => cause.toldBy === other.toldBy
+const repeats: Rule = (cause, other) => cause.code === other.code && cause.subject === other.subject
+
+/** The subject of the cause is out of its cluster: the others miss it, and it misses them. */
+const cutOff: Rule = ({ subject }, other) =>
+  (isOneOf(other, absences, lagging, 'quorum-lost') && blamedBy(other).includes(subject)) ||
+  (isOneOf(other, absences, leaderless, unopened, 'quorum-lost') && other.toldBy === subject)
+
+const slowsDown: Rule = ({ toldBy }, other) =>
+  isOneOf(other, lagging) && blamedBy(other).includes(toldBy)
+
+const diskTrouble: Rule = (cause, other) =>
+  slowsDown(cause, other) ||
+  (onSameNode(cause, other) && isOneOf(other, cause.code, 'disk-slow', 'overloaded'))
+
+/** Which later reasons a reason explains. One that has no rule here explains none. */
+const explains: Readonly<Partial<Record<string, Rule>>> = {
+  'node-halted': cutOff,
+  'node-removed': cutOff,
+  'majority-damaged': ({ subject }, other) =>
+    isOneOf(other, unopened) ||
+    (other.subject === subject && isOneOf(other, leaderless, 'partition-repairing')),
+  'apply-failed': (cause, other) =>
+    other.subject === cause.subject &&
+    isOneOf(other, cause.code, leaderless, lagging, 'state-machine-behind'),
+  'partition-stopped': (cause, other) => other.subject === cause.subject && slowsDown(cause, other),
+  'partition-repairing': (cause, other) =>
+    (onSameNode(cause, other) && isOneOf(other, unopened)) ||
+    (other.subject === cause.subject && isOneOf(other, leaderless, 'replica-behind')),
+  'certificate-ends': (cause, other) =>
+    cause.rank === 'fault' &&
+    (repeats(cause, other) || cutOff(cause, other) || other.evidence?.['check'] === 'expired'),
+  'disk-full': (cause, other) =>
+    diskTrouble(cause, other) ||
+    (onSameNode(cause, other) && isOneOf(other, 'disk-space', 'snapshot-failed')),
+  'disk-stalled': diskTrouble,
+  'disk-slow': diskTrouble,
+  'quorum-lost': (cause, other) =>
+    (isOneOf(other, absences, lagging, cause.code) &&
+      blamedBy(other).every((node) => blamedBy(cause).includes(node))) ||
+    (isOneOf(other, unopened) && onSameNode(cause, other)) ||
+    isOneOf(other, leaderless),
+  'node-unreachable': (cause, other) => cutOff(cause, other) || isOneOf(other, leaderless),
+  'no-leader': repeats,
+  'control-plane-silent': (cause, other) =>
+    isOneOf(other, cause.code, 'strict-fallback', 'control-plane-expired'),
+} satisfies Partial<Record<ReasonCode, Rule>>
+
+/** @param running the nodes that have answered, with or without reasons. */
+export function rankReasons(
+  reasons: readonly ReportedReason[],
+  running: readonly string[] = [],
+): Problem[] {
+  const problems: { cause: ReportedReason; consequences: ReportedReason[] }[] = []
+  // Thousands of partitions may each have a reason, but few reasons have a rule.
+  const causes: typeof problems = []
+  for (const reason of ordered(distinct(reasons).flatMap((each) => checked(each, running)))) {
+    const found = causes.find(({ cause }) => explains[cause.code]?.(cause, reason))
+    if (found === undefined) {
+      const problem = { cause: reason, consequences: [] }
+      problems.push(problem)
+      if (Object.hasOwn(explains, reason.code)) causes.push(problem)
+    } else found.consequences.push(reason)
+  }
+  return problems
+}
+
+/** Each cause, followed by its consequences. */
+export const flatten = (problems: readonly Problem[]): ReportedReason[] =>
+  problems.flatMap(({ cause, consequences }) => [
+    cause,
+    ...consequences.map((reason) => ({ ...reason, causedBy: cause.code })),
+  ])
+
+/** What the consequences add to their cause, in a few sentences: one for each kind. */
+export function effectsOf({ cause, consequences }: Problem): string[] {
+  const isRepetition = (other: ReportedReason): boolean =>
+    other.code === cause.code ||
+    isOneOf(other, absences, 'quorum-lost', 'disk-space') ||
+    (cause.code === 'quorum-lost' && isOneOf(other, 'no-leader', 'control-plane-silent'))
+  const news = consequences.filter((other) => !isRepetition(other))
+  const effects = [...new Set(news.map(({ code }) => code))].map((code) => {
+    const [first, ...others] = news.filter((each) => each.code === code)
+    return `${first?.sentence}${others.length === 0 ? '' : ` (and ${others.length} more like it)`}`
+  })
+  const alike = consequences.filter(({ code }) => code === cause.code)
+  const nodes = new Set(
+    alike.flatMap(({ toldBy }) => (toldBy === '' || toldBy === cause.toldBy ? [] : toldBy)),
+  )
+  return nodes.size === 0 ? effects : [`Also reported by ${[...nodes].join(', ')}.`, ...effects]
+}
+
+/** An older node sends no rank. */
+export function rankOf({ code, rank, canWait }: Reason): ReasonRank {
+  const row = Object.hasOwn(reasonTable, code) ? reasonTable[code as ReasonCode].rank : undefined
+  return rank ?? (typeof row === 'string' ? row : canWait === true ? 'warning' : 'symptom')
+}
+
+function distinct(reasons: readonly ReportedReason[]): ReportedReason[] {
+  const firsts = new Map<string, ReportedReason>()
+  for (const { causedBy: _, ...reason } of reasons) {
+    if (!firsts.has(reason.sentence)) firsts.set(reason.sentence, reason)
+  }
+  return [...firsts.values()]
+}
+
+/** A node that is cut off takes the others for dead. If they answer, it must not advise starting them, let alone a forced recovery. */
+function checked(reason: ReportedReason, running: readonly string[]): ReportedReason[] {
+  if (!isOneOf(reason, 'quorum-lost', 'node-unreachable')) return [reason]
+  if (!running.some((node) => blamedBy(reason).includes(node))) return [reason]
+  if (reason.code === 'quorum-lost') return []
+  if (reason.evidence?.['isRejected'] === true) return [reason]
+  const help = `${reason.subject} is running. Check the network and firewall between the nodes; \`clustor nodes list\` shows their peer addresses.`
+  return [{ ...reason, help }]
+}
+
+/** By rank, then by the order of the table. Of unreachable nodes, the one that most others miss comes first. */
+function ordered(reasons: readonly ReportedReason[]): ReportedReason[] {
+  const missing = reasons.flatMap(({ code, subject }) =>
+    code === 'node-unreachable' ? subject : [],
+  )
+  const keyed = reasons.map((reason) => {
+    const row = reasonCodes.indexOf(reason.code as ReasonCode)
+    return {
+      reason,
+      rank: ranks.indexOf(rankOf(reason)),
+      row: row < 0 ? reasonCodes.length : row,
+      missedBy:
+        reason.code === 'node-unreachable'
+          ? missing.filter((node) => node === reason.subject).length
+          : 0,
+    }
+  })
+  return keyed
+    .sort((a, b) => a.rank - b.rank || a.row - b.row || b.missedBy - a.missedBy)
+    .map(({ reason }) => reason)
+}

@@ -1,0 +1,100 @@
+import test from 'ava'
+import { effectsOf, flatten, rankReasons } from '../../src/telemetry/ranking.js'
+import type { ReportedReason } from '../../src/telemetry/ranking.js'
+
+const told = (
+  toldBy: string,
+  code: string,
+  subject: string,
+  more: Partial<ReportedReason> = {},
+): ReportedReason => ({
+  ...{ toldBy, code, subject, sentence: `${toldBy} ${code} ${subject}`, help: 'Start it.' },
+  ...more,
+})
+const misses = (toldBy: string, node: string): ReportedReason =>
+  told(toldBy, 'node-unreachable', node, { evidence: { node } })
+const noQuorum = (toldBy: string, ...nodes: string[]): ReportedReason =>
+  told(toldBy, 'quorum-lost', toldBy, { evidence: { nodes } })
+const causes = (...given: Parameters<typeof rankReasons>): string[] =>
+  rankReasons(...given).map(({ cause }) => cause.sentence)
+
+test('one dead node is one problem, before older symptoms and warnings', (t) => {
+  const reasons = [
+    told('n1', 'risky-options', 'n1', { canWait: true }),
+    told('n1', 'overloaded', 'orders'),
+    told('n1', 'replica-silent', 'orders', { evidence: { value: 'n3' } }),
+    told('n1', 'placement-waits', 'orders'),
+    told('', 'no-answer', 'h:3', { rank: 'outage', evidence: { node: 'n3' } }),
+    misses('n1', 'n3'),
+    misses('n2', 'n3'),
+  ]
+
+  const problems = rankReasons(reasons, ['n1', 'n2'])
+
+  t.deepEqual(causes(reasons), [
+    'n1 node-unreachable n3',
+    'n1 overloaded orders',
+    'n1 risky-options n1',
+  ])
+  t.deepEqual(problems.map(effectsOf)[0], ['Also reported by n2.', 'n1 placement-waits orders'])
+  t.is(flatten(problems).filter(({ causedBy }) => causedBy === 'node-unreachable').length, 4)
+  t.is(flatten(problems).length, reasons.length)
+})
+
+test('two dead nodes are one lost quorum', (t) => {
+  const symptoms = [told('n1', 'no-leader', 'orders'), told('n1', 'control-plane-silent', 'n1')]
+
+  const found = causes([
+    ...symptoms,
+    misses('n1', 'n2'),
+    misses('n1', 'n3'),
+    noQuorum('n1', 'n2', 'n3'),
+  ])
+
+  t.deepEqual(found, ['n1 quorum-lost n1'])
+})
+
+test('a node that is only cut off is named, and its advice to force a recovery is dropped', (t) => {
+  const isolated = [
+    noQuorum('n1', 'n2', 'n3'),
+    misses('n1', 'n2'),
+    misses('n1', 'n3'),
+    told('n1', 'no-leader', 'orders'),
+  ]
+
+  const problems = rankReasons(
+    [...isolated, misses('n2', 'n1'), misses('n3', 'n1')],
+    ['n1', 'n2', 'n3'],
+  )
+
+  t.deepEqual(
+    problems.map(({ cause }) => cause.subject),
+    ['n1'],
+  )
+  t.regex(problems[0]?.cause.help ?? '', /^n1 is running. Check the network/)
+  t.false(flatten(problems).some(({ code }) => code === 'quorum-lost'))
+})
+
+test('unrelated faults stay separate', (t) => {
+  const reasons = [
+    told('n1', 'apply-failed', 'orders'),
+    told('n1', 'apply-failed', 'stock'),
+    told('n1', 'disk-full', 'a'),
+    told('n2', 'disk-full', 'a'),
+    misses('n1', 'n4'),
+    misses('n1', 'n5'),
+    told('n1', 'constructor', 'shelf'),
+  ]
+
+  t.deepEqual(causes(reasons.toReversed()).sort(), reasons.map(({ sentence }) => sentence).sort())
+})
+
+test('a certificate that only expires soon explains nothing', (t) => {
+  const ends = (rank: 'fault' | 'warning'): ReportedReason =>
+    told('n2', 'certificate-ends', 'n2', { rank })
+
+  t.is(causes([misses('n1', 'n2'), ends('warning')]).length, 2)
+  t.deepEqual(causes([misses('n1', 'n2'), noQuorum('n2', 'n1', 'n3'), ends('fault')]), [
+    'n2 certificate-ends n2',
+  ])
+})
