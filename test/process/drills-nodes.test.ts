@@ -1,0 +1,129 @@
+/** Drills in which a node's certificate, keys, clock or code is wrong; see test/cluster/drill.ts. */
+import { X509Certificate } from 'node:crypto'
+import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import test from 'ava'
+
+import { shellWord } from '../../src/base/shell-word.js'
+import { createAuthority, issueCertificate } from '../../src/security.js'
+import { commandsIn, Drill, three } from '../cluster/drill.js'
+
+test('expired certificate: its node is named, and the renewal keeps its hosts', async (t) => {
+  const drill = await Drill.create(t)
+  const hosts = ['n2.example', '127.0.0.1']
+  const issue = (
+    kind: 'node' | 'client',
+    name: string,
+    validMs = 30 * 86_400_000,
+  ): Promise<unknown> =>
+    issueCertificate(drill.at('ca'), drill.at(`${name}-identity`), {
+      identity: { cluster: 'drill', kind, name, tenant: null },
+      hosts,
+      validMs,
+    })
+  await createAuthority(drill.at('ca'), { cluster: 'drill', days: 90 })
+  await Promise.all([issue('client', 'app'), ...three.map((name) => issue('node', name))])
+  for (const name of three) drill.configure(name, { identity: drill.at(`${name}-identity`) })
+  drill.identity = drill.at('app-identity')
+  await drill.start()
+  await drill.write('before')
+  await drill.kill('n2', 'SIGTERM')
+  await issue('node', 'n2', -60_000)
+  drill.launch('n2')
+
+  const afar = await drill.firstReason(
+    'n1',
+    'certificate-ends',
+    /^The certificate of n2 .*has expired/,
+  )
+  t.deepEqual(commandsIn(afar.help), ['clustor why'])
+  const { help } = await drill.firstReason(
+    'n2',
+    'certificate-ends',
+    /^The certificate of n2 has expired/,
+  )
+
+  drill.variables['CA_DIR'] = drill.at('ca')
+  await drill.run('n2', ...commandsIn(help))
+  await drill.assertHealed()
+  const namesNow = (): unknown =>
+    new X509Certificate(readFileSync(drill.at('n2-identity/cert.pem'))).subjectAltName
+  t.is(namesNow(), 'URI:spiffe://drill/node/n2, DNS:n2.example, IP Address:127.0.0.1')
+  await drill.run(
+    'n2',
+    `clustor security issue --ca "$CA_DIR" --as node/n2 --out ${shellWord(drill.at('n2-identity'))}`,
+  )
+  t.is(namesNow(), 'URI:spiffe://drill/node/n2, DNS:n2.example, IP Address:127.0.0.1')
+})
+
+test('wrong key: the machine of the stopped node shows its last error, and the right file heals', async (t) => {
+  const drill = await Drill.create(t)
+  await drill.run(
+    'n1',
+    ...['keys', 'other'].map((name) => `clustor keys create ${shellWord(drill.at(name))}`),
+  )
+  for (const name of three) {
+    copyFileSync(drill.at('keys'), drill.at(`${name}.keys`))
+    drill.configure(name, { keysFile: drill.at(`${name}.keys`) })
+  }
+  await drill.start()
+  await drill.write('before')
+  await drill.kill('n2', 'SIGTERM')
+  copyFileSync(drill.at('other'), drill.at('n2.keys'))
+  t.is(await drill.launch('n2').exited(), 1)
+
+  const afar = await drill.firstReason('n1', 'node-unreachable', /cannot reach n2 at/)
+  t.deepEqual(commandsIn(afar.help), ['clustor why'])
+  const { help } = await drill.firstReason('n2', 'node-failed', /^n2 exited at .*ERR_KEY_WRONG/)
+
+  t.true(help.startsWith(`Replace ${drill.at('n2.keys')} with the cluster's key file`), help)
+  copyFileSync(drill.at('keys'), drill.at('n2.keys'))
+  await drill.startAsPrinted('n2', help)
+  await drill.assertHealed()
+  t.false(existsSync(drill.at('n2/last-error.json')))
+})
+
+test('clock jump: its node is named until the clock is right again', async (t) => {
+  const drill = await Drill.create(t)
+  const step = drill.at('step')
+  const stepping = drill.preload(`import { existsSync } from 'node:fs'
+    const { now } = Date
+    Date.now = () => now() - (existsSync(${JSON.stringify(step)}) ? 3_600_000 : 0)`)
+  await Promise.all([drill.start(['n1', 'n3']), drill.start(['n2'], stepping)])
+  await drill.write('before')
+  writeFileSync(step, '')
+  await drill.write('meanwhile')
+
+  const { help } = await drill.firstReason(
+    'n1',
+    'clock-differs',
+    /^The clock of n2 is 60 min behind/,
+  )
+
+  rmSync(step)
+  await drill.assertHealed()
+  t.notRegex((await drill.type('n1', commandsIn(help).join()).finish()).stdout, /clock|^$/)
+})
+
+test('a throwing apply: it is reported once, and the fix heals with the data in place', async (t) => {
+  const drill = await Drill.create(t)
+  const buggy = drill.preload(`const { apply } = KeyValueMachine.prototype
+    KeyValueMachine.prototype.apply = function (batch) {
+      if (batch.some(({ payload }) => Buffer.from(payload).includes('poison'))) throw new Error('a bug')
+      return apply.call(this, batch)
+    }`)
+  await drill.start(three, buggy)
+  await drill.write('before')
+  await drill.type('n1', 'clustor put poison x --timeout 3s').finish()
+
+  const { help, sentence } = await drill.firstReason(
+    'n1',
+    'apply-failed',
+    /^default stopped on n\d: .*a bug/,
+  )
+
+  const node = /n\d/.exec(sentence)?.[0] ?? ''
+  t.regex((await drill.run(node, ...commandsIn(help))).stdout, /entry/)
+  await Promise.all(three.map((name) => drill.kill(name, 'SIGTERM')))
+  await drill.start()
+  await drill.assertHealed()
+})
