@@ -1,6 +1,9 @@
+import assert from 'node:assert/strict'
 import type { Call, Ran, SandboxPlan, Sent } from '../../sandbox/protocol.js'
 import type { Message } from '../../state/types.js'
 import { hashOf } from '../../base/hash.js'
+import type { Workload } from './workload.js'
+import type { World } from './world.js'
 
 /** `history` is the agent's state: a hash of the messages that it handled, in their order. */
 type Script = (turn: {
@@ -9,14 +12,13 @@ type Script = (turn: {
   at: number
 }) => Generator<Call, Sent[], unknown>
 
-export const extend = (history: number, { message_id: id }: Message): number =>
-  hashOf(`${history} ${id}`)
+const extend = (history: number, { message_id: id }: Message): number => hashOf(`${history} ${id}`)
 
 const nothing: readonly Call[] = []
 
 /** Numbers go from clients through `relay` to `ledger`. On their way some are charged at `bank` or posted to a host, in requests
  *  that depend on the clock and the state; some set a timer, and some come back to `relay`, which closes a cycle. */
-export const scripts: Readonly<Record<string, Script>> = {
+const scripts: Readonly<Record<string, Script>> = {
   *relay({ message: { content, message_id: id }, history, at }) {
     if (typeof content !== 'number') return []
     if (content % 5 === 1) yield { id: 0, op: 'ask', to: 'bank', content: { id, at } }
@@ -50,7 +52,7 @@ interface PoolPorts {
 }
 
 /** Stands for the worker pool: instances cache their state, answer late, and are sometimes lost. */
-export class ScriptPool {
+class ScriptPool {
   readonly #instances = new Map<string, Instance>()
   readonly #ports: PoolPorts
 
@@ -117,5 +119,76 @@ export class ScriptPool {
   #fail(name: string, error: string): Ran {
     this.drop(name)
     return { kind: 'failed', error, tookMs: 0 }
+  }
+}
+
+export class Ledger implements Workload {
+  readonly agents = Object.keys(scripts)
+  readonly mailboxes = [2, 8, 1_000]
+  readonly #world: World
+  readonly #fetches: { readonly url: string; readonly key: string }[] = []
+  readonly #thrown = new Set<string>()
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  newPool(delay: () => Promise<void>): object {
+    return new ScriptPool({ delay, chance: this.#world.chance, thrown: this.#thrown })
+  }
+
+  addressOf(client: string, number: number): object {
+    return { receiver: 'relay', message_id: `${client}-${number}`, conversation_id: client }
+  }
+
+  fetch({ url }: { url: string }, key: string): string {
+    this.#fetches.push({ url, key })
+    return 'posted'
+  }
+
+  check(names: readonly string[], numbers: readonly number[]): Record<string, number> {
+    const { events, truth } = this.#world
+    const fetches = this.#fetches
+    const turns = events.filter((event) => event.kind === 'turn')
+    const handledBy = (agent: string) =>
+      turns
+        .filter(({ turn }) => turn.agent === agent && turn.error === undefined)
+        .map(({ message }) => message)
+    for (const name of names) {
+      const booked = handledBy('ledger').filter(({ conversation_id: id }) => id === name)
+      assert.deepEqual(
+        booked.map(({ content }) => content),
+        numbers,
+        `the numbers of ${name} were lost, doubled or reordered`,
+      )
+    }
+    for (const [agent, { state }] of truth.residents)
+      assert.equal(
+        state.get('history'),
+        String(handledBy(agent).reduce(extend, 0)),
+        `${agent} computed on a state that was not committed`,
+      )
+    assert.equal(
+      handledBy('relay').length,
+      1.5 * names.length * numbers.length,
+      'a timer was lost or doubled',
+    )
+    assert.equal(
+      handledBy('bank').length,
+      names.length * numbers.filter((number) => number % 5 === 1).length,
+      'a question was lost or doubled',
+    )
+    for (const { url } of fetches) {
+      const keys = new Set(fetches.filter((each) => each.url === url).map(({ key }) => key))
+      assert.ok(
+        keys.size <= turns.filter(({ turn }) => turn.message === url).length,
+        `${url} was posted under a second key within one try`,
+      )
+    }
+    assert.equal(truth.post.deadLetters.size, 0, 'a message became a dead letter')
+    return {
+      thrown: this.#thrown.size,
+      repeatedFetches: fetches.length - new Set(fetches.map(({ key }) => key)).size,
+    }
   }
 }

@@ -4,7 +4,7 @@ import { Delivery } from '../../host/delivery.js'
 import { Outbox } from '../../messages/outbox.js'
 import { AgentLogs } from '../../observe/agent-logs.js'
 import { AgentMachine } from '../../state/machine.js'
-import { ScriptPool } from './agents.js'
+import type { Workload } from './workload.js'
 import type { World } from './world.js'
 
 interface PeerBody {
@@ -25,13 +25,15 @@ export class SimulatedNode {
   isAlive = true
   readonly #id: string
   readonly #world: World
+  readonly #workload: Workload
   readonly #nodes: Map<string, SimulatedNode>
   /** The entries of the outbox, which outlast the process. */
   readonly #disk: { index: number; payload: Uint8Array }[]
   #applied = 0
   #isFollowing = false
 
-  constructor(id: string, world: World, nodes: Map<string, SimulatedNode>) {
+  constructor(id: string, world: World, nodes: Map<string, SimulatedNode>, workload: Workload) {
+    this.#workload = workload
     const before = nodes.get(id)
     this.#id = id
     this.#world = world
@@ -40,7 +42,7 @@ export class SimulatedNode {
   }
 
   async start(): Promise<void> {
-    const { chance, thrown, log, random } = this.#world
+    const { log, random } = this.#world
     this.#applyUpTo(Math.floor(random() * log.length))
     this.outbox = await Outbox.over(this.#log() as never, {
       deliver: (messages) => this.delivery.replay(messages),
@@ -52,11 +54,11 @@ export class SimulatedNode {
       outbox: this.outbox,
       partition: this.#partition() as never,
       peers: { self: this.#id, call: this.#call.bind(this) } as never,
-      pool: new ScriptPool({ delay: () => this.#delay(), chance, thrown }) as never,
+      pool: this.#workload.newPool(() => this.#delay()) as never,
       measures: { arrived: ignore, begun: ignore, ended: ignore, forget: ignore } as never,
       logs: new AgentLogs(),
       callers: null as never,
-      fetch: (_agent, { url }, key) => this.#fetch(url, key),
+      fetch: (_agent, call, key) => this.#fetch(call, key),
       format: () =>
         this.machine.hasSeenFormat || Date.now() >= this.#world.gateOpensAt ? 2 : undefined,
       isStopped: () => !this.isAlive,
@@ -159,10 +161,10 @@ export class SimulatedNode {
     return this.delivery.proposals.serve(payloads.map((text) => Buffer.from(text, 'latin1')))
   }
 
-  async #fetch(url: string, key: string): Promise<string> {
-    this.#world.fetches.push({ url, key })
+  async #fetch(...request: Parameters<Workload['fetch']>): Promise<unknown> {
+    const answer = this.#workload.fetch(...request)
     await this.#delay(50 * Math.min(10, this.#world.latencyMs()))
-    return 'posted'
+    return answer
   }
 
   #log(): object {

@@ -3,8 +3,8 @@ import { defaultLimits } from '../../agents/deploy.js'
 import { readMessages } from '../../messages/intake.js'
 import { encodeCode, encodeEntry, writeCommand } from '../../state/codec.js'
 import type { Command } from '../../state/commands.js'
-import { extend, scripts } from './agents.js'
 import { SimulatedNode, within } from './node.js'
+import type { NewWorkload, Workload } from './workload.js'
 import { World, pause } from './world.js'
 
 const names = ['n1', 'n2', 'n3']
@@ -16,11 +16,13 @@ const code = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855'
 /** Three clients send numbers, mostly each to its own node, while nodes are killed and cut off, leaders change and agents move. */
 export class Scenario {
   readonly #world: World
+  readonly #workload: Workload
   readonly #nodes = new Map<string, SimulatedNode>()
   #queued = 0
 
-  constructor(seed: number) {
+  constructor(seed: number, newWorkload: NewWorkload) {
     this.#world = new World(seed)
+    this.#workload = newWorkload(this.#world)
     this.#world.onAppend = () => this.#follow()
   }
 
@@ -32,13 +34,10 @@ export class Scenario {
     await Promise.all([this.#disturb(), ...names.map((name) => this.#send(name))])
     do await pause(1_000)
     while (!this.#isAtRest())
-    this.#check()
-    const { fetches, thrown, truth } = this.#world
     return {
       queued: this.#queued,
-      thrown: thrown.size,
-      moves: (truth.agents()[0]?.epoch ?? 0) - 2,
-      repeatedFetches: fetches.length - new Set(fetches.map(({ key }) => key)).size,
+      ...this.#workload.check(names, numbers),
+      moves: this.#world.truth.agents().reduce((sum, { epoch }) => sum + epoch - 2, 0),
     }
   }
 
@@ -47,7 +46,7 @@ export class Scenario {
   }
 
   #start(name: string): Promise<void> {
-    return new SimulatedNode(name, this.#world, this.#nodes).start()
+    return new SimulatedNode(name, this.#world, this.#nodes, this.#workload).start()
   }
 
   #commit(command: Command): void {
@@ -58,7 +57,11 @@ export class Scenario {
     this.#world.append(
       encodeCode({ sha256: code, offset: 0, totalBytes: 0, bytes: Buffer.alloc(0) }),
     )
-    const limits = { ...defaultLimits, mailbox: this.#world.pick([2, 8, 1_000]) }
+    const limits = {
+      ...defaultLimits,
+      mailbox: this.#world.pick(this.#workload.mailboxes),
+      concurrency: this.#world.pick([1, 256]),
+    }
     const common = {
       app: 'simulated',
       kind: 'javascript',
@@ -74,7 +77,7 @@ export class Scenario {
     this.#commit({
       kind: 'deploy',
       at: 0,
-      agents: Object.keys(scripts).map((name) => ({ ...common, name, id: name })),
+      agents: this.#workload.agents.map((name) => ({ ...common, name, id: name })),
     })
     for (const id of names)
       this.#commit({
@@ -103,9 +106,7 @@ export class Scenario {
       const batch = numbers.slice(next, next + Math.ceil(4 * random()))
       const messages = readMessages(
         batch.map((content) => ({
-          message_id: `${name}-${content}`,
-          conversation_id: name,
-          receiver: 'relay',
+          ...this.#workload.addressOf(name, content),
           content,
         })),
       )
@@ -160,46 +161,5 @@ export class Scenario {
         ({ outbox, machine }) => outbox.waiting === 0 && machine.digest() === truth.digest(),
       )
     )
-  }
-
-  #check(): void {
-    const { events, truth, fetches } = this.#world
-    const turns = events.filter((event) => event.kind === 'turn')
-    const handledBy = (agent: string) =>
-      turns
-        .filter(({ turn }) => turn.agent === agent && turn.error === undefined)
-        .map(({ message }) => message)
-    for (const name of names) {
-      const booked = handledBy('ledger').filter(({ conversation_id: id }) => id === name)
-      assert.deepEqual(
-        booked.map(({ content }) => content),
-        numbers,
-        `the numbers of ${name} were lost, doubled or reordered`,
-      )
-    }
-    for (const [agent, { state }] of truth.residents)
-      assert.equal(
-        state.get('history'),
-        String(handledBy(agent).reduce(extend, 0)),
-        `${agent} computed on a state that was not committed`,
-      )
-    assert.equal(
-      handledBy('relay').length,
-      1.5 * names.length * numbers.length,
-      'a timer was lost or doubled',
-    )
-    assert.equal(
-      handledBy('bank').length,
-      names.length * numbers.filter((number) => number % 5 === 1).length,
-      'a question was lost or doubled',
-    )
-    for (const { url } of fetches) {
-      const keys = new Set(fetches.filter((each) => each.url === url).map(({ key }) => key))
-      assert.ok(
-        keys.size <= turns.filter(({ turn }) => turn.message === url).length,
-        `${url} was posted under a second key within one try`,
-      )
-    }
-    assert.equal(truth.post.deadLetters.size, 0, 'a message became a dead letter')
   }
 }

@@ -13,9 +13,7 @@ export class World {
   /** Applies every entry at once, and so knows what truly happened. */
   readonly truth = new AgentMachine()
   readonly events: AppliedEvent[] = []
-  readonly fetches: { readonly url: string; readonly key: string }[] = []
-
-  readonly thrown = new Set<string>()
+  readonly seed: number
   readonly random: () => number
   leader: string | null = 'n1'
   /** The node that reaches no other. */
@@ -26,6 +24,7 @@ export class World {
   onAppend: () => void = () => undefined
 
   constructor(seed: number) {
+    this.seed = seed
     this.random = seeded(Math.imul(seed, 0x9e3779b1))
     this.gateOpensAt = Date.now() + ([0, 10_000, 0, Infinity][seed % 4] as number)
     this.truth.onApplied = (events) => this.events.push(...events)
