@@ -2,6 +2,7 @@ import { weightOf } from '../base/json.js'
 import type { AgentLogs } from '../observe/agent-logs.js'
 import type { WorkerPool } from '../sandbox/pool.js'
 import type { Ended, Notice, Ran } from '../sandbox/protocol.js'
+import { splitAddress } from '../state/address.js'
 import { answerBytesMax } from '../state/call-answers.js'
 import type { Message } from '../state/types.js'
 import { Journal } from './journal.js'
@@ -24,7 +25,7 @@ const callsMax = 1_000
 
 /** Whether a turn is over and has nothing to tell, as most are: it needs no `serve`. */
 export const isOver = (ran: Ran): ran is Ended =>
-  ran.kind === 'failed' || (ran.kind === 'done' && ran.notices.length === 0)
+  ran.kind !== 'waiting' && (ran.notices?.length ?? 0) === 0
 
 /** Answers what an agent asks in the middle of a turn: other agents, granted hosts, and the MCP client that called it. An answer is
  *  committed before the agent sees it, so a turn that runs again finds it and asks nobody twice. */
@@ -42,7 +43,13 @@ export class Calls {
     const steps = new OpenSteps(turn, this.#ports)
     const ended = await this.#converse(turn, first, journal, steps)
     // Calls that are under way belong to the turn: otherwise nothing would bound them, or end them before a move.
-    await steps.finish()
+    // A script is done only when it wants none of them, and one that fails on a timeout must not wait for what timed out.
+    await steps.finish({
+      abortsAll:
+        ended?.kind === 'done'
+          ? turn.scope.seed !== undefined
+          : ended !== null && journal.hasJustSlept,
+    })
     if (ended?.kind !== 'done') this.#ports.pool.drop(turn.sandbox)
     if (ended === null) return null
     const tookMs = performance.now() - begun
@@ -60,9 +67,9 @@ export class Calls {
     let count = 0
     let bytes = 0
     let ran: Ran | null = first
-    while (ran !== null && ran.kind !== 'failed') {
-      await this.#tell(turn, ran.notices)
-      if (ran.kind === 'done') return ran
+    while (ran !== null) {
+      await this.#tell(turn, ran.notices ?? [])
+      if (ran.kind !== 'waiting') return ran
       count += ran.calls.length
       bytes += weightOf(ran.calls)
       if (count > callsMax) return failure(`it made more than ${callsMax} calls in one turn`)
@@ -78,7 +85,7 @@ export class Calls {
       if (bytes > answerBytesMax) return tooLarge
       ran = await this.#ports.pool.answer(turn.sandbox, next.id, next.answer)
     }
-    return ran
+    return null
   }
 
   async #tell({ agent, message }: OpenTurn, notices: readonly Notice[]): Promise<void> {
@@ -86,6 +93,7 @@ export class Calls {
     this.#ports.logs.add(
       agent.name,
       notices.filter((notice) => typeof notice === 'string'),
+      splitAddress(message.receiver).key,
     )
     await this.#ports.callers.tell(message, notices)
   }

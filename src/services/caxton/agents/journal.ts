@@ -35,6 +35,11 @@ export class Journal {
     return this.#open
   }
 
+  /** Whether the latest answer was the end of a sleep. */
+  get hasJustSlept(): boolean {
+    return this.#calls.get(this.#given.at(-1) ?? '')?.op === 'sleep'
+  }
+
   /** Takes the calls that the agent has just made or aborted. */
   note({ calls, aborted = [] }: Extract<Progress, { kind: 'waiting' }>): void {
     for (const call of calls) {

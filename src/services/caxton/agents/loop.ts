@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { weightOf } from '../base/json.js'
+import type { AgentLogs } from '../observe/agent-logs.js'
 import type { Measures } from '../observe/measures.js'
 import type { WorkerPool } from '../sandbox/pool.js'
 import type { Ran } from '../sandbox/protocol.js'
@@ -23,6 +24,7 @@ export interface LoopPorts {
   readonly node: string
   readonly pool: WorkerPool
   readonly measures: Measures
+  readonly logs: AgentLogs
   readonly calls: Calls
   readonly machine: AgentMachine
   /** Whether this node may act for agents at all: it holds its lease, and no brake is on. */
@@ -220,7 +222,7 @@ export class AgentLoop {
   /** Sends several messages to the sandbox at a time: each way to a thread and back costs more than a turn. */
   async #turns(instance: Instance, batch: readonly Waiting[]): Promise<void> {
     this.#woken = true
-    const { pool, machine, measures } = this.#ports
+    const { pool, machine, measures, logs } = this.#ports
     const plan = pool.has(this.#address) ? null : sandboxPlanOf(machine, instance)
     const messages = batch.map(({ message }) => message)
     const [at, format] = [Date.now(), this.#ports.format()]
@@ -245,6 +247,8 @@ export class AgentLoop {
         error === null ? ended : { kind: 'failed', error, tookMs: ended.tookMs }
       this.#commit(this.#turnOf(message, outcome, { at, seed, format }))
       measures.ended(this.#name, outcome, { isFirst: position === 0 && plan !== null })
+      if (outcome.kind === 'failed')
+        logs.add(this.#name, [`message ${message.message_id} failed: ${outcome.error}`], this.#key)
       if (error !== null) {
         pool.drop(this.#address)
         return

@@ -78,7 +78,8 @@ export class OpenSteps {
   }
 
   /** Resolves when no call is under way. */
-  async finish(): Promise<void> {
+  async finish({ abortsAll }: { readonly abortsAll: boolean }): Promise<void> {
+    if (abortsAll) for (const { abort } of this.#running.values()) abort.abort()
     this.#turn.signal?.removeEventListener('abort', this.#giveUp)
     this.#abortWaits()
     await Promise.all([...this.#running.values()].map(({ done }) => done))

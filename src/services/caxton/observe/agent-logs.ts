@@ -12,14 +12,15 @@ const charactersMax = 2_000
 export class AgentLogs {
   readonly #lines = new Map<string, LogLine[]>()
 
-  add(agent: string, texts: readonly string[]): void {
+  /** @param key of the instance that wrote them. */
+  add(agent: string, texts: readonly string[], key?: string): void {
     if (texts.length === 0) return
     const at = Date.now()
     // A slice would keep the whole text alive.
     const lines = texts.map((text) => ({
       at,
       agent,
-      text: structuredClone(text.slice(0, charactersMax)),
+      text: structuredClone((key === undefined ? '' : `[${key}] `) + text.slice(0, charactersMax)),
     }))
     this.#lines.set(agent, [...(this.#lines.get(agent) ?? []), ...lines].slice(-linesMax))
   }

@@ -30,7 +30,9 @@ export function newResident(plan: AgentPlan & { readonly id: string }, at: numbe
 }
 
 /** Another version of the code: state, mailbox and place stay, what an older version still does is refused. */
-export function redeploy({ agent }: Resident, plan: AgentPlan, at: number): void {
+export function redeploy(resident: Resident, plan: AgentPlan, at: number): void {
+  const { agent } = resident
+  resident.failing = undefined
   Object.assign(agent, plan, { id: agent.id })
   agent.deployedAt = at
   agent.wanted = 'running'
