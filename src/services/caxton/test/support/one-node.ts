@@ -1,0 +1,114 @@
+import { once } from 'node:events'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { text } from 'node:stream/consumers'
+import { apiRoutes } from '../../api/routes.js'
+import { openHost } from '../../bench/host.js'
+import { addReports } from '../../control/reports.js'
+import type { Host } from '../../host/host.js'
+
+export type Reply = Readonly<Record<string, unknown>> & { readonly http: number }
+
+export interface Seen {
+  readonly path: string
+  readonly body: string
+  readonly key: string
+}
+
+/** Answers a request of an agent with a text, or with a status alone. */
+type Respond = (
+  request: Seen,
+  earlier: readonly Seen[],
+) => string | number | Promise<string | number>
+
+/** A cluster of one in this process with its HTTP API, and a server that its agents may call. */
+export class OneNode {
+  host!: Host
+  #folder = ''
+  readonly #agents = new Map<string, { readonly seen: Seen[]; readonly respond: Respond }>()
+  readonly #server = createServer((request, response) => {
+    const [, agent = '', ...rest] = (request.url ?? '').split('/')
+    const { seen, respond } = this.#agents.get(agent) as { seen: Seen[]; respond: Respond }
+    text(request)
+      .then(async (body) => {
+        const one = {
+          path: `/${rest.join('/')}`,
+          body,
+          key: String(request.headers['idempotency-key']),
+        }
+        seen.push(one)
+        const answer = await respond(one, seen.slice(0, -1))
+        if (typeof answer === 'number') response.statusCode = answer
+        response.end(String(answer))
+      })
+      .catch(() => response.destroy())
+  })
+
+  async open(): Promise<void> {
+    this.#folder = await mkdtemp(path.join(tmpdir(), 'caxton-one-node-'))
+    await once(this.#server.listen(0, '127.0.0.1'), 'listening')
+    this.host = await openHost(this.#folder, (host) => [apiRoutes(host)])
+    addReports(this.host)
+  }
+
+  async close(): Promise<void> {
+    this.#server.closeAllConnections()
+    this.#server.close()
+    await this.host.close()
+    await rm(this.#folder, { recursive: true, force: true })
+  }
+
+  async http(
+    route: string,
+    body?: object,
+    method = body === undefined ? 'GET' : 'POST',
+  ): Promise<Reply> {
+    const json = body && {
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    }
+    const response = await fetch(`http://${this.host.listening}${route}`, { method, ...json })
+    return { ...((await response.json()) as object), http: response.status }
+  }
+
+  /** Deploys the body of a handler, which has `message`, `content`, `ctx`, `url(path)` and `post(path, body, headers)`.
+   *  @returns the requests that it makes, as they arrive. */
+  async deploy(
+    name: string,
+    body: string,
+    respond: Respond = () => 'ok',
+    more: object = {},
+  ): Promise<Seen[]> {
+    const origin = `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
+    const code = btoa(`export default async (message, ctx) => {
+      const { content } = message
+      const url = (path) => '${origin}/${name}' + path
+      const post = (path, body = '', headers = {}) => ctx.fetch(url(path), { method: 'POST', body, headers });
+      ${body}
+    }`)
+    const seen: Seen[] = []
+    this.#agents.set(name, { seen, respond })
+    const { http, error } = await this.http('/v1/agents', {
+      agents: [{ name, code, hosts: [origin], ...more }],
+    })
+    if (http !== 201) throw new Error(String(error))
+    return seen
+  }
+
+  /** @returns the content of the reply. */
+  async ask(receiver: string, content: unknown = null, more: object = {}): Promise<unknown> {
+    const reply = await this.http('/v1/ask', { receiver, content, timeout_ms: 240_000, ...more })
+    if (reply.http !== 200) throw new Error(String(reply.error))
+    return reply.content
+  }
+}
+
+/** Holds requests until the test opens it. */
+export function newGate(): { readonly opened: Promise<string>; readonly open: () => void } {
+  let open = (): void => undefined
+  const opened = new Promise<string>((resolve) => (open = () => resolve('ok')))
+  return { opened, open }
+}
