@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
-import type { BackupManifest } from '../control/backup.js'
-import { catalogPrefix, createBackup, readBackup } from '../control/backup.js'
+import type { BackupManifest } from '../control/backup-files.js'
+import { inBackupThread } from '../control/backup-thread.js'
+import { catalogPrefix, createBackup } from '../control/backup.js'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { needed } from './operations.js'
@@ -28,7 +29,7 @@ export function backupRoutes(host: Host, app: FastifyInstance): void {
         help: 'caxton backup list',
       })
     }
-    const { manifest } = await readBackup(known.destination, id)
+    const manifest = await inBackupThread([], () => ({ verify: known }))
     return { ...manifest, status: 'sound' }
   })
 }

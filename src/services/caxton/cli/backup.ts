@@ -1,6 +1,6 @@
 import path from 'node:path'
 import type { Command } from 'commander'
-import type { BackupManifest } from '../control/backup.js'
+import type { BackupManifest } from '../control/backup-files.js'
 import { ApiClient, ApiError } from './api-client.js'
 import { print, printTable, size } from './output.js'
 

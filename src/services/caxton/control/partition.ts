@@ -36,13 +36,14 @@ interface StateRow {
 }
 
 /** What this node has, for a comparison. */
-export function ownState(host: Host): StateRow {
+export async function ownState(host: Host): Promise<StateRow> {
   const { term, commitIndex, appliedIndex } = host.partition.status()
+  const digest = await host.machine.view().digest()
   return {
     term,
     commit: commitIndex,
     applied: appliedIndex,
-    hash: host.machine.digest().slice(0, 12),
+    hash: digest.slice(0, 12),
     agents: host.agentsHere().length,
     queued: host.outbox.waiting,
     last_contact_ms: host.delivery.lease.sinceConfirmedMs(),
@@ -51,7 +52,7 @@ export function ownState(host: Host): StateRow {
 
 /** All nodes side by side. Nodes at different entries may differ; at the same entry they must not. */
 export async function comparePartition(host: Host): Promise<unknown> {
-  const { rows, silent } = await host.reports.gather<StateRow>('state')
+  const { rows, silent } = await host.reports.gather<StateRow>('state', {}, { timeoutMs: 30_000 })
   const furthest = Math.max(...rows.map(({ applied }) => applied))
   const compared = rows.map((row) => {
     const peers = rows.filter(({ applied }) => applied === row.applied)

@@ -270,6 +270,9 @@ export class Host {
     const machine = new AgentMachine()
     // From the first entry on: what is applied while the node opens belongs to the trace too.
     machine.onApplied = (events) => this.#hear(events)
+    machine.onDigest = (index) => {
+      if (this.isOpen) this.digests.add(index, machine.view())
+    }
     this.#machine = machine
     return machine
   }
@@ -316,7 +319,6 @@ export class Host {
     this.trace.hear(events)
     if (!this.isOpen) return
     this.delivery.hear(events)
-    this.digests.hear(events)
     for (const listener of this.#listeners) listener(events)
   }
 

@@ -1,4 +1,4 @@
-import type { AppliedEvent } from '../state/events.js'
+import type { StateView } from '../state/view.js'
 
 const keptMax = 100
 
@@ -6,15 +6,19 @@ const keptMax = 100
 export class Digests {
   readonly #known = new Map<number, string>()
   readonly #waiting = new Set<() => void>()
+  #working = Promise.resolve()
 
-  hear(events: readonly AppliedEvent[]): void {
-    for (const event of events) {
-      if (event.kind !== 'digest') continue
-      this.#known.set(event.index, event.digest)
-      const [oldest] = this.#known.keys()
-      if (this.#known.size > keptMax && oldest !== undefined) this.#known.delete(oldest)
-      for (const look of this.#waiting) look()
-    }
+  /** Hashes in the background, one view at a time. */
+  add(index: number, view: StateView): void {
+    this.#working = this.#working
+      .then(() => view.digest())
+      .then((digest) => {
+        this.#known.set(index, digest)
+        const [oldest] = this.#known.keys()
+        if (this.#known.size > keptMax && oldest !== undefined) this.#known.delete(oldest)
+        for (const look of this.#waiting) look()
+      })
+      .catch((error: unknown) => console.error(`no digest of entry ${index}: ${String(error)}`))
   }
 
   /** @returns null when the entry is not applied in time. */

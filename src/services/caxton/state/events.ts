@@ -21,7 +21,6 @@ export type Happened =
       readonly reason: string
     }
   | { readonly kind: 'changed'; readonly what: string; readonly key?: string }
-  | { readonly kind: 'digest'; readonly digest: string }
   | { readonly kind: 'restored' }
 
 /** With the index of the entry that did it. */

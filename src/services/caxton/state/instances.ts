@@ -32,6 +32,8 @@ export interface Instance {
 /** An agent with what belongs to it: its instance without a key, and those with one. */
 export interface Resident extends Instance {
   readonly instances: Map<string, Instance>
+  /** The snapshots and digests that have not read this agent yet. Not part of the state. */
+  readonly views: Set<{ preserve(instance: Instance): void }>
   /** The conversations that have failed since the last success. */
   failing?: readonly string[] | undefined
 }
@@ -44,6 +46,7 @@ export const firedMax = 64
 export const emptyResident = (agent: Writable<Agent>): Resident => ({
   ...emptyInstance({ agent, totals: { waiting: 0, bytes: 0 } }, undefined, agent),
   instances: new Map(),
+  views: new Set(),
 })
 
 export const emptyInstance = (
@@ -64,10 +67,24 @@ export const emptyInstance = (
   timers: undefined,
 })
 
-export const instanceOf = (
+/** Whoever changes an instance or its agent must have got it from here, or call `preserve`. */
+export function instanceOf(
   resident: Resident | undefined,
   key: string | undefined,
-): Instance | undefined => (key === undefined ? resident : resident?.instances.get(key))
+): Instance | undefined {
+  const instance = key === undefined ? resident : resident?.instances.get(key)
+  if (resident !== undefined) preserve(resident, instance)
+  return instance
+}
+
+/** Lets open views copy an agent, and one of its keys, before they change. */
+export function preserve(resident: Resident, instance?: Instance): void {
+  if (resident.views.size === 0) return
+  for (const view of resident.views) {
+    view.preserve(resident)
+    if (instance !== undefined) view.preserve(instance)
+  }
+}
 
 export function instanceAt(residents: Residents, address: string): Instance | undefined {
   const { name, key } = splitAddress(address)
@@ -83,9 +100,8 @@ export const busyInstances = (resident: Resident): Instance[] =>
 
 /** A key exists from its first message on. */
 export function openInstance(resident: Resident, key: string | undefined): Instance {
-  if (key === undefined) return resident
-  const known = resident.instances.get(key)
-  if (known !== undefined) return known
+  const known = instanceOf(resident, key)
+  if (known !== undefined || key === undefined) return known ?? resident
   // Not below any turn of an earlier instance with this key, whose entries may be applied once more.
   const counters = { sequence: resident.agent.turns, turns: 0, failures: 0, lastError: null }
   const instance = emptyInstance(resident, key, counters)

@@ -48,7 +48,7 @@ export class KnownIds {
   }
 
   save(): KnownId[][] {
-    return [this.#open]
+    return [[...this.#open]]
   }
 
   /** Lists in JSON, for `loadSealed`. */

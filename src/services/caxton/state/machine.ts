@@ -1,5 +1,4 @@
-import { createHash } from 'node:crypto'
-import type { CommittedBatch, CommittedEntry, StateMachine } from 'clustor'
+import type { CommittedBatch, CommittedEntry, SnapshotMoment, StateMachine } from 'clustor'
 import {
   admitTurn,
   changeState,
@@ -17,10 +16,11 @@ import {
   fireTimers,
   instanceAt,
   instanceOf,
+  preserve,
 } from './instances.js'
 import type { Instance, Resident } from './instances.js'
 import type { KnownId } from './known-ids.js'
-import { loadInstance, loadResident, savedInstance, savedResident } from './saved.js'
+import { loadInstance, loadResident } from './saved.js'
 import type { SavedInstance, SavedResident } from './saved.js'
 import type { Answer, CodePart, Command, Turn } from './commands.js'
 import { keepAnswer } from './call-answers.js'
@@ -31,10 +31,11 @@ import { CodeStore } from './code-store.js'
 import type { Uploads } from './code-store.js'
 import type { AppliedEvent, Happened } from './events.js'
 import { Post } from './post.js'
-import { readAllRecords, readRecords, writeRecord } from './records.js'
+import { readAllRecords, readRecords } from './records.js'
 import type { SnapshotRecord } from './records.js'
 import { accessRulesKey, emergencyKey } from './types.js'
 import type { Agent, NodeRecord, Waiting } from './types.js'
+import { StateView } from './view.js'
 
 type CommandOf<Kind extends Command['kind']> = Extract<Command, { readonly kind: Kind }>
 
@@ -54,6 +55,8 @@ export class AgentMachine implements StateMachine {
   readonly post = new Post(this.residents, this.settings, (event) => this.#tell(event))
   /** Hears what a batch did, on this node, after it is applied. Not part of the state. */
   onApplied: (events: readonly AppliedEvent[]) => void = () => undefined
+  /** Called in the middle of a batch, at an entry that asks every node for its digest. Not part of the state. */
+  onDigest: (index: number) => void = () => undefined
   /** Whether this node has applied an entry of format 2, which proves that the gate is open. Not part of the state. */
   hasSeenFormat = false
   readonly #pieces = new Pieces()
@@ -91,20 +94,38 @@ export class AgentMachine implements StateMachine {
     return 'full' in this.#admit(turn)
   }
 
-  /** What two nodes compare: equal on all of them after the same entry. */
-  digest(): string {
-    const hash = createHash('sha256')
-    for (const record of this.#records()) hash.update(record)
-    for (const { sha256 } of this.codes.parts()) hash.update(sha256)
-    return hash.digest('hex')
+  /** The state as it is now, to be read while `apply` goes on. */
+  view(): StateView {
+    return new StateView({
+      head: {
+        nodes: [...this.nodes],
+        removed: [...this.removed],
+        settings: [...this.settings],
+        post: this.post.save(),
+        uploads: this.codes.saveUploads(),
+        pieces: this.#pieces.save(),
+        retired: this.retired,
+      },
+      residents: [...this.residents.values()],
+      sealed: this.post.known.saveSealed(),
+      codes: this.codes.parts(),
+    })
   }
 
-  /** All records are written before the first chunk is taken; code never changes and is read as the stream goes on. */
-  async *snapshot(): AsyncGenerator<Uint8Array> {
-    const records = this.#records().map((record) => writeRecord('json', record))
-    const parts = this.codes.parts()
-    yield await Promise.resolve(Buffer.concat(records))
-    for (const { bytes } of parts) yield writeRecord('code', bytes)
+  /** Blocks for as long as the state is large; a node uses `view().digest()`. */
+  digest(): string {
+    return this.view().digestNow()
+  }
+
+  async *snapshot(at?: SnapshotMoment): AsyncGenerator<Uint8Array, void> {
+    const view = this.view()
+    const close = (): void => view.close()
+    at?.signal.addEventListener('abort', close)
+    try {
+      yield* view.chunks()
+    } finally {
+      at?.signal.removeEventListener('abort', close)
+    }
   }
 
   async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
@@ -161,28 +182,6 @@ export class AgentMachine implements StateMachine {
     return this.residents.size
   }
 
-  #records(): Buffer[] {
-    const saved: SavedRecord[] = [
-      {
-        nodes: [...this.nodes],
-        removed: [...this.removed],
-        settings: [...this.settings],
-        post: this.post.save(),
-        uploads: this.codes.saveUploads(),
-        pieces: this.#pieces.save(),
-        retired: this.retired,
-      },
-      ...[...this.residents.values()].flatMap((resident) => [
-        savedResident(resident),
-        ...[...resident.instances.values()].map(savedInstance),
-      ]),
-    ]
-    return [
-      ...saved.map((record) => Buffer.from(JSON.stringify(record))),
-      ...this.post.known.saveSealed(),
-    ]
-  }
-
   #load(record: SavedRecord): void {
     if (Array.isArray(record)) {
       this.post.known.loadSealed(record)
@@ -235,7 +234,7 @@ export class AgentMachine implements StateMachine {
       case 'fire':
         return { kind: 'done', count: this.#fire(command) }
       case 'digest':
-        this.#tell({ kind: 'digest', digest: this.digest() })
+        this.onDigest(this.#index)
         return { kind: 'done', count: this.#index }
       case 'restore':
         return { kind: 'done', count: this.#restoreFrom(command) }
@@ -362,7 +361,7 @@ export class AgentMachine implements StateMachine {
   #deploy({ agents, at, format, takeOver }: CommandOf<'deploy'>): number {
     if (format !== undefined && takeOver !== true && this.ofOtherApps(agents).length > 0) return -1
     for (const plan of agents) {
-      const resident = this.residents.get(plan.name)
+      const resident = this.#toChange(plan.name)
       if (resident === undefined) this.residents.set(plan.name, newResident(plan, at))
       else redeploy(resident, plan, at)
     }
@@ -382,8 +381,10 @@ export class AgentMachine implements StateMachine {
       else resident.instances.delete(key)
       for (const each of key === undefined
         ? [resident, ...resident.instances.values()]
-        : [instance])
+        : [instance]) {
+        preserve(resident, each)
         this.post.buryAll(each, at)
+      }
       count += 1
     }
     this.codes.keepOnly(new Set(this.agents().map(({ code }) => code)))
@@ -391,7 +392,7 @@ export class AgentMachine implements StateMachine {
   }
 
   #want({ agents, wanted }: CommandOf<'want'>): number {
-    const found = agents.flatMap((name) => this.residents.get(name) ?? [])
+    const found = agents.flatMap((name) => this.#toChange(name) ?? [])
     for (const { agent } of found) {
       agent.wanted = wanted
       if (wanted === 'running') agent.brokenUntil = 0
@@ -402,7 +403,7 @@ export class AgentMachine implements StateMachine {
   #place({ moves }: CommandOf<'place'>): number {
     let count = 0
     for (const { agent: name, epoch, to } of moves) {
-      const agent = this.residents.get(name)?.agent
+      const agent = this.#toChange(name)?.agent
       if (agent?.epoch !== epoch) continue
       agent.node = to
       agent.epoch += 1
@@ -422,6 +423,12 @@ export class AgentMachine implements StateMachine {
       return 0
     instance.begun = command.message
     return 1
+  }
+
+  #toChange(name: string): Resident | undefined {
+    const resident = this.residents.get(name)
+    if (resident !== undefined) preserve(resident)
+    return resident
   }
 
   #fenceOf(id: string): NodeRecord['fence'] {

@@ -1,4 +1,5 @@
 /** Tells caxton's entries from foreign bytes. */
+import { isRecord } from '../base/json.js'
 import { decodeEntry } from './codec.js'
 import type { CodePart, Command } from './commands.js'
 
@@ -9,8 +10,27 @@ export const ownPayloads = new WeakSet<Uint8Array>()
 export function tryDecodeEntry(payload: Uint8Array): Command[] | CodePart | null {
   try {
     const entry = decodeEntry(payload)
-    return Array.isArray(entry) && (entry as unknown[]).includes(null) ? null : entry
+    if (!Array.isArray(entry)) return entry
+    return (entry as unknown[]).includes(null) ? null : entry.filter(isApplicable)
   } catch {
     return null
   }
+}
+
+/** The list through which a command of each kind iterates. */
+const listFields = new Map<unknown, string>([
+  ['send', 'messages'],
+  ['replay', 'messages'],
+  ['deploy', 'agents'],
+  ['remove', 'agents'],
+  ['want', 'agents'],
+  ['place', 'moves'],
+])
+
+/** Foreign JSON may be a list of anything, or have a `kind` of its own. */
+function isApplicable(command: unknown): boolean {
+  if (!isRecord(command)) return false
+  if (command.kind === 'node') return isRecord(command.node)
+  const field = listFields.get(command.kind)
+  return field === undefined || Array.isArray(command[field])
 }

@@ -7,12 +7,12 @@ export interface SnapshotRecord {
   readonly bytes: Buffer
 }
 
-/** One record of a snapshot: its type, its length, its bytes. */
-export function writeRecord(type: RecordType, bytes: Uint8Array): Buffer {
+/** A record of a snapshot is its type, its length and its bytes. @returns the first two. */
+export function recordHead(type: RecordType, bytes: number): Buffer {
   const head = Buffer.alloc(headBytes)
   head[0] = types.indexOf(type)
-  head.writeUInt32LE(bytes.length, 1)
-  return Buffer.concat([head, bytes])
+  head.writeUInt32LE(bytes, 1)
+  return head
 }
 
 /** The records of a stream whose chunks have any bounds.

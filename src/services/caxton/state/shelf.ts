@@ -4,6 +4,20 @@ interface Bounds<Value> {
   readonly bytesOf: (value: Value) => number
 }
 
+class JsonText {
+  readonly #value: unknown
+
+  constructor(value: unknown) {
+    this.#value = value
+  }
+
+  toJSON(): string {
+    return JSON.stringify(this.#value)
+  }
+}
+
+type SavedEntry = readonly [key: string, value: JsonText]
+
 /** Keeps the latest entries of its kind, within a number and a sum of bytes. Replicated: what it forgets depends on nothing but
  *  what was put in. */
 export class Shelf<Value> {
@@ -46,9 +60,9 @@ export class Shelf<Value> {
     return [...this.#values]
   }
 
-  /** For snapshots: keys, and values as JSON. */
-  save(): [string, string][] {
-    return [...this.#values].map(([key, value]) => [key, JSON.stringify(value)])
+  /** For snapshots: keys, and values as JSON texts. A value never changes, so it is serialized only when the snapshot reaches it. */
+  save(): SavedEntry[] {
+    return Array.from(this.#values, ([key, value]) => [key, new JsonText(value)])
   }
 
   load(saved: readonly [string, string][]): void {
