@@ -1,6 +1,3 @@
-import { createHistogram } from 'node:perf_hooks'
-import type { RecordableHistogram } from 'node:perf_hooks'
-
 export interface LatencySummary {
   readonly count: number
   readonly averageMs: number
@@ -10,37 +7,51 @@ export interface LatencySummary {
 
 const windowMs = 60_000
 
+/** Neighbouring buckets differ by one per cent. */
+const bucketsPerDoubling = 64
+
+/** A sparse histogram. Each agent has two, and one of `perf_hooks` takes 360 KiB. */
+interface Window {
+  readonly counts: Map<number, number>
+  sumMs: number
+}
+
+const newWindow = (): Window => ({ counts: new Map(), sumMs: 0 })
+
 /** How long something took in the last minute or two. */
 export class Latency {
-  #recent = createHistogram()
-  #older = createHistogram()
+  #recent = newWindow()
+  #older = newWindow()
   #since = 0
 
   record(ms: number): void {
     this.#turnOver()
-    this.#recent.record(Math.max(1, Math.round(ms * 1_000)))
+    const { counts } = this.#recent
+    const bucket = Math.round(bucketsPerDoubling * Math.log2(Math.max(ms, 0.001)))
+    counts.set(bucket, (counts.get(bucket) ?? 0) + 1)
+    this.#recent.sumMs += ms
   }
 
   /** @returns null when nothing was recorded. */
   read(): LatencySummary | null {
     this.#turnOver()
-    const all: RecordableHistogram = createHistogram()
-    all.add(this.#recent)
-    all.add(this.#older)
-    if (all.count === 0) return null
-    return {
-      count: all.count,
-      averageMs: all.mean / 1_000,
-      p50Ms: all.percentile(50) / 1_000,
-      p99Ms: all.percentile(99) / 1_000,
+    const buckets = [...this.#recent.counts, ...this.#older.counts].sort(([a], [b]) => a - b)
+    const count = buckets.reduce((sum, [, each]) => sum + each, 0)
+    if (count === 0) return null
+    const quantileMs = (share: number): number => {
+      let seen = 0
+      const [bucket = 0] = buckets.find(([, each]) => (seen += each) >= share * count) ?? []
+      return Math.round(1_000 * 2 ** (bucket / bucketsPerDoubling)) / 1_000
     }
+    const averageMs = (this.#recent.sumMs + this.#older.sumMs) / count
+    return { count, averageMs, p50Ms: quantileMs(0.5), p99Ms: quantileMs(0.99) }
   }
 
   #turnOver(): void {
     const now = performance.now()
     if (now - this.#since < windowMs) return
-    this.#older = now - this.#since < 2 * windowMs ? this.#recent : createHistogram()
-    this.#recent = createHistogram()
+    this.#older = now - this.#since < 2 * windowMs ? this.#recent : newWindow()
+    this.#recent = newWindow()
     this.#since = now
   }
 }
