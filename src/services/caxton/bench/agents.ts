@@ -1,11 +1,9 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { Node } from 'clustor'
-import { Registry } from 'prom-client'
 import { deploy } from '../api/agents.js'
-import { resolveConfig } from '../config/config.js'
-import { Host } from '../host/host.js'
 import type { Message } from '../state/types.js'
+import { anyPort, openHost } from './host.js'
 import { startNats } from './nats.js'
 
 type Request = (message: Message) => Promise<unknown>
@@ -26,7 +24,6 @@ export interface BenchReport {
 const inFlight = 64
 const roundMs = 1_000
 const content = 'a message of a few words'
-const anyPort = '127.0.0.1:0'
 const compared = [
   ['fast-wasm', 'nats'],
   ['durable-wasm', 'plain-proposals'],
@@ -129,18 +126,8 @@ async function openNats(defer: Defer): Promise<Record<string, Request>> {
 }
 
 async function openAgents(folder: string, defer: Defer): Promise<Record<string, Request>> {
-  const config = resolveConfig(null, {
-    'node.id': 'bench',
-    'node.data_dir': path.join(folder, 'caxton'),
-    'api.listen': anyPort,
-    'metrics.listen': anyPort,
-    'coordination.cluster.bind_addr': anyPort,
-  })
-  const life = { standBy: () => undefined, rebuild: () => undefined }
-  const host = new Host(config, { founders: {}, hasGrown: false, options: {} }, life)
-  await host.open([], new Registry())
+  const host = await openHost(folder)
   defer(() => host.close())
-  await host.start()
   const wasm = await readFile(new URL('../../examples/echo/echo.wasm', import.meta.url), 'base64')
   const script = btoa('export default ({ content }) => content')
   const agents = [

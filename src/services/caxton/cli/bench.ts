@@ -7,9 +7,8 @@ import { print, printTable } from './output.js'
 const subjects = ['nats', 'fast-wasm', 'fast-js', 'durable-js', 'durable-wasm', 'plain-proposals']
 
 export function benchCommands(program: Command): void {
-  program
-    .command('bench')
-    .description('run benchmarks on this machine')
+  const bench = program.command('bench').description('run benchmarks on this machine')
+  bench
     .command('agents')
     .description(
       'compare agents with NATS request/reply and plain proposals, with 64 requests in flight',
@@ -32,4 +31,32 @@ export function benchCommands(program: Command): void {
         for (const { of, to, ratio } of ratios) console.log(`${of}: ${ratio.toFixed(2)} × ${to}`)
       })
     })
+  bench
+    .command('sandboxes')
+    .description('measure the processor time and memory of many agents and many keys')
+    .option('--dir <folder>', 'a directory for the log', tmpdir())
+    .option('--agents <count>', 'number of agents', readCount, 4_500)
+    .option('--keys <count>', 'number of keys of one agent', readCount, 100_000)
+    .option('--json', 'print the figures as JSON')
+    .action(sandboxes)
+}
+
+async function sandboxes(
+  flags: { dir: string; agents: number; keys: number },
+  command: Command,
+): Promise<void> {
+  const { benchSandboxes } = await import('../bench/sandboxes.js')
+  const inMiB = (bytes: number): string => `${Math.round(bytes / 2 ** 20)}MiB`
+  print(command, { rows: await benchSandboxes(flags) }, ({ rows }) => {
+    printTable(
+      ['SUBJECT', 'FIRST CPU', 'LATER CPU', 'SANDBOXES', 'PROCESS'],
+      rows.map((row) => [
+        row.name,
+        `${Math.round(row.firstMicros)}µs`,
+        `${Math.round(row.laterMicros)}µs`,
+        inMiB(row.sandboxBytes),
+        inMiB(row.processBytes),
+      ]),
+    )
+  })
 }

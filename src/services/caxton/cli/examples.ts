@@ -75,6 +75,7 @@ export const examples = [
   'debug dump --output debug.tar.gz',
   'config diff --baseline /etc/caxton/config.yaml',
   'bench agents --rounds 3 --only durable-js plain-proposals',
+  'bench sandboxes --agents 100 --keys 1000',
   'completion bash > ~/.local/share/bash-completion/completions/caxton',
   'completion zsh > ~/.zfunc/_caxton',
   'completion fish > ~/.config/fish/completions/caxton.fish',
