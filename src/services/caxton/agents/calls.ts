@@ -8,6 +8,7 @@ import type { Message } from '../state/types.js'
 import { Journal } from './journal.js'
 import { OpenSteps } from './open-steps.js'
 import type { OpenTurn, OpenStepPorts } from './open-steps.js'
+import { Previews } from './previews.js'
 
 /** What the calls of agents need of their node. */
 interface CallPorts extends OpenStepPorts {
@@ -40,7 +41,7 @@ export class Calls {
   async serve(turn: OpenTurn, first: Ran): Promise<Served | null> {
     const begun = performance.now() - first.tookMs
     const journal = new Journal(turn.scope, turn.read)
-    const steps = new OpenSteps(turn, this.#ports)
+    const steps = new OpenSteps(turn, this.#ports, this.#previewsOf(turn))
     const ended = await this.#converse(turn, first, journal, steps)
     // Calls that are under way belong to the turn: otherwise nothing would bound them, or end them before a move.
     // A script is done only when it wants none of them, and one that fails on a timeout must not wait for what timed out.
@@ -86,6 +87,12 @@ export class Calls {
       ran = await this.#ports.pool.answer(turn.sandbox, next.id, next.answer)
     }
     return null
+  }
+
+  #previewsOf({ sandbox, message }: OpenTurn): Previews | undefined {
+    if (message.caller === undefined) return undefined
+    const { pool, callers } = this.#ports
+    return new Previews(pool, sandbox, (notices) => callers.tell(message, notices))
   }
 
   async #tell({ agent, message }: OpenTurn, notices: readonly Notice[]): Promise<void> {

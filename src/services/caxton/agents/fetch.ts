@@ -61,7 +61,7 @@ export async function fetchGranted(
       signal: ended.signal,
     })
     const head = headOf(response)
-    const bytes = await readBody(response, url, onPart)
+    const bytes = await readBody(response, url, call.binary === true ? onPart : undefined)
     if (call.binary === true) return { ...head, ...losslessBody(bytes) }
     return { status: head.status, headers: head.headers, body: new TextDecoder().decode(bytes) }
   } catch (error) {

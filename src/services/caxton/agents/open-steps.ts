@@ -4,6 +4,7 @@ import type { Answer, Command } from '../state/commands.js'
 import type { Question } from '../state/post.js'
 import type { Agent, CallAnswers, Message } from '../state/types.js'
 import type { Scope } from './journal.js'
+import type { Previews } from './previews.js'
 import { errorText, performStep } from './steps.js'
 import type { StepPorts } from './steps.js'
 
@@ -46,6 +47,7 @@ const openCallsMax = 16
 export class OpenSteps {
   readonly #turn: OpenTurn
   readonly #ports: OpenStepPorts
+  readonly #previews: Previews | undefined
   readonly #running = new Map<string, Running>()
   #isLost = false
   readonly #giveUp = (): void => {
@@ -53,7 +55,8 @@ export class OpenSteps {
     this.#abortWaits()
   }
 
-  constructor(turn: OpenTurn, ports: OpenStepPorts) {
+  constructor(turn: OpenTurn, ports: OpenStepPorts, previews?: Previews) {
+    this.#previews = previews
     this.#turn = turn
     this.#ports = ports
     turn.signal?.addEventListener('abort', this.#giveUp)
@@ -110,7 +113,14 @@ export class OpenSteps {
     if (!isNeeded()) return true
     const answer = await (call.op === 'ask'
       ? this.#ask(call, key, signal)
-      : performStep(call, { ports: this.#ports, agent, message, key, signal }))
+      : performStep(call, {
+          ports: this.#ports,
+          agent,
+          message,
+          key,
+          signal,
+          previews: this.#previews,
+        }))
     if (isNeeded()) await keep(key, answer)
     return !isNeeded()
   }

@@ -6,6 +6,7 @@ import type { Call, CallerQuestion } from '../sandbox/protocol.js'
 import type { Agent, Message } from '../state/types.js'
 import { grantedHeaders, networkFetch } from './fetch.js'
 import type { fetchGranted } from './fetch.js'
+import type { Previews } from './previews.js'
 
 /** How a node reaches the world outside the log. */
 export interface StepPorts {
@@ -24,6 +25,8 @@ export interface StepContext {
   readonly key: string
   /** Aborted when the agent no longer wants the answer. */
   readonly signal: AbortSignal
+  /** Present when a client waits for what the turn writes. */
+  readonly previews?: Previews | undefined
 }
 
 export type OutsideCall = Exclude<Call, { op: 'ask' }>
@@ -43,7 +46,12 @@ const askCaller: StepKind<CallerQuestion> = {
 
 const steps: { readonly [Op in OutsideCall['op']]: StepKind<OutsideCall & { op: Op }> } = {
   fetch: {
-    perform: (call, { ports, agent, key, signal }) => ports.fetch(agent, call, key, { signal }),
+    perform: (call, { ports, agent, key, signal, previews }) => {
+      const preview = previews?.of(call.id)
+      return ports
+        .fetch(agent, call, key, { signal, onPart: preview?.onPart })
+        .finally(preview?.end)
+    },
     hasFailed: (value) => {
       const status = isRecord(value) ? Number(value.status) : 0
       return status === 408 || status === 429 || status >= 500

@@ -93,7 +93,8 @@ export async function deploy(
   given: readonly GivenAgent[],
   { takeOver = false } = {},
 ): Promise<unknown[]> {
-  const checked = await Promise.all(given.map((agent) => checkAgent(host.pool, agent)))
+  const scripts = host.format === undefined ? 'plain' : 'packed'
+  const checked = await Promise.all(given.map((agent) => checkAgent(host.pool, agent, scripts)))
   const plans = checked.map(({ plan }) => plan)
   if (!takeOver && host.machine.ofOtherApps(plans).length > 0) throw owned(host, plans)
   for (const agent of checked) await storeCode(host, agent)

@@ -3,6 +3,7 @@ import { CaxtonError } from '../base/errors.js'
 import { isRecord } from '../base/json.js'
 import type { Host } from '../host/host.js'
 import { readId, readMessages, readQuestion } from '../messages/intake.js'
+import { streamAnswer } from './streamed-ask.js'
 
 /** A request stays in memory for so long, even if its client has left. */
 const timeoutMsMax = 600_000
@@ -16,9 +17,18 @@ export function messageRoutes(host: Host, app: FastifyInstance): void {
     const ids = messages.map(({ message_id, conversation_id }) => ({ message_id, conversation_id }))
     return reply.status(202).send({ ...(isBatch ? { messages: ids } : ids[0]), ...receipt })
   })
-  app.post<{ Body: { timeout_ms?: unknown } }>('/v1/ask', ({ body }) =>
-    host.delivery.router.ask(readQuestion(body), readTimeout(body.timeout_ms), readAfter(body)),
-  )
+  app.post<{ Body: { timeout_ms?: unknown; stream?: unknown } }>('/v1/ask', ({ body }, reply) => {
+    const { router } = host.delivery
+    const [question, timeoutMs, after] = [
+      readQuestion(body),
+      readTimeout(body.timeout_ms),
+      readAfter(body),
+    ]
+    if (body.stream !== true) return router.ask(question, timeoutMs, after)
+    return streamAnswer(host, reply, question, (asked) =>
+      router.ask(asked, timeoutMs ?? timeoutMsMax, after),
+    )
+  })
   app.get<{ Params: { id: string }; Querystring: { receiver?: unknown } }>(
     '/v1/answers/:id',
     ({ params, query }) => {

@@ -59,7 +59,7 @@ export class ApiClient {
     const response = await this.#fetch(body === undefined ? 'GET' : 'POST', path, body)
     if (response.status >= 300) throw refusalOf(response.status, (await response.json()) as Refusal)
     let rest = ''
-    for await (const chunk of response.body) {
+    for await (const chunk of response.body.setEncoding('utf8')) {
       const lines = (rest + String(chunk)).split('\n')
       rest = lines.pop() ?? ''
       yield* lines

@@ -5,6 +5,7 @@ import { InputFile, addInputFlags, parseExactJson } from 'clustor/service'
 import type { Command } from 'commander'
 import type { Message } from '../state/types.js'
 import { ApiClient, ApiError } from './api-client.js'
+import { askStreamed } from './ask-stream.js'
 import { readCount } from './flags.js'
 import { print } from './output.js'
 import { batchLines } from './line-batches.js'
@@ -38,6 +39,7 @@ export function messageCommands(program: Command): void {
     .option('--file <file>', 'send this text or JSON file as one message, up to 8 MiB')
     .option('--conversation-id <id>', 'continue this conversation')
     .option('--encoding <name>', 'of the file or standard input (default: UTF-8)')
+    .option('--stream', 'print what the agent writes while it works, and wait up to 10 minutes')
     .action(ask)
 }
 
@@ -121,21 +123,29 @@ async function sendOne(
 async function ask(
   agent: string,
   text: string | undefined,
-  flags: Pick<SendFlags, 'conversationId' | 'file' | 'encoding'>,
+  flags: Pick<SendFlags, 'conversationId' | 'file' | 'encoding'> & { readonly stream?: boolean },
   command: Command,
 ): Promise<void> {
   if ((text ?? flags.file) === undefined)
     command.error('error: specify a question: text, - for standard input, or --file')
   const conversation = flags.conversationId ?? randomUUID()
-  const answer = await ApiClient.of(command).post<Message>('/v1/ask', {
+  const question = {
     // The client tries the next node when one dies under the request, and the id makes that count once.
     message_id: randomUUID(),
     receiver: agent,
     content: await contentOf(text, flags),
     conversation_id: conversation,
-  })
+  }
+  const api = ApiClient.of(command)
+  const isLive = flags.stream === true && command.optsWithGlobals().json !== true
+  const { answer, shown } =
+    flags.stream === true
+      ? await askStreamed(api, question, (text) => isLive && process.stdout.write(text))
+      : { answer: await api.post<Message>('/v1/ask', question), shown: '' }
   if (answer.performative === 'failure') process.exitCode = 1
   print(command, answer, ({ content }) => {
+    if (shown !== '') console.log()
+    if (shown !== '' && (content === shown || content === null)) return
     console.log(typeof content === 'string' ? content : JSON.stringify(content, null, 2))
   })
   // On standard error, so that the answer alone goes into a pipe.

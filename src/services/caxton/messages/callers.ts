@@ -10,7 +10,7 @@ export interface Caller {
 }
 
 /** From the node of an agent to the node of its caller. */
-export type CallerRequest = { readonly message: string } & (
+export type CallerRequest = { readonly message: string; readonly receiver?: string } & (
   { readonly notices: readonly Notice[] } | { readonly question: CallerQuestion }
 )
 
@@ -18,9 +18,13 @@ export type CallerRequest = { readonly message: string } & (
 export const questionTimeoutMs = 120_000
 const noticeTimeoutMs = 2_000
 
-/** Connects turns with the MCP clients that wait for them, on whichever node those are. */
+/** Two receivers may get messages with the same id. */
+export const callerKey = (message: string, receiver = ''): string =>
+  JSON.stringify([message, receiver])
+
+/** Connects turns with the clients that wait for them, on whichever node those are. */
 export class Callers {
-  /** The callers on this node, by the ids of their messages. */
+  /** The callers on this node, by the ids of their messages, or by `callerKey` if the client chose the id. */
   readonly here = new Map<string, Caller>()
   readonly #peers: Peers
 
@@ -29,19 +33,28 @@ export class Callers {
   }
 
   /** A caller that has gone misses its notices, and the turn goes on. */
-  async tell({ caller, message_id: message }: Message, notices: readonly Notice[]): Promise<void> {
+  async tell(
+    { caller, message_id: message, receiver }: Message,
+    notices: readonly Notice[],
+  ): Promise<void> {
     if (caller === undefined) return
-    await this.#reach(caller, { message, notices }, noticeTimeoutMs).catch(() => undefined)
+    await this.#reach(caller, { message, receiver, notices }, noticeTimeoutMs).catch(
+      () => undefined,
+    )
   }
 
-  async ask({ caller, message_id: message }: Message, question: CallerQuestion): Promise<unknown> {
+  async ask(
+    { caller, message_id: message, receiver }: Message,
+    question: CallerQuestion,
+  ): Promise<unknown> {
     if (caller === undefined)
       throw new Error(`ctx.${question.op} needs a message from an MCP client`)
-    return this.#reach(caller, { message, question }, questionTimeoutMs + noticeTimeoutMs)
+    return this.#reach(caller, { message, receiver, question }, questionTimeoutMs + noticeTimeoutMs)
   }
 
   async serve(request: CallerRequest): Promise<unknown> {
-    const caller = this.here.get(request.message)
+    const caller =
+      this.here.get(callerKey(request.message, request.receiver)) ?? this.here.get(request.message)
     if (caller === undefined)
       throw new CaxtonError(
         'ERR_CALLER_GONE',

@@ -29,7 +29,7 @@ export const said = (text: string): object[] => [{ role: 'user', content: { type
 /** Calls the export that the message is for. */
 export function dispatch(agent: AgentModule, message: Message, ctx: object): unknown {
   const request = message.content as Request | null | undefined
-  if (message.caller !== undefined && request?.mcp !== undefined)
+  if (message.caller !== undefined && request?.mcp !== undefined && Object.hasOwn(mcp, request.mcp))
     return mcp[request.mcp](agent, request, ctx)
   const tool = typeof request?.tool === 'string' ? agent.tools?.[request.tool] : undefined
   const run = tool?.run as Handler | undefined

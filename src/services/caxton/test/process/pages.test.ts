@@ -7,19 +7,24 @@ import path from 'node:path'
 import test from 'ava'
 import { TestProcess } from 'clustor/testing'
 import { attempt, inPackage, run, until } from '../support/commands.js'
+import { startModel } from '../support/model.js'
 import { blocksOf } from '../support/pages.js'
 
 // A new user's project, with the tarballs in place of the registry's packages.
 const folder = await mkdtemp(path.join(tmpdir(), 'caxton pages '))
 const root = inPackage('../../..')
+const model = await startModel()
 const env: NodeJS.ProcessEnv = {
   ...process.env,
+  OPENAI_BASE_URL: `${model.origin}/v1`,
+  OPENAI_API_KEY: 'sesame',
   PATH: `${folder}/node_modules/.bin:${process.env.PATH}`,
 }
 const inFolder = (line: string): string[] => ['bash', '-ec', `cd "$0"\n${line}`, folder]
 let dev: TestProcess | undefined
 
 test.after.always(async () => {
+  model.close()
   await dev?.kill('SIGINT')
   await rm(folder, { recursive: true, force: true })
 })
@@ -43,7 +48,7 @@ async function startDev(): Promise<void> {
 
 /** Types a line. `# → text` is what it prints. */
 async function type(line: string): Promise<void> {
-  if (line.startsWith('npm install')) return install()
+  if (line.startsWith('npm install &&')) return install()
   if (line.startsWith('npx caxton dev')) return startDev()
   const typed = line.replace('http://127.0.0.1:8080', env.CAXTON_SERVER?.split(',')[0] ?? '')
   const { code, output } = await attempt(inFolder(typed), env)
@@ -76,6 +81,15 @@ for (const page of [
     }
   })
 }
+
+test("the README's chat agent keeps a history for each key, and the node adds its API key", async (t) => {
+  await type('caxton ask chat/bob "Who am I?" # → It is sunny')
+
+  t.deepEqual(
+    model.requests.map(({ body, authorization }) => [body.match(/"role"/g)?.length, authorization]),
+    [1, 3, 1].map((messages) => [messages, 'Bearer sesame']),
+  )
+})
 
 test('bash completes commands and flags', async (t) => {
   const complete =
