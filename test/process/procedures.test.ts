@@ -56,7 +56,7 @@ const situations: Readonly<Record<string, Situation>> = {
       await Promise.all([nodes.kill('n2'), nodes.kill('n3')])
       t.regex(
         await follow(),
-        /\(ERR_CONTROL_UNAVAILABLE\).*no contact with a control plane leader.*cannot reach n3/s,
+        /\(ERR_CONTROL_UNAVAILABLE\).*cannot reach n2 and n3, .*_control have lost quorum/s,
       )
       t.regex(await follow(), /n2 is drained/)
     },
