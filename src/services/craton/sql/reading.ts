@@ -111,7 +111,7 @@ export async function runRead(
       return passed.length === 0 ? undefined : emit(passed)
     })
   const query = (sql: string): Promise<void> => run(frame('Q', text(sql)))
-  await query(begin)
+  if (begin !== '') await query(begin)
   if (errors.length === 0 && read.before !== undefined) await run(messagesOf({ sql: read.before }))
   if (errors.length === 0) await run(messagesOf(read), 'tTDCNHdc')
   const isKept = errors.length === 0 && read.isKept === true

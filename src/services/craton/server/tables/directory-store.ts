@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto'
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { readFileSync } from 'node:fs'
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { Preview } from '../../sql/messages.js'
 import type { Backend } from './backend.js'
@@ -35,7 +36,7 @@ export class DirectoryStore implements TableStore {
       await writeFile(path.join(directory, markFile), mark)
     }
     const { backend, tenant } = this.#parts
-    const known = await this.#read(slot, generationFile)
+    const known = this.#read(slot, generationFile)
     const generation = known ?? randomUUID()
     if (known === null)
       await writeFile(path.join(directory, generationFile), generation, { flush: true })
@@ -47,7 +48,7 @@ export class DirectoryStore implements TableStore {
   }
 
   readMark(slot: Slot): Promise<string | null> {
-    return this.#read(slot, markFile)
+    return Promise.resolve(this.#read(slot, markFile))
   }
 
   async swap(): Promise<void> {
@@ -59,15 +60,18 @@ export class DirectoryStore implements TableStore {
   async drop(slot: Slot): Promise<void> {
     await rm(path.join(this.#directoryOf(slot), markFile), { force: true })
     await rm(this.#directoryOf(slot), { recursive: true, force: true })
-    await this.#parts.backend.sweep(this.#parts.tenant, async () => {
-      const kept = []
-      for (const other of slots) kept.push(await this.#read(other, generationFile))
-      return kept.filter((generation) => generation !== null)
-    })
+    await this.#parts.backend.sweep(this.#parts.tenant, () =>
+      Promise.resolve(slots.flatMap((other) => this.#read(other, generationFile) ?? [])),
+    )
   }
 
-  #read(slot: Slot, file: string): Promise<string | null> {
-    return readFile(path.join(this.#directoryOf(slot), file), 'utf8').catch(() => null)
+  /** The files have a few bytes. Through the thread pool, reading them was a quarter of the node's work for a query to a closed tenant. */
+  #read(slot: Slot, file: string): string | null {
+    try {
+      return readFileSync(path.join(this.#directoryOf(slot), file), 'utf8')
+    } catch {
+      return null
+    }
   }
 
   #directoryOf(slot: Slot): string {
