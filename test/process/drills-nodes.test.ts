@@ -127,3 +127,31 @@ test('a throwing apply: it is reported once, and the fix heals with the data in 
   await drill.start()
   await drill.assertHealed()
 })
+
+test('a diverged replica: snapshot verify finds it, and it is rebuilt from the majority', async (t) => {
+  const drill = await Drill.create(t)
+  // One bit flips, as in faulty memory.
+  const faulty = drill.preload(`const { apply } = KeyValueMachine.prototype
+    KeyValueMachine.prototype.apply = function (batch) {
+      return apply.call(this, batch.map((entry) => {
+        const payload = Buffer.from(entry.payload)
+        if (payload.includes('before7')) payload[payload.indexOf('value')] ^= 1
+        return { ...entry, payload }
+      }))
+    }`)
+  await Promise.all([drill.start(['n1', 'n2']), drill.start(['n3'], faulty)])
+  await drill.write('before')
+
+  const verified = await drill.type('n1', 'clustor snapshot verify').finish()
+  t.is(verified.code, 1, verified.stdout + verified.stderr)
+  const { help } = await drill.firstReason('n1', 'replicas-differ', /default on n3 differs/)
+
+  t.regex((await drill.run('n1', ...commandsIn(help))).stdout, /rebuilt default on n3 from n1/)
+  await drill.run('n1', 'clustor transfer n3')
+  await drill.assertHealed()
+  t.regex(
+    (await drill.run('n1', 'clustor snapshot create')).stdout,
+    /n1, n2, n3 have the same state/,
+  )
+  t.regex((await drill.run('n1', 'clustor repair')).stdout, /n3: .* set aside/)
+})

@@ -114,6 +114,9 @@ example 'nodes resume'
 example 'roles set'
 example 'roles list' prints spiffe://mesh
 example 'roles remove'
+for _ in 1 2; do example 'override set'; done
+example 'override list' prints 'slow link'
+example 'override clear'
 example 'upgrade status' prints n3
 example 'upgrade next'
 example 'upgrade next'
@@ -152,6 +155,7 @@ example 'snapshot create'
 example 'snapshot list' prints 10.0.0.3
 example 'snapshot verify' prints intact
 example 'log compact'
+for _ in 1 2; do example rebuild prints 'nothing was changed'; done
 for _ in 1 2 3; do example repair; done
 join 4 invitation &
 example 'nodes add' retry
