@@ -210,7 +210,9 @@ export class PartitionHost {
           : `the data cannot be restored from other nodes: without this one ${name} has no majority`
       throw new ClustorError('ERR_NOT_FOUND', message, { fields: { partition: name } })
     }
-    const damage = new ClustorError('ERR_LOG_CORRUPT', 'an operator requested a new copy')
+    const damage = new ClustorError('ERR_LOG_CORRUPT', 'an operator requested a new copy', {
+      fields: { isRequested: true },
+    })
     this.repairs.announce(name, damage)
     this.#reopen(name, open, damage)
   }

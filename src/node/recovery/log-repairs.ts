@@ -142,7 +142,10 @@ export class LogRepairs {
   async replace(log: LostLog, damage: ClustorError, signal: AbortSignal): Promise<void> {
     const { dataDir, logs, clusterId, onProblem } = this.#ports
     const { partition, created } = log
-    const isCorrupt = isDamage(damage) && damage.code !== 'ERR_INDEX_COMPACTED'
+    const isCorrupt =
+      isDamage(damage) &&
+      damage.code !== 'ERR_INDEX_COMPACTED' &&
+      damage.fields['isRequested'] !== true
     const begun = {
       partition,
       damage: damage.message,
