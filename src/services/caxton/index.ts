@@ -1,1 +1,18 @@
+export { CaxtonError } from './base/errors.js'
+export type { ErrorCode } from './base/error-codes.js'
+export type {
+  Agent,
+  Context,
+  FetchOptions,
+  FetchResult,
+  Message,
+  Performative,
+  State,
+  Tool,
+} from './sdk/agent.js'
+export { CaxtonClient } from './sdk/client.js'
+export type { ClientOptions, RequestOptions, StreamEvent } from './sdk/client.js'
+export type { Receipt, SendOptions } from './sdk/envelope.js'
+export { startHarness } from './sdk/start-harness.js'
+export type { DeployOptions, Harness, HarnessOptions } from './sdk/harness.js'
 export { version } from './version.js'

@@ -76,7 +76,7 @@ function olderRoutes(host: Host, app: FastifyInstance): void {
 }
 
 /** By name, by id, or by as much of the id as tables show. */
-export function residentOf(host: Host, name: string): Resident {
+export function residentOf(host: Pick<Host, 'machine'>, name: string): Resident {
   const { residents } = host.machine
   const found =
     residents.get(name) ??
@@ -89,7 +89,7 @@ export function residentOf(host: Host, name: string): Resident {
 
 /** Stores the code, then names the agents in one entry: an app is there as a whole or not at all. */
 export async function deploy(
-  host: Host,
+  host: Pick<Host, 'pool' | 'machine' | 'proposals' | 'format'>,
   given: readonly GivenAgent[],
   { takeOver = false } = {},
 ): Promise<unknown[]> {
@@ -109,7 +109,7 @@ export async function deploy(
   return agents.map(({ name }) => describeAgent(residentOf(host, name)))
 }
 
-function owned({ machine }: Host, plans: readonly AgentPlan[]): CaxtonError {
+function owned({ machine }: Pick<Host, 'machine'>, plans: readonly AgentPlan[]): CaxtonError {
   const owners = machine
     .ofOtherApps(plans)
     .map(({ name, app }) => `${name} belongs to the app ${app}`)
@@ -131,7 +131,10 @@ function unlistedBeside(
     .map(({ name, app }) => ({ name, app }))
 }
 
-async function storeCode(host: Host, { plan, code }: CheckedAgent): Promise<void> {
+async function storeCode(
+  host: Pick<Host, 'proposals'>,
+  { plan, code }: CheckedAgent,
+): Promise<void> {
   for (let offset = 0; offset < code.length; offset += partBytes) {
     const bytes = code.subarray(offset, offset + partBytes)
     await host.proposals.storeCode({

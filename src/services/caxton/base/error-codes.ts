@@ -7,6 +7,7 @@ export const errorCodes = [
   'id-conflict',
   'queue-full',
   'shed',
+  'ERR_AGENT_FAILED',
   'ERR_CALLER_GONE',
   'ERR_GATE_CLOSED',
   'ERR_INVALID_MESSAGE',

@@ -66,6 +66,7 @@ for (const page of [
   'docs/agents.md',
   'docs/api.md',
   'docs/keys.md',
+  'docs/library.md',
   'docs/mcp.md',
   'docs/performance.md',
 ]) {
@@ -89,6 +90,13 @@ test("the README's chat agent keeps a history for each key, and the node adds it
     model.requests.map(({ body, authorization }) => [body.match(/"role"/g)?.length, authorization]),
     [1, 3, 1].map((messages) => [messages, 'Bearer sesame']),
   )
+})
+
+test('the typed agent compiles against the packed declarations', async (t) => {
+  const tsc = path.join(root, 'node_modules/typescript/bin/tsc')
+  const flags = `--noEmit --strict --module nodenext --types node --typeRoots '${root}/node_modules/@types'`
+
+  t.is(await run(inFolder(`node '${tsc}' ${flags} cart.ts`), env), '')
 })
 
 test('bash completes commands and flags', async (t) => {

@@ -6,6 +6,7 @@ import {
   JsonRpcTransportFactory,
 } from '@a2a-js/sdk/client'
 import test from 'ava'
+import { CaxtonClient } from '../../index.js'
 import { startDev } from '../support/dev.js'
 import { serveA2a, serveMcp } from '../support/remote-servers.js'
 
@@ -28,6 +29,27 @@ async function post(route: string, body: object, headers = {}): Promise<unknown>
 
 const ask = (receiver: string, content: unknown, conversation_id?: string): Promise<unknown> =>
   post('/v1/ask', { receiver, content, conversation_id })
+
+test('the client sends, asks and streams by key, past a node that is gone', async (t) => {
+  const source = `export default ({ content }, ctx) => {
+    ctx.state.set('text', (ctx.state.get('text') ?? '') + content)
+    ctx.write(ctx.state.get('text'))
+    return [ctx.key, ctx.state.get('text')]
+  }`
+  await caxton('agent', 'deploy', await write('notes.js', source))
+  const gone = await serveA2a('1.0')
+  await gone.close()
+  const client = new CaxtonClient({ servers: [gone.url, api] })
+  const events = []
+
+  for (const messageId of ['a', 'a']) await client.send('notes', 'a', { key: 'k', messageId })
+  for await (const event of client.stream('notes', 'b', { key: 'k' })) events.push(event)
+
+  t.deepEqual(events.at(-1), { type: 'reply', content: ['k', 'ab'] })
+  t.deepEqual(await client.ask('notes', 'c', { key: 'other' }), ['other', 'c'])
+  await t.throwsAsync(client.ask('echo', 'boom'), { code: 'ERR_AGENT_FAILED' })
+  await t.throwsAsync(client.send('nobody', 1), { code: 'agent-not-found' })
+})
 
 test('an MCP proxy passes a failed call on once, with its credentials, and stays healthy', async (t) => {
   const { url, calls, sessions, requests, close } = await serveMcp(2025)
