@@ -1,4 +1,5 @@
 import { addressOf } from '../state/address.js'
+import { fillOf } from '../state/fill.js'
 import { instanceOf } from '../state/instances.js'
 import type { Resident } from '../state/instances.js'
 import { defaultConcurrency } from '../state/types.js'
@@ -39,20 +40,16 @@ export class KeyLoops {
   }
 
   wake(key: string | undefined): void {
-    const loop = key === undefined ? this.#main : this.#active.get(key)
-    if (loop !== undefined || key === undefined) {
-      loop?.wake()
+    if (key === undefined) {
+      this.#main.wake()
       return
     }
-    const instance = this.#resident?.instances.get(key)
-    if (instance === undefined) this.#alarms.delete(addressOf(this.#name, key))
-    // The turns that hold all places may be waiting for this key's answer.
-    else if (
-      this.#hasRoom() ||
-      instance.mailbox.some(({ message }) => message.during !== undefined)
-    )
-      this.#activate(key)
-    else this.#queued.add(key)
+    const exists = this.#resident?.instances.has(key) === true
+    if (!exists) this.#alarms.delete(addressOf(this.#name, key))
+    const loop = this.#active.get(key)
+    if (loop !== undefined) loop.wake()
+    else if (exists && (this.#hasRoom() || this.#isAwaited(key))) this.#activate(key)
+    else if (exists) this.#queued.add(key)
   }
 
   /** A timer was set. */
@@ -104,12 +101,25 @@ export class KeyLoops {
     return this.#active.size < (this.#resident?.agent.limits.concurrency ?? defaultConcurrency)
   }
 
+  /** Whether the turns that hold all places may be waiting for this key: for its answer, or for room in its mailbox. */
+  #isAwaited(key: string): boolean {
+    const instance = this.#resident?.instances.get(key)
+    return (
+      instance !== undefined &&
+      (fillOf(instance, 2) >= 1 ||
+        instance.mailbox.some(({ message }) => message.during !== undefined))
+    )
+  }
+
   #newLoop(key: string | undefined): AgentLoop {
     const address = addressOf(this.#name, key)
     return new AgentLoop({ name: this.#name, key }, this.#ports, {
       wakeAt: (time) => this.#alarms.set(address, time),
-      rested: () => {
-        if (key !== undefined && !this.#isEnded) this.#rested(key)
+      isCrowded: () => key !== undefined && this.#queued.size > 0 && !this.#isAwaited(key),
+      rested: (hasMore) => {
+        if (key === undefined || this.#isEnded) return
+        this.#rested(key)
+        if (hasMore) this.wake(key)
       },
     })
   }

@@ -39,8 +39,10 @@ export interface LoopPorts {
 /** Who gives a loop its time. */
 interface Scheduler {
   wakeAt(time: number): void
-  /** It has nothing to do and nothing under way. */
-  rested(): void
+  /** Whether others wait for the loop's place. */
+  isCrowded(): boolean
+  /** It has nothing under way. @param hasMore it has given way to others. */
+  rested(hasMore: boolean): void
 }
 
 const batchMax = 32
@@ -79,6 +81,9 @@ export class AgentLoop {
   #working: Promise<void> | null = null
   #woken = false
   #isEnded = false
+  /** Since it last rested. */
+  #hasRun = false
+  #hasMore = false
   /** Of the turn that waits for its calls. */
   #interruption: AbortController | undefined
   /** The timers as they were when their firing was last proposed. */
@@ -158,6 +163,8 @@ export class AgentLoop {
           breaker: { since: until - brokenMs, until },
         })
         const fireAt = this.#fire(instance, now)
+        this.#hasMore = ready.length > 0 && this.#hasRun && this.#scheduler.isCrowded()
+        if (this.#hasMore) return
         if (ready.length > 0) await this.#turns(instance, ready)
         else this.#scheduler.wakeAt(Math.min(wakeAt, fireAt))
       }
@@ -167,8 +174,15 @@ export class AgentLoop {
       this.#later(10 * pauseMs)
     } finally {
       this.#working = null
-      if (this.#underWay === 0) this.#scheduler.rested()
+      if (this.#underWay === 0) this.#rest()
     }
+  }
+
+  #rest(): void {
+    const hasMore = this.#hasMore
+    this.#hasRun = false
+    this.#hasMore = false
+    this.#scheduler.rested(hasMore)
   }
 
   #isMine({ agent }: Instance): boolean {
@@ -222,6 +236,7 @@ export class AgentLoop {
   /** Sends several messages to the sandbox at a time: each way to a thread and back costs more than a turn. */
   async #turns(instance: Instance, batch: readonly Waiting[]): Promise<void> {
     this.#woken = true
+    this.#hasRun = true
     const { pool, machine, measures, logs } = this.#ports
     const plan = pool.has(this.#address) ? null : sandboxPlanOf(machine, instance)
     const messages = batch.map(({ message }) => message)
@@ -383,7 +398,7 @@ export class AgentLoop {
     if (verdict !== 'committed') this.#refused = true
     if (this.#refused) this.#later(pauseMs)
     else this.wake()
-    if (this.#underWay === 0 && this.#working === null) this.#scheduler.rested()
+    if (this.#underWay === 0 && this.#working === null) this.#rest()
   }
 
   /** Resolves when every earlier turn is committed: only then may this one touch the world. */

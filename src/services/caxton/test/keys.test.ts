@@ -47,6 +47,24 @@ test('no more keys run than the limit, and a key that they ask is not kept waiti
   t.true(most <= 2)
 })
 
+test('a key that is always busy, or waits for room, does not keep the others from their turns', async (t) => {
+  await node.deploy(
+    'busy',
+    `if (content === 'spin') return ctx.send('busy/spinner', 'spin')
+     if (content === 'feed') return ctx.send('busy/sum', 'add')
+     if (content === 'start') for (let n = 0; n < 20; n++) ctx.send('busy/feeder' + n, 'feed')
+     if (content === 'add') { ${counting} }`,
+    undefined,
+    { limits: { concurrency: 1, mailbox: 2 } },
+  )
+  await node.ask('busy/spinner', 'spin')
+
+  await node.ask('busy/other', 'start')
+
+  await until(() => node.http('/v1/agents/busy/keys/sum'), /"count":20/)
+  t.like(await node.http('/v1/agents/busy', undefined, 'DELETE'), { status: 'deleted' })
+})
+
 test('each key has the whole limit of state, and keeps it when its sandbox is gone', async (t) => {
   await node.deploy(
     'history',
