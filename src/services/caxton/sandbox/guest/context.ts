@@ -51,12 +51,17 @@ export const ctx = {
     own.sends.push({ to: sender, content: copy(content), inReplyTo, performative })
     own.isAnswered = true
   },
-  after(afterMs: unknown, content: unknown, { id }: { id?: string | number } = {}): string {
+  after(
+    afterMs: unknown,
+    content: unknown,
+    { id }: { id?: string | number } = {},
+  ): string | undefined {
     const own = turn()
     const { receiver, message_id: message } = own.message
     const timer = String(id ?? `${message}#${++own.timers}`)
     own.sends.push({ to: receiver, content: copy(content), afterMs: Number(afterMs), timer })
-    return timer
+    // A handler that returned this result answered null.
+    return own.isLegacy ? undefined : timer
   },
   cancel(id: unknown): void {
     const own = turn()

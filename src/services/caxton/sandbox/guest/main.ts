@@ -50,8 +50,10 @@ export const offers = (): string => JSON.stringify(offersOf(agent))
 /** @returns what came of the turn, or '' if promise jobs must run before `take`. */
 export function begin(messageText: string, seed: string): string {
   const message = JSON.parse(messageText) as Message
+  endsAtReturn = !mode.isStrict && seed.length !== 32
   current.turn = {
     message,
+    isLegacy: endsAtReturn,
     changes: new Map(),
     sends: [],
     cancels: undefined,
@@ -60,7 +62,6 @@ export function begin(messageText: string, seed: string): string {
     isAnswered: false,
   }
   outcome = undefined
-  endsAtReturn = !mode.isStrict && seed.length !== 32
   reseed(seed)
   const value = dispatch(agent, message, ctx)
   if (isThenable(value)) {
