@@ -39,6 +39,34 @@ export function benchCommands(program: Command): void {
     .option('--keys <count>', 'number of keys of one agent', readCount, 100_000)
     .option('--json', 'print the figures as JSON')
     .action(sandboxes)
+  bench
+    .command('keys')
+    .description(
+      'measure 40 keys that wait for a 2 s model, and many keys with 1 KiB of state each',
+    )
+    .option('--dir <folder>', 'a directory for the log', tmpdir())
+    .option('--keys <count>', 'number of keys with state', readCount, 100_000)
+    .option('--json', 'print the figures as JSON')
+    .action(keys)
+}
+
+const inMiB = (bytes: number): string => `${Math.round(bytes / 2 ** 20)}MiB`
+
+async function keys(flags: { dir: string; keys: number }, command: Command): Promise<void> {
+  const { benchKeys } = await import('../bench/keys.js')
+  print(
+    command,
+    await benchKeys(flags),
+    ({ conversations, keys: { count, perSecond, peakBytes } }) => {
+      const { modelMs, slowestMs } = conversations
+      console.log(
+        `${conversations.count} conversations with a ${modelMs} ms model: all answered in ${Math.round(slowestMs)} ms`,
+      )
+      console.log(
+        `${count} keys with 1 KiB each: ${Math.round(perSecond)} new keys/s, peak memory ${inMiB(peakBytes)}`,
+      )
+    },
+  )
 }
 
 async function sandboxes(
@@ -46,7 +74,6 @@ async function sandboxes(
   command: Command,
 ): Promise<void> {
   const { benchSandboxes } = await import('../bench/sandboxes.js')
-  const inMiB = (bytes: number): string => `${Math.round(bytes / 2 ** 20)}MiB`
   print(command, { rows: await benchSandboxes(flags) }, ({ rows }) => {
     printTable(
       ['SUBJECT', 'FIRST CPU', 'LATER CPU', 'SANDBOXES', 'PROCESS'],

@@ -13,7 +13,8 @@ import type { Step } from '../support/steps.js'
 /** What the examples take for granted on the reader's machine. */
 const files = `
   mkdir -p ~/.local/share/bash-completion/completions ~/.zfunc ~/.config/fish/completions
-  echo 'export default () => 1' | tee counter.js billing.js >new.ts
+  echo 'export default () => 1' | tee billing.js >new.ts
+  echo 'export default (_, ctx) => { ctx.state.set("count", 1); return ctx.key }' >counter.js
   echo '[{ "total": 12 }]' >invoices.json
   echo 'kernel: I/O error on sda' >app.log
   cp '${inPackage('examples/echo/echo.wasm')}' filter.wasm
@@ -34,6 +35,9 @@ const steps: readonly Step[] = [
   ['agent deploy', /filter/],
   ['agent deploy', /maps/, { before: serveMaps }],
   ['agent list', /billing/],
+  ['ask counter', /customer-7/],
+  ['agent keys', /customer-7 +1 /],
+  ['agent show', /"count": 1/],
   ['agent suspend', /desk suspended/],
   ['agent suspend', /suspended\n.*billing/s],
   ['agent resume', /desk running/],
@@ -92,6 +96,7 @@ const steps: readonly Step[] = [
   ['emergency resume', /node-3 +\d/],
   ['emergency stop', /backup-\d.*on standby/s],
   ['bench agents', /durable-js +[1-9]/],
+  ['bench keys', /all answered in [1-9].*peak memory [1-9]/s],
   ['bench sandboxes', /own-apps +[1-9]/],
   ['completion bash', /^$/],
   ['completion zsh', /^$/],
