@@ -69,8 +69,13 @@ export const apiRoutes =
     })
   }
 
-/** Refusals that a limit or an operator asked for. They say nothing about the health of a version. */
-const backpressure: ReadonlySet<string> = new Set(['queue-full', 'shed', 'breaker-open'])
+/** Refusals because of a limit, an operator's brake or a start. They say nothing about the health of a version. */
+const backpressure: ReadonlySet<string> = new Set([
+  'queue-full',
+  'shed',
+  'breaker-open',
+  'ERR_STARTING',
+])
 
 /** Records what clients got, for the canary of an upgrade. */
 function countResponses(host: Host, app: FastifyInstance): void {
