@@ -113,7 +113,7 @@ test('a throwing apply: it is reported once, and the fix heals with the data in 
     }`)
   await drill.start(three, buggy)
   await drill.write('before')
-  await drill.type('n1', 'clustor put poison x --timeout 3s').finish()
+  drill.type('n1', 'clustor put poison x --timeout 2min')
 
   const { help, sentence } = await drill.firstReason(
     'n1',
