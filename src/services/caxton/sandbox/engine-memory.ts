@@ -25,6 +25,7 @@ export class EngineMemory extends WebAssembly.Memory {
   /** Whether an allocation has failed in this step. */
   isExhausted = false
   readonly words = new Int32Array(this.buffer)
+  readonly bytes = Buffer.from(this.buffer)
   readonly #statics: Int32Array
   readonly #heap: Int32Array
   readonly #heapStart: number

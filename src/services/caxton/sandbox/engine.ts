@@ -7,6 +7,9 @@ import {
   newVariant,
 } from 'quickjs-emscripten-core'
 import type {
+  JSValueConstPointerPointer,
+  JSValuePointer,
+  OwnedHeapCharPointer,
   QuickJSContext,
   QuickJSHandle,
   QuickJSSyncVariant,
@@ -38,6 +41,8 @@ export class Engine {
   /** After a trap or a native stack overflow its stack pointer is wrong. */
   isBroken = false
   readonly #vm: QuickJSContext
+  /** Room for the arguments of a call. */
+  readonly #scratch: number
   readonly #guest = new Map<string, QuickJSHandle>()
 
   static async load({ module, heapStart }: QuickJsBinary, limitBytes: number): Promise<Engine> {
@@ -66,6 +71,7 @@ export class Engine {
     this.memory = memory
     memory.locateHeap((bytes) => quickJs['module']._malloc(bytes))
     this.#vm = quickJs.newRuntime({ maxStackSizeBytes: stackBytes }).newContext()
+    this.#scratch = quickJs['module']._malloc(16)
     this.#loadGuest()
     this.#installCallbacks(instance)
   }
@@ -86,9 +92,23 @@ export class Engine {
     }
   }
 
+  /** Every turn passes here, so it uses the C interface: handles and the bindings' encoder would cost a third of a small turn. */
   call(entry: GuestEntry, ...texts: string[]): string {
-    const given = texts.map((text) => this.#newString(text))
-    return this.#invoke(entry, given).consume((value) => this.#vm.getString(value))
+    const [ffi, context, { words, bytes }] = [this.#vm['ffi'], this.#vm['ctx'].value, this.memory]
+    const given = texts.map((text) => this.#newValue(text))
+    words.set(given, this.#scratch / 4)
+    const callee = (this.#guest.get(entry) as QuickJSHandle).value
+    const list = this.#scratch as JSValueConstPointerPointer
+    const result = ffi.QTS_Call(context, callee, this.#vm.undefined.value, given.length, list)
+    for (const value of given) ffi.QTS_FreeValuePointer(context, value)
+    const thrown = ffi.QTS_ResolveException(context, result)
+    if (thrown !== 0) this.#vm.unwrapResult({ error: this.#vm['memory'].heapValueHandle(thrown) })
+    const start = ffi.QTS_GetString(context, result)
+    if (start === 0) throw new Error('out of memory')
+    const text = bytes.toString('utf8', start, bytes.indexOf(0, start))
+    ffi.QTS_FreeCString(context, start)
+    ffi.QTS_FreeValuePointer(context, result)
+    return text
   }
 
   runScript(source: string, file: string): void {
@@ -102,7 +122,10 @@ export class Engine {
     // A module with a top-level `await` evaluates to a promise of its exports.
     const state = this.#vm.getPromiseState(evaluated)
     if (state.type === 'pending') throw new Error('its top-level await stays pending for ever')
-    this.#invoke('adopt', [this.#vm.unwrapResult(state)]).dispose()
+    const adopt = this.#guest.get('adopt') as QuickJSHandle
+    this.#vm.unwrapResult(
+      this.#vm.callFunction(adopt, this.#vm.undefined, this.#vm.unwrapResult(state)),
+    )
   }
 
   hasJobs(): boolean {
@@ -113,21 +136,21 @@ export class Engine {
     this.#vm.unwrapResult(this.#vm.runtime.executePendingJobs())
   }
 
-  #invoke(entry: GuestEntry, given: readonly QuickJSHandle[]): QuickJSHandle {
-    const vm = this.#vm
-    const result = vm.callFunction(this.#guest.get(entry) as QuickJSHandle, vm.undefined, ...given)
-    for (const handle of given) handle.dispose()
-    return vm.unwrapResult(result)
-  }
-
   #evaluate(source: string, file: string, type: 'global' | 'module'): QuickJSHandle {
     this.#assertRoom(source)
     return this.#vm.unwrapResult(this.#vm.evalCode(source, file, { type }))
   }
 
-  #newString(text: string): QuickJSHandle {
-    this.#assertRoom(text)
-    return this.#vm.newString(text)
+  #newValue(text: string): JSValuePointer {
+    const module = this.#vm['module']
+    const start = module._malloc(Buffer.byteLength(text) + 1) as OwnedHeapCharPointer
+    if (start === 0) throw new Error('out of memory')
+    const { bytes } = this.memory
+    bytes[start + bytes.write(text, start)] = 0
+    const value = this.#vm['ffi'].QTS_NewString(this.#vm['ctx'].value, start)
+    module._free(start)
+    if (value === 0) throw new Error('out of memory')
+    return value
   }
 
   /** The bindings copy a text without checking their allocation, so one that failed would overwrite the static data. */
@@ -147,7 +170,9 @@ export class Engine {
     const exports = this.#evaluate(read('main.js'), 'caxton/main.js', 'module')
     vm.runtime.removeModuleLoader()
     const host = vm.newFunction('host', (request) =>
-      this.#newString(this.occupant?.serve(vm.getString(request)) ?? 'null'),
+      vm['memory'].heapValueHandle(
+        this.#newValue(this.occupant?.serve(vm.getString(request)) ?? 'null'),
+      ),
     )
     vm.unwrapResult(vm.callFunction(vm.getProp(exports, 'connect'), vm.undefined, host))
     for (const entry of entries) this.#guest.set(entry, vm.getProp(exports, entry))

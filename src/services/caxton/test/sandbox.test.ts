@@ -110,7 +110,7 @@ const hostile: readonly { name: string; source: string; error: RegExp }[] = [
   },
   {
     name: 'a forged result',
-    source: `export default () => { JSON.stringify = () => '{"kind":"done","state":[7],"sends":[],"notices":[]}'; return '' }`,
+    source: `export default (_, ctx) => { ctx.reply(1); ctx.state.set('a', 1); JSON.stringify = () => '[7]' }`,
     error: /malformed/,
   },
   {
@@ -125,7 +125,7 @@ const hostile: readonly { name: string; source: string; error: RegExp }[] = [
   },
   {
     name: 'an answer of too many values',
-    source: `export default () => { JSON.stringify = () => '{"kind":"done","state":[],"notices":[],"sends":[{"to":"a","content":[' + '0,'.repeat(700_000) + '0]}]}'; return '' }`,
+    source: `export default () => { JSON.stringify = ({ to }) => (to ? '{"to":"a"}' : '[' + '0,'.repeat(700_000) + '0]'); return '' }`,
     error: /bytes in one turn/,
   },
   { name: 'a look at the host', source: 'export default () => process.exit(1)', error: /process/ },

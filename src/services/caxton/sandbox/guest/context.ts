@@ -30,6 +30,9 @@ const state = {
 const call = (request: object): Promise<unknown> =>
   new Promise((resolve, reject) => openCalls().start(request, { resolve, reject }))
 
+const sentJson = (fields: object, content: unknown): string =>
+  `${JSON.stringify(fields).slice(0, -1)},"content":${toJson(content)}}`
+
 /** The second argument of every handler. */
 export const ctx = {
   env: {},
@@ -43,12 +46,12 @@ export const ctx = {
   },
   state,
   send(to: unknown, content: unknown, options: object = {}): void {
-    turn().sends.push({ ...options, to: String(to), content: copy(content) })
+    turn().sends.push({ json: sentJson({ ...options, to: String(to) }, content) })
   },
   reply(content: unknown, { performative }: { performative?: string } = {}): void {
     const own = turn()
     const { sender, message_id: inReplyTo } = own.message
-    own.sends.push({ to: sender, content: copy(content), inReplyTo, performative })
+    own.sends.push({ json: sentJson({ to: sender, inReplyTo, performative }, content) })
     own.isAnswered = true
   },
   after(
@@ -59,7 +62,8 @@ export const ctx = {
     const own = turn()
     const { receiver, message_id: message } = own.message
     const timer = String(id ?? `${message}#${++own.timers}`)
-    own.sends.push({ to: receiver, content: copy(content), afterMs: Number(afterMs), timer })
+    const json = sentJson({ to: receiver, afterMs: Number(afterMs), timer }, content)
+    own.sends.push({ json, timer })
     // A handler that returned this result answered null.
     return own.isLegacy ? undefined : timer
   },

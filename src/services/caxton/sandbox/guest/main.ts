@@ -17,7 +17,8 @@ export { connect } from './host.js'
 
 let agent: AgentModule
 /** How the handler ended. */
-let outcome: { readonly error: unknown } | { readonly result: () => object } | undefined
+let outcome:
+  { readonly error: unknown } | { readonly stateAtReturn: string | undefined } | undefined
 /** Recorded turns of earlier releases ended when their handler returned, whatever was still open. */
 let endsAtReturn = false
 const turnEndListeners: (() => void)[] = []
@@ -82,7 +83,7 @@ export function feed(id: string, part: string): void {
 
 /** To be called when no promise job is left. @returns what came of the turn, or '' after it ran a task that may have queued jobs. */
 export function take(): string {
-  const { calls } = turn()
+  const { calls, cancels } = turn()
   if (outcome !== undefined && 'error' in outcome) {
     reportRejections()
     throw new Error(describeError(outcome.error))
@@ -91,10 +92,14 @@ export function take(): string {
   if (outcome === undefined || (!endsAtReturn && calls?.isAwaited === true))
     return JSON.stringify({ kind: 'waiting', ...openCalls().takeNews() })
   if (calls !== undefined) for (const listener of turnEndListeners) listener()
-  const [failedCall] = rejections.size === 0 ? [] : reportRejections()
+  const failedCall = rejections.size === 0 ? undefined : reportRejections()[0]
   if (failedCall !== undefined && !endsAtReturn)
     throw new Error(`a call that was not awaited failed: ${describeError(failedCall)}`)
-  return JSON.stringify(outcome.result())
+  const state = outcome.stateAtReturn ?? stateJson()
+  const rest = cancels === undefined ? '' : `,"cancels":${JSON.stringify(cancels)}`
+  let sent = ''
+  for (const { json } of turn().sends) sent += sent === '' ? json : `,${json}`
+  return `{"kind":"done","state":${state},"sends":[${sent}]${rest}}`
 }
 
 /** QuickJS tells of each promise that is rejected without a handler, and again when it gets one. */
@@ -106,15 +111,12 @@ export function track(promise: unknown, reason: unknown, isHandled: boolean): vo
 function finish(value: unknown): void {
   const own = turn()
   if (own.message.ask === true && !own.isAnswered) ctx.reply(value)
-  const atReturn = endsAtReturn ? [...own.changes] : undefined
-  outcome = {
-    result: () => ({
-      kind: 'done',
-      state: atReturn ?? [...own.changes],
-      sends: own.sends,
-      cancels: own.cancels,
-    }),
-  }
+  outcome = { stateAtReturn: endsAtReturn ? stateJson() : undefined }
+}
+
+function stateJson(): string {
+  const { changes } = turn()
+  return changes.size === 0 ? '[]' : JSON.stringify([...changes])
 }
 
 const isThenable = (value: unknown): value is Promise<unknown> =>

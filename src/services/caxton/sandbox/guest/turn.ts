@@ -5,7 +5,8 @@ import { OpenCalls } from './calls.js'
 export interface Turn {
   readonly message: Message
   readonly changes: Map<string, string | null>
-  sends: Record<string, unknown>[]
+  /** Each `Sent` as JSON, so that a content is serialized only once. */
+  sends: { readonly json: string; readonly timer?: string }[]
   cancels: string[] | undefined
   /** Made with the first call: most turns have none. */
   calls: OpenCalls | undefined
