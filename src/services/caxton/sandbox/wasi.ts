@@ -47,9 +47,9 @@ export class System {
     }
   }
 
-  begin({ at, message }: TurnInput): void {
+  begin({ at, message, seed }: TurnInput): void {
     this.#handedBytes = 0
-    this.#seed = message.message_id
+    this.#seed = seed ?? message.message_id
     this.#draws = 0
     // Runtimes abort when their clock goes back.
     if (this.#passedNs > 0n && nanosOf(at) < this.#nowNs()) return
