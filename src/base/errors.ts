@@ -142,7 +142,7 @@ export const errorCodes = {
   ERR_TRANSFER_REFUSED: row('refused', 'the target cannot become leader'),
   ERR_TRANSFER_TOO_SOON: row('later', 'the leader was elected too recently for a transfer'),
   // Key-value store
-  ERR_LEASE_EXPIRED: row('refused', 'the lease has ended, or was not renewed in time'),
+  ERR_LEASE_EXPIRED: row('refused', 'the lease was revoked, or was not renewed in time'),
   ERR_LOCK_LOST: row('refused', "the key of a lock's holder was deleted"),
   ERR_SCAN_INTERRUPTED: row('later', 'the node no longer holds the moment that a scan was reading'),
   // Typed state machines

@@ -180,7 +180,8 @@ function sayTroubles(node: Node, logger: Logger): Disposable {
       logger.warn({ partition }, `partition ${partition} ${troubles.join('; ')}`)
     }
     for (const partition of known) {
-      if (!names.includes(partition)) logger.info({ partition }, `partition ${partition} goes on`)
+      if (!names.includes(partition))
+        logger.info({ partition }, `partition ${partition} has recovered`)
     }
     known = names
     timer = setTimeout(look, Math.max(lookMs, running.length * lookMsEach)).unref()

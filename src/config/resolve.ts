@@ -243,7 +243,7 @@ const leaseAndQuiescence = (): ClustorError =>
 function checkPromotion(values: ReadonlyMap<string, OptionValue>): void {
   if (values.get('checkQuorum') === true) return
   const message =
-    'promotionLagEntriesMax needs checkQuorum: without it nobody looks whether a learner is heard'
+    'promotionLagEntriesMax needs checkQuorum: without it the leader does not track whether a learner responds'
   throw new ClustorError('ERR_INVALID_ARGUMENT', message, {
     fields: { option: 'promotionLagEntriesMax' },
   })

@@ -6,7 +6,7 @@ import type { ControlChange } from './control-command.js'
  *  beside it for as long as a version without the gate may be upgraded from. */
 export const gateTable = {
   'session-owners': 'Sessions belong to the name that opened them, in the log and in snapshots.',
-  'ended-revocations': '`_control` forgets a revoked certificate that has ended anyway.',
+  'ended-revocations': '`_control` forgets a revoked certificate once it has expired.',
   feeds: '`_control` holds warm-ups, barriers, cutovers, chosen voters, and the role `node`.',
   proofs: '`_control` keeps a durability proof of each partition.',
   'key-epochs': '`_control` says which key epoch all nodes write with.',

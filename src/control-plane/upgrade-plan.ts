@@ -96,7 +96,7 @@ function obstacleOf({ partition, members }: UpgradePartition, node: string): str
   const lacking = voters.filter((each) => each.node !== node && !isInStep(each))
   const left = voters.length - lacking.length - (voters.some((each) => each.node === node) ? 1 : 0)
   if (left > voters.length / 2 || lacking.length === 0) return null
-  return `${partition} needs ${node} until ${lacking.map(nameOf).join(' and ')} ${lacking.length > 1 ? 'are' : 'is'} in step`
+  return `${partition} needs ${node} until ${lacking.map(nameOf).join(' and ')} ${lacking.length > 1 ? 'have' : 'has'} caught up`
 }
 
 const isInStep = ({ isActive, lagEntries }: MemberRow): boolean =>
@@ -113,7 +113,7 @@ function whyNow({ partitions, nodes }: UpgradeView, node: string, leads: number)
   const others = nodes.filter((each) => each.node !== node).map((each) => each.node)
   const handsOver =
     leads === 0 ? 'it leads nothing' : `it transfers its leaderships (${leads}) when it is stopped`
-  return `${handsOver}, and ${others.join(', ')} are in step`
+  return `${handsOver}, and ${others.join(', ')} are up to date`
 }
 
 const whatIsLeft = (to: string, closedGates: readonly string[]): string =>

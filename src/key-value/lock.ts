@@ -222,6 +222,6 @@ async function followQueue(
 const lost = (key: string): ClustorError =>
   new ClustorError(
     'ERR_LOCK_LOST',
-    `the lock's key ${key} was deleted or its lease has ended; stop the work that depends on it`,
+    `the lock's key ${key} was deleted or its lease has expired; stop the work that depends on it`,
     { fields: { key } },
   )

@@ -181,7 +181,7 @@ class SnapshotReader {
 }
 
 const unwanted = (signal: AbortSignal): ClustorError =>
-  new ClustorError('ERR_ABORTED', 'nobody wants the snapshot any more', { cause: signal.reason })
+  new ClustorError('ERR_ABORTED', 'the snapshot was aborted', { cause: signal.reason })
 
 const malformed = (what: string): ClustorError =>
   new ClustorError('ERR_PROTOCOL', `no key-value snapshot: ${what}; take it again`)

@@ -43,19 +43,19 @@ const cases: readonly {
     name: 'who leads nothing comes first',
     given: view(['1', '1', '1']),
     next: 'n2',
-    why: 'it leads nothing, and n1, n3 are in step',
+    why: 'it leads nothing, and n1, n3 are up to date',
   },
   {
     name: 'who leads comes last, and hands over',
     given: view(['1', '2', '2']),
     next: 'n1',
-    why: 'it transfers its leaderships (1) when it is stopped, and n2, n3 are in step',
+    why: 'it transfers its leaderships (1) when it is stopped, and n2, n3 are up to date',
   },
   {
     name: 'the way back is the same',
     given: view(['2', '2', '1'], { to: '1' }),
     next: 'n2',
-    why: 'it leads nothing, and n1, n3 are in step',
+    why: 'it leads nothing, and n1, n3 are up to date',
   },
   {
     name: 'nobody is stopped while a majority needs it',
@@ -64,7 +64,7 @@ const cases: readonly {
       orders(row('n1', leader), row('n2'), row('n3', { lagEntries: 90_000 })),
     ),
     next: null,
-    why: 'orders needs n2 until n3 is in step',
+    why: 'orders needs n2 until n3 has caught up',
   },
   {
     name: 'nobody is stopped while a partition has no leader',

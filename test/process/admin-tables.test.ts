@@ -81,6 +81,7 @@ const answers: Readonly<Record<string, RegExp>> = {
   '/v1/placement': /"routingEpoch":1/,
   '/v1/upgrade': /"isDone":true/,
   '/v1/roles': /"DNS:web":"client"/,
+  '/v1/overrides': /"value":20,"author":"spiffe:.*?operator\/operator"/,
   '/v1/keys': /"active":1/,
   '/v1/audit': /admin\/admin".*"activateKeys"/,
   '/v1/diagnostics': /segmentBytes/,
@@ -123,6 +124,10 @@ test('every route that reads tells the least role that may call it what the node
   )
   await node.cluster.setRole({ name: 'web', role: 'client' })
   t.is(await call('admin', 'post', '/v1/keys/activate'), '200 {"epoch":1}')
+  const override = { name: 'admissionMs', value: '20ms', forMs: 600_000, reason: 'a sale' }
+  t.regex(await call('operator', 'post', '/v1/overrides', override), /^200 /)
+  const risky = { ...override, value: '0ms' }
+  t.regex(await call('admin', 'post', '/v1/overrides', risky), /^403 .*ThrottleOverride/)
   const [, id] =
     /"id":"(.*?)"/.exec(await call('operator', 'post', '/v1/partitions/default:snapshot')) ?? []
   await call('observer', 'get', `/v1/operations/${id}?wait=30s`)

@@ -13,7 +13,7 @@ test('clustor upgrade names the node that can be spared, and waits while none ca
   t.regex(status.stdout, /every node runs .+, and nothing is left to do\n$/)
 
   const next = await cluster.run(['upgrade', 'next', '--to', '9.9.9'])
-  t.regex(next.stdout, /^restart n\d with version 9\.9\.9: .*are in step\n$/)
+  t.regex(next.stdout, /^restart n\d with version 9\.9\.9: .*are up to date\n$/)
   t.is((await cluster.run(['upgrade', 'finalize', '--json'])).stdout, '{"gates":[]}\n')
 
   // The report of a moment ago must not be reused.

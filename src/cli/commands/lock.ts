@@ -76,7 +76,7 @@ export function addLeader(program: Command, context: CommandContext): void {
     }
     const leader = await election.leader({ signal: context.signal })
     if (leader === null) context.exitCode = exitCodes.failed
-    if (leader === null && !flags.json) context.output.note(`clustor: nobody leads ${name}`)
+    if (leader === null && !flags.json) context.output.note(`clustor: ${name} has no leader`)
     else await context.output.record(formatLeader(leader, flags))
   })
 }

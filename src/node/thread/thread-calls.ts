@@ -35,7 +35,7 @@ export class ThreadCalls {
       this.#end(ended(error))
     })
     this.#worker.on('exit', () => {
-      this.#end(new ClustorError('ERR_CLOSED', 'the thread of the node has ended'))
+      this.#end(new ClustorError('ERR_CLOSED', 'the thread of the node has exited'))
     })
   }
 

@@ -115,7 +115,7 @@ export class CeptraClient {
         (cause: unknown) => {
           // A node that is gone is no reason to give up, once the cluster has answered; a wrong address is.
           if (attempt < (this.#hasAnswered ? attemptsMax : this.#servers.length)) return null
-          const message = `nobody answers at ${server} (${messageOf(cause)}); start a cluster with \`ceptra dev\`, or name one with --server`
+          const message = `cannot reach ${server} (${messageOf(cause)}); start a cluster with \`ceptra dev\`, or name one with --server`
           throw new CeptraError('ERR_UNREACHABLE', message, { cause })
         },
       )

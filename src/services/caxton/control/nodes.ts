@@ -77,7 +77,7 @@ function invite(host: Host, address: string): Promise<{ readonly node: string }>
     throw new CaxtonError(
       'ERR_NOT_INVITED',
       503,
-      `nobody waits for an invitation at ${address}: ${cause}`,
+      `no node is waiting for an invitation at ${address}: ${cause}`,
       {
         help: `on ${address}, start a node with an empty directory: caxton server start`,
       },

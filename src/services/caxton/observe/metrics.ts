@@ -48,7 +48,7 @@ export const metricTable = {
   ],
   caxton_dead_letters_total: [
     'gauge',
-    'Messages that nobody handled and that are kept.',
+    'Dead letters: unhandled messages that are kept.',
     (host) => host.machine.post.deadLetters.size,
   ],
   caxton_system_cpu_usage_percent: [

@@ -34,7 +34,7 @@ export const reasonTable = {
   replication_lag_exceeded: { blocks: false, help: 'a follower is behind; is its node running?' },
   warmup_pending: {
     blocks: false,
-    help: 'a staged version still reads the log; the one in force goes on',
+    help: 'a staged version is still replaying the log; the active one keeps running',
   },
   certificate_expiring: { blocks: false, help: 'the certificate ends within three days; renew it' },
   delivery_backlog: {

@@ -26,7 +26,7 @@ export class EngineThread {
       this.#end(error)
     })
     this.#worker.on('exit', () => {
-      this.#end(new CeptraError('ERR_NO_LEADER', 'the engine has ended'))
+      this.#end(new CeptraError('ERR_NO_LEADER', 'the engine thread has exited'))
     })
   }
 

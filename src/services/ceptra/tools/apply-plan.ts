@@ -112,7 +112,7 @@ async function force(reached: readonly Reached[], { say }: ApplyPorts): Promise<
         ? ''
         : `; another survivor has ${lacking(log)} more, and keeps them in damaged-<ms>/`
     say(
-      `${log.partition} goes on from entry ${log.lastIndex}: whatever others acknowledged beyond it is lost${kept}`,
+      `${log.partition} continues from entry ${log.lastIndex}: later entries that other nodes acknowledged are lost${kept}`,
     )
   }
   return chosen
@@ -161,6 +161,6 @@ async function insist(step: () => Promise<unknown>): Promise<void> {
   if (await until(attempt, settleMs, 250)) return
   throw new CeptraError(
     'ERR_NO_LEADER',
-    `${problem}; the cluster goes on by itself, and this command can be repeated`,
+    `${problem}; the change continues in the background, and this command can be repeated`,
   )
 }

@@ -143,7 +143,7 @@ function recover({ recovery }: Command, state: State, size: number): void {
   if (recovery.size !== size) {
     throw new CratonError(
       'log_damaged',
-      `this log goes on from a backup of ${recovery.size} records, which this node does not have; restore the same backup here`,
+      `this log continues from a backup of ${recovery.size} records, which this node does not have; restore the same backup here`,
     )
   }
   state.put(keys.founding, JSON.stringify({ ...readFounding(state), origin: recovery.origin }))

@@ -30,7 +30,7 @@ export function addKeyCommands(program: Command): void {
     .action((file: string) => {
       createMasterKeyFile(file)
       console.log(
-        `${file}: copy it to every node, and keep one copy elsewhere; without it nobody reads the events`,
+        `${file}: copy it to every node, and keep one copy elsewhere; the events cannot be decrypted without it`,
       )
     })
   keys

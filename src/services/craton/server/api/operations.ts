@@ -86,7 +86,7 @@ export const operations: Readonly<Record<string, Operation>> = {
     }),
   },
   'GET /v1/tenants/:tenant/events': {
-    summary: 'Reads events; with Accept: text/event-stream it goes on with those to come.',
+    summary: 'Reads events; with Accept: text/event-stream it also streams new ones.',
     query: {
       stream: 'one stream; all when absent',
       after: 'positions above this one',
@@ -169,7 +169,7 @@ export const operations: Readonly<Record<string, Operation>> = {
     answer: object({ name: text, rows: whole }),
   },
   'POST /v1/tenants/:tenant/parked-events': {
-    summary: 'Parks the event that stops a projection, which then goes on, on every node.',
+    summary: 'Parks the event that stops a projection, which then resumes, on every node.',
     body: object({ projection: text, position }),
     answer: object({ name: text, state: text, position, parked: whole }),
   },

@@ -129,7 +129,7 @@ function draw(projections: readonly Projection[], fed: number, size: number): Pi
     to: Math.max(size, 1) * 1.04,
     ticks: [...new Set([0, Math.round(size / 2), size])].map((at) => ({ at, label: count(at) })),
     tracks: [
-      track('events', fed < size ? `${count(size - fed)} behind` : 'in step', fed),
+      track('events', fed < size ? `${count(size - fed)} behind` : 'up to date', fed),
       ...tracks,
     ],
     messages: [],
