@@ -1,9 +1,20 @@
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile, symlink, writeFile } from 'node:fs/promises'
 import type { RequestListener } from 'node:http'
 import path from 'node:path'
 import { inPackage, run } from './commands.js'
 
 const name = '@clustor/caxton'
+
+/** Links the packages of the checkout into a folder. Where npm has given caxton a version of its own, that one counts. */
+export async function linkDependencies(folder: string): Promise<void> {
+  const targets = new Map<string, string>()
+  for (const modules of [inPackage('../../../node_modules'), inPackage('node_modules')]) {
+    for (const entry of await readdir(modules).catch(() => []))
+      if (!entry.startsWith('.')) targets.set(entry, path.join(modules, entry))
+  }
+  await mkdir(folder)
+  for (const [entry, target] of targets) await symlink(target, path.join(folder, entry))
+}
 
 /** A registry for npm that has this build under several versions. They list no dependencies: those of the checkout serve. */
 export async function packageRegistry(

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo, Server } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -9,9 +9,9 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { TestProcess } from 'clustor/testing'
 import { HttpCaller } from '../../network/http-call.js'
-import { attempt, inPackage, run, until } from './commands.js'
+import { attempt, run, until } from './commands.js'
 import type { Ran } from './commands.js'
-import { packageRegistry } from './registry.js'
+import { linkDependencies, packageRegistry } from './registry.js'
 
 export const founders = ['node-1', 'node-2', 'node-3']
 const machines = [...founders, 'new-node']
@@ -73,7 +73,7 @@ export class Site {
     await sh(`ip link add ${this.#prefix} address 02:00:00:00:00:01 type bridge
       ip address add ${this.#subnet}.254/24 dev ${this.#prefix}; ip link set ${this.#prefix} up`)
     await mkdir(this.path('etc'))
-    await symlink(inPackage('../../../node_modules'), this.path('node_modules'))
+    await linkDependencies(this.path('node_modules'))
     await writeFile(
       this.path('etc/hosts'),
       [
