@@ -190,7 +190,8 @@ export interface ClusterAdministration {
   ): Promise<Comparison>
   /** Gives each replica that differs the state of the majority, one at a time. Its files are set aside, not deleted.
    *  @param request.source the node whose state is kept instead; required when no state has a majority.
-   *  @throws ERR_INVALID_ARGUMENT without a source; ERR_REPLICAS_DIFFER if they differ again afterwards. */
+   *  @throws ERR_INVALID_ARGUMENT without a source; ERR_UNAVAILABLE if the other voters that answer are no majority;
+   *  ERR_REPLICAS_DIFFER if they differ again afterwards. */
   rebuildReplicas(
     request: {
       readonly partition: string

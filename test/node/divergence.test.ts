@@ -122,6 +122,21 @@ test('a replica that differs stays reported while it is down', async (t) => {
   t.is((await reasons('n1')).length, 1)
 })
 
+test('a rebuild that would cost the majority is refused, and writes go on', async (t) => {
+  const { cluster, admin, counter, add } = await start(t, counters)
+  await admin.transferLeadership({ partition, to: 'n1' })
+  await cluster.stop('n3')
+  counter('n2').total += 5
+
+  await t.throwsAsync(admin.rebuildReplicas({ partition, source: 'n1' }), {
+    code: 'ERR_UNAVAILABLE',
+    message: /no majority while n2 is rebuilt.*Bring back n3/,
+  })
+
+  t.deepEqual(cluster.node('n2').repairs.list(), [])
+  await t.notThrowsAsync(add())
+})
+
 test('a machine supplies its own digest, or opts out', async (t) => {
   let digest: (machine: Counter) => string | null = ({ total }) => String(total % 100)
   class Own extends Counter {

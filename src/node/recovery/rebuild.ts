@@ -22,7 +22,7 @@ const comparisonsMax = 5
 
 /** Rebuilds one replica at a time, so that the partition keeps its majority.
  *  @param source the node whose state is kept; by default one of the majority.
- *  @throws ERR_INVALID_ARGUMENT without a majority or a source; ERR_REPLICAS_DIFFER if they still differ afterwards. */
+ *  @throws ERR_INVALID_ARGUMENT without a majority or a source; ERR_UNAVAILABLE if too few voters answer; ERR_REPLICAS_DIFFER if they still differ afterwards. */
 export async function rebuildReplicas(
   steps: RebuildSteps,
   source: string | undefined,
@@ -32,6 +32,7 @@ export async function rebuildReplicas(
   if (source === undefined && before.differing.length === 0) return { source: null, rebuilt: [] }
   const kept = chooseSource(before, source)
   const rebuilt = differingFrom(before, kept)
+  for (const node of rebuilt) assertMajorityWithout(before, node)
   for (const node of rebuilt) {
     await steps.lead(kept)
     await steps.call(kept, { call: 'offer-snapshot', partition })
@@ -71,6 +72,20 @@ function chooseSource({ partition, replicas, majority }: Comparison, source?: st
       : `${source} is not a voter of ${partition} that could be compared`
   const message = `${cause}; name the source whose state is to be kept: ${candidates.join(', ') || 'there is none'}`
   throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition } })
+}
+
+/** A replica stops voting as soon as its rebuild begins, and only a majority of the others can complete it. */
+function assertMajorityWithout({ partition, replicas }: Comparison, rebuilt: string): void {
+  const voters = replicas.filter(({ isVoter }) => isVoter)
+  const others = voters.filter(({ node }) => node !== rebuilt)
+  const missing = others.filter(({ problem }) => problem !== null)
+  if (others.length - missing.length > voters.length / 2) return
+  const remedy =
+    missing.length === 0
+      ? 'Add a voter first'
+      : `Bring back ${missing.map(({ node, problem }) => `${node} (${problem})`).join(', ')} first`
+  const message = `${partition} would have no majority while ${rebuilt} is rebuilt, so nothing was changed. ${remedy}`
+  throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition } })
 }
 
 function differingFrom({ replicas }: Comparison, source: string): string[] {
