@@ -86,8 +86,8 @@ export function readOverrideChange(value: unknown): OverrideChange {
   const override = {
     ...readScope(given),
     value: typeof given['value'] === 'number' ? given['value'] : readWord(given, 'value'),
-    author: readWord(given, 'author'),
-    reason: readWord(given, 'reason'),
+    author: readLongText(given, 'author'),
+    reason: readLongText(given, 'reason'),
     ...(given['process'] !== undefined && { process: readWord(given, 'process') }),
   }
   const forMs = map['forMs'] === null ? null : readCount(map['forMs'], 'forMs')
@@ -99,3 +99,9 @@ const readScope = (map: Readonly<Record<string, unknown>>): OverrideScope => ({
   node: map['node'] === null ? null : readWord(map, 'node'),
   partition: map['partition'] === null ? null : readWord(map, 'partition'),
 })
+
+/** Like `readWord`, without its limit on the length. */
+function readLongText(map: Readonly<Record<string, unknown>>, key: string): string {
+  const value = map[key]
+  return typeof value === 'string' ? value : readWord(map, key)
+}

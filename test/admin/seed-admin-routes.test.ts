@@ -56,6 +56,10 @@ test('scripts of an earlier system create partitions, and hold snapshots back', 
   t.notRegex(node.partition('orders')?.snapshots.status().keepsLog ?? '', /paused/)
   const { json } = await ask(address, '/admin/apply-report?partition_id=orders')
   t.like(json, { partition_id: 'orders', pending_entries: '0' })
+
+  const reason = `${'x'.repeat(600)}\ny`
+  await post('/admin/snapshot-throttle', { partition_id: 'orders', enable: false, reason })
+  t.is(node.partition('orders')?.snapshots.status().pausedFor, reason.replace('\n', ' '))
 })
 
 test('set-durability-mode overrides one replica until its node restarts', async (t) => {

@@ -98,6 +98,10 @@ test.serial(
       await t.throwsAsync(admin.setOverride({ ...valid, ...wrong }), { message })
     }
     t.deepEqual(await admin.overrides(), [])
+
+    const reason = 'x'.repeat(500)
+    await admin.setOverride({ ...valid, reason })
+    t.like(await admin.overrides(), [{ reason }])
   },
 )
 

@@ -119,7 +119,8 @@ export class NodeOverrides {
     { partition, author, reason }: Record<'partition' | 'author' | 'reason', string>,
   ): Promise<void> {
     const scope = { name, node: this.#ports.config.nodeId, partition }
-    const own = { ...scope, author, reason, process: this.#process }
+    const line = reason.replaceAll(/\p{Cc}/gu, ' ')
+    const own = { ...scope, author, reason: line, process: this.#process }
     const change: OverrideChange =
       value === null
         ? { what: 'clear', scope }
