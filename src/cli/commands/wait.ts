@@ -41,11 +41,10 @@ async function obstacles(command: Command, context: CommandContext): Promise<str
   try {
     await useLocalNode(command, context)
     const flags = command.opts<ClientFlags>()
-    return (
-      await Promise.all(
-        awaited(flags).map((endpoints) => failedChecks({ ...flags, endpoints }, context)),
-      )
-    ).flat()
+    const asked = awaited(flags).map((endpoints) => failedChecks({ ...flags, endpoints }, context))
+    // Otherwise connections to slow nodes pile up while another node refuses at once.
+    await Promise.allSettled(asked)
+    return (await Promise.all(asked)).flat()
   } catch (error) {
     if (error instanceof ClustorError && (error.retryable || error.effect === 'ended'))
       return [error.message]
