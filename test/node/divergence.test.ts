@@ -2,6 +2,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { defineMachine } from '../../src/index.js'
 import type { NodeOptions, StateMachine } from '../../src/index.js'
+import { asIndex } from '../../src/base/ids.js'
 import { Client } from '../../src/client.js'
 import { until } from '../../src/testing.js'
 import {
@@ -127,6 +128,10 @@ test('a rebuild that would cost the majority is refused, and writes go on', asyn
   await admin.transferLeadership({ partition, to: 'n1' })
   await cluster.stop('n3')
   counter('n2').total += 5
+  await until(
+    async () => (await admin.compareReplicas({ partition })).differing.length === 2,
+    patiently,
+  )
 
   await t.throwsAsync(admin.rebuildReplicas({ partition, source: 'n1' }), {
     code: 'ERR_UNAVAILABLE',
@@ -135,6 +140,21 @@ test('a rebuild that would cost the majority is refused, and writes go on', asyn
 
   t.deepEqual(cluster.node('n2').repairs.list(), [])
   await t.notThrowsAsync(add())
+})
+
+test('a machine that could not restore the snapshot is not rebuilt', async (t) => {
+  const onDisk = (): StateMachine =>
+    Object.assign(new Counter(), { restore: undefined as never, durableIndex: () => asIndex(0) })
+  const { cluster, admin, counter } = await start(t, { machines: { 'on-disk': onDisk } })
+  counter('n2').total += 5
+  await until(
+    async () => (await admin.compareReplicas({ partition })).differing.join() === 'n2',
+    patiently,
+  )
+
+  await t.throwsAsync(admin.rebuildReplicas({ partition }), { message: /no method restore/ })
+
+  t.deepEqual(cluster.node('n2').repairs.list(), [])
 })
 
 test('a machine supplies its own digest, or opts out', async (t) => {

@@ -101,7 +101,9 @@ export function rebuildHandlers(host: PartitionHost, signal: AbortSignal): PeerH
     host.whenOpen(readText(request, 'partition')) as Promise<Replica>
   return {
     'offer-snapshot': async (request) => {
-      await (await replicaOf(request)).offerOnlySnapshot().catch(unlessUnsupported)
+      const replica = await replicaOf(request)
+      assertRestorable(replica)
+      await replica.offerOnlySnapshot().catch(unlessUnsupported)
       return {}
     },
     rebuild: async (request) => {
@@ -117,6 +119,19 @@ export function rebuildHandlers(host: PartitionHost, signal: AbortSignal): PeerH
       return {}
     },
   }
+}
+
+/** A machine with files of its own may take snapshots without `restore`. Its log is then compacted, and an empty replica cannot start. */
+function assertRestorable(replica: Replica): void {
+  const { value: cannotRestore } = replica.readLocal(
+    (machine) =>
+      machine.snapshot !== undefined &&
+      machine.durableIndex !== undefined &&
+      machine.restore === undefined,
+  )
+  if (!cannotRestore) return
+  const message = `the state machine of ${replica.name} has no method restore, so no replica was rebuilt; deploy one that has`
+  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: replica.name } })
 }
 
 /** A machine without snapshots is rebuilt from the log. */
