@@ -129,7 +129,9 @@ function readArguments(call: AdministrationCall, request: AdminRequest): object 
   for (const name of all) {
     const value =
       parameter(request, name) ??
-      (required.includes(name) && typeOfArgument(name) === 'string'
+      (required.includes(name) &&
+      typeOfArgument(name) === 'string' &&
+      typeof bodyOf(request)[name] !== 'number'
         ? text(request, name)
         : bodyOf(request)[name])
     if ((value ?? '') === '' && !required.includes(name)) continue

@@ -107,6 +107,7 @@ export function openCluster(ports: ClusterPorts): ClusterParts {
     calls.add(part.peerHandlers())
   calls.add({
     ...rebuildHandlers(host, signal),
+    ...overrides.peerHandlers(),
     'admit-gates': (request) => members.admitGates(readWords(request, 'gates')).then(() => ({})),
   })
   const staleLogs = new StaleLogs({ ...common, anchors, leaderCalls })

@@ -14,6 +14,7 @@ export type PeerCallName =
   | ('anchors' | 'note-anchors' | 'copy')
   | ('expect-mark' | 'digest' | 'note-comparison' | 'offer-snapshot' | 'rebuild')
   | ('keys' | 'prepare-keys')
+  | 'end-override'
   | ('facts' | 'led' | 'load' | 'machine-offer')
 
 export type PeerHandler = (request: ControlMap) => Promise<ControlMap>

@@ -76,6 +76,8 @@ test('set-durability-mode overrides one replica until its node restarts', async 
   await ask('Strict')
   t.deepEqual(await node.cluster.overrides(), [])
   t.is((await ask('Loose')).status, 400)
+  const numeric = await post('/v1/overrides', { name: 'admissionMs', value: 20 })
+  t.like(numeric.json, { error: { message: '"value" in the body must be a string' } })
 
   await ask('Group')
   await node.close()

@@ -4,6 +4,7 @@ import { Client } from '../../src/client.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import type { Node } from '../../src/node/node.js'
 import { until } from '../../src/testing.js'
+import { ask } from '../admin/admin-client.js'
 import { LoopbackCluster, machines, putCommand } from '../cluster/loopback-cluster.js'
 
 const patiently = { timeoutMs: 60_000 }
@@ -141,4 +142,32 @@ test.serial('a node falls back to strict while its copy of _control has expired'
     patiently,
   )
   t.deepEqual(await reasonsOf(node, 'control-plane-expired'), [])
+})
+
+test.serial('without a control plane, any node clears what an admin route has set', async (t) => {
+  const cluster = await LoopbackCluster.create(['n1', 'n2'])
+  t.teardown(() => cluster.remove())
+  await cluster.startAll({ admin: { listen: '127.0.0.1:0' } })
+  await Promise.all(cluster.names.map((name) => cluster.node(name).whenOpen('default')))
+  await ask(cluster.node('n2').admin?.addresses[0] ?? '', '/admin/snapshot-throttle', {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ partition_id: 'default', enable: false, reason: 'a test' }),
+  })
+  t.deepEqual(pausedOn(cluster), ['n2'])
+
+  const scope = { name: 'snapshots', node: 'n2', partition: 'default' }
+  await until(
+    () =>
+      cluster
+        .node('n1')
+        .cluster.clearOverride(scope)
+        .then(
+          () => true,
+          () => false,
+        ),
+    patiently,
+  )
+
+  t.deepEqual(pausedOn(cluster), [])
 })

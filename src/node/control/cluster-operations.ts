@@ -15,7 +15,7 @@ import { gateClosedText } from '../../control-plane/gates.js'
 import type { ControlNode } from '../../control-plane/control-state.js'
 import { readList } from '../../control-plane/known-member.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
-import type { Override, OverrideChange } from '../../control-plane/overrides.js'
+import type { Override, OverrideChange, OverrideScope } from '../../control-plane/overrides.js'
 import { certificateName, readSerial } from '../../security/certificate.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { readWhereabouts } from '../members/cluster-search.js'
@@ -266,7 +266,22 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   }
 
   async clearOverride(request: OverrideRequest): Promise<void> {
-    await this.#changeOverrides({ what: 'clear', scope: readOverrideScope(request) }, request)
+    const scope = readOverrideScope(request)
+    const hasLedger = this.#ports.control()?.gates.includes('overrides') === true
+    if (!hasLedger && (await this.#endOnNode(scope, request))) return
+    await this.#changeOverrides({ what: 'clear', scope }, request)
+  }
+
+  /** Without a ledger, only the node itself knows an override that an admin route has set. @returns whether it had one. */
+  async #endOnNode(
+    { name, node, partition }: OverrideScope,
+    { timeoutMs = longTimeoutMs }: AdministrationOptions,
+  ): Promise<boolean> {
+    const { members, callReplica } = this.#ports
+    const target = node === null ? undefined : members.named(node).at(-1)
+    if (target === undefined || partition === null) return false
+    const request = { call: 'end-override', name, partition }
+    return (await callReplica(target.replica, request, timeoutMs))['hasEnded'] === true
   }
 
   async #changeOverrides(change: OverrideChange, options: AdministrationOptions): Promise<void> {

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 
 import { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
-import { isRisky } from '../../config/overridable.js'
+import { isRisky, readOverrideName } from '../../config/overridable.js'
 import type { OverrideName, OverrideValue } from '../../config/overridable.js'
 import {
   changeOverrides,
@@ -15,9 +15,11 @@ import type { Replica } from '../../replica/replica.js'
 import type { Tuning } from '../../replica/tuning.js'
 import { controlState } from '../../telemetry/control-age.js'
 import type { LeveledLogger } from '../../telemetry/log-level.js'
+import { readText } from '../../transport/wire/control-codec.js'
 import type { PartitionEvents } from '../partitions/host-ports.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { isInternal } from '../partitions/partition-settings.js'
+import type { PeerHandlers } from '../peer-calls.js'
 import { controlPartition } from './control-plane.js'
 import type { ControlPlane } from './control-plane.js'
 
@@ -132,6 +134,20 @@ export class NodeOverrides {
     await this.#recording
     this.#startRecording()
     await this.#recording
+  }
+
+  peerHandlers(): PeerHandlers {
+    return {
+      /** Ends what `setUntilRestart` has set, in a cluster that has no ledger. */
+      'end-override': async (request) => {
+        const name = readOverrideName(readText(request, 'name'))
+        const partition = readText(request, 'partition')
+        const scope = { name, node: this.#ports.config.nodeId, partition }
+        const own = this.list().find((each) => isSameScope(each, scope))
+        if (own !== undefined) await this.setUntilRestart(name, null, { ...own, partition })
+        return { hasEnded: own !== undefined }
+      },
+    }
   }
 
   /** Looks at the ledger, the clock and the age of `_control`, and changes what differs. */
