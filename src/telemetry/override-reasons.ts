@@ -1,4 +1,4 @@
-import { formatOverrideValue } from '../config/overridable.js'
+import { formatOverrideValue, isRisky } from '../config/overridable.js'
 import type { OverrideFacts } from './facts.js'
 import { row, when } from './reason-row.js'
 
@@ -27,6 +27,7 @@ export const overrideReasons = {
     meaning: 'An [override](../guide/overrides.md) changes a run-time setting.',
     check: null,
     errors: [],
+    rank: ({ name, value }) => (isRisky(name, value) ? 'warning' : 'note'),
     canWait: true,
     find: ({ overrides = [] }) =>
       overrides.map((evidence) => ({ subject: `${evidence.name}${scopeOf(evidence)}`, evidence })),
