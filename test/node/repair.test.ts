@@ -118,7 +118,7 @@ test('a member that was away while another was repaired catches up when that one
     cluster.node('n1').cluster.transferLeadership({ partition: partitionName, to: 'n1' })
   await lead()
   await (await cluster.leader()).propose(putCommand('before', 'v'))
-  await eventually(() => countOf(cluster, 'n5') === 1)
+  await eventually(() => cluster.names.every((name) => countOf(cluster, name) === 1))
   await cluster.stop('n5')
   cluster.node('n1').repairs.replace(partitionName)
   const repaired = await cluster.node('n1').whenOpen(partitionName)
@@ -133,4 +133,17 @@ test('a member that was away while another was repaired catches up when that one
 
   await eventually(() => countOf(cluster, 'n5') === 2, 'it has caught up')
   t.is(cluster.partition('n5').status().leader, 'n1')
+})
+
+test('a requested repair is refused while it would cost the majority', async (t) => {
+  const cluster = await LoopbackCluster.create()
+  t.teardown(() => cluster.remove())
+  await cluster.startAll()
+  await cluster.leader()
+  await cluster.stop('n3')
+  const node = cluster.node('n1')
+  await eventually(() => node.status().peers.some(({ state }) => state !== 'connected'))
+
+  t.throws(() => node.repairs.replace(partitionName), { message: /no reachable majority/ })
+  await t.notThrowsAsync(cluster.partition('n1').propose(putCommand('a', 'v'), { forward: true }))
 })

@@ -203,11 +203,11 @@ export class PartitionHost {
   /** Replaces what this node holds of a partition by a copy from the others. @throws ERR_NOT_FOUND; as `open`. */
   replace(name: string): void {
     const open = this.#open.get(name)
-    if (open === undefined || !isReplaceable(open.replica)) {
+    if (open === undefined || !isReplaceable(open.replica, this.#ports.isConnected)) {
       const message =
         open === undefined
           ? `this node runs no partition ${name}`
-          : `the data cannot be restored from other nodes: without this one ${name} has no majority`
+          : `the data cannot be restored from other nodes: without this one ${name} has no reachable majority`
       throw new ClustorError('ERR_NOT_FOUND', message, { fields: { partition: name } })
     }
     const damage = new ClustorError('ERR_LOG_CORRUPT', 'an operator requested a new copy', {

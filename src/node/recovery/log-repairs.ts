@@ -5,7 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
 import type { ErrorCode } from '../../base/errors.js'
-import type { LogIndex } from '../../base/ids.js'
+import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import type { Partition } from '../../replica/replica.js'
 import type { KnownLogs } from '../partitions/known-logs.js'
 import { writeCopyOrigin } from './copy-origin.js'
@@ -79,13 +79,17 @@ const damages: readonly ErrorCode[] = [
 export const isDamage = (error: unknown): error is ClustorError =>
   error instanceof ClustorError && damages.includes(error.code)
 
-/** Whether the other voters are a majority, which it takes to let go of a replica. */
-export function isReplaceable(partition: Partition): boolean {
+/** Whether the other voters that are connected are a majority, which it takes to let go of a replica. */
+export function isReplaceable(
+  partition: Partition,
+  isConnected: (id: ReplicaId) => boolean,
+): boolean {
   const {
     configuration: { incoming },
     replica,
   } = partition.status()
-  return !incoming.includes(replica) || incoming.length > 2
+  const others = incoming.filter((id) => id !== replica && isConnected(id))
+  return !incoming.includes(replica) || others.length > incoming.length / 2
 }
 
 /** The repairs of a node, since it was opened. */
