@@ -93,6 +93,8 @@ export class Journal {
     const request = (seed === undefined ? undefined : authorsKeyOf(call)) ?? {
       ...call,
       id: undefined,
+      // Scripts of earlier releases do not set it, and their journals must outlast a redeployment.
+      binary: undefined,
     }
     const text = JSON.stringify([seed ?? message, request])
     const hash = createHash('sha256').update(text).digest('base64url').slice(0, 24)

@@ -1,9 +1,11 @@
 import test from 'ava'
+import { checkAgent } from '../agents/deploy.js'
 import { Journal } from '../agents/journal.js'
 import type { Call } from '../sandbox/protocol.js'
 import { until } from './support/commands.js'
 import { newGate, OneNode } from './support/one-node.js'
 import type { Seen } from './support/one-node.js'
+import { beginTurn, seed } from './support/script.js'
 
 const node = new OneNode()
 test.before(async (t) => {
@@ -188,6 +190,33 @@ test('a dead letter goes on from its journal, and its failures are in the log of
     /giving up.*message letter failed: Error: no mail/,
   )
 })
+
+test.serial(
+  'the calls of a script from an earlier release keep their keys when it is deployed again',
+  async (t) => {
+    const { pool } = node.host
+    const given = {
+      name: 'charge',
+      code: btoa(`export default (_, ctx) => Promise.all([
+      ctx.fetch('https://pay.test/rates'),
+      ctx.fetch('https://pay.test/charge', { method: 'POST', headers: { a: 'b' }, body: { order: 7 } }),
+    ])`),
+    }
+    const keysOf = async (scripts: 'plain' | 'packed'): Promise<string[]> => {
+      const { plan, code } = await checkAgent(pool, given, scripts)
+      const ran = await beginTurn(pool, { ...plan, code, state: [] }, { sandbox: scripts })
+      pool.drop(scripts)
+      const journal = new Journal({ message: 'm1', seed }, () => undefined)
+      if (ran?.kind === 'waiting') journal.note(ran)
+      return [...journal.open.keys()]
+    }
+
+    const before = await keysOf('plain')
+
+    t.is(before.length, 2)
+    t.deepEqual(await keysOf('packed'), before)
+  },
+)
 
 test('calls that are not awaited are made', async (t) => {
   const seen = await node.deploy(
