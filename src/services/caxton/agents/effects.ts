@@ -51,7 +51,8 @@ export function timerProblem(
       : null
   }
   const { timers, address } = instance
-  if (!areTimersFull(instance) || cancels !== undefined) return null
+  const makesRoom = cancels?.some((id) => timers?.get(id) !== undefined) === true
+  if (!areTimersFull(instance) || makesRoom) return null
   const adds = ({ to, afterMs, timer = '' }: Sent): boolean =>
     afterMs !== undefined &&
     (to === address || to === message.receiver) &&

@@ -178,6 +178,22 @@ test('a timer can be cancelled or replaced by its id', async (t) => {
   })
 })
 
+test('cancelling a timer that does not exist makes no room for more', async (t) => {
+  await node.deploy(
+    'alarms',
+    `ctx.cancel(content.cancel); ctx.after(864e5, 'x'.repeat(3000), { id: content.id }); return 'set'`,
+    undefined,
+    { limits: { mailboxBytes: 1000 } },
+  )
+
+  t.is(await node.ask('alarms/a', { cancel: 'none', id: 'first' }), 'set')
+  t.is(await node.ask('alarms/a', { cancel: 'first', id: 'second' }), 'set')
+  t.regex(
+    JSON.stringify(await node.ask('alarms/a', { cancel: 'none', id: 'third' })),
+    /may set no more/,
+  )
+})
+
 test('of three turns that ask each other in a ring, one is refused', async (t) => {
   const gate = newGate()
   await node.deploy(
