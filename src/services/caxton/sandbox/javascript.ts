@@ -36,6 +36,9 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   #deadline = 0
   /** The room in its heap after its first turn. */
   #freeBytes: number | undefined
+  #isSeeded = false
+  /** It may have cached an answer in a variable, which a retry or a takeover in a new instance would not find. */
+  #hasAnswers = false
   /** See `preview`. */
   #preview: { readonly call: number; readonly copy: JavaScriptSandbox } | null = null
 
@@ -92,6 +95,7 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
 
   begin({ message, text, at, seed }: TurnInput): Progress {
     this.#computedMs = 0
+    this.#isSeeded = seed !== undefined
     this.#endPreview()
     this.#services = new HostServices(at, seed ?? message.message_id, this.takeNotices())
     return this.#run((engine) => {
@@ -103,6 +107,7 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   }
 
   answer(call: number, answer: string): Progress {
+    this.#hasAnswers ||= this.#isSeeded
     if (this.#preview?.call === call) this.#endPreview()
     return this.#run((engine) => {
       engine.call('answer', String(call), answer)
@@ -151,7 +156,7 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   isWorn(): boolean {
     const freeBytes = this.#engine?.memory.freeBytes ?? Infinity
     this.#freeBytes ??= freeBytes
-    return this.#services.hasDrawn || freeBytes < this.#freeBytes / 2
+    return this.#hasAnswers || this.#services.hasDrawn || freeBytes < this.#freeBytes / 2
   }
 
   dispose(): void {

@@ -64,6 +64,22 @@ test('a retry does not charge again, and the key of the author is sent', async (
   t.deepEqual(seen[2], seen[1])
 })
 
+test('a token that an earlier turn cached in a variable does not make a retry charge again', async (t) => {
+  const seen = await node.deploy(
+    'cached',
+    `globalThis.token ??= await (await post('/token')).text()
+     if (content === 'warm') return
+     await post('/charge', globalThis.token)
+     if (!(await post('/mail')).ok) throw new Error('busy')`,
+    ({ path }, earlier) =>
+      path === '/mail' && to(earlier, path).length === 0 ? 503 : `t${earlier.length}`,
+  )
+
+  await node.ask('cached', 'warm')
+  t.is(await node.ask('cached', 'pay'), null)
+  t.is(to(seen, '/charge').length, 1)
+})
+
 test('a retry repeats only the step that failed, under the same key', async (t) => {
   const seen = await node.deploy(
     'steps',

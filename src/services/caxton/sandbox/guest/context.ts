@@ -5,7 +5,7 @@ import type { FetchOptions } from './fetch.js'
 import { host } from './host.js'
 import { said } from './offers.js'
 import { openCalls, turn } from './turn.js'
-import { copy, toJson } from './values.js'
+import { copy, mode, toJson } from './values.js'
 
 /** The agent's state, as JSON by key. */
 const texts = new Map<string, string>()
@@ -64,8 +64,8 @@ export const ctx = {
     const timer = String(id ?? `${message}#${++own.timers}`)
     const json = sentJson({ to: receiver, afterMs: Number(afterMs), timer }, content)
     own.sends.push({ json, timer })
-    // A handler that returned this result answered null.
-    return own.isLegacy ? undefined : timer
+    // A handler of an earlier release that returns this result must still answer null.
+    return mode.isStrict || id !== undefined ? timer : undefined
   },
   cancel(id: unknown): void {
     const own = turn()

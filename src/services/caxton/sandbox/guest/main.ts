@@ -54,7 +54,6 @@ export function begin(messageText: string, seed: string): string {
   endsAtReturn = !mode.isStrict && seed.length !== 32
   current.turn = {
     message,
-    isLegacy: endsAtReturn,
     changes: new Map(),
     sends: [],
     cancels: undefined,

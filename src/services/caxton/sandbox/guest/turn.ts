@@ -11,8 +11,6 @@ export interface Turn {
   /** Made with the first call: most turns have none. */
   calls: OpenCalls | undefined
   timers: number
-  /** Whether it may be the recording of an earlier release. */
-  readonly isLegacy: boolean
   isAnswered: boolean
 }
 
