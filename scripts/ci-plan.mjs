@@ -33,6 +33,7 @@ const safetyFiles = {
 /** Estimated seconds of the test files that take much longer than `defaultSeconds`. */
 const fileSeconds = {
   'src/services/caxton/test/process/agents.test.ts': 90,
+  'src/services/caxton/test/process/libraries.test.ts': 60,
   'src/services/caxton/test/process/mcp.test.ts': 60,
   'src/services/caxton/test/process/partition.test.ts': 60,
   'src/services/caxton/test/process/runbook.test.ts': 150,
@@ -50,6 +51,9 @@ const fileSeconds = {
   'test/packaging/tarball.test.ts': 60,
   'test/packaging/upgrade.test.ts': 280,
   'test/process/containers.test.ts': 420,
+  'test/process/drills-disks.test.ts': 90,
+  'test/process/drills-members.test.ts': 90,
+  'test/process/drills-nodes.test.ts': 90,
   'test/process/help.test.ts': 90,
   'test/process/log-kill.test.ts': 190,
   'test/process/procedures.test.ts': 90,

@@ -13,6 +13,7 @@ export interface PartitionView {
   readonly term: number
   readonly leader: string | null
   readonly appliedIndex: number
+  readonly durableIndex: number
   readonly lastIndex: number
   readonly configuration: { readonly incoming: readonly number[] }
 }

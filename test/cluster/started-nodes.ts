@@ -73,6 +73,19 @@ export class StartedNodes extends Processes {
     await this.adopt(name, child).printed()
   }
 
+  /** Writes the rows, and waits until each of these nodes has them on disk: an acknowledgement needs only a majority. */
+  async writeEverywhere(of: readonly string[]): Promise<void> {
+    await this.ask(of, writeRows)
+    const statuses = await Promise.all(of.map((name) => until(() => this.status(name))))
+    const index = Math.max(...statuses.map(({ appliedIndex }) => appliedIndex))
+    for (const name of of) {
+      await until(async () => {
+        const { appliedIndex, durableIndex } = await this.status(name)
+        return Math.min(appliedIndex, durableIndex) >= index
+      })
+    }
+  }
+
   /** Resolves when a node that waits for its cluster can be reached. */
   async untilWaiting(name: Name): Promise<void> {
     await until(() => this.ask([name], (client) => client.status()))

@@ -26,6 +26,9 @@ async function written(t: ExecutionContext): Promise<{ cluster: LoopbackCluster;
   await Promise.all(rows)
   const [rotten = ''] = cluster.names.filter((name) => name !== leader.status().leader)
   await eventually(() => countOf(cluster, rotten) === rowCount)
+  // An entry may be applied before it is in the file.
+  const { appliedIndex } = cluster.partition(rotten).status()
+  await eventually(() => cluster.partition(rotten).status().durableIndex >= appliedIndex)
   return { cluster, rotten }
 }
 

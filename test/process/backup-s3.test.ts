@@ -40,7 +40,7 @@ withServer(
       const { code, stderr } = await nodes.command(words, names)
       t.is(code, 0, stderr)
     }
-    await nodes.ask(names, writeRows)
+    await nodes.writeEverywhere(names)
     await succeed('snapshot', 'create')
     await succeed('backup', 'create')
     await nodes.kill(await nodes.leader())

@@ -52,7 +52,7 @@ for (const partition of ['', 'default']) {
 async function comesBack(t: ExecutionContext, partition: string): Promise<void> {
   const nodes = await StartedNodes.create(t)
   await Promise.all(names.map((name) => nodes.start(name, names)))
-  await nodes.ask(names, writeRows)
+  await nodes.writeEverywhere(names)
   const before = await nodes.untilVoters('n1', 3)
   await nodes.kill('n3')
   nodes.wipe('n3', partition)

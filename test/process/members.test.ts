@@ -17,7 +17,7 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
     return stdout
   }
   await Promise.all(founders.map((name) => nodes.start(name, founders)))
-  await nodes.ask(founders, writeRows)
+  await nodes.writeEverywhere(founders)
   const joined = nodes.start('n4', 'invitation')
   await nodes.untilWaiting('n4')
   const adding = ['nodes', 'add', nodes.listenOf('n4'), '--timeout', '1s']
@@ -59,7 +59,7 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
 test('a dead node is removed, and one that comes back at other ports is found', async (t) => {
   const nodes = await StartedNodes.create(t)
   await Promise.all(founders.map((name) => nodes.start(name, founders)))
-  await nodes.ask(founders, writeRows)
+  await nodes.writeEverywhere(founders)
 
   await nodes.kill('n3')
   await nodes.move('n3')
@@ -81,7 +81,7 @@ test('a dead node is removed, and one that comes back at other ports is found', 
 test('a data directory that was put back to an earlier state is refused, and its node rejoins', async (t) => {
   const nodes = await StartedNodes.create(t)
   await Promise.all(founders.map((name) => nodes.start(name, founders)))
-  await nodes.ask(founders, writeRows)
+  await nodes.writeEverywhere(founders)
   await nodes.kill('n1')
   const putBack = nodes.keepCopy('n1')
   await nodes.start('n1', founders)

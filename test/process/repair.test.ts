@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import test from 'ava'
 
 import { rot } from '../cluster/rot.js'
-import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
+import { countRows, rowCount, StartedNodes } from '../cluster/started-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
 
@@ -31,7 +31,7 @@ async function untilDone(nodes: StartedNodes, node: string, partition: string): 
 test('S14: nodes whose logs rotted heal by themselves, and the command does it by hand', async (t) => {
   const nodes = await StartedNodes.create(t)
   await Promise.all(names.map((name) => nodes.start(name, names)))
-  await nodes.ask(names, writeRows)
+  await nodes.writeEverywhere(names)
   await nodes.kill('n3')
   rot(join(nodes.dataDir('n3'), 'default'), 'k7')
   rot(join(nodes.dataDir('n3'), '_control'), 'n1')

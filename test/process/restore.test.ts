@@ -13,7 +13,7 @@ test('a cluster goes back to its backup under its own name, and all its nodes wi
   const place = temporaryDirectory(t)
   const nodes = await StartedNodes.create(t, [`--backup-to=${place}`])
   await Promise.all(names.map((name) => nodes.start(name, names)))
-  await nodes.ask(names, writeRows)
+  await nodes.writeEverywhere(names)
   t.is((await nodes.command(['backup', 'create'], names)).code, 0)
   const listed = await clustor(['backup', 'list', place, '--json'])
   const { lastIndex } = JSON.parse(listed.stdout) as BackupContents
@@ -46,7 +46,7 @@ test('a node that lost its disk is given the snapshot of the backup, and joins a
   const place = temporaryDirectory(t)
   const nodes = await StartedNodes.create(t, [`--backup-to=${place}`])
   await Promise.all(names.map((name) => nodes.start(name, names)))
-  await nodes.ask(names, writeRows)
+  await nodes.writeEverywhere(names)
   for (const words of [
     ['snapshot', 'create'],
     ['backup', 'create'],

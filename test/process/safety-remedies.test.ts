@@ -21,7 +21,7 @@ test('with two of three copies corrupt, why names the intact one, and its comman
   const nodes = await StartedNodes.create(t)
   await Promise.all(names.map((name) => nodes.start(name, names)))
   await nodes.ask(names, (client) => writeRows(client, 'rotting'))
-  await nodes.ask(names, writeRows)
+  await nodes.writeEverywhere(names)
   const { lastIndex } = await nodes.status(await nodes.leader())
   for (const name of names) {
     await until(async () => (await nodes.status(name)).appliedIndex >= lastIndex)

@@ -66,7 +66,7 @@ mountingTest(
     const nodes = await StartedNodes.create(t, ['--log-keep-bytes=0', '--unsafe-file-system=true'])
     const volumes = [`--wal-dir=${wal}`, `--snapshot-dir=${snapshots}`]
     await Promise.all(names.map((name) => nodes.start(name, names, name === 'n3' ? volumes : [])))
-    await nodes.ask(names, writeRows)
+    await nodes.writeEverywhere(names)
     await nodes.ask(names, overwrite(3))
     await nodes.command(['snapshot', 'create'], names)
 
