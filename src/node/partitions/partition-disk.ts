@@ -10,6 +10,8 @@ import { directoriesOf } from './volumes.js'
 const stepBytes = 2 ** 20
 const logBytesPerStep = 16 * stepBytes
 const reserveBytesMax = 32 * stepBytes
+/** What a snapshot takes beside the state, however small that is: the key-value store adds up to 1 MiB of recent changes. */
+const overheadBytes = 2 * stepBytes
 /** How long released space is left to snapshots before the reserve takes it again. */
 const releasedMs = 60_000
 
@@ -32,7 +34,8 @@ export class PartitionDisk implements ReplicaDisk {
   }
 
   reserveFor(logBytes: number): void {
-    const bytes = Math.min(reserveBytesMax, Math.floor(logBytes / logBytesPerStep) * stepBytes)
+    const stateBytes = Math.min(reserveBytesMax, Math.floor(logBytes / logBytesPerStep) * stepBytes)
+    const bytes = stateBytes === 0 ? 0 : stateBytes + overheadBytes
     if (bytes <= this.#reserveBytes || performance.now() < this.#growsFromMs) return
     this.#reserveBytes = bytes
     // Where there is no room for more, what was written is the reserve.
