@@ -1,4 +1,5 @@
 /** The rules of `_control`: a state and a command make the next state and an answer. Pure, and the same on every node. */
+import { describeScope } from '../base/override-scope.js'
 import { asReplica } from '../base/ids.js'
 import type { ControlChange, ControlCommand } from './control-command.js'
 import { applyFeedChange } from './apply-feeds.js'
@@ -18,13 +19,7 @@ import { beginEpoch } from './control-epochs.js'
 import type { KnownMember } from './known-member.js'
 import { gateClosedText, gateOfChange } from './gates.js'
 import type { Gate } from './gates.js'
-import {
-  changeOverrides,
-  describeScope,
-  hasExpired,
-  isSameScope,
-  overridesMax,
-} from './overrides.js'
+import { changeOverrides, hasExpired, isSameScope, overridesMax } from './overrides.js'
 import { noteProofs } from './proofs.js'
 
 /** How long the answer to a command with a key is kept. */

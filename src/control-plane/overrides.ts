@@ -71,12 +71,6 @@ export function decidingOverride(
   return ledger.filter(applies).sort((a, b) => rank(b) - rank(a))[0]
 }
 
-/** `for orders on n1`, `for the cluster`. */
-export function describeScope({ node, partition }: Omit<OverrideScope, 'name'>): string {
-  if (partition === null) return node === null ? 'for the cluster' : `on ${node}`
-  return `for partition ${partition}${node === null ? '' : ` on ${node}`}`
-}
-
 /** @throws ERR_PROTOCOL */
 export function readOverrideChange(value: unknown): OverrideChange {
   const map = readRecord(value)

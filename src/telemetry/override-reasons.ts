@@ -1,9 +1,7 @@
+import { describeScope } from '../base/override-scope.js'
 import { formatOverrideValue, isRisky } from '../config/overridable.js'
 import type { OverrideFacts } from './facts.js'
 import { row, when } from './reason-row.js'
-
-const scopeOf = ({ node, partition }: OverrideFacts): string =>
-  (partition === null ? '' : ` for partition ${partition}`) + (node === null ? '' : ` on ${node}`)
 
 const flagsOf = ({ node, partition }: OverrideFacts): string =>
   (node === null ? '' : ` --node ${node}`) + (partition === null ? '' : ` --partition ${partition}`)
@@ -30,9 +28,12 @@ export const overrideReasons = {
     rank: ({ name, value }) => (isRisky(name, value) ? 'warning' : 'note'),
     canWait: true,
     find: ({ overrides = [] }) =>
-      overrides.map((evidence) => ({ subject: `${evidence.name}${scopeOf(evidence)}`, evidence })),
+      overrides.map((evidence) => ({
+        subject: `${evidence.name} ${describeScope(evidence)}`,
+        evidence,
+      })),
     sentence: (override) =>
-      `${override.name} is overridden to ${formatOverrideValue(override.name, override.value)}${scopeOf(override)} until ${endOf(override)}, by ${override.author}: ${override.reason}`,
+      `${override.name} is overridden to ${formatOverrideValue(override.name, override.value)} ${describeScope(override)} until ${endOf(override)}, by ${override.author}: ${override.reason}`,
     help: '`clustor override list` shows all overrides, and `clustor override clear` ends one.',
     helpOf: (override) =>
       `To end it now: \`clustor override clear ${override.name}${flagsOf(override)}\`.`,

@@ -1,9 +1,13 @@
+import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { Client } from '../../src/client.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import type { Node } from '../../src/node/node.js'
+import { ProposalAdmission } from '../../src/replica/proposal-admission.js'
+import { SendRate } from '../../src/replica/snapshots/send-rate.js'
 import { until } from '../../src/testing.js'
+import { RenewableLog } from '../../src/wal/renewable-log.js'
 import { ask } from '../admin/admin-client.js'
 import { LoopbackCluster, machines, putCommand } from '../cluster/loopback-cluster.js'
 
@@ -23,11 +27,28 @@ const pausedOn = (cluster: LoopbackCluster): string[] =>
 const reasonsOf = async (node: Node, code: string): Promise<string[]> =>
   (await node.why.reasons()).filter((each) => each.code === code).map(({ sentence }) => sentence)
 
-/** Moves a clock of this process forward. */
-function advance(t: ExecutionContext, clock: { now(): number }, byMs: number): void {
+/** Moves a clock of this process forward. @returns a function that moves it back. */
+function advance(t: ExecutionContext, clock: { now(): number }, byMs: number): () => void {
   const now = clock.now.bind(clock)
+  const undo = (): void => void (clock.now = now)
   clock.now = () => now() + byMs
-  t.teardown(() => (clock.now = now))
+  t.teardown(undo)
+  return undo
+}
+
+/** The values that a setter is called with, on any instance. It still runs. */
+function callsOf<Name extends string>(
+  t: ExecutionContext,
+  { prototype }: { prototype: Record<NoInfer<Name>, (value: never) => void> },
+  name: Name,
+): unknown[] {
+  const [original, values] = [prototype[name], [] as unknown[]]
+  prototype[name] = function (this: unknown, value) {
+    values.push(value)
+    original.call(this, value)
+  }
+  t.teardown(() => (prototype[name] = original))
+  return values
 }
 
 test.serial(
@@ -45,7 +66,7 @@ test.serial(
     t.not(first?.author, 'ann')
     t.regex(
       (await reasonsOf(cluster.node('n3'), 'override-active')).join(),
-      /paused until .*a test/,
+      /paused for the cluster until .*a test/,
     )
 
     await cluster.stop('n3')
@@ -61,6 +82,47 @@ test.serial(
     })
   },
 )
+
+test.serial('an override that has expired stays ended when the clock is set back', async (t) => {
+  const cluster = await LoopbackCluster.create(['n1'])
+  t.teardown(() => cluster.remove())
+  await cluster.startAll({ machines })
+  const admin = cluster.node('n1').cluster
+  await admin.setOverride({ name: 'snapshots', value: 'paused', ...hour })
+  await admin.setOverride({ name: 'logLevel', value: 'warn', ...hour, forMs: 2 * hour.forMs })
+
+  await until(async () => {
+    const setBack = advance(t, Date, hour.forMs)
+    await pause(300)
+    setBack()
+    return (await admin.overrides()).length < 2
+  }, patiently)
+
+  t.like(await admin.overrides(), [{ name: 'logLevel' }])
+})
+
+test.serial('overrides reach the log, flow control and the snapshot sender', async (t) => {
+  const cluster = await LoopbackCluster.create(['n1'])
+  t.teardown(() => cluster.remove())
+  const configured = {
+    durability: 'strict',
+    admissionMs: 70,
+    snapshotBytesPerSecondMax: 9_000_000,
+  } as const
+  await cluster.startAll({ machines, ...configured })
+  const admin = cluster.node('n1').cluster
+  const cases = [
+    ['durability', 'group', callsOf(t, RenewableLog, 'setDurability')],
+    ['admissionMs', 20, callsOf(t, ProposalAdmission, 'retarget')],
+    ['snapshotBytesPerSecondMax', 1_000_000, callsOf(t, SendRate, 'change')],
+  ] as const
+
+  for (const [name, value] of cases)
+    await admin.setOverride({ name, value: String(value), ...hour })
+  for (const [name] of cases) await admin.clearOverride({ name })
+
+  for (const [name, value, calls] of cases) t.deepEqual(calls, [value, configured[name]], name)
+})
 
 test.serial(
   'overrides change the write limit and the log level, and invalid ones are refused',
@@ -107,7 +169,7 @@ test.serial(
 )
 
 test.serial('a node falls back to strict while its copy of _control has expired', async (t) => {
-  const options = { machines, leaseMs: 50 }
+  const options = { machines, leaseMs: 50, durability: 'strict' } as const
   const cluster = await start(t, options)
   const admin = cluster.node('n1').cluster
   await admin.createPartition({ partition: 'alone', machine: 'key-value', replicas: 1 })
@@ -128,9 +190,11 @@ test.serial('a node falls back to strict while its copy of _control has expired'
   const others = cluster.names.filter((name) => name !== holder)
   await Promise.all(others.map((name) => cluster.stop(name)))
   await until(async () => (await reasonsOf(node, 'control-plane-silent')).length > 0, patiently)
+  const durabilities = callsOf(t, RenewableLog, 'setDurability')
   advance(t, performance, 300_000)
   await until(async () => (await reasonsOf(node, 'control-plane-expired')).length > 0, patiently)
   t.is(await overridden(), 'admissionMs')
+  t.deepEqual(new Set(durabilities), new Set(['strict']))
   for (let read = 0; read < 5; read++) {
     await node.partition('alone')?.read(() => null)
     t.false(hasLease())
@@ -142,6 +206,7 @@ test.serial('a node falls back to strict while its copy of _control has expired'
     patiently,
   )
   t.deepEqual(await reasonsOf(node, 'control-plane-expired'), [])
+  t.is(durabilities.at(-1), 'group')
 })
 
 test.serial('without a control plane, any node clears what an admin route has set', async (t) => {

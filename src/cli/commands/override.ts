@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { describeScope } from '../../base/override-scope.js'
 import type { ClusterAdministration } from '../../client.js'
 import { formatOverrideValue, overrideNames } from '../../config/overridable.js'
 import { formatDuration } from '../../config/units.js'
@@ -53,7 +54,7 @@ export function addOverride(program: Command, context: CommandContext): void {
       const scope = scopeOf(flags)
       await cluster.clearOverride({ name, ...scope, timeoutMs: flags.timeout })
       return {
-        line: `cleared the override of ${name} ${describe(scope)}`,
+        line: `cleared the override of ${name} ${describeScope(scope)}`,
         json: { name, ...scope },
       }
     }),
@@ -69,7 +70,7 @@ async function set(
   const scope = scopeOf(flags)
   const request = { name, value, ...scope, forMs: flags.for, reason: flags.reason }
   await cluster.setOverride({ ...request, timeoutMs: flags.timeout })
-  const line = `${name} is ${value} ${describe(scope)}; the override expires in ${formatDuration(flags.for)}`
+  const line = `${name} is ${value} ${describeScope(scope)}; the override expires in ${formatDuration(flags.for)}`
   return { line, json: request }
 }
 
@@ -90,8 +91,3 @@ async function list(cluster: ClusterAdministration): Promise<Done> {
 }
 
 const scopeOf = ({ node, partition }: ScopeFlags): Scope => ({ node, partition })
-
-function describe({ node, partition }: Scope): string {
-  if (partition === undefined) return node === undefined ? 'for the cluster' : `on ${node}`
-  return `for partition ${partition}${node === undefined ? '' : ` on ${node}`}`
-}
