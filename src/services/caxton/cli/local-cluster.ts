@@ -1,9 +1,9 @@
 import type { ChildProcess } from 'node:child_process'
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { hasExited, probePorts, spawnNode, stopNode } from 'clustor/service'
-import { stringify } from 'yaml'
+import { parse, stringify } from 'yaml'
 import { CaxtonError } from '../base/errors.js'
 
 interface Member {
@@ -29,17 +29,20 @@ export class LocalCluster {
   /** Writes the configuration of three nodes. The ports follow the usual ones if those are free. */
   static async plan(directory: string, apiPort: number): Promise<LocalCluster> {
     const positions = [0, 1, 2]
-    const ports = await Promise.all(
-      [apiPort, 7946, 9090].map((first) =>
-        Promise.all(positions.map((position) => freePort(apiPort === 0 ? 0 : first + position))),
-      ),
+    const addresses = await Promise.all(
+      positions.map(async (position) => {
+        const name = `node-${position + 1}`
+        const address = async (first: number, earlier?: number): Promise<string> =>
+          `${host}:${await freePort(earlier ?? (apiPort === 0 ? 0 : first + position))}`
+        const peerPort = await earlierPeerPort(path.join(directory, name, 'config.yaml'))
+        const [api, cluster, metrics] = await Promise.all([
+          address(apiPort),
+          address(7946, peerPort),
+          address(9090),
+        ])
+        return { name, api, cluster, metrics }
+      }),
     )
-    const addresses = positions.map((position) => ({
-      name: `node-${position + 1}`,
-      api: `${host}:${ports[0]?.[position]}`,
-      cluster: `${host}:${ports[1]?.[position]}`,
-      metrics: `${host}:${ports[2]?.[position]}`,
-    }))
     const members = Object.fromEntries(
       addresses.map(({ name, api, cluster }) => [name, { api, cluster }]),
     )
@@ -123,6 +126,18 @@ async function isReady(api: string): Promise<boolean> {
 function end(member: Member, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
   member.stopping = true
   return stopNode(member.child, signal)
+}
+
+/** Nodes that have data look for each other at the addresses of their last run. */
+async function earlierPeerPort(config: string): Promise<number | undefined> {
+  try {
+    const { coordination } = parse(await readFile(config, 'utf8')) as {
+      coordination: { cluster: { bind_addr: string } }
+    }
+    return Number(new URL(`tcp://${coordination.cluster.bind_addr}`).port)
+  } catch {
+    return undefined
+  }
 }
 
 /** The wanted port when it is free, else any. */

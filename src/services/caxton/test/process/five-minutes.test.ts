@@ -1,3 +1,6 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
 import test from 'ava'
 import { until } from '../support/commands.js'
 import { startDev } from '../support/dev.js'
@@ -21,4 +24,15 @@ test('the incident desk reads a log, and knows it still when its node is killed'
     /in 1200 lines.*A disk is full \(critical\)/s,
   )
   t.regex(await caxton('trace', '--conversation-id', 'log'), /detect +desk +inform .* ok/)
+})
+
+test('caxton dev starts again on the data of an earlier run', async (t) => {
+  const directory = await mkdtemp(path.join(tmpdir(), 'caxton-test-'))
+  const first = await startDev('--data-dir', directory)
+  await first.stop()
+
+  const second = await startDev('--data-dir', directory, '--no-sample')
+  t.teardown(() => second.stop().then(() => rm(directory, { recursive: true })))
+
+  t.regex(await second.caxton('ask', 'desk', 'what is broken?'), /read no log yet/)
 })
