@@ -12,8 +12,8 @@ test('while the gate is closed, keys and timer ids are refused, and what began t
   let isDown = true
   const seen = await node.deploy(
     'old',
-    `if (content === 'later') ctx.after(864e5, 'timer')
-     else if (!(await post('/pay', ctx.now + ' ' + Math.random())).ok) throw new Error('down')`,
+    `if (content === 'later') return ctx.after(864e5, 'timer')
+     if (!(await post('/pay', ctx.now + ' ' + Math.random())).ok) throw new Error('down')`,
     () => (isDown ? 503 : 'ok'),
   )
 
