@@ -1,3 +1,4 @@
+import { shellWord } from '../base/shell-word.js'
 import { formatBytes } from '../config/units.js'
 import { inPartitions, row, when } from './reason-row.js'
 
@@ -24,6 +25,10 @@ export const diskReasons = {
     sentence: ({ partition, value }, node) =>
       `The disk of ${node} is full, and its replica of ${partition} rejects writes: ${value}`,
     help: 'Free some space, but delete nothing in the data directory; writes resume automatically. `clustor log compact --partition PARTITION` removes log data that a snapshot covers.',
+    helpOf: ({ partition }, { partitions }) =>
+      partitions.some((each) => each.partition === partition && each.snapshotError !== null)
+        ? `The node cannot make room by itself, because its snapshot failed too. Enlarge the disk or free some space, but delete nothing in the data directory; writes resume automatically. Then \`clustor snapshot create --partition ${shellWord(partition)}\` compacts the log.`
+        : null,
   }),
   'disk-stalled': row({
     rank: 'fault',
@@ -45,7 +50,7 @@ export const diskReasons = {
     find: ({ disk, node }) =>
       disk === null ? [] : when(disk.freeBytes < disk.totalBytes / 10, node, disk),
     sentence: ({ freeBytes, totalBytes }, node) =>
-      `The disk of ${node} is ${Math.floor(100 - (100 * freeBytes) / totalBytes)} % full: ${formatBytes(Math.floor(freeBytes / mib) * mib)} are free`,
+      `The disk of ${node} is ${Math.floor(100 - (100 * freeBytes) / totalBytes)} % full: ${freeBytes < mib ? 'less than 1 MiB is' : `${formatBytes(Math.floor(freeBytes / mib) * mib)} are`} free`,
     help: 'Free some space before writes are refused. `clustor log compact` removes log data that a snapshot covers.',
   }),
   'disk-slow': row({

@@ -6,6 +6,9 @@ import { row, when } from './reason-row.js'
 const flagsOf = ({ node, partition }: OverrideFacts): string =>
   (node === null ? '' : ` --node ${node}`) + (partition === null ? '' : ` --partition ${partition}`)
 
+export const clearCommand = (override: OverrideFacts): string =>
+  `clustor override clear ${override.name}${flagsOf(override)}`
+
 const endOf = ({ untilMs }: OverrideFacts): string =>
   untilMs === null ? 'that node restarts' : new Date(untilMs).toISOString()
 
@@ -35,7 +38,6 @@ export const overrideReasons = {
     sentence: (override) =>
       `${override.name} is overridden to ${formatOverrideValue(override.name, override.value)} ${describeScope(override)} until ${endOf(override)}, by ${override.author}: ${override.reason}`,
     help: '`clustor override list` shows all overrides, and `clustor override clear` ends one.',
-    helpOf: (override) =>
-      `To end it now: \`clustor override clear ${override.name}${flagsOf(override)}\`.`,
+    helpOf: (override) => `To end it now: \`${clearCommand(override)}\`.`,
   }),
 }

@@ -96,6 +96,7 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     isOneOf(other, leaderless),
   'node-unreachable': (cause, other) => cutOff(cause, other) || isOneOf(other, leaderless),
   'no-leader': repeats,
+  'snapshots-paused': (cause, other) => repeats(cause, other) && cause.help === other.help,
   'control-plane-silent': (cause, other) =>
     isOneOf(other, cause.code, 'strict-fallback', 'control-plane-expired'),
 } satisfies Partial<Record<ReasonCode, Rule>>

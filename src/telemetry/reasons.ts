@@ -8,7 +8,7 @@ import { diskReasons } from './disk-reasons.js'
 import type { Reason } from './explanations.js'
 import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
 import { nodeReasons } from './node-reasons.js'
-import { overrideReasons } from './override-reasons.js'
+import { clearCommand, overrideReasons } from './override-reasons.js'
 import { peerReasons } from './peer-reasons.js'
 import { inPartitions, row, when } from './reason-row.js'
 import type { ReasonRow } from './reason-row.js'
@@ -116,7 +116,7 @@ export const reasonTable = {
     errors: ['ERR_TIMEOUT'],
     find: ({ slowWrites }) =>
       slowWrites.map((evidence) => ({ subject: evidence.partition, evidence })),
-    sentence: slowSentence,
+    sentence: (write) => `${slowSentence(write)}; other recent writes were slow too`,
     help: 'Check the disk, network and load of that node. `clustor status --partition PARTITION` shows which replica lags, and the metric `clustor_proposal_stage_ms` which stage is slow.',
     helpOf: ({ stage }) =>
       stage === 'apply'
@@ -191,7 +191,17 @@ export const reasonTable = {
     find: inPartitions(({ snapshotsPaused }) => snapshotsPaused),
     sentence: ({ partition, value }, node) =>
       `Snapshots of ${partition} are paused on ${node}, so its log keeps growing: ${value}`,
-    help: 'Enable them at `/admin/snapshot-throttle`, or take one with `clustor snapshot create --partition PARTITION`.',
+    help: 'Clear the override that `clustor override list` shows, or take a snapshot with `clustor snapshot create --partition PARTITION`.',
+    helpOf: ({ partition, value }, { overrides = [] }) => {
+      const override = overrides.find(
+        (each) =>
+          each.name === 'snapshots' &&
+          each.value === 'paused' &&
+          each.reason === value &&
+          [null, partition].includes(each.partition),
+      )
+      return override === undefined ? null : `To resume them: \`${clearCommand(override)}\`.`
+    },
   }),
   'backup-failed': row({
     meaning:

@@ -215,7 +215,7 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
         },
       ],
     },
-    'A write to orders took 412 ms, including 398 ms waiting for the disk of n2.',
+    'A write to orders took 412 ms, including 398 ms waiting for the disk of n2; other recent writes were slow too.',
   ],
   overloaded: [
     { refusedWrites: [{ ...refused, reason: 'WALDevice', tenant: null }] },
@@ -368,6 +368,29 @@ test("remedies suggest a program's own commands, but not to force _control", (t)
   t.regex(
     helpOf('partition-repairing', { site, repairing: [control] }),
     /recover force \S+_control/,
+  )
+})
+
+test('a full disk is not told to compact when no snapshot fits', (t) => {
+  const stuck = orders({ diskFull: 'no space', snapshotError: 'no space' })
+
+  t.regex(helpOf('disk-full', {}), /`clustor log compact/)
+  t.regex(
+    helpOf('disk-full', stuck),
+    /^The node cannot make room by itself.*`clustor snapshot create --partition orders`/,
+  )
+})
+
+test('the remedy for paused snapshots clears the override that paused them', (t) => {
+  const paused = { name: 'snapshots', value: 'paused', author: 'ann', reason: 'a sale', untilMs: 0 }
+  const overrides = [
+    { ...paused, node: null, partition: 'stock' },
+    { ...paused, node: 'n1', partition: 'orders' },
+  ]
+
+  t.regex(
+    helpOf('snapshots-paused', { overrides }),
+    /`clustor override clear snapshots --node n1 --partition orders`/,
   )
 })
 
