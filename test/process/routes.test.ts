@@ -22,6 +22,13 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['POST /v1/partitions/{partition}:compact', '/v1/partitions/default:compact'],
   ['POST /v1/partitions/{partition}:verify-snapshots', '/v1/partitions/default:verify-snapshots'],
   ['POST /v1/partitions/{partition}:backup', '/v1/partitions/default:backup'],
+  ['POST /v1/partitions/{partition}:compare', '/v1/partitions/default:compare'],
+  [
+    'POST /v1/overrides',
+    '/v1/overrides',
+    { name: 'logLevel', value: 'warn', forMs: 600_000, reason: 'a test' },
+  ],
+  ['POST /v1/overrides/{name}:clear', '/v1/overrides/logLevel:clear'],
   ['DELETE /v1/repairs/aside', '/v1/repairs/aside'],
   ['POST /v1/nodes/{node}:drain', '/v1/nodes/n3:drain'],
   ['POST /v1/nodes/{node}:resume', '/v1/nodes/n3:resume'],
@@ -29,6 +36,7 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['POST /v1/roles', '/v1/roles', { name: 'spiffe://mesh/till', role: 'observer' }],
   ['DELETE /v1/roles/{name}', `/v1/roles/${encodeURIComponent('spiffe://mesh/till')}`],
   ['POST /v1/revocations', '/v1/revocations', { serial: '0A', untilMs: Date.now() + 60_000 }],
+  ['POST /v1/partitions/{partition}:rebuild', '/v1/partitions/default:rebuild'],
   ['POST /v1/partitions/{partition}:repair', '/v1/partitions/default:repair'],
   ['DELETE /v1/nodes/{node}', '/v1/nodes/n3'],
 ]
