@@ -4,7 +4,7 @@ import type { Picture } from './picture.js'
 export interface PageFacts {
   /** The headline: how it is. */
   readonly state: string
-  /** Behind it, what is not as it should be. */
+  /** A problem, shown after it. */
   readonly wrong?: string
   /** Or something quieter. */
   readonly note?: string

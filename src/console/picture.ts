@@ -48,7 +48,7 @@ export interface Picture {
   readonly ticks: readonly { readonly at: number; readonly label: string }[]
   readonly tracks: readonly Track[]
   readonly messages: readonly Message[]
-  /** Where it holds for good; null when it does not come so far. */
+  /** The commit point; null if it is not reached. */
   readonly line: { readonly at: number; readonly says: string } | null
 }
 

@@ -16,8 +16,8 @@ export function addSnapshot(program: Command, context: CommandContext): void {
     command.setOptionValueWithSource('timeout', workTimeoutMs, 'default')
     command.action((flags: ClientFlags) => run(flags, context))
   }
-  add('create', 'take a snapshot and compact the log on every node', create)
-  add('list', 'list the snapshots of all nodes, newest first', list)
+  add('create', 'take a snapshot and compact the log on each endpoint', create)
+  add('list', 'list the snapshots of each endpoint, newest first', list)
   add('verify', 'check every byte; exit code 1 if one is corrupt or replicas differ', verify)
 }
 

@@ -36,7 +36,7 @@ export interface ForceOptions extends Pick<InspectOptions, 'keys'> {
 const skippedIndexesMax = 10_000_000
 const entriesPerWriteMax = 65_536
 
-/** Makes a replica that is not running the only voter of its partition, in a new epoch, after a majority is lost for good. Everything
+/** Makes a replica that is not running the only voter of its partition, in a new epoch, after a majority is permanently lost. Everything
  *  in its log counts as committed from then on. One write of the log does it: a crash leaves the old state or the new one.
  *  With `lastIndexBefore` more writes may follow; after a crash among them the replica is in the new epoch, and another call completes it.
  *

@@ -44,7 +44,7 @@ function defineCommand(): Command {
         await client.activate(name)
         console.log(`${name} version ${version} is in force, after version ${inForce}`)
       } else {
-        console.log(`${name} version ${version} waits; version ${inForce} is in force`)
+        console.log(`${name} version ${version} is staged; version ${inForce} is in force`)
         console.log(`  ceptra activate ${name}`)
       }
     },
@@ -73,7 +73,7 @@ function abortCommand(): Command {
     .argument('<name>', 'the name of the bundle')
   return withServer(command).action(async (name: string, options: ServerOptions) => {
     await clientOf(options).post('/v1/abort', name)
-    console.log(`no version of ${name} waits any more`)
+    console.log(`no version of ${name} is staged`)
   })
 }
 

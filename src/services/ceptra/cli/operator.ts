@@ -52,7 +52,7 @@ function printPartition(partition: NodeState['partitions'][number]): void {
   }
   for (const { name: bundle, version, live } of partition.staged) {
     console.log(
-      `    ${bundle} version ${version} waits: ${live ? 'ready to activate' : 'reads the log'}`,
+      `    ${bundle} version ${version} is staged: ${live ? 'ready to activate' : 'replaying the log'}`,
     )
   }
   for (const line of describeSinks(partition)) console.log(`    ${line}`)

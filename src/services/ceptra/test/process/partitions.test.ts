@@ -32,7 +32,7 @@ test('partitions with different leaders take one request, and one barrier change
     await cluster.must('n3', 'ceptra backtest new.yaml'),
     /30 events: 2 alerts stay, 0 go, 2 come/,
   )
-  t.regex(await cluster.must('n3', 'ceptra define new.yaml'), /version 2 waits/)
+  t.regex(await cluster.must('n3', 'ceptra define new.yaml'), /version 2 is staged/)
   const warmups = () => client.get<{ shadow_apply_state: string }[]>('/warmup')
   await eventually(
     async () =>
