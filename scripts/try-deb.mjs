@@ -100,7 +100,9 @@ async function comesTrue(look) {
 }
 
 function run(program, ...words) {
-  const { status, stdout, stderr, error } = spawnSync(program, words, { encoding: 'utf8' })
+  // The file list of a package exceeds the default limit of 1 MiB.
+  const options = { encoding: 'utf8', maxBuffer: Infinity }
+  const { status, stdout, stderr, error } = spawnSync(program, words, options)
   if (status === 0) return stdout.trim()
   throw error ?? new Error(`${program} ${words.join(' ')} ended with ${status}: ${stdout}${stderr}`)
 }
