@@ -26,7 +26,9 @@ export async function until<Value>(
       cause = error
     }
     if (performance.now() >= endMs) {
-      throw new ClustorError('ERR_TIMEOUT', `waited ${timeoutMs} ms for ${what}`, { cause })
+      // Not every test runner prints the cause of an error.
+      const last = cause instanceof Error ? `; its last error: ${cause.message}` : ''
+      throw new ClustorError('ERR_TIMEOUT', `waited ${timeoutMs} ms for ${what}${last}`, { cause })
     }
     await pause(pauseMs)
   }

@@ -5,7 +5,7 @@ import type { ExecutionContext } from 'ava'
 import { missingFrom } from '../house/project.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { Build } from './build.js'
-import { fixturePath, recordedList, releases, releasesWith, unpack } from './fixtures.js'
+import { fixturePath, recordedList, releasesWith, unpack } from './fixtures.js'
 import { listRoutes } from './lists.js'
 import { Site } from './scenario.js'
 import type { Expected, Scenario, Source } from './scenario.js'
@@ -16,7 +16,7 @@ export async function openFixture(
   release: string,
   name: string,
 ): Promise<{ site: Site; expected: unknown }> {
-  const site = new Site(new Build(), temporaryDirectory(t), releases.indexOf(release))
+  const site = new Site(new Build(), temporaryDirectory(t), release)
   t.teardown(async () => {
     await site.stop('SIGKILL')
     if (!t.passed) t.log(site.log)

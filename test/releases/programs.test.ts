@@ -1,11 +1,17 @@
 import { pathToFileURL } from 'node:url'
 import test from 'ava'
 
-import type { NodeOptions } from '../../src/index.js'
-import { freePorts } from '../../src/testing.js'
+import type { MachineDefinition, NodeOptions } from '../../src/index.js'
+import { freePorts, TestCluster } from '../../src/testing.js'
 import { openFixture } from './declare.js'
 import { releases } from './fixtures.js'
 import { linkPackage, programs, runProgram } from './programs.js'
+
+type Stock = MachineDefinition<
+  unknown,
+  { move: (state: unknown, input: { item: string; pieces: number }) => unknown },
+  { all: (state: unknown) => unknown }
+>
 
 interface Inventory {
   readonly serve: (
@@ -25,8 +31,30 @@ for (const release of releases) {
   }
 }
 
+// From this release on, the inventory is a typed state machine, and its server has fixed ports.
+for (const release of releases.slice(releases.indexOf('f03d8f4b'))) {
+  test.serial(`the inventory's machine of ${release} runs unchanged on three nodes`, async (t) => {
+    const { site } = await openFixture(t, release, 'programs')
+    await linkPackage(site)
+    const module = pathToFileURL(site.path('inventory/dist/stock.js')).href
+    const { stock } = (await import(module)) as { stock: Stock }
+    const cluster = await TestCluster.start({
+      machines: { stock },
+      parentDirectory: site.directory,
+    })
+    t.teardown(() => cluster.remove())
+    const replicas = await Promise.all(
+      cluster.names.map((name) => cluster.node(name).replicate('inventory', stock)),
+    )
+
+    for (const { commands } of replicas) await commands.move({ item: 'apples', pieces: 2 })
+
+    t.deepEqual(await replicas[0]!.queries.all(), { apples: 6 })
+  })
+}
+
 // The first release had no inventory example.
-for (const release of releases.slice(1)) {
+for (const release of releases.slice(1, releases.indexOf('f03d8f4b'))) {
   test.serial(`the inventory service of ${release} runs unchanged on three nodes`, async (t) => {
     const { site } = await openFixture(t, release, 'programs')
     await linkPackage(site)

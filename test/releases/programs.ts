@@ -7,8 +7,8 @@ import type { Site } from './scenario.js'
 /** Copies the example programs of a build into a site. */
 export async function copyPrograms({ build, directory }: Site): Promise<void> {
   await cp(path.join(build.root, 'docs/examples'), directory, { recursive: true })
-  if (!build.has('examples/inventory/service.ts')) return
   for (const file of ['package.json', 'dist/main.js', 'dist/service.js', 'dist/stock.js']) {
+    if (!build.has(`examples/inventory/${file}`)) continue
     await cp(
       path.join(build.root, 'examples/inventory', file),
       path.join(directory, 'inventory', file),

@@ -17,6 +17,7 @@ import { ceptraScenario } from './scenarios/ceptra.js'
 import { clusterScenario } from './scenarios/cluster.js'
 import { cratonScenario } from './scenarios/craton.js'
 import { logScenario } from './scenarios/log.js'
+import { machinesScenario } from './scenarios/machines.js'
 
 const [release = '', checkout, ...parts] = process.argv.slice(2)
 if (checkout === undefined || !releases.includes(release)) {
@@ -33,7 +34,8 @@ if (isWanted('lists')) {
   await writeList('flags.txt', await listFlags(build))
 }
 if (isWanted('programs')) await recordPrograms()
-for (const each of [logScenario, clusterScenario, cratonScenario, ceptraScenario, caxtonScenario]) {
+const engineScenarios = [logScenario, clusterScenario, machinesScenario]
+for (const each of [...engineScenarios, cratonScenario, ceptraScenario, caxtonScenario]) {
   if (isWanted(each.name) && each.isIn(build)) await recordScenario(each)
 }
 
@@ -91,7 +93,7 @@ async function writeList(name: string, lines: readonly string[]): Promise<void> 
 
 async function withSite<Result>(use: (site: Site) => Promise<Result>): Promise<Result> {
   const directory = await mkdtemp(path.join(directoryOnDisk(), 'clustor-release-'))
-  const site = new Site(build, directory, releases.indexOf(release))
+  const site = new Site(build, directory, release)
   try {
     return await use(site)
   } catch (error) {

@@ -2,6 +2,7 @@ import path from 'node:path'
 
 import type { TestProcess } from '../../src/testing.js'
 import type { Build, Environment } from './build.js'
+import { releases } from './fixtures.js'
 import { spyingOnRoutes } from './lists.js'
 
 /** A directory with the data of a scenario, and the build that runs on it. */
@@ -10,13 +11,15 @@ export class Site {
   readonly directory: string
   /** A loopback address of this release alone. Members' addresses are stored in the data, so ports cannot be drawn. */
   readonly host: string
+  readonly #releaseNumber: number
   readonly #servers: TestProcess[] = []
 
-  /** @param releaseNumber the position of the release in releases.json. */
-  constructor(build: Build, directory: string, releaseNumber: number) {
+  /** @param release the one that writes the data, as releases.json names it. */
+  constructor(build: Build, directory: string, release: string) {
     this.build = build
     this.directory = directory
-    this.host = `127.0.79.${releaseNumber + 1}`
+    this.#releaseNumber = releases.indexOf(release)
+    this.host = `127.0.79.${this.#releaseNumber + 1}`
   }
 
   /** Where its servers list their routes. */
@@ -27,6 +30,12 @@ export class Site {
   /** What its servers have written to standard error. */
   get log(): string {
     return this.#servers.map(({ stderr }) => stderr).join('')
+  }
+
+  /** Whether the data is from this release or a later one. */
+  isSince(release: string): boolean {
+    if (!releases.includes(release)) throw new Error(`${release} is not in releases.json`)
+    return this.#releaseNumber >= releases.indexOf(release)
   }
 
   path(name: string): string {
@@ -43,7 +52,9 @@ export class Site {
 
   /** Starts a server, which runs until `stop`. */
   serve(line: string, env: Environment = {}): TestProcess {
-    const place = { cwd: this.directory, env: { ...spyingOnRoutes(this.routesFile), ...env } }
+    const spying = spyingOnRoutes(this.routesFile)
+    const NODE_OPTIONS = [spying['NODE_OPTIONS'], env['NODE_OPTIONS']].join(' ')
+    const place = { cwd: this.directory, env: { ...spying, ...env, NODE_OPTIONS } }
     const server = this.build.start(line, place)
     this.#servers.push(server)
     return server

@@ -4,6 +4,11 @@ import path from 'node:path'
 import { until } from '../../../src/testing.js'
 import type { Scenario, Site } from '../scenario.js'
 
+interface Instance {
+  readonly state: unknown
+  readonly next_timers: readonly { readonly id: string }[]
+}
+
 const caxton = (site: Site, words: string): Promise<string> =>
   site.run(`caxton ${words}`, { CAXTON_SERVER: `http://${site.host}:7440` })
 const examples = ['incident-desk', 'echo/echo.wasm', 'word-count/count.wasm']
@@ -13,8 +18,16 @@ const notes = `export default (message, ctx) => {
   return kept.join()
 }
 `
+const cart = `export default ({ content }, ctx) => {
+  ctx.state.set('items', [...(ctx.state.get('items') ?? []), content])
+  ctx.after(20 * 365 * 86_400_000, 'expired', { id: 'expiry' })
+  return \`\${ctx.key} \${content} \${Math.random()}\`
+}
+`
+const hasKeys = (site: Site): boolean => site.isSince('f03d8f4b')
 
-/** One caxton node that runs the release's examples, with the state of agents in a snapshot and in the log after it. */
+/** One caxton node that runs the release's examples, with the state of agents, keyed instances, timers and emergency orders
+ *  in a snapshot and in the log after it. */
 export const caxtonScenario: Scenario = {
   name: 'caxton',
   isIn: (build) => build.has('src/services/caxton'),
@@ -30,7 +43,18 @@ export const caxtonScenario: Scenario = {
     await caxton(site, 'send intake --demo')
     await caxton(site, 'ask notes early')
     await until(async () => (await caxton(site, 'ask desk status')).includes('1200 lines'))
+    if (hasKeys(site)) {
+      await writeFile(site.path('cart.js'), cart)
+      await caxton(site, 'agent deploy cart.js')
+      for (const key of ['ann', 'bob']) await addToCart(site, key, 'tea')
+      await caxton(site, 'emergency stop --all-agents')
+      await caxton(site, 'emergency resume')
+    }
     await site.run('clustor snapshot create --data-dir=data/raft --partition=caxton')
+    if (hasKeys(site)) {
+      for (const key of ['ann', 'cy']) await addToCart(site, key, 'milk')
+      await caxton(site, 'agent delete cart/bob')
+    }
     await caxton(site, 'ask notes late')
     const created = await caxton(site, 'backup create --destination backup --compress')
     await writeFile(site.path('backup-id'), /backup-\d[\w-]+/.exec(created)?.[0] ?? '')
@@ -59,11 +83,38 @@ export const caxtonScenario: Scenario = {
     notes: await until(() => caxton(site, 'ask notes list')),
     incidents: await caxton(site, 'ask desk status'),
     echo: await caxton(site, 'ask echo hello'),
+    ...(hasKeys(site) && { carts: await readCarts(site) }),
   }),
 
   async write(site) {
     for (const example of examples) await caxton(site, `agent deploy examples/${example}`)
     await caxton(site, 'ask count word')
     await caxton(site, 'ask notes new')
+    if (hasKeys(site)) await addToCart(site, 'ann', 'sugar')
   },
+}
+
+/** A repeated message gets its first reply, whose random number shows that the agent has not run again. */
+async function readCarts(site: Site): Promise<object> {
+  const replies = [await addToCart(site, 'ann', 'tea'), await addToCart(site, 'cy', 'milk')]
+  const { keys } = await call<{ keys: { key: string }[] }>(site, '/v1/agents/cart/keys')
+  const instances: object[] = []
+  for (const { key } of keys) {
+    const found = await call<Instance>(site, `/v1/agents/cart/keys/${key}`)
+    instances.push({ key, state: found.state, timers: found.next_timers.map(({ id }) => id) })
+  }
+  return { replies, instances }
+}
+
+async function addToCart(site: Site, key: string, item: string): Promise<unknown> {
+  const message = { receiver: `cart/${key}`, message_id: item, content: item }
+  return (await until(() => call<{ content: unknown }>(site, '/v1/ask', message))).content
+}
+
+async function call<Answer>(site: Site, route: string, body?: object): Promise<Answer> {
+  const headers = { 'content-type': 'application/json' }
+  const post = { method: 'POST', headers, body: JSON.stringify(body) }
+  const response = await fetch(`http://${site.host}:7440${route}`, body === undefined ? {} : post)
+  if (!response.ok) throw new Error(`${route}: HTTP ${response.status}: ${await response.text()}`)
+  return (await response.json()) as Answer
 }

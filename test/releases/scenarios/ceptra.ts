@@ -1,15 +1,52 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
-import { cp, readdir } from 'node:fs/promises'
+import { cp, readdir, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
 import path from 'node:path'
 
 import { until } from '../../../src/testing.js'
 import type { Scenario, Site, Source } from '../scenario.js'
 
+interface Alert {
+  readonly bundle: string
+  readonly labels: { readonly host: string }
+  readonly event: { readonly rule: string }
+}
+
 const urlOf = ({ host }: Site): string => `http://${host}:7430`
 const ceptra = (site: Site, words: string): Promise<string> =>
   site.run(`ceptra ${words}`, { CEPTRA_CONTROL_PLANE_URL: urlOf(site) })
+const hasLifecycle = (site: Site): boolean => site.isSince('f03d8f4b')
 
-/** One ceptra node with the release's example bundles: alerts, a setting, and windows in a snapshot and in the log after it. */
+/** Rules that keep state between events, and a sink. */
+const hostsBundle = (name: string, { host }: Site): string => `
+bundle: {name: ${name}, def_version: 1}
+workflow:
+  name: ${name}
+  phases:
+    - name: feed
+      type: source.events
+      options: {when: payload.type == "${name}", labels: {host: payload.host}, samples: {heat: payload.heat}}
+    - name: day
+      type: aggregate.promql
+      options: {queries: {heat: {expression: 'max by (host) (max_over_time(heat[1d]))'}}}
+    - name: judge
+      type: classify.cel
+      options:
+        bindings: {day: phase.day.metrics}
+        rules:
+          - {name: hot, when: 'day["heat"].value > 80', for: 10m, labels: {severity: critical}, emit: {channel: ${name}}}
+          - {name: silent, absent: 2h, by: [host], forget: 7d, emit: {channel: ${name}}}
+          - name: flapping
+            by: [host]
+            sequence: {within: 1d, steps: ['payload.heat == 1', 'payload.heat == 2']}
+            emit: {channel: ${name}}
+    - {name: pager, type: sink.http, options: {channel: ${name}, url: "http://${host}:7439/"}}
+`
+
+/** One ceptra node with the release's example bundles: alerts, a setting, windows, pending rules, a refused alert, a removed
+ *  bundle and a reset clock, in a snapshot and in the log after it. */
 export const ceptraScenario: Scenario = {
   name: 'ceptra',
   omitted: ['certificates'],
@@ -24,7 +61,13 @@ export const ceptraScenario: Scenario = {
     await ceptra(site, 'settings set dedup_window_ms=7200000')
     await sendQuakes(site, 'Taiwan', [0, 1, 2])
     await sendQuakes(site, 'Chile', [3])
+    if (hasLifecycle(site)) await beginAlerts(site)
     await site.run('clustor snapshot create --data-dir=data --partition=p0')
+    if (hasLifecycle(site)) {
+      await sendHeat(site, [['pending-late', 13, 90]])
+      await ceptra(site, 'remove retired')
+      await ceptra(site, 'reset-clock quakes')
+    }
     await sendQuakes(site, 'Chile', [4])
     await sendQuakes(site, 'Japan', [5, 6, 7])
     await site.run('clustor backup create --data-dir=data --partition=p0')
@@ -50,23 +93,75 @@ export const ceptraScenario: Scenario = {
   },
 
   async read(site, source) {
-    for (const name of await readdir(site.path('examples'))) {
-      await site.run(`ceptra check examples/${name}`)
-    }
     return {
       alerts: JSON.parse(await get(site, '/v1/events?limit=100')) as unknown,
       bundle: await get(site, '/v1/definitions/quakes'),
       settings: source === 'data' ? await releasedSettings(site) : null,
+      ...(hasLifecycle(site) && {
+        undelivered: JSON.parse(await get(site, '/v1/undelivered')) as unknown,
+        removedBundleStatus: (await fetch(`${urlOf(site)}/v1/definitions/retired`)).status,
+      }),
     }
   },
 
   /** The third earthquake in Chile fires only if the windows have kept the two before it. */
-  write: (site) => sendQuakes(site, 'Chile', [8]),
+  async write(site, source) {
+    for (const name of source === 'data' ? await readdir(site.path('examples')) : []) {
+      await site.run(`ceptra check examples/${name}`)
+    }
+    await sendQuakes(site, 'Chile', [8])
+    if (hasLifecycle(site)) await completeAlerts(site)
+  },
 }
 
-/** The settings without those that were added after the releases. */
+/** Leaves one alert firing and refused by its sink, one pending, and a sequence half matched. */
+async function beginAlerts(site: Site): Promise<void> {
+  const sink = createServer((_, response) => response.writeHead(400).end())
+  await once(sink.listen(7439, site.host), 'listening')
+  for (const name of ['hosts', 'retired']) {
+    await writeFile(site.path(`${name}.yaml`), hostsBundle(name, site))
+    await ceptra(site, `define ${name}.yaml`)
+  }
+  await sendHeat(site, [
+    ['firing', 0, 90],
+    ['firing', 11, 90],
+    ['pending', 12, 90],
+    ['flapping', 12, 1],
+  ])
+  await until(async () => (await get(site, '/v1/undelivered')).includes('firing'))
+  sink.close().closeAllConnections()
+}
+
+/** @throws unless the rules go on from the state that `create` left. */
+async function completeAlerts(site: Site): Promise<void> {
+  await sendHeat(site, [
+    ['flapping', 30, 2],
+    ['other', 140, 0],
+    ['other', 141, 0],
+  ])
+  const wanted = [
+    'hot firing',
+    'hot pending',
+    'hot pending-late',
+    'flapping flapping',
+    'silent firing',
+    'silent pending',
+    'silent pending-late',
+  ]
+  await until(async () => {
+    const { events } = JSON.parse(await get(site, '/v1/events?limit=100')) as { events: Alert[] }
+    const fired = events
+      .filter(({ bundle }) => bundle === 'hosts')
+      .map(({ event, labels }) => `${event.rule} ${labels.host}`)
+    assert.deepEqual(fired.toSorted(), wanted.toSorted())
+    return true
+  })
+}
+
+/** The settings without those that were added after the release. */
 async function releasedSettings(site: Site): Promise<unknown> {
   const text = await get(site, '/v1/settings')
+  if (hasLifecycle(site)) return JSON.parse(text)
   return JSON.parse(text, (name, value: unknown) =>
     name === 'state_bytes_max' ? undefined : value,
   )
@@ -82,7 +177,21 @@ async function issueCertificate(site: Site, source: Source): Promise<void> {
   await site.run(`clustor security issue --ca ${folder}/ca ${names} --out ${folder}/n1`)
 }
 
-async function sendQuakes(site: Site, region: string, minutes: readonly number[]): Promise<void> {
+function sendHeat(
+  site: Site,
+  readings: readonly [host: string, minute: number, heat: number][],
+): Promise<void> {
+  const events = readings.map(([host, minute, heat]) => ({
+    id: `${host}-${minute}`,
+    time: Date.UTC(2018, 1, 4, 13, minute),
+    type: 'hosts',
+    host,
+    heat,
+  }))
+  return append(site, events)
+}
+
+function sendQuakes(site: Site, region: string, minutes: readonly number[]): Promise<void> {
   const events = minutes.map((minute) => ({
     id: `${region}-${minute}`,
     time: Date.UTC(2018, 1, 4, 13, minute),
@@ -90,6 +199,10 @@ async function sendQuakes(site: Site, region: string, minutes: readonly number[]
     place: `off the coast, ${region}`,
     type: 'earthquake',
   }))
+  return append(site, events)
+}
+
+async function append(site: Site, events: readonly object[]): Promise<void> {
   const headers = { 'content-type': 'application/json' }
   const body = JSON.stringify(events)
   const response = await fetch(`${urlOf(site)}/append`, { method: 'POST', headers, body })

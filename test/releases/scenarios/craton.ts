@@ -4,11 +4,19 @@ import { until } from '../../../src/testing.js'
 import type { Scenario, Site } from '../scenario.js'
 
 const urlOf = ({ host }: Site): string => `http://${host}:7420`
+const admin = (site: Site, words: string): Promise<string> =>
+  site.run(`craton-admin -s ${urlOf(site)} ${words}`)
+const query = (site: Site, sql: string): Promise<unknown> =>
+  call(site, '/v1/tenants/1/sql', { sql })
 const migration = `CREATE TABLE carts (id text PRIMARY KEY, total int);
 CREATE RULE carts AS ON INSERT TO events WHERE NEW.type = 'Added' DO ALSO INSERT INTO carts
   VALUES (NEW.data->>'cart', (NEW.data->>'total')::int) ON CONFLICT (id) DO UPDATE SET total = excluded.total;`
+const ledgerMigration = `CREATE TABLE payments (number serial, id uuid DEFAULT gen_random_uuid(), at timestamptz DEFAULT now(), sum int CHECK (sum > 0));
+CREATE RULE payments AS ON INSERT TO events WHERE NEW.type = 'Paid' DO ALSO INSERT INTO payments (sum) VALUES ((NEW.data->>'sum')::int);`
+const hasRetention = (site: Site): boolean => site.isSince('f03d8f4b')
 
-/** One craton node: sealed and open segments, a migration, a snapshot of its Raft log, and both kinds of backup. */
+/** One craton node: sealed and open segments, migrations, erasures with retained data, a parked event, rewrapped keys,
+ *  a snapshot of its Raft log, and both kinds of backup. */
 export const cratonScenario: Scenario = {
   name: 'craton',
   // A tenant's SQL database takes 40 MB, and is rebuilt from the log.
@@ -19,8 +27,18 @@ export const cratonScenario: Scenario = {
     await this.start(site, 'data')
     await append(site, 'early')
     await writeFile(site.path('001_carts.sql'), migration)
-    await site.run(`craton-admin -s ${urlOf(site)} migrate --migration-file 001_carts.sql`)
+    await admin(site, 'migrate --migration-file 001_carts.sql')
+    if (hasRetention(site)) {
+      await writeFile(site.path('002_payments.sql'), ledgerMigration)
+      await admin(site, 'migrate --migration-file 002_payments.sql')
+      await payAndErase(site, 'ann')
+    }
     await site.run('clustor snapshot create --data-dir=data/wal --partition=craton')
+    if (hasRetention(site)) {
+      await payAndErase(site, 'bob')
+      await parkPayment(site)
+      await admin(site, 'keys rewrap')
+    }
     await append(site, 'late')
     await site.run('craton-backup stream --source data/log --destination backup --once')
     await site.run('craton-backup snapshot --data-dir data --output snapshot.tar.gz')
@@ -54,18 +72,18 @@ export const cratonScenario: Scenario = {
     }
     // A restore appends this event, with the time at which it ran.
     const events = page.events.filter(({ type }) => type !== 'craton.recovery')
-    const table = await call(site, '/v1/tenants/1/sql', { sql: 'SELECT * FROM carts ORDER BY id' })
-    await writeFile(
-      site.path('receipt'),
-      await site.run(`craton-admin -s ${urlOf(site)} receipt 5`),
-    )
+    const table = await query(site, 'SELECT * FROM carts ORDER BY id')
+    await writeFile(site.path('receipt'), await admin(site, 'receipt 5'))
     await site.run('craton-admin verify --receipt receipt')
-    return { events, table }
+    if (!hasRetention(site)) return { events, table }
+    const payments = await query(site, 'SELECT * FROM payments ORDER BY number')
+    const parked = await query(site, 'SELECT position, stream, reason FROM craton.parked_events')
+    return { events, table, payments, parked }
   },
 
-  /** Releases had no `_control`: finalizing adopts it. */
+  /** Early releases had no `_control`: finalizing adopts it. */
   async write(site) {
-    await site.run(`craton-admin -s ${urlOf(site)} cluster finalize`)
+    await admin(site, 'cluster finalize')
     await append(site, 'new')
   },
 }
@@ -77,6 +95,30 @@ async function append(site: Site, label: string): Promise<void> {
     data: { cart: `${label}-${at % 5}`, total: at },
   }))
   await call(site, '/v1/tenants/1/events', { events })
+}
+
+/** The sum outlives the erasure, and the note does not. */
+async function payAndErase(site: Site, subject: string): Promise<void> {
+  const data = { sum: 60, note: `from ${subject}` }
+  await call(site, '/v1/tenants/1/events', {
+    events: [{ subject, type: 'Paid', data, cratonretain: 'sum' }],
+  })
+  const url = `${urlOf(site)}/v1/tenants/1/streams/${subject}`
+  const { job } = (await (await fetch(url, { method: 'DELETE' })).json()) as { job: string }
+  await until(
+    async () => ((await call(site, `/v1/jobs/${job}`)) as { state: string }).state === 'done',
+  )
+}
+
+/** The first payment breaks the table's constraint; the second is applied once the first is parked. */
+async function parkPayment(site: Site): Promise<void> {
+  const events = [-1, 5].map((sum) => ({ subject: 'cy', type: 'Paid', data: { sum } }))
+  await call(site, '/v1/tenants/1/events', { events })
+  const page = await call(site, '/v1/tenants/1/events?stream=cy')
+  const [first] = (page as { events: { position: string }[] }).events
+  await until(() =>
+    admin(site, `projection park --projection payments --position ${String(first?.position)}`),
+  )
 }
 
 async function call(site: Site, route: string, body?: object): Promise<unknown> {
