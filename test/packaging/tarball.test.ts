@@ -102,7 +102,7 @@ test('the command answers', (t) => {
 
   const run = t.context.consumer.run('node', command, '--version')
 
-  t.is(run.output.trim(), '0.1.0')
+  t.is(run.output.trim(), '0.2.0')
 })
 
 test('the shipped declarations compile in a strict project', (t) => {
