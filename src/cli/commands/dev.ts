@@ -10,7 +10,7 @@ import type { EncryptionFlags } from '../encryption-flags.js'
 import { addEncryptionFlags, nodeFlagsOf, withKeys } from '../encryption-flags.js'
 import { exitCodes } from '../exit-codes.js'
 import { defaultEndpoints, readPositive } from '../flags.js'
-import { freeAddresses, wellKnownOrFreeAddresses } from '../dev/free-ports.js'
+import { addressesFrom, freeAddresses, wellKnownOrFreeAddresses } from '../dev/free-ports.js'
 import { LocalCluster } from '../dev/local-cluster.js'
 import type { NodeAddresses } from '../dev/local-cluster.js'
 import type { Output } from '../output.js'
@@ -18,6 +18,7 @@ import { runTour, sampleFile, tourFile } from '../dev/tour.js'
 
 interface DevFlags extends EncryptionFlags {
   readonly nodes: number
+  readonly port?: number
   readonly once?: true
   readonly data?: string
   readonly keep?: true
@@ -35,6 +36,11 @@ export function addDev(program: Command, context: CommandContext): void {
     .command('dev')
     .description('run a local cluster until Ctrl-C')
     .option('--nodes <count>', 'number of nodes', readPositive, 3)
+    .option(
+      '--port <port>',
+      'first of the ports to use (default: 26021, else free ones)',
+      readPositive,
+    )
     .option(
       '--once',
       'run a demo and exit: load data, kill the leader, verify that nothing is lost',
@@ -100,6 +106,12 @@ async function dev(flags: DevSettings, context: CommandContext): Promise<void> {
   }
 }
 
+function chooseAddresses({ port, once, nodes }: DevFlags): Promise<NodeAddresses[]> {
+  if (port !== undefined) return addressesFrom(port, nodes)
+  // The tour needs no fixed ports, and must not stumble over a cluster that runs already.
+  return once ? freeAddresses(nodes) : wellKnownOrFreeAddresses(nodes)
+}
+
 async function createCluster(
   directory: string,
   keep: boolean,
@@ -108,8 +120,7 @@ async function createCluster(
   failure: AbortController,
   remarks: NodeRemarks,
 ): Promise<LocalCluster> {
-  // The tour needs no fixed ports, and must not stumble over a cluster that runs already.
-  const addresses = await (flags.once ? freeAddresses : wellKnownOrFreeAddresses)(flags.nodes)
+  const addresses = await chooseAddresses(flags)
   const { missingAdminPackage } = await import('../../admin.js')
   const missing = await missingAdminPackage()
   if (missing !== null) output.note(`no admin listeners: ${missing.message}`)

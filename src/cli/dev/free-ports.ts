@@ -1,20 +1,28 @@
+import { ClustorError } from '../../base/errors.js'
 import { probePorts } from '../../service/probe-ports.js'
 import type { NodeAddresses } from './local-cluster.js'
 
 const host = '127.0.0.1'
 const firstNodePort = 26_021
-const firstClientPort = 26_031
-const firstAdminPort = 26_041
+/** The ports for nodes, clients and admin listeners begin this far apart. */
+const portsPerKind = 10
 
 /** Addresses for a local cluster: the well-known ports when all are free, so that commands need no `--endpoints`. */
 export async function wellKnownOrFreeAddresses(count: number): Promise<NodeAddresses[]> {
-  const wellKnown = Array.from({ length: count }, (_, position) => [
-    firstNodePort + position,
-    firstClientPort + position,
-    firstAdminPort + position,
-  ]).flat()
-  const ports = count <= 10 ? await probePorts(wellKnown).catch(() => null) : null
-  return ports === null ? freeAddresses(count) : toAddresses(count, ports)
+  return addressesFrom(firstNodePort, count).catch(() => freeAddresses(count))
+}
+
+/** Addresses in the pattern of the well-known ones, from another port on.
+ *  @throws ERR_INVALID_ARGUMENT if the pattern does not fit; the system's error if a port is taken. */
+export async function addressesFrom(firstPort: number, count: number): Promise<NodeAddresses[]> {
+  const ports = Array.from({ length: count }, (_, position) =>
+    [0, 1, 2].map((kind) => firstPort + kind * portsPerKind + position),
+  ).flat()
+  if (count > portsPerKind || ports.some((port) => port > 65_535)) {
+    const message = `--port takes at most ${portsPerKind} nodes, whose ports must stay below 65536`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message)
+  }
+  return toAddresses(count, await probePorts(ports))
 }
 
 /** Addresses that nobody listens on at the moment. */
