@@ -121,7 +121,7 @@ export const rooms = {
     importsFiles: ['src/transport/plain-connections.ts'],
     packages: ['commander', 'csv-parse', 'iconv-lite', 'string-width'],
   },
-  testing: { pure: false, imports: ['base', 'config', 'machine', 'node'] },
+  testing: { pure: false, imports: ['base', 'config', 'machine', 'client', 'node'] },
   cli: {
     pure: false,
     imports: ['base', 'config', 'public'],

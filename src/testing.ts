@@ -2,6 +2,12 @@
 export { checkMachine } from './testing/check-machine.js'
 export type { CheckedMachine } from './testing/check-machine.js'
 export { freePortRange, freePorts } from './testing/free-ports.js'
+export { ProcessCluster } from './testing/process-cluster.js'
+export type {
+  PreparedCluster,
+  ProcessClusterOptions,
+  TestOwner,
+} from './testing/process-cluster.js'
 export { TestCluster } from './testing/test-cluster.js'
 export type { TestClusterOptions } from './testing/test-cluster.js'
 export { TestProcess } from './testing/test-process.js'

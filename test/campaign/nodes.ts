@@ -3,9 +3,10 @@ import path from 'node:path'
 
 import type { Client } from '../../src/client.js'
 import type { PartitionStatus } from '../../src/replica/partition-status.js'
-import { TestProcess } from '../../src/testing.js'
+import { ProcessCluster, TestProcess } from '../../src/testing.js'
 import type { Ended } from '../../src/testing.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
+import { environmentOf } from '../cluster/command.js'
 import type { Build } from './build.js'
 import type { Journal } from './journal.js'
 import { deadlineMs, eventually, expect, Violation } from './violation.js'
@@ -36,9 +37,7 @@ const tuning = [
   '--shutdown-timeout-ms=1s',
 ]
 
-const env = Object.fromEntries(
-  Object.entries(process.env).filter(([name]) => !name.startsWith('CLUSTOR_')),
-)
+const env = environmentOf({})
 
 /** The `clustor start` processes of one seed, and the commands that run against them. */
 export class Nodes {
@@ -48,22 +47,30 @@ export class Nodes {
   readonly #build: Build
   readonly #journal: Journal
   readonly #settings = new Map<string, NodeSettings>()
-  readonly #processes = new Map<string, TestProcess>()
-  readonly #paused = new Set<string>()
+  readonly #processes: ProcessCluster
+  /** The nodes that were started and not stopped. */
+  readonly #wanted = new Set<string>()
   readonly #founders = new Map<string, NodeSettings>()
   #nodeCount = 0
   #clusterCount = 1
   #isClosed = false
 
-  constructor(build: Build, journal: Journal, directory: string, endpoints: readonly string[]) {
+  constructor(
+    build: Build,
+    journal: Journal,
+    processes: ProcessCluster,
+    endpoints: readonly string[],
+  ) {
     this.#build = build
     this.#journal = journal
-    this.directory = directory
+    this.#processes = processes
+    this.directory = processes.directory
     this.endpoints = endpoints
   }
 
   static async open(build: Build, journal: Journal, directory: string): Promise<Nodes> {
-    return new Nodes(build, journal, directory, await freeAddresses(endpointCount))
+    const processes = new ProcessCluster(await ProcessCluster.prepare({ directory, names: [] }))
+    return new Nodes(build, journal, processes, await freeAddresses(endpointCount))
   }
 
   /** The nodes that belong to the cluster or are about to, oldest first. */
@@ -73,7 +80,7 @@ export class Nodes {
 
   /** The nodes that are neither stopped nor paused. */
   get responsive(): string[] {
-    return this.names.filter((name) => this.#processes.has(name) && !this.#paused.has(name))
+    return this.names.filter((name) => this.#wanted.has(name) && this.#processes.isResponsive(name))
   }
 
   get cluster(): string {
@@ -123,8 +130,8 @@ export class Nodes {
     const flags = this.#flagsOf(name)
     this.#journal.write('operator', `start ${flags.join(' ')}`)
     const words = ['start', '--end-with-stdin', ...tuning, ...flags]
-    const started = TestProcess.start([...this.#build.command, ...words], { env })
-    this.#processes.set(name, started)
+    const started = this.#processes.launch(name, [...this.#build.command, ...words], { env })
+    this.#wanted.add(name)
     for (const stream of [started.child.stdout, started.child.stderr]) {
       stream?.on('data', (text: string) => {
         if (!this.#isClosed) this.#journal.write(name, text)
@@ -137,10 +144,9 @@ export class Nodes {
   }
 
   async stop(name: string, signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
-    const running = this.#processes.get(name)
-    if (running === undefined) return
+    if (!this.#wanted.delete(name)) return
+    const running = this.#processes.process(name)
     this.#journal.write('operator', `${signal} ${name}`)
-    this.#processes.delete(name)
     running.child.kill(signal)
     try {
       if (signal === 'SIGKILL') return
@@ -168,19 +174,18 @@ export class Nodes {
 
   pause(name: string): void {
     this.#journal.write('operator', `SIGSTOP ${name}`)
-    this.#paused.add(name)
-    this.#processes.get(name)?.child.kill('SIGSTOP')
+    this.#processes.signal(name, 'SIGSTOP')
   }
 
   resume(name: string): void {
     this.#journal.write('operator', `SIGCONT ${name}`)
-    this.#paused.delete(name)
-    this.#processes.get(name)?.child.kill('SIGCONT')
+    this.#processes.signal(name, 'SIGCONT')
   }
 
   /** @throws Violation if a node has exited without being stopped. */
   assertNoneExited(): void {
-    for (const [name, { isRunning, child, stderr }] of this.#processes) {
+    for (const name of this.#wanted) {
+      const { isRunning, child, stderr } = this.#processes.process(name)
       if (isRunning) continue
       const last = stderr.trim().split('\n').at(-1) ?? ''
       throw new Violation(`${name} exited with ${child.signalCode ?? child.exitCode}: ${last}`)
@@ -228,7 +233,7 @@ export class Nodes {
   /** Kills all nodes. The signals are sent before the call returns. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await Promise.all([...this.#processes.values()].map((each) => each.kill()))
+    await this.#processes.remove()
   }
 
   #endpointsOf(names: readonly string[]): string[] {

@@ -2,9 +2,9 @@ import { fork } from 'node:child_process'
 import type { Serializable } from 'node:child_process'
 
 import type { NodeOptions } from '../../src/index.js'
-import { Loopback } from '../../src/testing/loopback.js'
+import type { PreparedCluster } from '../../src/testing.js'
 import type { Hosts } from '../../src/testing/layout.js'
-import { Processes } from './processes.js'
+import { KeyValueNodes, patientElections } from './key-value-nodes.js'
 
 interface Plan {
   /** Nodes that found the cluster, `n1` and so on. Default: 3. */
@@ -18,7 +18,7 @@ interface Plan {
 }
 
 /** Programs that embed a node each, and have no control plane. */
-export class ClusterProcesses extends Processes {
+export class ClusterProcesses extends KeyValueNodes {
   readonly #options: Partial<NodeOptions>
   readonly #plan: Plan
 
@@ -29,8 +29,10 @@ export class ClusterProcesses extends Processes {
     given: Partial<Plan> = {},
   ): Promise<ClusterProcesses> {
     const plan = { founderCount: 3, joinerCount: 0, program: 'cluster-node.js', ...given }
-    const hosts = given.hosts ?? (await Loopback.open(plan.founderCount + plan.joinerCount))
-    const cluster = new ClusterProcesses(directory, options, { ...plan, hosts })
+    const length = plan.founderCount + plan.joinerCount
+    const names = Array.from({ length }, (_, at) => `n${at + 1}`)
+    const prepared = await ClusterProcesses.prepare({ ...given, directory, names })
+    const cluster = new ClusterProcesses(prepared, options, { hosts: prepared.ports, ...plan })
     const founders = cluster.names.slice(0, plan.founderCount)
     try {
       await Promise.all(founders.map((name) => cluster.startNode(name)))
@@ -41,10 +43,8 @@ export class ClusterProcesses extends Processes {
     }
   }
 
-  private constructor(directory: string, options: Partial<NodeOptions>, plan: Plan) {
-    const length = plan.founderCount + plan.joinerCount
-    const names = Array.from({ length }, (_, at) => `n${at + 1}`)
-    super(directory, names, plan.hosts)
+  private constructor(prepared: PreparedCluster, options: Partial<NodeOptions>, plan: Plan) {
+    super(prepared)
     this.#options = options
     this.#plan = plan
   }
@@ -90,6 +90,7 @@ export class ClusterProcesses extends Processes {
       members: Object.fromEntries(members),
       durability: 'group',
       segmentBytes: 4 * 1024 * 1024,
+      ...patientElections,
       ...this.#options,
     }
   }

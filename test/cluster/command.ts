@@ -4,13 +4,19 @@ import { existsSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { TestProcess } from '../../src/testing.js'
+import { freePortRange, TestProcess, until } from '../../src/testing.js'
 import type { Ended } from '../../src/testing.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
+import { runInProcess } from './in-process-command.js'
 
 const commandPath = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url))
 
 export type { Ended }
+
+/** Commands that start processes, read standard input, or list the benchmarks, which only the executable loads. */
+const wordsOfProcesses = new Set(
+  'start dev selftest lock elect shell - bench completion help --help -h'.split(' '),
+)
 
 export interface Surroundings {
   readonly cwd?: string
@@ -21,18 +27,29 @@ export interface Surroundings {
 
 /** Starts the command as a process of its own. */
 export function startCommand(words: readonly string[], around: Surroundings = {}): ChildProcess {
-  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('CLUSTOR_'))
   return spawn(process.execPath, [commandPath, ...words], {
-    env: { ...Object.fromEntries(inherited), ...around.environment },
+    env: environmentOf(around),
     cwd: around.cwd,
     uid: around.uid,
     stdio: ['pipe', 'pipe', 'pipe'],
   })
 }
 
-/** Runs the command to its end. */
+/** Runs the command to its end: in this process, unless it or its surroundings need one of their own. */
 export async function clustor(words: readonly string[], around: Surroundings = {}): Promise<Ended> {
+  const { environment = {}, ...others } = around
+  const needsProcess =
+    words.length === 0 ||
+    words.some((word) => wordsOfProcesses.has(word)) ||
+    Object.keys(others).length > 0 ||
+    Object.keys(environment).some((name) => !name.startsWith('CLUSTOR_'))
+  if (!needsProcess) return runInProcess(words, environmentOf(around))
   return ended(startCommand(words, around), around.input)
+}
+
+export function environmentOf({ environment }: Surroundings): NodeJS.ProcessEnv {
+  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('CLUSTOR_'))
+  return { ...Object.fromEntries(inherited), ...environment }
 }
 
 /** Waits for the end of a command and collects what it prints. */
@@ -69,7 +86,8 @@ export class DevCluster {
     words: readonly string[] = [],
     around: Surroundings = {},
   ): Promise<DevCluster> {
-    const started = new TestProcess(startCommand(['dev', '--json', ...words], around))
+    const port = `--port=${await freePortRange(30)}`
+    const started = new TestProcess(startCommand(['dev', '--json', port, ...words], around))
     const [line] = await started.printed()
     return new DevCluster(started, JSON.parse(line) as ReadyCluster)
   }
@@ -96,17 +114,9 @@ export class DevCluster {
   }
 }
 
-/** Resolves when none of the processes exists any more and the directory is gone.
- *  @throws when something is left after ten seconds. */
-export async function nothingLeft(ready: ReadyCluster): Promise<void> {
-  const pids = ready.nodes.map(({ pid }) => pid)
-  for (let attempt = 0; attempt < 200; attempt += 1) {
-    if (!existsSync(ready.directory) && !pids.some(isAlive)) return
-    await new Promise((resolve) => setTimeout(resolve, 50))
-  }
-  throw new Error(
-    `left behind: processes ${pids.filter(isAlive).join(', ')}; ${ready.directory} ${existsSync(ready.directory)}`,
-  )
+/** Resolves when none of the processes exists any more and the directory is gone. */
+export async function nothingLeft({ directory, nodes }: ReadyCluster): Promise<void> {
+  await until(() => !existsSync(directory) && !nodes.some(({ pid }) => isAlive(pid)))
 }
 
 function isAlive(pid: number): boolean {

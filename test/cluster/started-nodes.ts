@@ -1,40 +1,28 @@
 import type { ExecutionContext } from 'ava'
 
+import type { PartitionStatus } from '../../src/replica/partition-status.js'
 import { until } from '../../src/testing.js'
 import type { Client } from '../../src/client.js'
 import type { LogRepair } from '../../src/node/recovery/log-repairs.js'
-import { temporaryDirectory } from '../support/temporary-directory.js'
+import { directoryOnDisk } from '../support/temporary-directory.js'
 import { startCommand } from './command.js'
 import type { Surroundings } from './command.js'
-import { Loopback } from '../../src/testing/loopback.js'
-import { Processes } from './processes.js'
-import type { PartitionView } from './processes.js'
+import { KeyValueNodes, patientVariables } from './key-value-nodes.js'
 
 export const names = ['n1', 'n2', 'n3', 'n4'] as const
 export type Name = (typeof names)[number]
 export const rowCount = 50
 
 /** Nodes started with `clustor start`, each with the table of members that it is given. */
-export class StartedNodes extends Processes {
-  readonly #hosts: Loopback
-  readonly #flags: readonly string[]
+export class StartedNodes extends KeyValueNodes {
+  #flags: readonly string[] = []
 
   /** @param flags for `clustor start` of every node. */
   static async create(t: ExecutionContext, flags: readonly string[] = []): Promise<StartedNodes> {
-    const nodes = new StartedNodes(temporaryDirectory(t), await Loopback.open(names.length), flags)
-    t.teardown(() => nodes.killAll())
+    const options = { owner: t, names, parentDirectory: directoryOnDisk() }
+    const nodes = new StartedNodes(await StartedNodes.prepare(options))
+    nodes.#flags = flags
     return nodes
-  }
-
-  private constructor(directory: string, hosts: Loopback, flags: readonly string[]) {
-    super(directory, names, hosts)
-    this.#hosts = hosts
-    this.#flags = flags
-  }
-
-  /** The node listens at other ports when it is started next. */
-  move(name: Name): Promise<void> {
-    return this.#hosts.move(names.indexOf(name))
   }
 
   /** Resolves when the node takes part in its partitions.
@@ -44,7 +32,7 @@ export class StartedNodes extends Processes {
     name: Name,
     among: readonly Name[] | string,
     flags: readonly string[] = [],
-    around: Surroundings = {},
+    { environment }: Pick<Surroundings, 'environment'> = {},
   ): Promise<void> {
     const where =
       typeof among === 'string'
@@ -68,7 +56,7 @@ export class StartedNodes extends Processes {
         ...this.#flags,
         ...flags,
       ],
-      around,
+      { environment: { ...patientVariables, ...environment } },
     )
     await this.adopt(name, child).printed()
   }
@@ -76,14 +64,7 @@ export class StartedNodes extends Processes {
   /** Writes the rows, and waits until each of these nodes has them on disk: an acknowledgement needs only a majority. */
   async writeEverywhere(of: readonly string[]): Promise<void> {
     await this.ask(of, writeRows)
-    const statuses = await Promise.all(of.map((name) => until(() => this.status(name))))
-    const index = Math.max(...statuses.map(({ appliedIndex }) => appliedIndex))
-    for (const name of of) {
-      await until(async () => {
-        const { appliedIndex, durableIndex } = await this.status(name)
-        return Math.min(appliedIndex, durableIndex) >= index
-      })
-    }
+    await this.untilCaughtUp(of)
   }
 
   /** Resolves when a node that waits for its cluster can be reached. */
@@ -99,7 +80,7 @@ export class StartedNodes extends Processes {
   async untilReplaced(name: Name, before: number): Promise<void> {
     await until(async () => {
       const voters = (await this.status(name)).configuration.incoming
-      return voters.length === 3 && !voters.includes(before)
+      return voters.length === 3 && !voters.some((voter) => voter === before)
     })
   }
 
@@ -117,7 +98,7 @@ export class StartedNodes extends Processes {
   }
 
   /** Resolves when a node sees so many voters. */
-  untilVoters(name: Name, count: number): Promise<PartitionView> {
+  untilVoters(name: Name, count: number): Promise<PartitionStatus> {
     return until(async () => {
       const seen = await this.status(name)
       return seen.configuration.incoming.length === count && seen

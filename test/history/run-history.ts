@@ -40,6 +40,11 @@ export interface HistoryReport {
 const clientCount = 6
 
 const settings = {
+  // Faults last about a second, and are meant to cause elections.
+  electionTimeoutMsMin: 150,
+  electionTimeoutMsMax: 300,
+  heartbeatMs: 50,
+  tickMs: 10,
   segmentBytes: 1024 * 1024,
   // Restarted nodes take leases and watched changes from a snapshot.
   snapshotIntervalMs: 1_000,

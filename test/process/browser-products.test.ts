@@ -8,6 +8,7 @@ import test from 'ava'
 import type { Page } from 'playwright-core'
 import type { ExecutionContext } from 'ava'
 
+import { freePortRange } from '../../src/testing.js'
 import { packageRoot } from '../house/project.js'
 import { assertReadable, browserTest, go, headline } from '../support/browser.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
@@ -116,7 +117,15 @@ test('craton: where the API asks this machine for a key, the console gives no da
 })
 
 browserTest('ceptra: an alert with its evidence, and the replicas compared', async (t, page) => {
-  const address = await serve(t, 'ceptra', 'dev', '--nodes', '3', '--port', '19720')
+  const address = await serve(
+    t,
+    'ceptra',
+    'dev',
+    '--nodes',
+    '3',
+    '--port',
+    String(await freePortRange(212)),
+  )
   const server = `--server=${new URL(address).origin}`
   await run('ceptra', 'define', 'examples/quakes.yaml', server)
   await run('ceptra', 'load', quakes, server)
@@ -135,7 +144,15 @@ browserTest('ceptra: an alert with its evidence, and the replicas compared', asy
 browserTest(
   'ceptra: live values beside their limits, and the panes around the watermark',
   async (t, page) => {
-    const address = await serve(t, 'ceptra', 'dev', '--nodes', '1', '--port', '19720')
+    const address = await serve(
+      t,
+      'ceptra',
+      'dev',
+      '--nodes',
+      '1',
+      '--port',
+      String(await freePortRange(12)),
+    )
     const { origin } = new URL(address)
     await run('ceptra', 'define', 'examples/security_workflow.yaml', `--server=${origin}`)
     await page.goto(address)
@@ -171,7 +188,7 @@ browserTest(
 )
 
 browserTest('caxton: a conversation over time', async (t, page) => {
-  const address = await serve(t, 'caxton', 'dev', '--api-port', '19740')
+  const address = await serve(t, 'caxton', 'dev', '--api-port', String(await freePortRange(30)))
   await page.goto(address)
   await returnByKey(page, 'x')
   await page.getByRole('row', { name: /^intake .* 0\.0 0\.0$/ }).waitFor()

@@ -6,6 +6,7 @@ import type { Page } from 'playwright-core'
 import { Client } from '../../src/client.js'
 import type { StateMachine } from '../../src/index.js'
 import { createAuthority, issueCertificate } from '../../src/security.js'
+import { until } from '../../src/testing.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { LoopbackCluster, machines } from '../cluster/loopback-cluster.js'
 import {
@@ -17,7 +18,6 @@ import {
 } from '../support/browser.js'
 import { mountingTest } from '../support/mounting.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
-import { poll } from '../support/told.js'
 import { DevCluster } from '../cluster/command.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
@@ -111,7 +111,7 @@ browserTest(
     await headline(page, 'default accepts writes.')
 
     // A leadership that is too young is not handed over.
-    await poll(async () => {
+    await until(async () => {
       await (
         await cluster.leader()
       )
@@ -249,7 +249,7 @@ browserTest(
     const { cluster: administration } = cluster.node('n1')
     await administration.createPartition({ partition: 'pair', machine: 'key-value', replicas: 2 })
     await administration.freezePartition({ partition: 'default' })
-    const holders = await poll(async () => (await administration.partitions())[1]?.nodes)
+    const holders = await until(async () => (await administration.partitions())[1]?.nodes)
     const [from = '', to = ''] = [holders[0], cluster.names.find((name) => !holders.includes(name))]
     await open(page, cluster.node(from).admin?.addresses[0])
 

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import test from 'ava'
-import { DevCluster, nothingLeft } from '../cluster/command.js'
+import { clustor, DevCluster, nothingLeft } from '../cluster/command.js'
 
 test('a node that was started by hand counts as alive, and ends with the cluster', async (t) => {
   const cluster = await DevCluster.start()
@@ -23,4 +23,18 @@ test('a node that was started by hand counts as alive, and ends with the cluster
   t.is(exitCode, 0)
   t.deepEqual(await ended, [0, null])
   await nothingLeft(cluster.ready)
+})
+
+test('dev --port lays its ports out from the given one, and fails if one is taken', async (t) => {
+  const cluster = await DevCluster.start(['--nodes', '1'])
+  t.teardown(() => cluster.interrupt())
+  const { peer = '', client, admin = '' } = cluster.ready.nodes[0] ?? {}
+  const port = Number(peer.split(':')[1])
+
+  const second = await clustor(['dev', '--nodes', '1', '--port', String(port)])
+
+  t.is(client, `127.0.0.1:${port + 10}`)
+  t.true(admin.endsWith(`:${port + 20}`), admin)
+  t.is(second.code, 1)
+  t.regex(second.stderr, /EADDRINUSE/)
 })

@@ -1,12 +1,10 @@
 /** Drills in which a disk fails; see test/cluster/drill.ts. */
 import { rmSync, writeFileSync } from 'node:fs'
-import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 
 import { until } from '../../src/testing.js'
 import { commandsIn, Drill, three } from '../cluster/drill.js'
-import { rot } from '../cluster/rot.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { mountingTest } from '../support/mounting.js'
 
@@ -15,12 +13,11 @@ test('corrupt segment: the repair is reported until its command has removed the 
   await drill.start()
   await drill.write('rotting')
   await drill.write('later')
-  await drill.kill('n3', 'SIGTERM')
-  rot(path.join(drill.dataDir('n3'), 'default'), 'rotting7')
+  await drill.corrupt('n3', { default: 'rotting7' })
   await drill.start(['n3'])
 
   // Asked from elsewhere, so the command must carry the address.
-  const flags = `--endpoints ${drill.endpoints.join()}`
+  const flags = ['--endpoints', drill.endpoints.join()]
   const repaired = /^n3 found its replica of default corrupt and has repaired it/
   const { help } = await drill.firstReason('elsewhere', 'replica-replaced', repaired, flags)
 
@@ -58,7 +55,7 @@ mountingTest('full disk: its node is named, and resumes when there is space', as
 
 test('slow disk: its node is named after many fast writes, and is drained until the disk is repaired', async (t) => {
   const drill = await Drill.create(t)
-  const hold = drill.at('hold')
+  const hold = drill.path('hold')
   await Promise.all([
     drill.start(['n1', 'n3']),
     drill.start(['n2'], { CLUSTOR_TEST_HOLD_SYNCS: hold }),

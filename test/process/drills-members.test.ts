@@ -50,7 +50,7 @@ test('a removed node that returns says that it was removed, and its command lets
   await drill.run('n1', 'clustor nodes remove n3')
   await drill.kill('n3')
   await drill.write('meanwhile')
-  drill.launch('n3')
+  drill.launchNode('n3')
 
   const { help } = await drill.firstReason('n3', 'node-removed', /^n3 was removed from the cluster/)
 
@@ -65,7 +65,7 @@ test('a removed node that returns says that it was removed, and its command lets
 
 test('restore to a new cluster: a machine without data names the backup, and the printed commands serve it', async (t) => {
   const drill = await Drill.create(t)
-  for (const name of three) drill.configure(name, { backupTo: drill.at('backup') })
+  for (const name of three) drill.configure(name, { backupTo: drill.path('backup') })
   await drill.start()
   await drill.write('before')
   await drill.run('n1', 'clustor backup create')

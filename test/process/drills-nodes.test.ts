@@ -15,20 +15,20 @@ test('expired certificate: its node is named, and the renewal keeps its hosts', 
     name: string,
     validMs = 30 * 86_400_000,
   ): Promise<unknown> =>
-    issueCertificate(drill.at('ca'), drill.at(`${name}-identity`), {
+    issueCertificate(drill.path('ca'), drill.path(`${name}-identity`), {
       identity: { cluster: 'drill', kind, name, tenant: null },
       hosts,
       validMs,
     })
-  await createAuthority(drill.at('ca'), { cluster: 'drill', days: 90 })
+  await createAuthority(drill.path('ca'), { cluster: 'drill', days: 90 })
   await Promise.all([issue('client', 'app'), ...three.map((name) => issue('node', name))])
-  for (const name of three) drill.configure(name, { identity: drill.at(`${name}-identity`) })
-  drill.identity = drill.at('app-identity')
+  for (const name of three) drill.configure(name, { identity: drill.path(`${name}-identity`) })
+  drill.identity = drill.path('app-identity')
   await drill.start()
   await drill.write('before')
-  await drill.kill('n2', 'SIGTERM')
+  await drill.stop('n2')
   await issue('node', 'n2', -60_000)
-  drill.launch('n2')
+  drill.launchNode('n2')
 
   const afar = await drill.firstReason(
     'n1',
@@ -42,15 +42,15 @@ test('expired certificate: its node is named, and the renewal keeps its hosts', 
     /^The certificate of n2 has expired/,
   )
 
-  drill.variables['CA_DIR'] = drill.at('ca')
+  drill.variables['CA_DIR'] = drill.path('ca')
   await drill.run('n2', ...commandsIn(help))
   await drill.assertHealed()
   const namesNow = (): unknown =>
-    new X509Certificate(readFileSync(drill.at('n2-identity/cert.pem'))).subjectAltName
+    new X509Certificate(readFileSync(drill.path('n2-identity/cert.pem'))).subjectAltName
   t.is(namesNow(), 'URI:spiffe://drill/node/n2, DNS:n2.example, IP Address:127.0.0.1')
   await drill.run(
     'n2',
-    `clustor security issue --ca "$CA_DIR" --as node/n2 --out ${shellWord(drill.at('n2-identity'))}`,
+    `clustor security issue --ca "$CA_DIR" --as node/n2 --out ${shellWord(drill.path('n2-identity'))}`,
   )
   t.is(namesNow(), 'URI:spiffe://drill/node/n2, DNS:n2.example, IP Address:127.0.0.1')
 })
@@ -59,32 +59,32 @@ test('wrong key: the machine of the stopped node shows its last error, and the r
   const drill = await Drill.create(t)
   await drill.run(
     'n1',
-    ...['keys', 'other'].map((name) => `clustor keys create ${shellWord(drill.at(name))}`),
+    ...['keys', 'other'].map((name) => `clustor keys create ${shellWord(drill.path(name))}`),
   )
   for (const name of three) {
-    copyFileSync(drill.at('keys'), drill.at(`${name}.keys`))
-    drill.configure(name, { keysFile: drill.at(`${name}.keys`) })
+    copyFileSync(drill.path('keys'), drill.path(`${name}.keys`))
+    drill.configure(name, { keysFile: drill.path(`${name}.keys`) })
   }
   await drill.start()
   await drill.write('before')
   await drill.kill('n2', 'SIGTERM')
-  copyFileSync(drill.at('other'), drill.at('n2.keys'))
-  t.is(await drill.launch('n2').exited(), 1)
+  copyFileSync(drill.path('other'), drill.path('n2.keys'))
+  t.is(await drill.launchNode('n2').exited(), 1)
 
   const afar = await drill.firstReason('n1', 'node-unreachable', /cannot reach n2 at/)
   t.deepEqual(commandsIn(afar.help), ['clustor why'])
   const { help } = await drill.firstReason('n2', 'node-failed', /^n2 exited at .*ERR_KEY_WRONG/)
 
-  t.true(help.startsWith(`Replace ${drill.at('n2.keys')} with the cluster's key file`), help)
-  copyFileSync(drill.at('keys'), drill.at('n2.keys'))
+  t.true(help.startsWith(`Replace ${drill.path('n2.keys')} with the cluster's key file`), help)
+  copyFileSync(drill.path('keys'), drill.path('n2.keys'))
   await drill.startAsPrinted('n2', help)
   await drill.assertHealed()
-  t.false(existsSync(drill.at('n2/last-error.json')))
+  t.false(existsSync(drill.path('n2/last-error.json')))
 })
 
 test('clock jump: its node is named until the clock is right again', async (t) => {
   const drill = await Drill.create(t)
-  const step = drill.at('step')
+  const step = drill.path('step')
   const stepping = drill.preload(`import { existsSync } from 'node:fs'
     const { now } = Date
     Date.now = () => now() - (existsSync(${JSON.stringify(step)}) ? 3_600_000 : 0)`)

@@ -29,7 +29,7 @@ export interface Program {
   launch(place: Place): { readonly command: string[]; readonly env?: NodeJS.ProcessEnv }
 }
 
-export const node = (file: string): string[] => [process.execPath, path.join(packageRoot, file)]
+const node = (file: string): string[] => [process.execPath, path.join(packageRoot, file)]
 
 export const clustor: Program = {
   ...{ name: 'clustor', cluster: 'shop', node: 'n1', engineDirectory: '.', tlsPortCount: 2 },

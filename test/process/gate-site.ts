@@ -1,60 +1,52 @@
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, readFile } from 'node:fs/promises'
-import path from 'node:path'
 import tls from 'node:tls'
 import { promisify } from 'node:util'
 import type { ExecutionContext } from 'ava'
 import { createAuthority, filesIn, issueCertificate, parseIdentity } from '../../src/security.js'
 import { HttpClient } from '../../src/service.js'
-import { freePorts, TestProcess, until } from '../../src/testing.js'
-import { temporaryDirectory } from '../support/temporary-directory.js'
-import { node, roles } from './gate-programs.js'
+import { ProcessCluster, until } from '../../src/testing.js'
+import type { PreparedCluster, TestProcess } from '../../src/testing.js'
+import { clustor } from '../cluster/command.js'
+import { directoryOnDisk } from '../support/temporary-directory.js'
+import { roles } from './gate-programs.js'
 import type { Program, Role } from './gate-programs.js'
 
 /** One node of a program, its CA, and callers with certificates of that CA. */
-export class GateSite {
-  readonly directory: string
-  readonly ports: readonly number[]
+export class GateSite extends ProcessCluster {
+  readonly ports = [0, 1, 2, 3].map((offset) => this.port('data', offset))
   readonly #program: Program
   readonly #http = new HttpClient()
   readonly #issued = new Map<string, Promise<string>>()
-  #server: TestProcess | null = null
 
   static async create(t: ExecutionContext, program: Program): Promise<GateSite> {
-    const site = new GateSite(program, temporaryDirectory(t), await freePorts(4))
-    t.teardown(async () => {
-      if (!t.passed) t.log(site.#server?.stderr)
-      site.#http.close()
-      await site.#server?.kill()
-    })
+    // The node is named after its data directory.
+    const options = { owner: t, names: ['data'], parentDirectory: directoryOnDisk() }
+    const site = new GateSite(await GateSite.prepare(options), program)
+    t.teardown(() => site.#http.close())
     await createAuthority(site.path('ca'), { cluster: program.cluster, days: 2 })
     await site.renew()
     return site
   }
 
-  private constructor(program: Program, directory: string, ports: readonly number[]) {
+  private constructor(prepared: PreparedCluster, program: Program) {
+    super(prepared)
     this.#program = program
-    this.directory = directory
-    this.ports = ports
-  }
-
-  path(...parts: readonly string[]): string {
-    return path.join(this.directory, ...parts)
   }
 
   /** Starts the node, or restarts it. */
   async start(rules = 'auto', overrides: NodeJS.ProcessEnv = {}): Promise<TestProcess> {
-    await this.#server?.kill()
+    await this.kill('data')
     const { directory, ports } = this
     const files = filesIn(this.path('node'))
     const { command, env } = this.#program.launch({ directory, files, ports, rules })
     const options = { cwd: directory, env: { ...process.env, ...env, ...overrides } }
-    this.#server = TestProcess.start(command, options)
+    const server = this.launch('data', command, options)
     const serves = async (): Promise<boolean> =>
       Object.values(await this.access('admin/ann')).every((verdict) => verdict === 'ok')
     await until(serves, { timeoutMs: 60_000 })
-    return this.#server
+    return server
   }
 
   /** Issues the node's certificate. @returns its serial number. */
@@ -117,8 +109,7 @@ export class GateSite {
   /** Runs `clustor` against the node's data directory. @returns all that it printed. */
   async clustor(...words: readonly string[]): Promise<string> {
     const dataDir = this.path('data', this.#program.engineDirectory)
-    const command = [...node('dist/src/cli/main.js'), ...words, '--data-dir', dataDir]
-    const { stdout, stderr } = await TestProcess.run(command)
+    const { stdout, stderr } = await clustor([...words, '--data-dir', dataDir])
     return stdout + stderr
   }
 

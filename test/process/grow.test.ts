@@ -16,7 +16,7 @@ test('a node that has data grows to three by starting two more, and no row is lo
   await Promise.all([nodes.start('n2', names), nodes.start('n3', names)])
 
   const seen = await nodes.untilVoters('n2', 3)
-  t.is(seen.configuration.incoming[0], 1)
+  t.is(Number(seen.configuration.incoming[0]), 1)
   t.is(await nodes.ask(['n3'], countRows), rowCount)
   await nodes.kill('n1')
   t.is(await nodes.ask(['n2', 'n3'], countRows), rowCount)

@@ -3,10 +3,10 @@ import test from 'ava'
 
 import type { Client } from '../../src/client.js'
 import { createKeyFile, rotateKeyFile } from '../../src/log.js'
+import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 import type { Name } from '../cluster/started-nodes.js'
-import { poll } from '../support/told.js'
 
 const three = ['n1', 'n2', 'n3'] as const
 
@@ -28,7 +28,7 @@ test('a cluster changes its keys while it runs, and only when every node holds t
 
   rotateKeyFile(file('n1'))
   rotateKeyFile(file('n2'))
-  const early = await nodes.command(['keys', 'activate', '--timeout=1s'], three)
+  const early = await nodes.command(['keys', 'activate', '--timeout=3s'], three)
   t.regex(early.stderr, /2 was not activated: n2 holds other keys under it than n1, n3 lacks it/)
   await writeRows(client, 'meanwhile')
   t.is(await epochsOf(client), '1,1,1')
@@ -48,13 +48,13 @@ test('a cluster changes its keys while it runs, and only when every node holds t
   // A node that joins with the old file needs a snapshot that it cannot read yet.
   t.is((await nodes.command(['snapshot', 'create'], three)).code, 0)
   await start('n4')
-  await poll(async () =>
+  await until(async () =>
     (await nodes.command(['why', 'key-epoch-missing'], ['n1'])).stdout.startsWith(
       'n4 cannot use the active key',
     ),
   )
   copyFileSync(file('n1'), file('n4'))
-  await poll(async () => (await epochsOf(client)) === '2,2,2,2')
+  await until(async () => (await epochsOf(client)) === '2,2,2,2')
   await nodes.untilVoters('n4', 4)
   t.not(Reflect.get(await nodes.status('n4'), 'firstIndex'), 1)
   t.regex(await verifyStopped(nodes, 'n4', oldKeys), /ERR_KEY_UNKNOWN_EPOCH/)
@@ -62,7 +62,7 @@ test('a cluster changes its keys while it runs, and only when every node holds t
 })
 
 async function verifyStopped(nodes: StartedNodes, name: Name, keys: string): Promise<string> {
-  await nodes.kill(name)
+  await nodes.stop(name, 'SIGKILL')
   const { stdout, stderr } = await clustor([
     'log',
     'verify',

@@ -2,6 +2,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { Client } from '../../src/client.js'
+import { until } from '../../src/testing.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
 import { LinkNetwork } from '../cluster/network/link-network.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
@@ -68,16 +69,11 @@ async function connect(t: ExecutionContext, endpoints: readonly string[]): Promi
   return client
 }
 
-async function leaseHolder(cluster: ClusterProcesses): Promise<string> {
-  for (;;) {
-    for (const name of cluster.names) {
-      const client = await Client.connect({ endpoints: [cluster.endpoint(name)] })
-      const holds = await holdsLease(client)
-      await client.close()
-      if (holds) return name
-    }
-  }
-}
+const leaseHolder = (cluster: ClusterProcesses): Promise<string> =>
+  until(async () => {
+    const leader = await cluster.leader()
+    return (await cluster.ask([leader], holdsLease)) && leader
+  })
 
 async function holdsLease(client: Client): Promise<boolean> {
   const { role, leaseHeld } = await statusOf(client)
@@ -90,8 +86,4 @@ const statusOf = async (client: Client): Promise<SeenStatus> =>
 async function valueOf(client: Client): Promise<string> {
   const row = await client.keyValue('default').get('key', patient)
   return Buffer.from(row?.value ?? []).toString()
-}
-
-async function until(condition: () => Promise<boolean>): Promise<void> {
-  while (!(await condition()));
 }

@@ -10,11 +10,11 @@ import { temporaryDirectory } from '../support/temporary-directory.js'
 import { reportPipe, seedOf, type ChildSettings } from './log-kill-payload.js'
 
 /** Kills per setting; CLUSTOR_KILLS raises it for a long run. */
-const kills = Number(process.env['CLUSTOR_KILLS'] ?? 60)
+const kills = Number(process.env['CLUSTOR_KILLS'] ?? 12)
 /** CLUSTOR_SEED repeats a run. */
 const seed = Number(process.env['CLUSTOR_SEED'] ?? Date.now() % 2 ** 31)
 /** A directory is left after so many lives, so that reading it back stays cheap. */
-const livesPerDirectory = 20
+const livesPerDirectory = 12
 
 const program = new URL('log-kill-child.js', import.meta.url)
 

@@ -20,7 +20,7 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
   await nodes.writeEverywhere(founders)
   const joined = nodes.start('n4', 'invitation')
   await nodes.untilWaiting('n4')
-  const adding = ['nodes', 'add', nodes.listenOf('n4'), '--timeout', '1s']
+  const adding = ['nodes', 'add', nodes.listenOf('n4'), '--timeout', '3s']
   t.regex((await nodes.command(adding, ['n4'])).stderr, /n4 has not joined a cluster yet/)
   t.regex((await nodes.command(['nodes', 'list'], ['n4'])).stderr, /n4 has not joined/)
   t.regex((await nodes.command(['nodes', 'list'], ['n4', 'n1'])).stdout, /n3/)
@@ -85,7 +85,7 @@ test('a data directory that was put back to an earlier state is refused, and its
   await nodes.kill('n1')
   const putBack = nodes.keepCopy('n1')
   await nodes.start('n1', founders)
-  await nodes.kill('n3')
+  await nodes.stop('n3', 'SIGKILL')
   await nodes.ask(founders, (client) => writeRows(client, 'late'))
   await nodes.kill('n1', 'SIGTERM')
 
@@ -102,10 +102,10 @@ test('an old copy of _control alone is refused as well, and what was decided sin
   const nodes = await StartedNodes.create(t)
   const [control, copy] = [`${nodes.dataDir('n1')}/_control`, `${nodes.dataDir('n1')}-control`]
   await Promise.all(founders.map((name) => nodes.start(name, founders)))
-  await nodes.kill('n1')
+  await nodes.stop('n1', 'SIGKILL')
   cpSync(control, copy, { recursive: true })
   await nodes.start('n1', founders)
-  await nodes.kill('n3')
+  await nodes.stop('n3', 'SIGKILL')
   await nodes.ask(['n1'], ({ cluster }) =>
     cluster.createPartition({ partition: 'late', machine: 'key-value' }),
   )

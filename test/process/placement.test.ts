@@ -1,10 +1,10 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import type { PartitionRow } from '../../src/client.js'
+import { until } from '../../src/testing.js'
 import { StartedNodes } from '../cluster/started-nodes.js'
 import type { Name } from '../cluster/started-nodes.js'
 
@@ -50,8 +50,7 @@ test('a partition is on the nodes that were chosen, moves with its rows, and com
   t.is(chosen.length, 2)
   t.deepEqual([...((await rowOf('orders'))?.nodes ?? [])].sort(), [stays, to].sort())
   t.true(holds(nodes, to, 'orders'))
-  while (holds(nodes, from as Name, 'orders'))
-    await new Promise((resolve) => setTimeout(resolve, 50))
+  await until(() => !holds(nodes, from as Name, 'orders'))
   t.is(readdirSync(join(nodes.dataDir(from as Name), 'trash')).length, 1)
 
   const stale = nodes.ask(all, (client) =>
@@ -83,6 +82,7 @@ test('without a majority of _control partitions take writes, elect leaders and c
   if (first === undefined || second === undefined || third === undefined) return t.fail()
   await run('transfer', first, '--partition', 'orders')
 
+  await nodes.untilCaughtUp()
   await Promise.all([nodes.kill(spare), nodes.kill(first)])
 
   const rest = [second, third] as const
@@ -131,12 +131,11 @@ test('a node that leaves is replaced in its partitions by another one', async (t
 test('a partition that is created while a node is away gets its third copy when that is back', async (t) => {
   const nodes = await StartedNodes.create(t)
   await Promise.all(founders.map((name) => nodes.start(name, founders)))
-  await nodes.kill('n3')
+  await nodes.stop('n3', 'SIGKILL')
   await nodes.ask(['n1', 'n2'], async (client) => {
     await client.cluster.createPartition({ partition: 'orders', machine: 'key-value' })
     await client.keyValue('orders').put('a', 'one')
-    const status = () => client.status({ partition: 'orders' })
-    while (!(await status()).quiesced) await pause(50)
+    await until(async () => (await client.status({ partition: 'orders' })).quiesced)
   })
 
   await nodes.start('n3', founders)

@@ -7,12 +7,12 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import type { Client } from '../../src/client.js'
+import { until } from '../../src/testing.js'
 import { clustor, ended } from '../cluster/command.js'
 import { rot } from '../cluster/rot.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 import type { Name } from '../cluster/started-nodes.js'
 import { readProjectFile } from '../house/project.js'
-import { poll } from '../support/told.js'
 
 const three = ['n1', 'n2', 'n3'] as const
 const one = ['n1'] as const
@@ -44,7 +44,7 @@ const situations: Readonly<Record<string, Situation>> = {
     run: async (t, { nodes, follow }) => {
       await follow()
       await nodes.ask(three, writeRows)
-      await untilApplied(nodes, 'n3')
+      await nodes.untilCaughtUp()
       await follow()
       await nodes.untilRepaired('n3', 'default')
       t.true(hasDamaged(nodes, 'n3'))
@@ -64,7 +64,7 @@ const situations: Readonly<Record<string, Situation>> = {
   'Lost quorum': {
     members: three,
     run: async (t, { nodes, follow }) => {
-      await untilApplied(nodes, 'n1')
+      await nodes.untilCaughtUp()
       await Promise.all([nodes.kill('n2'), nodes.kill('n3')])
       t.regex(await follow(), /is the only voter.*n3 has left/s)
     },
@@ -72,11 +72,9 @@ const situations: Readonly<Record<string, Situation>> = {
   'WAL repair': {
     members: three,
     run: async (t, { nodes, follow }) => {
-      await untilApplied(nodes, 'n3')
-      await nodes.kill('n3', 'SIGTERM')
-      rot(join(nodes.dataDir('n3'), 'default'), 'k7')
+      await nodes.corrupt('n3', { default: 'k7' })
       t.regex(await follow(), /ERR_LOG_CORRUPT/)
-      await poll(async () =>
+      await until(async () =>
         (await nodes.command(['repair', '--json'], ['n3'])).stdout.includes('"done"'),
       )
       t.true(hasDamaged(nodes, 'n3'))
@@ -90,7 +88,7 @@ const situations: Readonly<Record<string, Situation>> = {
     run: async (t, { nodes, follow }) => {
       await nodes.ask(one, writeBulk)
       rot(join(nodes.dataDir('n1'), 'default'), 'bulk-0')
-      await poll(async () => (await nodes.status('n1')).role === 'stopped')
+      await until(async () => (await nodes.status('n1')).role === 'stopped')
       t.regex(await follow(), /default stopped on n1.*ERR_LOG_QUARANTINED/)
     },
   },
@@ -135,7 +133,7 @@ for (const [title, { members, flags, run }] of Object.entries(situations)) {
     const nodes = await StartedNodes.create(t)
     const blocks = [...(procedures.get(title) ?? [])]
     await Promise.all(members.map((name) => nodes.start(name, members, flags?.(nodes.directory))))
-    await nodes.ask(members, writeRows)
+    await nodes.writeEverywhere(members)
     const follow = async (...more: readonly string[]): Promise<string> => {
       const start = (name: Name): Promise<void> => nodes.start(name, members, more)
       let printed = ''
@@ -187,11 +185,6 @@ async function writeBulk(client: Client): Promise<void> {
     await store.put(`bulk-${at}`, randomBytes(300_000))
     await store.delete(`bulk-${at}`)
   }
-}
-
-async function untilApplied(nodes: StartedNodes, name: Name): Promise<void> {
-  const { lastIndex } = await nodes.status(await nodes.leader())
-  await poll(async () => (await nodes.status(name)).appliedIndex >= lastIndex)
 }
 
 const hasDamaged = (nodes: StartedNodes, name: Name): boolean =>

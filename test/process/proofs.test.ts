@@ -5,10 +5,11 @@ import type { ExecutionContext } from 'ava'
 
 import { Node } from '../../src/index.js'
 import type { NodeOptions } from '../../src/index.js'
+import { until } from '../../src/testing.js'
 import { ask } from '../admin/admin-client.js'
 import { clustor } from '../cluster/command.js'
 import { LoopbackCluster, machines, putCommand } from '../cluster/loopback-cluster.js'
-import { over, poll, told } from '../support/told.js'
+import { over, told } from '../support/told.js'
 
 const calm = { electionTimeoutMsMin: 600, electionTimeoutMsMax: 1_200, anchorWaitMs: 0 }
 const proven = { ...calm, machines, readGate: 'proven' } as const
@@ -50,7 +51,7 @@ for (const readGate of ['quorum', 'proven'] as const) {
     await cluster
       .node('n1')
       .cluster.createPartition({ partition: 'solo', machine: 'key-value', replicas: 1 })
-    const node = await poll(() =>
+    const node = await until(() =>
       cluster.names.map((name) => cluster.node(name)).find((each) => each.partition('solo')),
     )
     const solo = await node.whenOpen('solo')
@@ -71,7 +72,7 @@ for (const readGate of ['quorum', 'proven'] as const) {
       )
       t.is(await solo.read(() => 'served', { readGate: 'quorum' }), 'served')
     }
-    await poll(async () => (await get('/why/not-leader/solo')).json.strict_state === 'LocalOnly')
+    await until(async () => (await get('/why/not-leader/solo')).json.strict_state === 'LocalOnly')
     await told('strict-fallback', node)
     t.regex((await get('/metrics')).text, /^clustor_strict_fallback_state 1$/m)
 

@@ -6,9 +6,10 @@ import type { ExecutionContext } from 'ava'
 import { Client } from '../../src/client.js'
 import { Node } from '../../src/index.js'
 import type { NodeOptions, StateMachine } from '../../src/index.js'
+import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
 import { LoopbackCluster, machines, putCommand } from '../cluster/loopback-cluster.js'
-import { over, poll, told } from '../support/told.js'
+import { over, told } from '../support/told.js'
 
 const calm = {
   machines,
@@ -74,7 +75,7 @@ test('a node that is gone is told with its lag class, and with the move that wai
   await cluster.startAll({ ...calm, admissionMs: 0 })
   const { cluster: administration } = cluster.node('n1')
   await administration.createPartition({ partition: 'pair', machine: 'key-value', replicas: 2 })
-  const holders = await poll(async () => (await administration.partitions())[1]?.nodes)
+  const holders = await until(async () => (await administration.partitions())[1]?.nodes)
   const [from = '', to = ''] = [holders[0], cluster.names.find((name) => !holders.includes(name))]
   const nodes = holders.map((name) => cluster.node(name))
   await cluster.stop(to)
@@ -127,7 +128,7 @@ test('overload is told with its slowest stage and with what the PID loop does', 
   const load = setInterval(() => offer(100), 20)
   t.teardown(() => clearInterval(load))
 
-  await poll(async () =>
+  await until(async () =>
     /the state machine; the PID loop leaves \d\d % /.test(
       (await told('overloaded', node)).sentence,
     ),
@@ -149,7 +150,7 @@ test('a node tells of its options, tenants, state machine and event loop, and of
   for (const code of ['no-certificates', 'risky-options', 'tenant-over-rate', 'snapshot-failed'])
     await told(code, node)
 
-  await poll(async () => {
+  await until(async () => {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
     return (await node.why.reasons('event-loop-lag'))[0]
   })

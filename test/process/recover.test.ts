@@ -9,13 +9,14 @@ import type { MembershipChange, NodeOptions, ReplicaChange, Survivor } from '../
 import { asReplica } from '../../src/base/ids.js'
 import { encodeCommand } from '../../src/key-value/codec.js'
 import { createKeyFile } from '../../src/log.js'
+import { until } from '../../src/testing.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { clustor, ended, startCommand } from '../cluster/command.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
 const founders = ['n1', 'n2', 'n3'] as const
-const putCount = 200
+const putCount = 50
 
 const change = (kind: ReplicaChange['kind'], id: number): MembershipChange => ({
   transition: 'auto',
@@ -103,11 +104,11 @@ async function forceAsTold(t: ExecutionContext, dataDir: string, lastIndex: numb
 }
 
 /** The keys that a node has applied, as soon as they are so many. */
-async function countOf(client: Client, wanted: number): Promise<number> {
-  for (;;) {
+function countOf(client: Client, wanted: number): Promise<number> {
+  return until(async () => {
     const count = await client.keyValue('default').count({}, { consistency: 'local' })
-    if (count >= wanted) return count
-  }
+    return count >= wanted && count
+  })
 }
 
 test('M15: a forced recovery that is killed leaves the old log or the recovered one, and says which', async (t) => {

@@ -1,8 +1,7 @@
 import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
 import test from 'ava'
 
-import { rot } from '../cluster/rot.js'
+import { until } from '../../src/testing.js'
 import { countRows, rowCount, StartedNodes } from '../cluster/started-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
@@ -13,8 +12,8 @@ interface Report {
   readonly aside: readonly { readonly bytes: number }[]
 }
 
-async function untilDone(nodes: StartedNodes, node: string, partition: string): Promise<Report> {
-  for (;;) {
+function untilDone(nodes: StartedNodes, node: string, partition: string): Promise<Report> {
+  return until(async () => {
     const { stdout, stderr } = await nodes.command(['repair', '--json'], names)
     const reports = stdout
       .trim()
@@ -23,18 +22,15 @@ async function untilDone(nodes: StartedNodes, node: string, partition: string): 
     const found = reports.find((report) => report.node === node)
     if (found === undefined) throw new Error(stderr)
     const repair = found.repairs.find((each) => each.partition === partition)
-    if (repair?.state === 'done') return found
-    await new Promise((resolve) => setTimeout(resolve, 100))
-  }
+    return repair?.state === 'done' && found
+  })
 }
 
 test('S14: nodes whose logs rotted heal by themselves, and the command does it by hand', async (t) => {
   const nodes = await StartedNodes.create(t)
   await Promise.all(names.map((name) => nodes.start(name, names)))
   await nodes.writeEverywhere(names)
-  await nodes.kill('n3')
-  rot(join(nodes.dataDir('n3'), 'default'), 'k7')
-  rot(join(nodes.dataDir('n3'), '_control'), 'n1')
+  await nodes.corrupt('n3', { default: 'k7', _control: 'n1' })
 
   await nodes.start('n3', names)
 

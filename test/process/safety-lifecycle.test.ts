@@ -1,36 +1,41 @@
-// The same operations on every program. RELEASE_CHECKOUT names a compiled checkout of a release to upgrade from; without it,
-// the upgrade is a rolling restart of this build.
+// The same operations on every program, beginning with a cluster of the previous release.
 import test from 'ava'
 
 import { until } from '../../src/testing.js'
-import { Build } from '../releases/build.js'
+import type { Build } from '../releases/build.js'
+import { previousRelease } from '../releases/previous.js'
 import { currentBuild, ProgramCluster } from './lifecycle/cluster.js'
 import { caxton, ceptra, clustor, craton } from './lifecycle/programs.js'
 
-const release = process.env['RELEASE_CHECKOUT']
-const olderBuild = release === undefined ? currentBuild : new Build(release)
+const founders = ['n1', 'n2', 'n3']
+const release = previousRelease()
 
-async function restart(cluster: ProgramCluster, at: 0 | 1 | 2, build: Build): Promise<void> {
-  await cluster.stop(cluster.nodes[at], 'SIGTERM')
-  cluster.start(cluster.nodes[at], build)
+async function restart(cluster: ProgramCluster, name: string, build: Build): Promise<void> {
+  await cluster.stop(name)
+  cluster.start(name, build)
   await cluster.untilSettled()
+}
+
+/** Resolves when the founders report these versions. */
+async function untilVersions(cluster: ProgramCluster, ...builds: readonly Build[]): Promise<void> {
+  const rows = builds.map(({ version }, at) => `n${at + 1} +${version.replaceAll('.', '\\.')}\\b`)
+  await cluster.untilPrints('n1', 'upgrade status', new RegExp(rows.join('[^]*')))
 }
 
 /** One node goes back before the end, and another is killed during the finalize. */
 async function upgrade(cluster: ProgramCluster): Promise<void> {
-  const [n1, n2] = cluster.nodes
-  if (olderBuild !== currentBuild) {
-    await restart(cluster, 0, currentBuild)
-    await restart(cluster, 0, olderBuild)
-  }
-  for (const at of [0, 1, 2] as const) await restart(cluster, at, currentBuild)
-  const interrupted = cluster.clustor(n1, 'upgrade finalize --timeout 5s')
-  await Promise.race([interrupted, cluster.untilControlHasLog(n1)])
-  await cluster.stop(n1, 'SIGKILL')
+  await restart(cluster, 'n1', currentBuild)
+  await untilVersions(cluster, currentBuild, release, release)
+  await restart(cluster, 'n1', release)
+  for (const name of founders) await restart(cluster, name, currentBuild)
+  await untilVersions(cluster, currentBuild, currentBuild, currentBuild)
+  const interrupted = cluster.clustor('n1', 'upgrade finalize --timeout 5s')
+  await until(() => cluster.hasControlLog('n1'))
+  await cluster.kill('n1')
   await interrupted
-  cluster.start(n1)
+  cluster.start('n1')
   await cluster.untilSettled()
-  await cluster.untilPrints(n2, 'upgrade finalize', /^(the cluster uses|nothing to finalize)/)
+  await cluster.untilPrints('n2', 'upgrade finalize', /^(the cluster uses|nothing to finalize)/)
   await cluster.untilControlSettled()
 }
 
@@ -39,39 +44,39 @@ for (const program of [clustor, craton, ceptra, caxton]) {
     `${program.name} keeps every write through an upgrade, a join, a replacement and a forced recovery`,
     async (t) => {
       const cluster = await ProgramCluster.create(t, program)
-      const [n1, n2, n3, n4] = cluster.nodes
-      for (const node of [n1, n2, n3]) cluster.start(node, olderBuild)
+      for (const name of founders) cluster.start(name, release)
       await cluster.write()
       await cluster.untilSettled()
 
       await cluster.whileWriting(async () => {
         await upgrade(cluster)
-        await cluster.untilPrints(n1, 'upgrade status', /nothing is left to do/)
+        await cluster.untilPrints('n1', 'upgrade status', /nothing is left to do/)
 
-        cluster.start(n4)
+        cluster.start('n4')
         await cluster.untilSettled()
-        await cluster.untilPrints(n1, 'nodes list', /n1[^]*n2[^]*n3[^]*n4/)
-        t.like(await cluster.clustor(n1, 'nodes remove n4'), { code: 0 })
-        await cluster.stop(n4, 'SIGTERM')
+        await cluster.untilPrints('n1', 'nodes list', /n1[^]*n2[^]*n3[^]*n4/)
+        t.like(await cluster.clustor('n1', 'nodes remove n4'), { code: 0 })
+        await cluster.kill('n4', 'SIGTERM')
 
-        await cluster.loseDisk(n3)
-        await cluster.untilPrints(n1, 'why', /\bn3\b/)
-        cluster.start(n3)
+        await cluster.loseDisk('n3')
+        await cluster.untilPrints('n1', 'why', /\bn3\b/)
+        cluster.start('n3')
         await cluster.untilSettled()
         await cluster.untilControlSettled()
       })
       await cluster.untilSettled()
       t.deepEqual(await cluster.surplus(), [0, 0, 0])
 
-      await Promise.all([cluster.stop(n1, 'SIGKILL'), cluster.stop(n2, 'SIGKILL')])
-      await cluster.loseDisk(n3)
-      await cluster.force(n1)
+      await cluster.untilCaughtUp(['n1'])
+      await cluster.killAll()
+      cluster.wipe('n3')
+      await cluster.force('n1')
       await cluster.write()
-      for (const node of [n2, n3]) cluster.start(node)
+      for (const name of ['n2', 'n3']) cluster.start(name)
       await cluster.untilSettled()
       await cluster.untilControlSettled()
 
-      await cluster.stop(n1, 'SIGKILL')
+      await cluster.kill('n1')
       await cluster.write()
       await until(async () => (await cluster.surplus()).every((count) => count >= 0))
       t.deepEqual(await cluster.surplus(), [0, 0])

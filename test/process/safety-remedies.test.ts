@@ -1,10 +1,8 @@
-import { join } from 'node:path'
 import test from 'ava'
 
 import type { Reason } from '../../src/telemetry/explanations.js'
 import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
-import { rot } from '../cluster/rot.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 
 const names = ['n1', 'n2', 'n3'] as const
@@ -22,12 +20,8 @@ test('with two of three copies corrupt, why names the intact one, and its comman
   await Promise.all(names.map((name) => nodes.start(name, names)))
   await nodes.ask(names, (client) => writeRows(client, 'rotting'))
   await nodes.writeEverywhere(names)
-  const { lastIndex } = await nodes.status(await nodes.leader())
-  for (const name of names) {
-    await until(async () => (await nodes.status(name)).appliedIndex >= lastIndex)
-  }
   await Promise.all(names.map((name) => nodes.kill(name, 'SIGTERM')))
-  for (const name of ['n1', 'n2']) rot(join(nodes.dataDir(name), 'default'), 'rotting7')
+  for (const name of ['n1', 'n2']) await nodes.corrupt(name, { default: 'rotting7' })
   const starts = Promise.all(names.map((name) => nodes.start(name, names)))
 
   const [reason, ...others] = await untilTold(nodes, 'majority-damaged')

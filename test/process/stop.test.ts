@@ -30,7 +30,7 @@ test('a leader that is told to stop transfers its leadership, and no write fails
   })
   const elapsedMs = performance.now() - stoppedAtMs
 
-  t.is(successor.term, term + 1)
+  t.is(successor.term - term, 1)
   t.true(elapsedMs < electionTimeoutMs - 1_000, `a successor led after ${elapsedMs} ms`)
   await t.notThrowsAsync(Promise.all([writing, stopped]))
   t.is(await nodes.process(leader).exited(), 0)

@@ -4,6 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import type { Client } from '../../src/client.js'
+import { until } from '../../src/testing.js'
 import { clustor } from '../cluster/command.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
@@ -42,7 +43,7 @@ for (const when of ['runs', 'is down']) {
       await nodes.start('n1', ['n1'])
       await nodes.ask(['n1'], writeRows)
       await nodes.ask(['n1'], overwrite(20))
-      while (!existsSync(join(disk.directory, '.reserve'))) await pause(50)
+      await until(() => existsSync(join(disk.directory, '.reserve')))
       await nodes.ask(['n1'], overwrite(1))
 
       if (when === 'is down') await nodes.kill('n1')

@@ -8,13 +8,13 @@ import type { NodeOptions } from '../../src/node/node-options.js'
 import { forceRecovery } from '../../src/node/recovery/force-recovery.js'
 import { replaceLog } from '../../src/node/recovery/replaced-log.js'
 import { inspectSurvivor, mostAdvancedFirst } from '../../src/node/recovery/survivor.js'
+import { until } from '../../src/testing.js'
 import {
   LoopbackCluster,
   machines,
   partitionName,
   putCommand,
 } from '../cluster/loopback-cluster.js'
-import { eventually } from '../support/eventually.js'
 
 const small = { segmentBytes: 256 * 1024, payloadBytesMax: 64 * 1024, logKeepBytes: 0 }
 
@@ -35,7 +35,7 @@ const directoryOf = (cluster: LoopbackCluster, name: string): string =>
 /** Stops n3; the others write 2 MB and cut their logs. @returns the last entry. */
 async function leaveBehind(cluster: LoopbackCluster): Promise<number> {
   let { index } = await (await cluster.leader()).propose(putCommand('first', 'v'))
-  await eventually(() => cluster.partition('n3').status().durableIndex >= index)
+  await until(() => cluster.partition('n3').status().durableIndex >= index)
   await cluster.stop('n3')
   const leader = await cluster.leader()
   for (let row = 0; row < 40; row++) {
@@ -50,7 +50,7 @@ test.serial('a survivor with nothing but a new snapshot ranks before an older lo
   const index = await leaveBehind(cluster)
   const older = await inspectSurvivor(directoryOf(cluster, 'n3'))
   const back = await cluster.start('n3', small)
-  await eventually(() => back.status().appliedIndex >= index)
+  await until(() => back.status().appliedIndex >= index)
   await cluster.stop('n3')
 
   const newer = await inspectSurvivor(directoryOf(cluster, 'n3'))
@@ -65,7 +65,7 @@ test.serial('a transfer does not time out because its sender keeps to a low rate
   const errors = new Set<string | null>()
 
   const back = await cluster.start('n3', slow)
-  await eventually(() => {
+  await until(() => {
     errors.add(back.snapshots.status().incoming?.lastError ?? null)
     return errors.size > 1 || back.status().appliedIndex >= index
   })
@@ -85,7 +85,7 @@ test.serial('a survivor that is forced in the middle of its repair leads', async
   await forceRecovery(directoryOf(cluster, 'n1'))
   const alone = await cluster.start('n1', { anchorWaitMs: 0 })
 
-  await t.notThrowsAsync(eventually(() => alone.status().role === 'leader'))
+  await t.notThrowsAsync(until(() => alone.status().role === 'leader'))
 })
 
 test.serial('a copy that the others could not give back is not closed for a repair', async (t) => {
@@ -108,7 +108,7 @@ test.serial('every node plans an upgrade with all partitions, held by it or not'
     .cluster.createPartition({ partition: 'single', machine: 'key-value', replicas: 1 })
 
   for (const name of cluster.names) {
-    await eventually(() => cluster.node(name).control.routing().length === 2)
+    await until(() => cluster.node(name).control.routing().length === 2)
     const { nodes } = await cluster.node(name).cluster.upgrade()
     t.is(
       nodes.reduce((sum, { leads }) => sum + leads, 0),
@@ -132,14 +132,14 @@ test.serial(
   async (t) => {
     const cluster = await started(t, { machines })
     const obstacle = join(cluster.dataDir('n3'), 'node.json.next')
-    await eventually(() => !existsSync(obstacle))
+    await until(() => !existsSync(obstacle))
     mkdirSync(obstacle)
     await cluster.node('n1').cluster.createPartition({ partition: 'late', machine: 'key-value' })
-    await eventually(() => cluster.problems.some(({ message }) => message.includes('EISDIR')))
+    await until(() => cluster.problems.some(({ message }) => message.includes('EISDIR')))
 
     rmSync(obstacle, { recursive: true })
 
-    await t.notThrowsAsync(eventually(() => cluster.node('n3').partition('late') !== undefined))
+    await t.notThrowsAsync(until(() => cluster.node('n3').partition('late') !== undefined))
   },
 )
 

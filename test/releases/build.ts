@@ -10,6 +10,7 @@ export type Environment = Readonly<Record<string, string>>
 /** What the release tests read of a package.json. */
 export interface Manifest {
   readonly name: string
+  readonly version: string
   readonly bin: Readonly<Record<string, string>>
   readonly exports: Readonly<Record<string, string | { readonly types: string }>>
 }
@@ -36,6 +37,10 @@ export class Build {
         folder,
         manifest: JSON.parse(readFileSync(path.join(folder, 'package.json'), 'utf8')) as Manifest,
       }))
+  }
+
+  get version(): string {
+    return this.packages[0]?.manifest.version ?? ''
   }
 
   has(file: string): boolean {

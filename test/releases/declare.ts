@@ -3,7 +3,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { missingFrom } from '../house/project.js'
-import { temporaryDirectory } from '../support/temporary-directory.js'
+import { directoryOnDisk } from '../support/temporary-directory.js'
 import { Build } from './build.js'
 import { fixturePath, recordedList, releasesWith, unpack } from './fixtures.js'
 import { listRoutes } from './lists.js'
@@ -16,11 +16,8 @@ export async function openFixture(
   release: string,
   name: string,
 ): Promise<{ site: Site; expected: unknown }> {
-  const site = new Site(new Build(), temporaryDirectory(t), release)
-  t.teardown(async () => {
-    await site.stop('SIGKILL')
-    if (!t.passed) t.log(site.log)
-  })
+  const options = { owner: t, names: [], parentDirectory: directoryOnDisk() }
+  const site = new Site(new Build(), await Site.prepare(options), release)
   unpack(fixturePath(release, `${name}.tar.gz`), site.directory)
   return { site, expected: JSON.parse(await readFile(site.path('expected.json'), 'utf8')) }
 }
@@ -64,7 +61,7 @@ async function check(
 
   await scenario.write(site, source)
   const written = await scenario.read(site, source)
-  await site.stop('SIGKILL')
+  await site.killAll()
   await scenario.start(site, source)
 
   t.notDeepEqual(written, recorded)

@@ -1,8 +1,7 @@
 // npm run release:record -- RELEASE CHECKOUT [PART…]: records the fixtures of a release from its compiled checkout.
 // RELEASE must be listed in releases.json. The parts are `lists`, `programs` and the names of the scenarios; by default all.
 import { existsSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import path from 'node:path'
+import { cp, mkdir, rm, writeFile } from 'node:fs/promises'
 
 import { directoryOnDisk } from '../support/temporary-directory.js'
 import { Api } from './api.js'
@@ -56,7 +55,7 @@ async function recordScenario(scenario: Scenario): Promise<void> {
   await withSite(async (site) => {
     await scenario.create(site)
     const expected: Expected = { data: await scenario.read(site, 'data') }
-    await site.stop()
+    await site.stopServers()
     const routes = listRoutes(site.routesFile)
     if (routes.length > 0) await writeList(`${scenario.name}-routes.txt`, routes)
     for (const name of [
@@ -92,15 +91,14 @@ async function writeList(name: string, lines: readonly string[]): Promise<void> 
 }
 
 async function withSite<Result>(use: (site: Site) => Promise<Result>): Promise<Result> {
-  const directory = await mkdtemp(path.join(directoryOnDisk(), 'clustor-release-'))
-  const site = new Site(build, directory, release)
+  const prepared = await Site.prepare({ names: [], parentDirectory: directoryOnDisk() })
+  const site = new Site(build, prepared, release)
   try {
     return await use(site)
   } catch (error) {
     console.error(site.log)
     throw error
   } finally {
-    await site.stop('SIGKILL')
-    await rm(directory, { recursive: true, force: true })
+    await site.remove()
   }
 }

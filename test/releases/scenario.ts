@@ -1,23 +1,21 @@
-import path from 'node:path'
-
-import type { TestProcess } from '../../src/testing.js'
+import { ProcessCluster } from '../../src/testing.js'
+import type { PreparedCluster, TestProcess } from '../../src/testing.js'
 import type { Build, Environment } from './build.js'
 import { releases } from './fixtures.js'
 import { spyingOnRoutes } from './lists.js'
 
 /** A directory with the data of a scenario, and the build that runs on it. */
-export class Site {
+export class Site extends ProcessCluster {
   readonly build: Build
-  readonly directory: string
   /** A loopback address of this release alone. Members' addresses are stored in the data, so ports cannot be drawn. */
   readonly host: string
   readonly #releaseNumber: number
   readonly #servers: TestProcess[] = []
 
   /** @param release the one that writes the data, as releases.json names it. */
-  constructor(build: Build, directory: string, release: string) {
+  constructor(build: Build, prepared: PreparedCluster, release: string) {
+    super(prepared)
     this.build = build
-    this.directory = directory
     this.#releaseNumber = releases.indexOf(release)
     this.host = `127.0.79.${this.#releaseNumber + 1}`
   }
@@ -27,19 +25,10 @@ export class Site {
     return this.path('routes.txt')
   }
 
-  /** What its servers have written to standard error. */
-  get log(): string {
-    return this.#servers.map(({ stderr }) => stderr).join('')
-  }
-
   /** Whether the data is from this release or a later one. */
   isSince(release: string): boolean {
     if (!releases.includes(release)) throw new Error(`${release} is not in releases.json`)
     return this.#releaseNumber >= releases.indexOf(release)
-  }
-
-  path(name: string): string {
-    return path.join(this.directory, name)
   }
 
   run(line: string, env: Environment = {}): Promise<string> {
@@ -50,18 +39,18 @@ export class Site {
     return JSON.parse(await this.run(line, env)) as Value
   }
 
-  /** Starts a server, which runs until `stop`. */
+  /** Starts a server, which runs until `stopServers`. */
   serve(line: string, env: Environment = {}): TestProcess {
     const spying = spyingOnRoutes(this.routesFile)
     const NODE_OPTIONS = [spying['NODE_OPTIONS'], env['NODE_OPTIONS']].join(' ')
     const place = { cwd: this.directory, env: { ...spying, ...env, NODE_OPTIONS } }
-    const server = this.build.start(line, place)
+    const server = this.adopt(line, this.build.start(line, place))
     this.#servers.push(server)
     return server
   }
 
-  async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    await Promise.all(this.#servers.map((server) => server.kill(signal)))
+  async stopServers(): Promise<void> {
+    await Promise.all(this.#servers.map((server) => server.kill('SIGTERM')))
   }
 }
 

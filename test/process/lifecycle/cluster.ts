@@ -1,106 +1,84 @@
 import { existsSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
 import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import { Client } from '../../../src/client.js'
 import type { MemberRow } from '../../../src/index.js'
-import { freePortRange, until } from '../../../src/testing.js'
-import type { Ended, TestProcess } from '../../../src/testing.js'
+import { ProcessCluster, until } from '../../../src/testing.js'
+import type { Ended, PreparedCluster } from '../../../src/testing.js'
+import { clustor } from '../../cluster/command.js'
 import { Build } from '../../releases/build.js'
-import { temporaryDirectory } from '../../support/temporary-directory.js'
-import { portsPerNode } from './program.js'
+import { directoryOnDisk } from '../../support/temporary-directory.js'
 import type { NodePlace, Program } from './program.js'
 
 export const currentBuild = new Build()
 
-/** Three founders and a spare node of one program, as processes, and the writes that they have acknowledged. */
-export class ProgramCluster {
-  readonly nodes: readonly [NodePlace, NodePlace, NodePlace, NodePlace]
+/** Three founders and a spare node of one program, and the writes that they have acknowledged. */
+export class ProgramCluster extends ProcessCluster {
   readonly #program: Program
-  readonly #directory: string
-  readonly #running = new Map<NodePlace, TestProcess>()
-  readonly #started: (readonly [string, TestProcess])[] = []
   #acknowledged = 0
-  #isEnded = false
 
   static async create(t: ExecutionContext, program: Program): Promise<ProgramCluster> {
-    const directory = temporaryDirectory(t)
-    const place = async (number: number): Promise<NodePlace> => {
-      const name = `n${number}`
-      const port = await freePortRange(portsPerNode)
-      return { name, number, port, dataDir: path.join(directory, name) }
-    }
-    const nodes = [await place(1), await place(2), await place(3), await place(4)] as const
-    await program.prepare?.(directory, nodes)
-    const cluster = new ProgramCluster(program, directory, nodes)
-    t.teardown(async () => {
-      cluster.#isEnded = true
-      await Promise.all(nodes.map((node) => cluster.stop(node, 'SIGKILL')))
-      if (t.passed) return
-      for (const [name, { stderr }] of cluster.#started) t.log(`${name}: ${stderr.slice(-2_000)}`)
+    const prepared = await ProgramCluster.prepare({
+      owner: t,
+      names: ['n1', 'n2', 'n3', 'n4'],
+      parentDirectory: directoryOnDisk(),
+      engineDirectory: program.engineDirectory,
     })
+    const cluster = new ProgramCluster(prepared, program)
+    await program.prepare?.(cluster.directory, cluster.#places)
     return cluster
   }
 
-  private constructor(program: Program, directory: string, nodes: ProgramCluster['nodes']) {
+  private constructor(prepared: PreparedCluster, program: Program) {
+    super(prepared)
     this.#program = program
-    this.#directory = directory
-    this.nodes = nodes
   }
 
-  start(node: NodePlace, build = currentBuild, words: readonly string[] = []): void {
-    const members = this.nodes.slice(0, Math.max(3, node.number))
-    const { line, env = {} } = this.#program.launch(node, members, this.#directory)
-    const started = build.start([line, ...words].join(' '), { cwd: this.#directory, env })
-    this.#running.set(node, started)
-    this.#started.push([node.name, started])
+  start(name: string, build = currentBuild, words: readonly string[] = []): void {
+    const node = this.#place(name)
+    const members = this.#places.slice(0, Math.max(3, node.number))
+    const { line, env = {} } = this.#program.launch(node, members, this.directory)
+    this.adopt(name, build.start([line, ...words].join(' '), { cwd: this.directory, env }))
   }
 
-  async stop(node: NodePlace, signal: NodeJS.Signals): Promise<void> {
-    const running = this.#running.get(node)
-    this.#running.delete(node)
-    await running?.kill(signal)
+  async loseDisk(name: string): Promise<void> {
+    await this.kill(name)
+    this.wipe(name)
   }
 
-  async loseDisk(node: NodePlace): Promise<void> {
-    await this.stop(node, 'SIGKILL')
-    await rm(node.dataDir, { recursive: true })
-  }
-
-  force(node: NodePlace): Promise<void> {
+  force(name: string): Promise<void> {
     return this.#program.force({
-      ...node,
-      start: (...words) => this.start(node, currentBuild, words),
-      run: (line) => currentBuild.run(line, { cwd: this.#directory }),
+      ...this.#place(name),
+      start: (...words) => this.start(name, currentBuild, words),
+      run: (line) => currentBuild.run(line, { cwd: this.directory }),
     })
   }
 
   /** Runs `clustor` against a node's data directory. */
-  clustor(node: NodePlace, words: string): Promise<Ended> {
-    const line = `clustor ${words} --data-dir ${path.join(node.name, this.#program.engineDirectory)}`
-    return currentBuild.start(line, { cwd: this.#directory }).finish()
+  clustor(name: string, words: string): Promise<Ended> {
+    return clustor([...words.split(' '), '--data-dir', this.#engineDirectory(name)])
   }
 
   /** Repeats a `clustor` command until its output matches: a busy node may miss one round of questions. */
-  async untilPrints(node: NodePlace, words: string, pattern: RegExp): Promise<void> {
-    const prints = async (): Promise<true> => {
-      const { stdout, stderr } = await this.clustor(node, words)
-      if (!pattern.test(stdout)) throw new Error(stdout + stderr)
-      return true
+  untilPrints(name: string, words: string, pattern: RegExp): Promise<RegExpExecArray> {
+    const prints = async (): Promise<RegExpExecArray> => {
+      const { stdout, stderr } = await this.clustor(name, words)
+      const match = pattern.exec(stdout)
+      if (match === null) throw new Error(stdout + stderr)
+      return match
     }
-    await until(prints, { what: `clustor ${words} to print ${String(pattern)}` })
+    return until(prints, { what: `clustor ${words} to print ${String(pattern)}` })
   }
 
   /** Writes one key, through the running nodes in turn until one acknowledges it. */
   async write(): Promise<void> {
     let turn = this.#acknowledged
     await until(async () => {
-      const nodes = [...this.#running.keys()]
-      const node = nodes[turn++ % nodes.length]
-      if (node !== undefined) await this.#program.write(node, `key-${this.#acknowledged}`)
-      return node !== undefined || this.#isEnded
+      const name = this.running[turn++ % this.running.length] ?? ''
+      await this.#program.write(this.#place(name), `key-${this.#acknowledged}`)
+      return true
     })
     this.#acknowledged += 1
   }
@@ -116,46 +94,57 @@ export class ProgramCluster {
 
   /** Resolves when exactly the running nodes vote, and each serves every write that was acknowledged before. */
   async untilSettled(): Promise<void> {
-    const nodes = [...this.#running.keys()]
-    const names = nodes.map(({ name }) => name).sort()
-    const acknowledged = this.#acknowledged
-    for (const node of nodes) {
-      const isSettled = async (): Promise<boolean> => {
-        const voters = await this.#voters(node, this.#program.partition)
-        if (voters.join() !== names.join()) throw new Error(`the voters are ${voters.join()}`)
-        return (await this.#program.count(node)) >= acknowledged
-      }
-      await until(isSettled, { what: `${node.name} to serve ${acknowledged} keys` })
+    const [names, acknowledged] = [this.running, this.#acknowledged]
+    await this.#untilVoters(this.#program.partition, names)
+    for (const name of names) {
+      const servesAll = async (): Promise<boolean> =>
+        (await this.#program.count(this.#place(name))) >= acknowledged
+      await until(servesAll, { what: `${name} to serve ${acknowledged} keys` })
     }
   }
 
   /** Resolves when exactly the running nodes vote in `_control`. */
-  async untilControlSettled(): Promise<void> {
-    const nodes = [...this.#running.keys()]
-    const names = nodes.map(({ name }) => name).sort()
-    for (const node of nodes) {
-      await until(async () => (await this.#voters(node, '_control')).join() === names.join())
-    }
+  untilControlSettled(): Promise<void> {
+    return this.#untilVoters('_control', this.running)
   }
 
-  async untilControlHasLog({ dataDir }: NodePlace): Promise<void> {
-    const directory = path.join(dataDir, this.#program.engineDirectory, '_control')
-    while (!existsSync(directory) && !this.#isEnded) await pause(1)
+  hasControlLog(name: string): boolean {
+    return existsSync(path.join(this.#engineDirectory(name), '_control'))
   }
 
   /** How many more keys than were acknowledged each running node serves. */
   surplus(): Promise<number[]> {
-    const counts = [...this.#running.keys()].map(
-      async (node) => (await until(() => this.#program.count(node))) - this.#acknowledged,
+    const counts = this.running.map(
+      async (name) =>
+        (await until(() => this.#program.count(this.#place(name)))) - this.#acknowledged,
     )
     return Promise.all(counts)
   }
 
-  async #voters(node: NodePlace, partition: string): Promise<string[]> {
-    const socket = path.join(node.dataDir, this.#program.engineDirectory, 'admin.sock')
-    await using client = await Client.connect({ endpoints: [`unix:${socket}`] })
-    const request = { operation: 'members', partition, timeoutMs: 2_000 }
-    const rows = (await client.operate(null, request)) as MemberRow[]
-    return rows.flatMap((row) => (row.role === 'learner' ? [] : String(row.node))).sort()
+  get #places(): NodePlace[] {
+    return this.names.map((name) => this.#place(name))
+  }
+
+  #place(name: string): NodePlace {
+    return { name, number: this.names.indexOf(name) + 1, port: this.port(name) }
+  }
+
+  #engineDirectory(name: string): string {
+    return path.join(this.dataDir(name), this.#program.engineDirectory)
+  }
+
+  async #untilVoters(partition: string, names: readonly string[]): Promise<void> {
+    for (const name of names) {
+      const seesThem = async (): Promise<true> => {
+        const endpoints = [`unix:${path.join(this.#engineDirectory(name), 'admin.sock')}`]
+        await using client = await Client.connect({ endpoints })
+        const request = { operation: 'members', partition, timeoutMs: 2_000 }
+        const rows = (await client.operate(null, request)) as MemberRow[]
+        const voters = rows.flatMap((row) => (row.role === 'learner' ? [] : String(row.node)))
+        if (voters.sort().join() === names.join()) return true
+        throw new Error(`the voters are ${voters.join()}`)
+      }
+      await until(seesThem, { what: `${name} to see ${names.join()} vote in ${partition}` })
+    }
   }
 }

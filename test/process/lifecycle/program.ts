@@ -3,13 +3,9 @@ export interface NodePlace {
   /** `n1`, `n2`, … */
   readonly name: string
   readonly number: number
-  /** Absolute path of its data directory. */
-  readonly dataDir: string
-  /** The first of `portsPerNode` free ports. */
+  /** The first of its ports. */
   readonly port: number
 }
-
-export const portsPerNode = 12
 
 /** A command line for `Build.start`, run in the cluster's directory. */
 export interface Launch {

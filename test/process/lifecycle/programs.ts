@@ -4,6 +4,7 @@ import path from 'node:path'
 import { Client } from '../../../src/client.js'
 import { createAuthority, issueCertificate } from '../../../src/security.js'
 import { until } from '../../../src/testing.js'
+import { patientVariables } from '../../cluster/key-value-nodes.js'
 import { addressOf, call } from './program.js'
 import type { NodePlace, Program } from './program.js'
 
@@ -17,7 +18,10 @@ export const clustor: Program = {
   launch: ({ name }, members) => {
     const table = members.map((each) => `${each.name}=${addressOf(each, 1)}/${addressOf(each)}`)
     const flags = `--members=${table.join()} --admin-listen=none --segment-bytes=1MiB`
-    return { line: `clustor start --cluster=shop --node-id=${name} --data-dir=${name} ${flags}` }
+    return {
+      line: `clustor start --cluster=shop --node-id=${name} --data-dir=${name} ${flags}`,
+      env: patientVariables,
+    }
   },
   async write(node, key) {
     await using client = await connect(node)
@@ -47,8 +51,8 @@ export const craton: Program = {
         CRATON_SERVER_CLUSTER_ADDRESS: addressOf(node, 1),
         CRATON_SERVER_HTTP_ADDRESS: addressOf(node, 2),
         CRATON_TELEMETRY_METRICS_ADDRESS: addressOf(node, 3),
-        CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '600ms',
-        CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '1200ms',
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '1s',
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '1500ms',
       },
     }
   },

@@ -120,7 +120,7 @@ siteTest(
       await before?.(site)
       const line = take(words)
       const ran = await site.shell('node-1', line)
-      site.log.push(`$ ${line}\n${ran.output}`)
+      site.transcript.push(`$ ${line}\n${ran.output}`)
       t.regex(ran.output, wanted, line)
       t.is(ran.code, code, line)
       site.environment.BACKUP_ID ??= /backup-[\d-]+/.exec(ran.output)?.[0]

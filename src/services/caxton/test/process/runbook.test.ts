@@ -242,7 +242,7 @@ siteTest(
       t.true(line.includes(words), `${line} is not ${words}`)
       await before?.(site)
       const ran = await site.shell(on, adapt(line, backup))
-      site.log.push(`${on}$ ${line}\n${ran.output}`)
+      site.transcript.push(`${on}$ ${line}\n${ran.output}`)
       t.regex(ran.output, wanted, line)
       t.is(ran.code, code, line)
       backup = /backup-\d{8}-\d{4}(-\d+)?/.exec(ran.output)?.[0] ?? backup

@@ -1,13 +1,13 @@
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo, Server } from 'node:net'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
-import { TestProcess } from 'clustor/testing'
+import { ProcessCluster } from 'clustor/testing'
+import type { TestProcess } from 'clustor/testing'
 import { HttpCaller } from '../../network/http-call.js'
 import { attempt, run, until } from './commands.js'
 import type { Ran } from './commands.js'
@@ -32,11 +32,7 @@ export function siteTest(
   }
   test(title, async (t) => {
     t.timeout(1_200_000)
-    const site = new Site(await mkdtemp(path.join(tmpdir(), 'caxton-site-')))
-    t.teardown(async () => {
-      if (!t.passed) t.log(site.log.slice(-40).join(''))
-      await site.close()
-    })
+    const site = new Site(await Site.prepare({ owner: t, names: [] }))
     await site.build()
     await body(t, site)
   })
@@ -44,25 +40,22 @@ export function siteTest(
 
 /** The machines of one operator. Each has a network namespace, a host name, a /var/lib and an installation by npm of its own; they
  *  share /etc. So commands and configurations run as they are written. In place of systemd, a node that ends is started again. */
-export class Site {
-  readonly log: string[] = []
+export class Site extends ProcessCluster {
+  /** The commands of the test, with their output. */
+  readonly transcript: string[] = []
   /** The lines that nodes were started with. */
   readonly started: string[] = []
   /** Of every command and node. The machines do not have this computer's certificates in /etc. */
   readonly environment: NodeJS.ProcessEnv = { NODE_EXTRA_CA_CERTS: undefined }
-  readonly #folder: string
   readonly #prefix = `cx${process.pid}`
   readonly #subnet = `10.${100 + ((process.pid >> 8) % 100)}.${process.pid % 256}`
-  readonly #running = new Map<string, TestProcess>()
+  /** The machines whose node is started again when it ends. */
+  readonly #supervised = new Set<string>()
   readonly #servers: Server[] = []
   #operator = new HttpCaller()
 
-  constructor(folder: string) {
-    this.#folder = folder
-  }
-
-  path(...parts: readonly string[]): string {
-    return path.join(this.#folder, ...parts)
+  override get log(): string {
+    return [...this.transcript.slice(-10), super.log].join('\n')
   }
 
   addressOf(name: string): string {
@@ -119,27 +112,24 @@ export class Site {
 
   /** The same for a line that keeps running. */
   spawn(name: string, line: string): TestProcess {
-    return TestProcess.start(this.#enter(name, line), {
-      env: { ...process.env, ...this.environment },
-    })
+    const env = { ...process.env, ...this.environment }
+    return this.launch(`${name}$ ${line}`, this.#enter(name, line), { env })
   }
 
   start(name: string, line = 'caxton server start'): void {
     this.started.push(line)
-    const node = this.spawn(name, `echo $$ >/var/lib/pid; exec ${line} --end-with-stdin`)
-    this.#running.set(name, node)
-    for (const stream of [node.child.stdout, node.child.stderr])
-      stream?.on('data', (text) => this.log.push(`${name}: ${String(text)}`))
+    const command = this.#enter(name, `echo $$ >/var/lib/pid; exec ${line} --end-with-stdin`)
+    const node = this.launch(name, command, { env: { ...process.env, ...this.environment } })
+    this.#supervised.add(name)
     node.child.once('exit', () => {
-      if (this.#running.get(name) === node) this.start(name, line)
+      if (this.#supervised.has(name) && this.process(name) === node) this.start(name, line)
     })
   }
 
-  /** SIGKILL, and nobody starts it again. */
-  async kill(name: string): Promise<void> {
-    const node = this.#running.get(name)
-    this.#running.delete(name)
-    await node?.kill()
+  /** Nobody starts it again. */
+  override kill(name: string, signal?: NodeJS.Signals): Promise<number | null> {
+    this.#supervised.delete(name)
+    return super.kill(name, signal)
   }
 
   /** Packets between this machine and the others vanish, in both directions. */
@@ -213,13 +203,14 @@ security: { cluster: { mtls: { enabled: true, ca_cert: /etc/caxton/certs/ca.crt 
     await this.call('node-1', '/v1/agents', { agents: [{ name, code: btoa(source), ...more }] })
   }
 
-  async close(): Promise<void> {
-    await Promise.all(machines.map((name) => this.kill(name)))
+  override async remove(): Promise<void> {
+    this.#supervised.clear()
+    await this.killAll()
     this.#operator.close()
     for (const server of this.#servers) server.close()
     for (const name of machines) await attempt(['ip', 'netns', 'delete', `${this.#prefix}-${name}`])
     await attempt(['ip', 'link', 'delete', this.#prefix])
-    await rm(this.#folder, { recursive: true, force: true, maxRetries: 5 })
+    await super.remove()
   }
 
   async #addMachine(name: string): Promise<void> {
@@ -232,7 +223,7 @@ security: { cluster: { mtls: { enabled: true, ca_cert: /etc/caxton/certs/ca.crt 
 
   #enter(name: string, line: string): string[] {
     const script = `hostname ${name}; cd ${this.path(name)}; mount --bind var /var/lib; mount --bind ../etc /etc
-      PATH=$PWD/node_modules/.bin:${this.#folder}:${path.dirname(process.execPath)}:$PATH\n${line}`
+      PATH=$PWD/node_modules/.bin:${this.directory}:${path.dirname(process.execPath)}:$PATH\n${line}`
     return [
       'ip',
       'netns',

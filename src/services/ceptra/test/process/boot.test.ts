@@ -9,7 +9,7 @@ import { Cluster } from '../support/cluster.js'
 import { eventually } from '../support/run.js'
 
 test('an answer that is no feed, or a taken port, ends the boot with the name of the variable', async (t) => {
-  const cluster = await Cluster.prepare(t, { count: 1 })
+  const cluster = await Cluster.create(t, { count: 1 })
 
   const { code, stderr } = await cluster.run('n1', 'CEPTRA_CP_FEATURE_PATH=/healthz ceptra start')
   t.regex(stderr, /healthz is no feature_manifest feed.*CEPTRA_CP_FEATURE_PATH/)
@@ -30,8 +30,8 @@ test('an answer that is no feed, or a taken port, ends the boot with the name of
 })
 
 test('a node is alive but not ready until its control plane answers, and keeps its files where the variables say', async (t) => {
-  const cluster = await Cluster.prepare(t, { count: 2 })
-  const [wal, snapshots] = [`${cluster.folder}/volume-1`, `${cluster.folder}/volume-2`]
+  const cluster = await Cluster.create(t, { count: 2 })
+  const [wal, snapshots] = [`${cluster.directory}/volume-1`, `${cluster.directory}/volume-2`]
   const env = {
     CEPTRA_CONTROL_PLANE_URL: cluster.url('n2'),
     CEPTRA_WAL_DIR: wal,
@@ -62,11 +62,11 @@ test('a node is alive but not ready until its control plane answers, and keeps i
   const filesIn = async (folder: string) => (await readdir(folder, { recursive: true })).join('\n')
   t.regex(await filesIn(wal), /^p0.*durability\.log$/m)
   t.regex(await filesIn(snapshots), /^p0.*manifest/m)
-  t.notRegex(await filesIn(cluster.folder), /\.write_probe/)
+  t.notRegex(await filesIn(cluster.directory), /\.write_probe/)
 
   await cluster.kill('n2')
-  await eventually(() => (cluster.said['n1'] ?? '').includes('kind=feed_stale feed=placement'))
-  t.is(await reasons(), 'placement_feed_stale')
+  await eventually(() => cluster.stderrOf('n1').includes('kind=feed_stale feed=placement'))
+  await eventually(async () => (await reasons()) === 'placement_feed_stale')
   t.regex(
     await (await fetch(`${cluster.url()}/metrics`)).text(),
     /^clustor_feed_staleness_ms\{feed="placement"\} [3-9]\d{4}$/m,
@@ -74,10 +74,10 @@ test('a node is alive but not ready until its control plane answers, and keeps i
 })
 
 test('a node that waits for its peers says so, and ends at a signal', async (t) => {
-  const cluster = await Cluster.prepare(t, { count: 2 })
+  const cluster = await Cluster.create(t, { count: 2 })
 
   cluster.spawn('n1')
-  await eventually(() => (cluster.said['n1'] ?? '').includes('n2 did not'))
+  await eventually(() => cluster.stderrOf('n1').includes('n2 did not'))
 
   t.is((await fetch(`${cluster.url()}/readyz`)).status, 503)
   t.is(await cluster.kill('n1', 'SIGINT'), 0)
@@ -85,7 +85,7 @@ test('a node that waits for its peers says so, and ends at a signal', async (t) 
 
 test('the manifest of features is signed, and one from another authority ends the boot', async (t) => {
   const cluster = await Cluster.start(t, { count: 1 })
-  const stranger = await Cluster.prepare(t, { count: 1 })
+  const stranger = await Cluster.create(t, { count: 1 })
   const authorities = certificatesIn(await readFile(cluster.env()['CEPTRA_TLS_TRUST_BUNDLE'] ?? ''))
 
   const manifest = await cluster.client().get<object>('/features')

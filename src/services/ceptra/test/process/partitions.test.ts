@@ -70,7 +70,7 @@ test('partitions with different leaders take one request, and one barrier change
 })
 
 test('founders with names from elsewhere enter themselves as nodes, and a later one needs its role first', async (t) => {
-  const cluster = await Cluster.prepare(t, { isForeign: true, env: { CEPTRA_PARTITIONS: '2' } })
+  const cluster = await Cluster.create(t, { isForeign: true, env: { CEPTRA_PARTITIONS: '2' } })
   const founders = ['n1', 'n2']
   await cluster.startNodes(founders, { peers: founders })
   const client = cluster.client('n1')
@@ -82,7 +82,7 @@ test('founders with names from elsewhere enter themselves as nodes, and a later 
   })
 
   cluster.spawn('n3')
-  await eventually(() => /ceptra\/n3.*no role.*clustor roles set/.test(cluster.said['n3'] ?? ''))
+  await eventually(() => /ceptra\/n3.*no role.*clustor roles set/.test(cluster.stderrOf('n3')))
   await cluster.must(
     'n1',
     'clustor roles set spiffe://mesh/ceptra/n3 node --endpoints unix:$CEPTRA_DATA_DIR/admin.sock',

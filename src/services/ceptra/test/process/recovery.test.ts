@@ -21,10 +21,10 @@ const ownNode = '--endpoints unix:$CEPTRA_DATA_DIR/admin.sock'
 const twoPartitions = { CEPTRA_PARTITIONS: '2' }
 
 /** The cluster `berlin` with a rule and nine failures of each of four users: the tenth makes an alert. */
-async function loaded(t: Parameters<typeof Cluster.prepare>[0], count: number): Promise<Cluster> {
-  const cluster = await Cluster.prepare(t, { name: 'berlin', count, env: twoPartitions })
+async function loaded(t: Parameters<typeof Cluster.create>[0], count: number): Promise<Cluster> {
+  const cluster = await Cluster.create(t, { name: 'berlin', count, env: twoPartitions })
   for (const name of cluster.names)
-    Object.assign(cluster.env(name), { CEPTRA_BACKUP_TO: `${cluster.folder}/backup` })
+    Object.assign(cluster.env(name), { CEPTRA_BACKUP_TO: `${cluster.directory}/backup` })
   await cluster.startNodes(cluster.names)
   await cluster.client().define(watchBundle())
   await cluster.client().append(failures(9))
@@ -44,7 +44,7 @@ async function damage(folder: string, text?: string): Promise<void> {
 }
 
 test('cold start: a standalone node grows to three voters with its events, and is promoted', async (t) => {
-  const cluster = await Cluster.prepare(t, { name: 'madrid', env: twoPartitions })
+  const cluster = await Cluster.create(t, { name: 'madrid', env: twoPartitions })
   await cluster.startNodes(['n1'], { peers: [] })
   await cluster.client('n1').append(failures(5))
   t.regex(await cluster.must('n1', 'bootstrapper pre-stop'), /leads nothing that another one could/)
@@ -74,7 +74,7 @@ test('a lost volume, then a damaged log: the node gets everything back', async (
   for (const name of ['n1', 'n2'])
     await cluster.must(name, `clustor snapshot create --partition p0 ${ownNode}`)
   await cluster.kill('n3')
-  await rm(`${cluster.folder}/n3`, { recursive: true })
+  await rm(`${cluster.directory}/n3`, { recursive: true })
   await cluster.must('n1', freeze)
   t.regex(await cluster.must('n3', reseed), /snapshot of entry[^]*nothing to seed: .* p1/)
   await cluster.startNodes(['n3'])
@@ -86,7 +86,7 @@ test('a lost volume, then a damaged log: the node gets everything back', async (
   const [verify = '', converge = ''] = blocksOf('WAL corruption')
   await cluster.kill('n2', 'SIGTERM')
   await cluster.must('n2', verify)
-  await damage(`${cluster.folder}/n2/wal`, '"failed"')
+  await damage(`${cluster.directory}/n2/wal`, '"failed"')
   t.not((await cluster.run('n2', verify)).code, 0)
   await cluster.startNodes(['n2'])
   t.regex(await cluster.must('n2', converge), /3 of 3 nodes are equal[^]*"reconciled_epoch": 2/)
@@ -131,20 +131,20 @@ test('a lost majority: the survivor is forced, stale senders are fenced, and an 
   await client.define(watchBundle({ version: 2 }))
   await client.activate('watch')
   await cluster.startNodes(['n1'])
-  await eventually(() => /partition p0 gets a new copy/.test(cluster.said['n1'] ?? ''))
+  await eventually(() => /partition p0 gets a new copy/.test(cluster.stderrOf('n1')))
   await eventually(async () => (await cluster.taken('n1')) === 40)
   await cluster.must('n3', `clustor nodes remove n2 ${ownNode}`)
 })
 
 test('another region takes over from what was shipped, and a damaged shipment is none', async (t) => {
   const berlin = await loaded(t, 1)
-  const madrid = await Cluster.prepare(t, { name: 'madrid', count: 1, env: twoPartitions })
-  const backup = `${berlin.folder}/backup`
+  const madrid = await Cluster.create(t, { name: 'madrid', count: 1, env: twoPartitions })
+  const backup = `${berlin.directory}/backup`
   const [fence = '', restore = '', promote = ''] = blocksOf('Catastrophic recovery').map((block) =>
     block
       .replaceAll('https://madrid.example:26020', madrid.url())
       .replaceAll('/mnt/shipments', backup)
-      .replaceAll('plan.json', `${berlin.folder}/plan.json`),
+      .replaceAll('plan.json', `${berlin.directory}/plan.json`),
   )
 
   const [early] = (await berlin.client().append(failures(10, ['early']))).derived

@@ -76,8 +76,8 @@ test('the first lines of the runbook start a node that gets ready, with its file
 })
 
 test('every example of the help runs, and the commands of the prose that are not among them', async (t) => {
-  const cluster = await Cluster.prepare(t, { count: 1 })
-  Object.assign(cluster.env(), { CEPTRA_BACKUP_TO: `${cluster.folder}/backup` })
+  const cluster = await Cluster.create(t, { count: 1 })
+  Object.assign(cluster.env(), { CEPTRA_BACKUP_TO: `${cluster.directory}/backup` })
   await cluster.startNodes(['n1'], { peers: [] })
   await cluster.write(
     'quakes-v2.yaml',

@@ -32,9 +32,9 @@ test('settings reach every partition and node, outlast a kill, and can be taken 
 })
 
 test('a busy partition takes a checkpoint that a kill leaves whole, and a damaged backup is noticed', async (t) => {
-  const cluster = await Cluster.prepare(t, { count: 1 })
+  const cluster = await Cluster.create(t, { count: 1 })
   const client = cluster.client()
-  const env = { CEPTRA_BACKUP_TO: `${cluster.folder}/backup` }
+  const env = { CEPTRA_BACKUP_TO: `${cluster.directory}/backup` }
   const shipped = async (kind: RegExp) =>
     (await readdir(env.CEPTRA_BACKUP_TO, { recursive: true }).catch(() => [])).find((name) =>
       kind.test(name),
@@ -58,5 +58,5 @@ test('a busy partition takes a checkpoint that a kill leaves whole, and a damage
   await eventually(async () => (await client.state()).reasons.includes('backup_damaged'))
   await writeFile(file, intact)
   await eventually(async () => !(await client.state()).reasons.includes('backup_damaged'))
-  t.regex(cluster.said['n1'] ?? '', /the backup cannot be restored: p0/)
+  t.regex(cluster.stderrOf('n1'), /the backup cannot be restored: p0/)
 })

@@ -1,14 +1,13 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
-import { TestProcess } from 'clustor/testing'
+import { ProcessCluster, until } from 'clustor/testing'
 import type { Ended } from 'clustor/testing'
 import { clientOf } from '../../cli/server.js'
 import type { CeptraClient } from '../../client.js'
 import { createIdentities, issueForeign } from './identities.js'
 import type { Environment } from './run.js'
-import { eventually, freePort, launcher, run } from './run.js'
+import { launcher, run } from './run.js'
 
 interface ClusterOptions {
   readonly name?: string
@@ -20,61 +19,40 @@ interface ClusterOptions {
 }
 
 /** Real processes, started with the variables of the runbook, that tests kill and start again. */
-export class Cluster {
-  readonly folder: string
-  /** What each node has written to standard error. */
-  readonly said: Record<string, string> = {}
-  readonly #nodes: ReadonlyMap<string, Environment>
-  readonly #children = new Map<string, TestProcess>()
+export class Cluster extends ProcessCluster {
+  readonly #variables = new Map<string, Environment>()
 
   /** Makes certificates and variables, and starts nothing. */
-  static async prepare(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
+  static async create(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
     const { name, count = 3, isForeign = false, env } = options
-    const folder = await mkdtemp(path.join(tmpdir(), 'ceptra-cluster-'))
-    const issue = isForeign ? null : await createIdentities(folder, name)
-    const nodes = new Map<string, Environment>()
-    while (nodes.size < count) {
-      const node = `n${nodes.size + 1}`
-      const own = await (issue?.('node', node) ?? issueForeign(folder, node))
-      const port = await freePort()
-      nodes.set(node, {
+    const names = Array.from({ length: count }, (_, at) => `n${at + 1}`)
+    const cluster = new Cluster(await Cluster.prepare({ owner: t, names }))
+    const issue = isForeign ? null : await createIdentities(cluster.directory, name)
+    for (const node of names) {
+      const own = await (issue?.('node', node) ?? issueForeign(cluster.directory, node))
+      cluster.#variables.set(node, {
         ...(isForeign ? { CEPTRA_NODE_ID: node, CEPTRA_ADVERTISE_HOST: '127.0.0.1' } : {}),
-        CEPTRA_ADMIN_BIND: `${isForeign ? '0.0.0.0' : '127.0.0.1'}:${port}`,
-        CEPTRA_RAFT_BIND: `127.0.0.1:${port + 1}`,
-        CEPTRA_CONTROL_PLANE_URL: `${isForeign ? 'https' : 'http'}://127.0.0.1:${port}`,
-        CEPTRA_DATA_DIR: `${folder}/${node}`,
+        CEPTRA_ADMIN_BIND: `${isForeign ? '0.0.0.0' : '127.0.0.1'}:${cluster.port(node)}`,
+        CEPTRA_RAFT_BIND: cluster.listenOf(node),
+        CEPTRA_CONTROL_PLANE_URL: `${isForeign ? 'https' : 'http'}://${cluster.endpoint(node)}`,
+        CEPTRA_DATA_DIR: cluster.dataDir(node),
         CEPTRA_TLS_IDENTITY_CERT: `${own}/cert.pem`,
         CEPTRA_TLS_IDENTITY_KEY: `${own}/key.pem`,
         CEPTRA_TLS_TRUST_BUNDLE: `${own}/ca.pem`,
         ...env,
       })
     }
-    const cluster = new Cluster(folder, nodes)
-    t.teardown(async () => {
-      if (!t.passed) t.log(Object.entries(cluster.said).flat().join('\n'))
-      await Promise.all(cluster.names.map((node) => cluster.kill(node)))
-      await rm(folder, { recursive: true, force: true, maxRetries: 5 })
-    })
     return cluster
   }
 
   static async start(t: ExecutionContext, options: ClusterOptions = {}): Promise<Cluster> {
-    const cluster = await Cluster.prepare(t, options)
+    const cluster = await Cluster.create(t, options)
     await cluster.startNodes(cluster.names)
     return cluster
   }
 
-  private constructor(folder: string, nodes: ReadonlyMap<string, Environment>) {
-    this.folder = folder
-    this.#nodes = nodes
-  }
-
-  get names(): string[] {
-    return [...this.#nodes.keys()]
-  }
-
   env(name = 'n1'): Environment {
-    return this.#nodes.get(name) ?? {}
+    return this.#variables.get(name) ?? {}
   }
 
   url(name = 'n1'): string {
@@ -92,7 +70,7 @@ export class Cluster {
 
   /** Runs a command as on the machine of a node, in the folder of the cluster. */
   run(name: string, command: string): Promise<Ended> {
-    return run(command, { env: this.env(name), cwd: this.folder })
+    return run(command, { env: this.env(name), cwd: this.directory })
   }
 
   /** The same for one that must succeed. @returns its output. */
@@ -104,7 +82,7 @@ export class Cluster {
 
   write(file: string, content: string | object): Promise<void> {
     return writeFile(
-      path.join(this.folder, file),
+      this.path(file),
       typeof content === 'string' ? content : JSON.stringify(content),
     )
   }
@@ -118,14 +96,9 @@ export class Cluster {
       '--end-with-stdin',
       `--role=${peers.length === 0 ? 'standalone' : 'auto'}`,
     ]
-    const child = TestProcess.start([process.execPath, ...flags], {
+    this.launch(name, [process.execPath, ...flags], {
       env: { ...this.env(name), CEPTRA_PEER_RAFT_ADDRS: addresses.join(), ...env },
     })
-    child.child.stderr?.on(
-      'data',
-      (text: string) => (this.said[name] = `${this.said[name] ?? ''}${text}`),
-    )
-    this.#children.set(name, child)
   }
 
   /** Starts nodes, and resolves when they are ready. */
@@ -138,21 +111,12 @@ export class Cluster {
   }
 
   async ready(name: string): Promise<void> {
-    await eventually(() => this.client(name).get('/readyz'))
-  }
-
-  /** @returns the exit code. */
-  async kill(name: string, signal: NodeJS.Signals = 'SIGKILL'): Promise<number | null> {
-    return (await this.#children.get(name)?.kill(signal)) ?? null
+    await until(() => this.client(name).get('/readyz'))
   }
 
   /** The node that leads `p0`. */
-  async leader(): Promise<string> {
-    let leader = ''
-    await eventually(
-      async () => (leader = (await this.client().state()).partitions[0]?.leader ?? '') !== '',
-    )
-    return leader
+  leader(): Promise<string> {
+    return until(async () => (await this.client().state()).partitions[0]?.leader)
   }
 
   /** How many events a node has taken in all its partitions. */

@@ -4,9 +4,10 @@ import { connect, createServer } from 'node:net'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
 import { portPairs } from './cluster.js'
-import { Bench, until } from './harness.js'
+import { Bench } from './harness.js'
 
 const entriesMax = 3
 const appends = 300
@@ -56,7 +57,7 @@ test('max_entries_per_rpc bounds the entries of a message to a follower, and hea
   t.is(Math.max(...counts), entriesMax)
 
   const [before, startMs] = [ofType(heartbeat).length, performance.now()]
-  await until('eight heartbeats', () => ofType(heartbeat).length >= before + 8)
+  await until(() => ofType(heartbeat).length >= before + 8)
   const ms = performance.now() - startMs
   t.true(ms > 1400 && ms < 10_000, `${ms} ms`)
 })

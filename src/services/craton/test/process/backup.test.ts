@@ -1,9 +1,10 @@
 import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import { verifyLog } from '../../store/verify.js'
 import { Cluster, nodeIds } from './cluster.js'
-import { Bench, data, startServer, until } from './harness.js'
+import { Bench, data, startServer } from './harness.js'
 import { s3ServerMissing, startS3Server } from './s3-server.js'
 
 const events = [{ subject: 'a', type: 'Added' }]
@@ -77,12 +78,9 @@ test('a stream lacks no more than --max-lag, outlives a failed upload, and spare
   await writeFile(inBench('backup/log'), 'in the way')
 
   const shipper = bench.background('craton-backup', [...ship('a'), '--max-lag', '1s'])
-  await until('a failed upload', () => shipper.stderr.includes('trying again'))
+  await until(() => shipper.stderr.includes('trying again'))
   await rm(inBench('backup/log'))
-  await until(
-    'the manifest',
-    async () => (await readFile(inBench('backup/BACKUP.json'))).length > 0,
-  )
+  await until(async () => (await readFile(inBench('backup/BACKUP.json'))).length > 0)
   await shipper.kill('SIGINT')
 
   t.regex(
@@ -113,7 +111,7 @@ test('a whole cluster goes back to a snapshot, and signs under a new origin', as
 
   await Promise.all(
     nodeIds.map(async (id) => {
-      await cluster.stop(id, 'SIGKILL')
+      await cluster.killNode(id, 'SIGKILL')
       t.is(
         (
           await bench.run('craton-restore', [
@@ -130,7 +128,7 @@ test('a whole cluster goes back to a snapshot, and signs under a new origin', as
   await Promise.all(nodeIds.map((id) => cluster.startNode(id)))
   await cluster.untilHealthy()
   // What came from the backup is in no entry of the new log, and must reach an empty node all the same.
-  await cluster.stop(3, 'SIGKILL')
+  await cluster.stopNode(3, 'SIGKILL')
   await rm(cluster.directoryOf(3), { recursive: true })
   await cluster.startNode(3)
   await cluster.untilHealthy()

@@ -56,7 +56,7 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
     const pauseMs = randomInt(200, 1500)
     t.log(`node ${id} is killed after ${pauseMs} ms`)
     await setTimeout(pauseMs)
-    await cluster.stop(id, 'SIGKILL')
+    await cluster.killNode(id, 'SIGKILL')
     await setTimeout(500)
     await cluster.startNode(id)
   }
@@ -73,7 +73,7 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
   t.deepEqual(shipped.toSorted(), ordered.toSorted())
 
   for (const id of nodeIds) await persist(() => cluster.client(t, id).read())
-  await Promise.all(nodeIds.map((id) => cluster.stop(id, 'SIGTERM')))
+  await Promise.all(nodeIds.map((id) => cluster.killNode(id, 'SIGTERM')))
   const [first, ...others] = await Promise.all(
     nodeIds.map((id) => readLog(cluster.directoryOf(id))),
   )

@@ -1,74 +1,72 @@
 import { writeFile } from 'node:fs/promises'
-import path from 'node:path'
-import { freePortRange } from 'clustor/testing'
-import type { TestProcess } from 'clustor/testing'
+import { freePortRange, ProcessCluster, until } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
 import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
 import type { Bench, Owner } from './harness.js'
-import { until } from './harness.js'
+import { launcher } from './harness.js'
 
 export const nodeIds = [1, 2, 3] as const
 
-/** Nodes as the guide starts them. The API of a node is one port below the one for nodes. */
-export class Cluster {
-  readonly #bench: Bench
-  readonly #ports: readonly number[]
-  readonly #ids: readonly number[]
-  readonly #settings: Record<string, string>
-  readonly #nodes = new Map<number, TestProcess>()
+/** The name of a node, and of its data directory. */
+const nameOf = (id: number): string => `node${id}`
+
+/** Nodes as the guide starts them, in the directory of a bench. The API of a node is one port below the one for nodes. */
+export class Cluster extends ProcessCluster {
+  #settings: Record<string, string> = {}
 
   static async start(
     bench: Bench,
     size = 3,
     settings: Record<string, string> = {},
   ): Promise<Cluster> {
-    const cluster = new Cluster(bench, await portPairs(size), settings)
-    await Promise.all(cluster.#ids.map((id) => cluster.startNode(id)))
+    const ids = Array.from({ length: size }, (_, at) => at + 1)
+    const options = { directory: bench.directory, names: ids.map(nameOf), engineDirectory: 'wal' }
+    const cluster = new Cluster(await Cluster.prepare({ ...options, owner: bench.owner }))
+    cluster.#settings = settings
+    await Promise.all(ids.map((id) => cluster.startNode(id)))
     return cluster
   }
 
-  private constructor(bench: Bench, ports: readonly number[], settings: Record<string, string>) {
-    this.#ids = ports.map((_, order) => order + 1)
-    this.#settings = settings
-    this.#bench = bench
-    this.#ports = ports
-  }
-
-  get endpoints(): string[] {
-    return this.#ports.map((port) => `http://127.0.0.1:${port}`)
+  override get endpoints(): string[] {
+    return super.endpoints.map((address) => `http://${address}`)
   }
 
   directoryOf(id: number): string {
-    return path.join(this.#bench.directory, `node${id}`)
+    return this.dataDir(nameOf(id))
   }
 
   /** What `craton-server` is started with. */
   async argumentsOf(id: number): Promise<string[]> {
-    const address = (of: number): string => `127.0.0.1:${(this.#ports[of - 1] ?? 0) + 1}`
-    const config = path.join(this.#bench.directory, `${id}.toml`)
-    const peers = this.#ids.filter((peer) => peer !== id).map(address)
+    const name = nameOf(id)
+    const config = this.path(`${id}.toml`)
+    const peers = this.names.filter((peer) => peer !== name).map((peer) => this.listenOf(peer))
     await writeFile(
       config,
-      `[server]\ncluster_address = "${address(id)}"\nhttp_address = "127.0.0.1:0"\n[storage]\nsegment_size = "100KB"\n[telemetry]\nmetrics_address = "127.0.0.1:0"\nlog_level = "error"\n[consensus]\nelection_timeout_min = "600ms"\nelection_timeout_max = "1200ms"\n`,
+      `[server]\ncluster_address = "${this.listenOf(name)}"\nhttp_address = "127.0.0.1:0"\n[storage]\nsegment_size = "100KB"\n[telemetry]\nmetrics_address = "127.0.0.1:0"\nlog_level = "error"\n[consensus]\nelection_timeout_min = "1s"\nelection_timeout_max = "1500ms"\n`,
     )
     return [
       ...['--node-id', String(id), '--cluster-peers', peers.join(','), '--config', config],
-      ...['--data-dir', this.directoryOf(id), '--bind', `127.0.0.1:${this.#ports[id - 1] ?? 0}`],
+      ...['--data-dir', this.dataDir(name), '--bind', this.endpoint(name)],
     ]
   }
 
-  /** @param folder of the package that the node is from; the installed one when absent. */
-  async startNode(id: number, more: readonly string[] = [], folder?: string): Promise<void> {
-    const args = [...(await this.argumentsOf(id)), ...more]
-    this.#nodes.set(id, await this.#bench.start(args, this.#settings, folder))
+  async startNode(id: number, more: readonly string[] = []): Promise<void> {
+    const command = [...launcher('craton-server'), ...(await this.argumentsOf(id)), ...more]
+    await this.launch(nameOf(id), command, { env: { ...process.env, ...this.#settings } }).printed()
   }
 
-  async stop(id: number, signal: NodeJS.Signals): Promise<void> {
-    await this.#nodes.get(id)?.kill(signal)
+  /** As `stop`: once the node has the writes. */
+  async stopNode(id: number, signal: NodeJS.Signals): Promise<void> {
+    await this.stop(nameOf(id), signal)
+  }
+
+  /** As `kill`: at once. */
+  async killNode(id: number, signal: NodeJS.Signals): Promise<void> {
+    await this.kill(nameOf(id), signal)
   }
 
   freeze(id: number): void {
-    this.#nodes.get(id)?.child.kill('SIGSTOP')
+    this.signal(nameOf(id), 'SIGSTOP')
   }
 
   /** A client that asks one node only. */
@@ -88,7 +86,7 @@ export class Cluster {
   }
 
   async untilHealthy(): Promise<ClusterStatus> {
-    await until('a healthy cluster', async () => {
+    await until(async () => {
       const { health, why } = await this.status()
       if (health !== 'healthy') throw new Error(why)
       return true

@@ -2,10 +2,11 @@ import { execFile } from 'node:child_process'
 import path from 'node:path'
 import { promisify } from 'node:util'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import type { ErasureJob, NewEvent } from '../../index.js'
 import { verifyReceipt } from '../../index.js'
 import { verifyLog } from '../../store/verify.js'
-import { Bench, installed, startServer, until, wholeFile } from './harness.js'
+import { Bench, installed, startServer, wholeFile } from './harness.js'
 
 const execute = promisify(execFile)
 const file = wholeFile()
@@ -22,7 +23,7 @@ const rows = async (sql: string): Promise<unknown[][]> => (await client.sql(sql)
 const admin = (...words: string[]) => bench.run('craton-admin', ['-s', endpoint, ...words])
 
 async function done(job: string): Promise<ErasureJob> {
-  await until('the erasure', async () => (await client.job(job)).state === 'done')
+  await until(async () => (await client.job(job)).state === 'done')
   return client.job(job)
 }
 

@@ -2,11 +2,12 @@ import { existsSync } from 'node:fs'
 import { readFile, readdir } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import { parseHead } from '../../core/record.js'
 import { verifyReceipt } from '../../index.js'
 import { verifyLog } from '../../store/verify.js'
 import { Cluster, nodeIds } from './cluster.js'
-import { Bench, until } from './harness.js'
+import { Bench } from './harness.js'
 
 const secret = 'Adelheid Zwiebelmeister'
 const migration = `CREATE TABLE beds (bed int PRIMARY KEY, name text);
@@ -44,7 +45,7 @@ test('an erased person is on no node, in no history and in no backup, not even b
   t.deepEqual([...holders].sort(), ['backup', 'daily.keys', 'node1', 'node2', 'node3'])
   const tablesKey = await readFile(path.join(directory, 'projections/tenant_001/key'))
   bench.background('craton-backup', stream)
-  await cluster.stop(3, 'SIGTERM')
+  await cluster.stopNode(3, 'SIGTERM')
 
   const erasing = bench.run('craton-admin', [
     '-s',
@@ -53,7 +54,7 @@ test('an erased person is on no node, in no history and in no backup, not even b
     'patient-1',
     '--yes',
   ])
-  await until('the backup', async () => (await filesWith(backup, wrapped)).length === 0)
+  await until(async () => (await filesWith(backup, wrapped)).length === 0)
   await cluster.startNode(3)
   t.regex((await erasing).stderr, /waiting: .*node 3 does not answer/)
   t.regex((await erasing).stdout, /no row of a projection changes/)

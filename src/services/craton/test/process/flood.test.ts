@@ -3,7 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { get, request } from 'node:http'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
-import { Bench, startServer, until } from './harness.js'
+import { until } from 'clustor/testing'
+import { Bench, startServer } from './harness.js'
 
 async function start(t: ExecutionContext, settings = {}) {
   const bench = await Bench.create(t)
@@ -90,7 +91,7 @@ test('a connection beyond the limit is logged and counted', async (t) => {
   await once(get(`${url}/events`), 'error')
 
   t.regex(await (await fetch(metrics)).text(), /vdb_errors_total\{type="max_connections"\} 1/)
-  await until('a line in the log', () => server.stderr.includes('server.max_connections'))
+  await until(() => server.stderr.includes('server.max_connections'))
   await subscriber.body?.cancel()
 })
 

@@ -41,7 +41,7 @@ test('a client follows a stream live, in order and each event once, while every 
   })()
   for (const id of nodeIds) {
     await write(20)
-    await cluster.stop(id, id === 1 ? 'SIGTERM' : 'SIGKILL')
+    await cluster.killNode(id, id === 1 ? 'SIGTERM' : 'SIGKILL')
     await write(20)
     await cluster.startNode(id)
   }

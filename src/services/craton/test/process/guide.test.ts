@@ -4,9 +4,9 @@ import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
-import { TestProcess } from 'clustor/testing'
+import { TestProcess, until } from 'clustor/testing'
 import { nodeIds } from './cluster.js'
-import { Bench, installed, until, wholeFile } from './harness.js'
+import { Bench, installed, wholeFile } from './harness.js'
 import { Site } from './site.js'
 
 const missing = ['weed', 'prometheus', 'psql', 'iostat'].filter(
@@ -111,9 +111,7 @@ test('Prometheus scrapes all nodes with the job that is shown, and they name one
   const prometheus = TestProcess.start(['prometheus', ...site.on(1, flags).split(' ')])
   t.teardown(() => prometheus.kill('SIGKILL'))
   const query = `curl localhost:9099/api/v1/query --data-urlencode 'query=count_values("id", craton_consensus_leader{job="craton"} > 0)'`
-  await t.notThrowsAsync(
-    until('three nodes in Prometheus', async () => (await site.shell(1, query)).includes(',"3"]')),
-  )
+  await t.notThrowsAsync(until(async () => (await site.shell(1, query)).includes(',"3"]')))
 })
 
 test('a certificate says what its owner may do, and who has none gets probes only', async (t) => {
@@ -159,7 +157,7 @@ test('a write is a span with two children in the trace of its caller, through an
     `-H traceparent:00-${String(id).repeat(32)}-${'a'.repeat(16)}-01`
   for (const id of nodeIds) await site.shell(id, `${post}/events ${event} ${parent(id)}`)
   await site.shell(1, `${post}/sql -d '{"sql":"SELECT 1"}' ${parent(4)}`)
-  await until('ten spans', () => [...nodeIds, 4].flatMap(spansOf).length === 10)
+  await until(() => [...nodeIds, 4].flatMap(spansOf).length === 10)
 
   t.like(spansOf(4), [{ name: 'craton.query' }])
   for (const spans of nodeIds.map(spansOf)) {

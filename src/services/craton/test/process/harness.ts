@@ -1,17 +1,15 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { freePorts, TestProcess, until as eventually } from 'clustor/testing'
-import type { Ended } from 'clustor/testing'
+import { freePorts, ProcessCluster, TestProcess } from 'clustor/testing'
+import type { Ended, PreparedCluster } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
 import { PostgresServer } from './postgres-server.js'
 
 /** The package, as it is installed here. */
 export const installed = fileURLToPath(new URL('../../../', import.meta.url))
-const launcher = (program: string, folder: string): string[] => [
+export const launcher = (program: string): string[] => [
   process.execPath,
-  path.join(folder, 'bin', `${program}.mjs`),
+  path.join(installed, 'bin', `${program}.mjs`),
 ]
 export const data = fileURLToPath(new URL('../../../../../../data/', import.meta.url))
 
@@ -33,25 +31,18 @@ export function wholeFile(): Owner & { readonly end: () => Promise<void> } {
   }
 }
 
-/** Asks until the answer is yes; a question that fails counts as no. */
-export async function until(what: string, holds: () => Promise<boolean> | boolean): Promise<void> {
-  await eventually(holds, { what })
-}
-
 /** A directory for one test, with the servers that run on it. Everything ends with the test. */
-export class Bench {
-  readonly directory: string
-  readonly #servers: TestProcess[] = []
+export class Bench extends ProcessCluster {
+  readonly owner: Owner
   #postgres: Promise<PostgresServer> | undefined
 
-  static async create(t: Owner): Promise<Bench> {
-    const bench = new Bench(await mkdtemp(path.join(tmpdir(), 'craton-')))
-    t.teardown(() => bench.#remove())
-    return bench
+  static async create(owner: Owner): Promise<Bench> {
+    return new Bench(await Bench.prepare({ owner, names: [] }), owner)
   }
 
-  private constructor(directory: string) {
-    this.directory = directory
+  private constructor(prepared: PreparedCluster, owner: Owner) {
+    super(prepared)
+    this.owner = owner
   }
 
   /** A PostgreSQL server, started by the first call. */
@@ -59,13 +50,12 @@ export class Bench {
     return (this.#postgres ??= PostgresServer.create(this.directory))
   }
 
-  /** Starts a server, and resolves when it answers. @param folder of the package that it is from. */
+  /** Starts a server, and resolves when it answers. */
   async start(
     args: readonly string[],
     environment: Record<string, string> = {},
-    folder = installed,
   ): Promise<TestProcess> {
-    const server = this.background('craton-server', args, environment, folder)
+    const server = this.background('craton-server', args, environment)
     await server.printed()
     return server
   }
@@ -77,7 +67,7 @@ export class Bench {
     environment: Record<string, string> = {},
   ): Promise<Ended> {
     const env = { ...process.env, XDG_CONFIG_HOME: this.directory, ...environment }
-    return TestProcess.run([...launcher(program, installed), ...args], { env })
+    return TestProcess.run([...launcher(program), ...args], { env })
   }
 
   /** Starts a command that goes on until the test ends. */
@@ -85,18 +75,15 @@ export class Bench {
     program: string,
     args: readonly string[],
     environment: Record<string, string> = {},
-    folder = installed,
   ): TestProcess {
     const env = { ...process.env, ...environment }
-    const started = TestProcess.start([...launcher(program, folder), ...args], { env, echo: true })
-    this.#servers.push(started)
-    return started
+    return this.launch(program, [...launcher(program), ...args], { env })
   }
 
-  async #remove(): Promise<void> {
-    await Promise.all(this.#servers.map((server) => server.kill()))
+  override async remove(): Promise<void> {
+    await this.killAll()
     await (await this.#postgres)?.stop()
-    await rm(this.directory, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 })
+    await super.remove()
   }
 }
 

@@ -4,8 +4,9 @@ import { rename, stat } from 'node:fs/promises'
 import { connect } from 'node:net'
 import path from 'node:path'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import type { NodeStatus } from '../../server/cluster/status.js'
-import { Bench, startServer, until } from './harness.js'
+import { Bench, startServer } from './harness.js'
 
 const event = { subject: 'patient-1', type: 'Added' }
 
@@ -32,10 +33,7 @@ test('every metric has the value of what happened', async (t) => {
   const feed = client.follow()
   await feed.next()
   const { size } = await stat(path.join(directory, 'log/current.segment'))
-  await until(
-    'a checkpoint',
-    async () => (await scrape(metrics))['vdb_storage_checkpoints_total'] !== 0,
-  )
+  await until(async () => (await scrape(metrics))['vdb_storage_checkpoints_total'] !== 0)
 
   t.like(await scrape(metrics), {
     craton_log_entries_total: 5,
@@ -62,10 +60,7 @@ test('every metric has the value of what happened', async (t) => {
   })
   t.true(((await scrape(metrics))['vdb_storage_checkpoints_total'] ?? 0) > 0)
   await feed.return()
-  await until(
-    'the end of the feed',
-    async () => (await scrape(metrics))['vdb_requests_in_flight'] === 0,
-  )
+  await until(async () => (await scrape(metrics))['vdb_requests_in_flight'] === 0)
 })
 
 test('checkpoint_interval syncs the files sooner than the clock does', async (t) => {
@@ -75,7 +70,7 @@ test('checkpoint_interval syncs the files sooner than the clock does', async (t)
   })
   const startMs = performance.now()
   await t.notThrowsAsync(
-    until('more than a checkpoint a second', async () => {
+    until(async () => {
       await client.append({ events: [event] })
       return (
         ((await scrape(metrics))['vdb_storage_checkpoints_total'] ?? 0) >
@@ -102,20 +97,14 @@ test('a node is degraded by 901 connections, and unhealthy without its directory
     })
     await once(socket, 'connect')
   }
-  await until(
-    'all connections',
-    async () => (await scrape(metrics))['vdb_connections_active'] === 901,
-  )
+  await until(async () => (await scrape(metrics))['vdb_connections_active'] === 901)
   t.like(await ready(), {
     code: 200,
     status: 'degraded',
     checks: { connections: { message: '901 connections are open' } },
   })
 
-  await until(
-    'a checkpoint',
-    async () => (await scrape(metrics))['vdb_storage_checkpoints_total'] !== 0,
-  )
+  await until(async () => (await scrape(metrics))['vdb_storage_checkpoints_total'] !== 0)
   await rename(directory, `${directory}.gone`)
   t.like(await ready(), {
     code: 503,
@@ -137,7 +126,7 @@ test('each log level adds its own lines to those above it, and none names a stre
     await rename(path.join(directory, 'log/00000000.segment'), path.join(directory, 'lost'))
     await t.throwsAsync(client.read({ stream: event.subject }))
 
-    await until('the error', () => server.stderr.includes('ERROR'))
+    await until(() => server.stderr.includes('ERROR'))
     const seen = server.stderr
       .trim()
       .split('\n')

@@ -4,8 +4,9 @@ import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { text } from 'node:stream/consumers'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import { startVault } from '../keys/vault.js'
-import { Bench, startServer, until } from './harness.js'
+import { Bench, startServer } from './harness.js'
 
 const events = [{ subject: 's', type: 'Added' }]
 const post = (url: string, body: object): Promise<Response> =>
@@ -16,7 +17,7 @@ const post = (url: string, body: object): Promise<Response> =>
   })
 
 async function read(endpoint: string, tenant: number): Promise<string> {
-  await until('a leader', async () => (await fetch(`${endpoint}/ready`)).ok)
+  await until(async () => (await fetch(`${endpoint}/ready`)).ok)
   return (await fetch(`${endpoint}/v1/tenants/${tenant}/events`)).text()
 }
 
@@ -111,7 +112,7 @@ test('spans go to the configured path with the configured headers, and are sent 
   })
 
   await client.append({ events })
-  await until('a second attempt', () => received.length === 2)
+  await until(() => received.length === 2)
 
   t.deepEqual(received, Array(2).fill('/otlp/v1/traces secret true'))
 })

@@ -2,8 +2,9 @@ import { cp } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
 import pg from 'pg'
+import { until } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
-import { Bench, startServer, until, wholeFile } from './harness.js'
+import { Bench, startServer, wholeFile } from './harness.js'
 import { hasPostgres } from './postgres-server.js'
 
 const file = wholeFile()
@@ -24,8 +25,7 @@ const guests = `SELECT string_agg(name, ',' ORDER BY name) AS names FROM guests`
 const first = async (sql: string, of = client): Promise<string> =>
   String((await of.sql(sql)).rows[0]?.[0])
 const database = (of = client): Promise<string> => first('SELECT current_database()', of)
-const shows = (names: string): Promise<void> =>
-  until(names, async () => (await first(guests)) === names)
+const shows = (names: string): Promise<true> => until(async () => (await first(guests)) === names)
 const text = async (route: string): Promise<string> => (await fetch(endpoint + route)).text()
 
 async function connect(): Promise<pg.Client> {
@@ -67,7 +67,7 @@ served('each tenant has a database that no other can enter (needs postgresql)', 
 served('a long query holds up no other session (needs postgresql)', async (t) => {
   const slow = (await connect()).query('SELECT pg_sleep(25)')
   const sleeping = `FROM pg_stat_activity WHERE wait_event = 'PgSleep'`
-  await until('it sleeps', async () => (await ask(`SELECT count(*) ${sleeping}`)) === '1')
+  await until(async () => (await ask(`SELECT count(*) ${sleeping}`)) === '1')
   await append('bob')
 
   t.is(await first(guests), 'ann,bob')
@@ -86,7 +86,6 @@ served(
 
     t.is(erased.code, 0, erased.stderr)
     await until(
-      'it is dropped',
       async () =>
         (await ask(`SELECT count(*) FROM pg_database WHERE datname = '${before}'`)) === '0',
     )
@@ -106,7 +105,7 @@ served(
 
     const message = /PostgreSQL server of projections.postgres_url \(127.0.0.1:\d+\) cannot be used/
     await t.throwsAsync(session.query(guests), { code: '57P03', message })
-    await until('/ready tells', async () => message.test(await text('/ready')))
+    await until(async () => message.test(await text('/ready')))
     await server?.start()
     await shows('bob,cy')
     t.deepEqual((await session.query(guests)).rows, [{ names: 'bob,cy' }])
@@ -142,7 +141,7 @@ served(
       filter: (name) => !/\.(sock|pid|lock)$/.test(name),
     })
     const copy = await startServer(t, bench, copied, settings)
-    await until('the copy is refused', async () =>
+    await until(async () =>
       (await (await fetch(`${copy.endpoint}/ready`)).text()).includes(
         'another node with the same cluster and id',
       ),

@@ -1,9 +1,10 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import type { ClusterStatus } from '../../server/cluster/cluster-status.js'
 import { Cluster } from './cluster.js'
-import { Bench, until } from './harness.js'
+import { Bench } from './harness.js'
 
 const events = [{ subject: 'a', type: 'Added' }]
 
@@ -16,15 +17,15 @@ test('five nodes go on without two, seven without three, and neither without one
     const client = cluster.client(t, 1)
     t.is((await cluster.untilHealthy()).quorum, quorum)
 
-    for (let id = size; id > quorum; id -= 1) await cluster.stop(id, 'SIGKILL')
+    for (let id = size; id > quorum; id -= 1) await cluster.killNode(id, 'SIGKILL')
     t.like(await client.append({ events }), { position: '0' })
 
-    await cluster.stop(quorum, 'SIGKILL')
+    await cluster.killNode(quorum, 'SIGKILL')
     await t.throwsAsync(client.call('POST', '/v1/tenants/1/events', { events }), {
       code: 'unavailable',
     })
-    await until('no quorum', async () => (await cluster.status()).health === 'no-quorum')
-    for (let id = 1; id < quorum; id += 1) await cluster.stop(id, 'SIGKILL')
+    await until(async () => (await cluster.status()).health === 'no-quorum')
+    for (let id = 1; id < quorum; id += 1) await cluster.killNode(id, 'SIGKILL')
   }
 })
 
@@ -35,7 +36,7 @@ test('a leader that is stopped hands over at once; a silent one is replaced afte
   }
   const cluster = await Cluster.start(await Bench.create(t), 3, settings)
   const { leader: first } = await cluster.untilHealthy()
-  await cluster.stop(first, 'SIGTERM')
+  await cluster.killNode(first, 'SIGTERM')
   t.false([0, first].includes((await cluster.status()).leader))
   await cluster.startNode(first)
   const { leader } = await cluster.untilHealthy()
@@ -45,7 +46,6 @@ test('a leader that is stopped hands over at once; a silent one is replaced afte
   const startMs = performance.now()
   cluster.freeze(leader)
   await until(
-    'another leader',
     async () =>
       ![0, leader].includes((await client.call<{ leader: number }>('GET', '/status')).leader),
   )
@@ -64,12 +64,12 @@ test('a leader that is stopped in its first moment hands over all the same', asy
   const { leader: first } = await cluster.untilHealthy()
   const witness = cluster.client(t, (first % 5) + 1)
 
-  const stopping = cluster.stop(first, 'SIGTERM')
+  const stopping = cluster.killNode(first, 'SIGTERM')
   // Asked without a pause, since the engine refuses a transfer only in the first 750 ms.
   let second = first
   while ([0, first].includes(second))
     second = (await witness.call<{ leader: number }>('GET', '/status')).leader
-  await Promise.all([stopping, cluster.stop(second, 'SIGTERM')])
+  await Promise.all([stopping, cluster.killNode(second, 'SIGTERM')])
 
   t.false([0, first, second].includes((await cluster.status()).leader))
 })
@@ -83,14 +83,14 @@ test('the status of the cluster names a node whose records have another root', a
   const whenHolding = async (position: number) => {
     await first.append({ events })
     for (const client of [first, third])
-      await until('the event, and a first checkpoint', async () => {
+      await until(async () => {
         const status = await statusOf(client)
         return status.position >= position && status.root !== undefined
       })
     return statusOf(third)
   }
   const [earlier, later] = [await whenHolding(0), await whenHolding(1)]
-  await cluster.stop(3, 'SIGTERM')
+  await cluster.killNode(3, 'SIGTERM')
   // No known fault makes a node differ, so a server at its address repeats what it said.
   let answer = earlier
   const server = createServer((_, response) =>
@@ -102,10 +102,7 @@ test('the status of the cluster names a node whose records have another root', a
   )
   t.teardown(() => server.close().closeAllConnections())
   const look = () => first.call<ClusterStatus>('GET', '/v1/cluster')
-  await until(
-    'a node that only lags counts as healthy',
-    async () => (await look()).health === 'healthy',
-  )
+  await until(async () => (await look()).health === 'healthy')
 
   answer = { ...earlier, root: later.root }
 

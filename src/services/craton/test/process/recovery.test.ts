@@ -1,9 +1,10 @@
 import { readdir, rm } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
 import { Cluster } from './cluster.js'
-import { Bench, until } from './harness.js'
+import { Bench } from './harness.js'
 
 test('the majority is lost: one node goes on by force under a new origin, and the others join it', async (t) => {
   const bench = await Bench.create(t)
@@ -20,7 +21,7 @@ test('the majority is lost: one node goes on by force under a new origin, and th
   await client.append({ events: [{ subject: 'a', type: 'Before' }] })
   const origin = await originOf()
 
-  await cluster.stop(1, 'SIGTERM')
+  await cluster.stopNode(1, 'SIGTERM')
   await client.append({ events: [{ subject: 'a', type: 'WithoutTheFirst' }] })
   const refused = await bench.run('craton-server', [
     ...(await cluster.argumentsOf(1)),
@@ -29,8 +30,8 @@ test('the majority is lost: one node goes on by force under a new origin, and th
   t.regex(refused.stderr, /nodes 2 and 3 answer/)
 
   // Node 3 keeps running and hears of the recovery at once; node 1 when it starts.
-  await cluster.stop(2, 'SIGKILL')
-  await until('no quorum', async () => (await cluster.status()).health === 'no-quorum')
+  await cluster.stopNode(2, 'SIGKILL')
+  await until(async () => (await cluster.status()).health === 'no-quorum')
   await cluster.startNode(2, ['--force-recover'])
   await second.append({ events: [{ subject: 'a', type: 'Alone' }] })
   t.is(await originOf(), `${origin}/2`)
@@ -49,9 +50,9 @@ test('the majority is lost: one node goes on by force under a new origin, and th
   // A node whose Raft log is deleted while it runs rejoins, too.
   await rm(path.join(cluster.directoryOf(3), 'wal/craton'), { recursive: true })
   await second.append({ events: [{ subject: 'a', type: 'Repaired' }] })
-  await until('a second rejoin', async () => (await asideCount(3)) === 2)
+  await until(async () => (await asideCount(3)) === 2)
   await cluster.untilHealthy()
   await second.append({ events: [{ subject: 'a', type: 'Last' }] })
   const third = cluster.client(t, 3)
-  await until('the last event', async () => (await third.read()).at(-1)?.type === 'Last')
+  await until(async () => (await third.read()).at(-1)?.type === 'Last')
 })

@@ -8,7 +8,6 @@ import path from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { TestProcess } from 'clustor/testing'
 import { nodeIds } from './cluster.js'
 import type { Bench, Owner } from './harness.js'
 import { installed } from './harness.js'
@@ -25,15 +24,17 @@ export class Site {
   /** The master keys that the key service was asked to wrap with. */
   readonly keyIds = new Set<string>()
   readonly #owner: Owner
+  readonly #bench: Bench
   readonly #directory: string
   readonly #network = `127.${randomInt(1, 255)}.${randomInt(256)}`
-  readonly #services = new Map<number, { readonly command: string; readonly child: TestProcess }>()
+  readonly #services = new Map<number, string>()
   readonly #environment: NodeJS.ProcessEnv = { ...process.env }
   #collector = ''
 
-  constructor(owner: Owner, { directory }: Bench) {
+  constructor(owner: Owner, bench: Bench) {
     this.#owner = owner
-    this.#directory = directory
+    this.#bench = bench
+    this.#directory = bench.directory
   }
 
   async build(configuration: string): Promise<void> {
@@ -74,21 +75,21 @@ export class Site {
   }
 
   /** Does what systemd does with a unit of this command; the last one when absent. */
-  async start(id: number, command = this.#services.get(id)?.command ?? ''): Promise<void> {
+  async start(id: number, command = this.#services.get(id) ?? ''): Promise<void> {
     await this.stop(id)
     const line = this.on(id, `exec ${command} 2>> /var/journal`)
-    const child = TestProcess.start(['bash', '-c', line], { env: this.#environmentOf(id) })
-    this.#services.set(id, { command, child })
-    this.#owner.teardown(() => child.kill())
+    const child = this.#bench.launch(`m${id}`, ['bash', '-c', line], {
+      env: this.#environmentOf(id),
+    })
+    this.#services.set(id, command)
     await child.printed().catch(async () => {
       throw new Error(await this.shell(id, 'cat /var/journal'))
     })
   }
 
   async stop(id: number): Promise<void> {
-    const { child } = this.#services.get(id) ?? {}
-    if (child === undefined) return
-    if ((await child.kill('SIGTERM')) !== 0)
+    if (!this.#services.has(id)) return
+    if ((await this.#bench.kill(`m${id}`, 'SIGTERM')) !== 0)
       throw new Error(await this.shell(id, 'cat /var/journal'))
   }
 

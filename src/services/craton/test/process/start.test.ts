@@ -2,10 +2,11 @@ import { readFile, rename, rm, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
 import { Client } from 'clustor/client'
+import { until } from 'clustor/testing'
 import { version } from '../../core/version.js'
 import { CratonClient } from '../../index.js'
 import { portPairs } from './cluster.js'
-import { Bench, startServer, until } from './harness.js'
+import { Bench, startServer } from './harness.js'
 
 const anyPorts = {
   CRATON_BIND_ADDRESS: '127.0.0.1:0',
@@ -142,9 +143,7 @@ test('a cluster that does not form lives, is not ready, and says why; then its n
     CRATON_SERVER_HTTP_ADDRESS: probes,
   })
 
-  await until('a word about the peer', () =>
-    /connection.*refused|refused.*connection/i.test(first.stderr),
-  )
+  await until(() => /connection.*refused|refused.*connection/i.test(first.stderr))
   t.is((await fetch(`http://${probes}/health`)).status, 200)
   t.is((await fetch(`http://${probes}/ready`)).status, 503)
   t.regex(
@@ -156,7 +155,7 @@ test('a cluster that does not form lives, is not ready, and says why; then its n
     ...second,
     CRATON_SERVER_CLUSTER_NAME: 'staging',
   })
-  await until('a word about the other cluster', () => first.stderr.includes('staging'))
+  await until(() => first.stderr.includes('staging'))
   await stranger.kill('SIGKILL')
 
   await Promise.all([first.printed(), bench.start(flags(2, one, '2'), second)])

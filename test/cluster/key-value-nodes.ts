@@ -1,0 +1,73 @@
+import path from 'node:path'
+
+import { Client } from '../../src/client.js'
+import type { PartitionStatus } from '../../src/replica/partition-status.js'
+import { ProcessCluster, until } from '../../src/testing.js'
+import { clustor } from './command.js'
+import type { Ended } from './command.js'
+import { rot } from './rot.js'
+
+/** Long enough that a busy machine deposes no leader. One round suffices to promote a learner, since a round lasts as long. */
+export const patientElections = {
+  electionTimeoutMsMin: 1_000,
+  electionTimeoutMsMax: 1_500,
+  heartbeatMs: 100,
+  tickMs: 25,
+  promotionRounds: 1,
+}
+
+/** The same for `clustor start`, whose flags take precedence over these variables. */
+export const patientVariables = Object.fromEntries(
+  Object.entries(patientElections).map(([name, value]) => [
+    `CLUSTOR_${name.replaceAll(/[A-Z]/g, '_$&').toUpperCase()}`,
+    String(value),
+  ]),
+)
+
+/** The verbs for nodes whose partition `default` is a key-value store. A subclass starts them. */
+export class KeyValueNodes extends ProcessCluster {
+  /** For the test's own clients of a cluster with TLS. */
+  identity: string | undefined
+
+  /** Runs a command against some nodes. */
+  command(words: readonly string[], of = this.names): Promise<Ended> {
+    return clustor([...words, '--endpoints', of.map((name) => this.endpoint(name)).join(',')])
+  }
+
+  /** A client of some nodes, which the caller closes. */
+  client(of = this.names): Promise<Client> {
+    const endpoints = of.map((name) => this.endpoint(name))
+    const timeouts = { connectTimeoutMs: 10_000, requestTimeoutMs: 60_000 }
+    return Client.connect({ endpoints, identity: this.identity, ...timeouts })
+  }
+
+  /** Runs something with a client of some nodes. */
+  async ask<Result>(
+    of: readonly string[],
+    run: (client: Client) => Promise<Result>,
+  ): Promise<Result> {
+    await using client = await this.client(of)
+    return await run(client)
+  }
+
+  status(name: string): Promise<PartitionStatus> {
+    return this.ask([name], (client) => client.status<PartitionStatus>({ partition: 'default' }))
+  }
+
+  /** The name of a node that leads, as soon as one does. */
+  leader(): Promise<string> {
+    return until(async () => {
+      const names = this.names.filter((name) => this.isResponsive(name))
+      const statuses = await Promise.all(names.map((name) => this.status(name).catch(() => null)))
+      return names.find((_, at) => statuses[at]?.role === 'leader')
+    })
+  }
+
+  /** Stops a node once it has the writes, and flips a bit of a row in the log of each partition named. */
+  async corrupt(name: string, rows: Readonly<Record<string, string>>): Promise<void> {
+    if (this.isRunning(name)) await this.stop(name)
+    for (const [partition, row] of Object.entries(rows)) {
+      rot(path.join(this.dataDir(name), partition), row)
+    }
+  }
+}
