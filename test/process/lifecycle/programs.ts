@@ -44,7 +44,7 @@ export const craton: Program = {
   engineDirectory: 'wal',
   partition: 'craton',
   launch: (node, members) => {
-    const peers = members.filter((each) => each !== node).map((each) => addressOf(each, 1))
+    const peers = members.filter(({ name }) => name !== node.name).map((each) => addressOf(each, 1))
     return {
       line: `craton-server --node-id ${node.number} --data-dir ${node.name} --bind ${addressOf(node)} --cluster-peers ${peers.join()}`,
       env: {
