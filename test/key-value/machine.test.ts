@@ -240,21 +240,22 @@ test('the size of the state follows its rows', (t) => {
   t.is(store.machine.stateBytes, stateBytes)
 })
 
-/** Milliseconds for scans of which each follows a write, in a store of so many keys. */
-function scansBetweenWrites(keyCount: number): number {
+/** Milliseconds for a write and a scan in a store of so many keys. It is the fastest of many, which nothing has interrupted. */
+function scanAfterWrite(keyCount: number): number {
   const store = new Store()
   for (let at = 0; at < keyCount; at++) store.put(`k${at}`)
-  const startedAt = performance.now()
-  for (let at = 0; at < 300; at++) {
+  const times = Array.from({ length: 300 }, (_, at) => {
+    const startedAt = performance.now()
     store.put(`new${at}`)
     store.machine.scan({ from: `k${at}` }, 1)
-  }
-  return performance.now() - startedAt
+    return performance.now() - startedAt
+  })
+  return Math.min(...times)
 }
 
 test('a scan after a write takes time for its rows, not for all that there are', (t) => {
-  const few = scansBetweenWrites(1_000)
-  const many = scansBetweenWrites(100_000)
+  const few = scanAfterWrite(1_000)
+  const many = scanAfterWrite(100_000)
 
   // With a structure that is put in order for each scan it is 100 times.
   t.true(many < 30 * few, `${many} ms with 100 times the keys, ${few} ms before`)

@@ -17,7 +17,10 @@ const forward = { forward: true, timeoutMs: 60_000 } as const
 
 test('forwarded proposals apply once and in order through a leader change', async (t) => {
   const machines = { counter: () => new Counter() }
-  const cluster = await TestCluster.start({ parentDirectory: directoryOnDisk(), machines })
+  // Under this load a starved machine may not store a vote within the default election timeout.
+  const patience = { electionTimeoutMsMin: 1_000, electionTimeoutMsMax: 2_000 }
+  const parentDirectory = directoryOnDisk()
+  const cluster = await TestCluster.start({ parentDirectory, machines, ...patience })
   t.teardown(() => cluster.remove())
   const on = (name: string) => cluster.node(name).whenOpen<Counter>('default')
   for (const name of cluster.names) await (await on(name)).propose('1', forward)
@@ -26,10 +29,11 @@ test('forwarded proposals apply once and in order through a leader change', asyn
   const partition = await on(follower)
 
   const proposed = Array.from({ length: 3_000 }, () => partition.propose('1', forward))
-  await proposed[0]
+  const answers = Promise.all(proposed)
+  await Promise.race([proposed[0], answers])
   await cluster.stop(leader)
   const during = await (await on(other)).read(({ total }) => total, forward)
-  const totals = (await Promise.all(proposed)).map(({ result }) => Number(Buffer.from(result)))
+  const totals = (await answers).map(({ result }) => Number(Buffer.from(result)))
 
   t.true(during >= 4)
   t.deepEqual(
