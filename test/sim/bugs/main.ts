@@ -1,93 +1,100 @@
-/** npm run sim:bugs -- [--seeds N] [--seed S] [--share K/M] [--only TEXT] [--disk real|memory]: plants one bug at a time and says which seed found it.
- *  --share 2/10 takes every tenth bug from the second on. */
+/** npm run sim:bugs -- [--only TEXT] [--seeds N] [--record]: plants one bug at a time and replays the seed that seeds.json records for it.
+ *  A change to the product or the simulator can alter what a seed does. Then seeds 1 to N are searched, and --record stores the result. */
 import { spawnSync } from 'node:child_process'
-import type { SpawnSyncReturns } from 'node:child_process'
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
+import { PlantedBuild } from './planted-build.js'
 import { logBugs, plantedBugs } from './planted.js'
 import type { LogBug, PlantedBug } from './planted.js'
 
+/** The first seed of a run that failed, and what its checker said. */
+interface Finding {
+  readonly seed: number
+  readonly verdict: string
+}
+
 const build = fileURLToPath(new URL('../../../', import.meta.url))
+const seedsFile = path.join(build, '../test/sim/bugs/seeds.json')
 const { values } = parseArgs({
   options: {
     seeds: { type: 'string', default: '500' },
-    seed: { type: 'string', default: '1' },
-    share: { type: 'string', default: '1/1' },
     only: { type: 'string', default: '' },
-    // For bugs that are not in the log a model of it does, and does it faster.
-    disk: { type: 'string', default: 'memory' },
+    record: { type: 'boolean', default: false },
   },
 })
 
-const [first = 1, every = 1] = values.share.split('/').map(Number)
-const bugs = [...plantedBugs, ...logBugs].filter(
-  ({ name }, at) => at % every === first - 1 && name.includes(values.only),
-)
-const needsLog = bugs.some((bug) => 'logBug' in bug)
-for (const disk of new Set([values.disk, ...(needsLog ? ['real'] : [])])) assertSound(disk)
-let failed = 0
-for (const bug of bugs) {
-  const found = campaign(bug)
-  if (found === null) failed += 1
-  console.log(`| ${bug.name} | ${found ?? 'NOT FOUND'} |`)
-}
-console.log(`${bugs.length - failed} passed, ${failed} failed`)
-process.exitCode = failed > 0 || bugs.length === 0 ? 1 : 0
-
-/** Without a bug no seed fails, or those that fail with one prove nothing. */
-function assertSound(disk: string): void {
-  const run = simulate(build, ['--disk', disk, '--seeds', '3'])
-  if (run.status === 0) return
-  console.error(`without any bug, --disk ${disk} fails:\n${run.stderr}`)
-  process.exit(1)
+const seedByBug = JSON.parse(readFileSync(seedsFile, 'utf8')) as Record<string, number | undefined>
+const bugs = [...plantedBugs, ...logBugs].filter(({ name }) => name.includes(values.only))
+const soundSeeds = new Set<string>()
+const copy = new PlantedBuild(build)
+try {
+  const foundCount = bugs.filter(isFound).length
+  console.log(`${foundCount} passed, ${bugs.length - foundCount} failed`)
+  process.exitCode = foundCount === bugs.length && bugs.length > 0 ? 0 : 1
+} finally {
+  copy.remove()
 }
 
-/** The seed that found the bug, and how; null when none did. */
-function campaign(bug: PlantedBug | LogBug): string | null {
-  const run = 'logBug' in bug ? runWithLogBug(bug) : runPlanted(bug)
-  const seed = /^seed (\d+): (.*)$/m.exec(run.stderr)
-  if (seed !== null) return `${seed[1]} | ${(seed[2] ?? '').replaceAll('|', ' ').slice(0, 100)}`
-  // A campaign that ended otherwise than by a verdict has found nothing.
-  if (!/ passed, /.test(run.stdout)) console.error(run.stderr)
-  return null
+function isFound(bug: PlantedBug | LogBug): boolean {
+  // For bugs that are not in the log a model of it does, and does it faster.
+  const disk = 'logBug' in bug ? 'real' : 'memory'
+  const finding =
+    'logBug' in bug
+      ? search(bug.name, build, ['--disk', disk, '--log-bug', bug.logBug])
+      : copy.with(bug, () => search(bug.name, copy.folder, ['--disk', disk]))
+  if (finding === null) {
+    console.log(`| ${bug.name} | NOT FOUND |`)
+    return false
+  }
+  const { seed, verdict } = finding
+  if (!isSound(disk, seed)) {
+    console.log(`| ${bug.name} | ${seed} | THE SEED ALSO FAILS WITHOUT THE BUG |`)
+    return false
+  }
+  console.log(`| ${bug.name} | ${seed} | ${verdict.replaceAll('|', ' ').slice(0, 100)} |`)
+  if (seed !== seedByBug[bug.name]) noteSeed(bug.name, seed)
+  return true
 }
 
-function runPlanted(bug: PlantedBug): SpawnSyncReturns<string> {
-  const copy = plant(bug)
-  const run = simulate(copy, ['--disk', values.disk, ...(bug.flags ?? [])])
-  rmSync(copy, { recursive: true })
-  return run
+function search(name: string, folder: string, flags: readonly string[]): Finding | null {
+  const recorded = seedByBug[name]
+  const replayed = recorded === undefined ? null : simulate(folder, flags, recorded, '1')
+  return replayed ?? simulate(folder, flags, 1, values.seeds)
 }
 
-function runWithLogBug({ logBug }: LogBug): SpawnSyncReturns<string> {
-  return simulate(build, ['--disk', 'real', '--log-bug', logBug])
+/** A seed that fails without the bug proves nothing. */
+function isSound(disk: string, seed: number): boolean {
+  const key = `${disk} ${seed}`
+  if (!soundSeeds.has(key) && simulate(build, ['--disk', disk], seed, '1') !== null) return false
+  soundSeeds.add(key)
+  return true
 }
 
-function simulate(folder: string, flags: readonly string[]): SpawnSyncReturns<string> {
+function noteSeed(name: string, seed: number): void {
+  if (!values.record) {
+    console.log(`note: "${name}" needed a search; run npm run sim:bugs -- --record`)
+    return
+  }
+  seedByBug[name] = seed
+  writeFileSync(seedsFile, `${JSON.stringify(seedByBug, null, 2)}\n`)
+}
+
+/** @throws when the simulator ends without a verdict. */
+function simulate(
+  folder: string,
+  flags: readonly string[],
+  firstSeed: number,
+  seedCount: string,
+): Finding | null {
   const program = path.join(folder, 'test/sim/main.js')
-  const range = ['--seeds', values.seeds, '--seed', values.seed]
-  const all = [program, ...range, '--rot', '1', '--first', ...flags]
-  return spawnSync(process.execPath, all, { encoding: 'utf8' })
-}
-
-/** A copy of what was compiled, with the bug in it, beside the original: what it imports is found from there as well. */
-function plant({ name, also = [], ...edit }: PlantedBug): string {
-  const copy = path.join(build, 'planted', String(process.pid))
-  rmSync(copy, { recursive: true, force: true })
-  mkdirSync(copy, { recursive: true })
-  for (const folder of ['src', 'test/sim', 'test/raft/support', 'test/support']) {
-    cpSync(path.join(build, folder), path.join(copy, folder), { recursive: true })
-  }
-  for (const { file, text, replacement } of [edit, ...also]) {
-    const target = path.join(copy, 'src', file)
-    const parts = readFileSync(target, 'utf8').split(text)
-    if (parts.length !== 2) {
-      throw new Error(`${name}: ${file} has a text ${parts.length - 1} times: ${text}`)
-    }
-    writeFileSync(target, parts.join(replacement))
-  }
-  return copy
+  const range = ['--seeds', seedCount, '--seed', String(firstSeed)]
+  const words = [program, ...range, '--rot', '1', '--first', ...flags]
+  const { stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' })
+  const [, seed, verdict = ''] = /^seed (\d+): (.*)$/m.exec(stderr) ?? []
+  if (seed !== undefined) return { seed: Number(seed), verdict }
+  if (/ passed, /.test(stdout)) return null
+  throw new Error(`the simulator ended without a verdict:\n${stderr}`)
 }

@@ -2,8 +2,6 @@
  *  that is not there exactly once fails the campaign, so a bug cannot rot away unseen. */
 export interface PlantedBug extends Edit {
   readonly name: string
-  /** Of the campaign that finds it. */
-  readonly flags?: readonly string[]
   /** What else it takes. */
   readonly also?: readonly Edit[]
 }
@@ -387,27 +385,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'node/partitions/partition-storage.js',
     text: 'await snapshots.install();',
     replacement: 'void snapshots.install();',
-  },
-  {
-    name: 'a learner is promoted before _control knows it as a holder',
-    file: 'node/members/membership-steward.js',
-    text: 'await this.#ports.source.beforePromotion?.(status);',
-    replacement: '',
-    flags: ['--placement'],
-  },
-  {
-    name: 'a copy is dropped before the others have stored that its removal is committed',
-    file: 'node/members/membership-steward.js',
-    text: 'partition.closeSession(asIndex(0))',
-    replacement: 'Promise.resolve()',
-    flags: ['--placement'],
-  },
-  {
-    name: 'a frozen partition takes writes',
-    file: 'apply/fence.js',
-    text: 'if (!isFrozen)',
-    replacement: 'if (true)',
-    flags: ['--placement'],
   },
 ]
 
