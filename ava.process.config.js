@@ -1,16 +1,12 @@
 // Tests that start, kill and watch processes: one after the other, each file in a process of its own, with time to spare.
-import { longProcessFiles, shareOf } from './scripts/test-share.mjs'
-
-const all = [
-  'dist/test/process/*.test.js',
-  'dist/test/packaging/*.test.js',
-  'dist/test/releases/process/*.test.js',
-  'src/services/*/dist/test/process/*.test.js',
-  'examples/*/dist/test/process/*.test.js',
-]
-
 export default {
-  files: shareOf(all, longProcessFiles),
+  files: [
+    'dist/test/process/*.test.js',
+    'dist/test/packaging/*.test.js',
+    'dist/test/releases/process/*.test.js',
+    'src/services/*/dist/test/process/*.test.js',
+    'examples/*/dist/test/process/*.test.js',
+  ],
   workerThreads: false,
   serial: true,
   timeout: '10m',

@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { limitGroup } from './process-group.mjs'
 
 /** The folder of package.json. */
 export const packageRoot = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '..')
@@ -36,12 +37,15 @@ const closingLines = [
  * @property {boolean} [single] count the step as one check, whatever its output counts
  * @property {string} [after] name of an earlier step that has to end first, when several run at once
  * @property {Record<string, string>} [environment]
- * @property {AbortSignal} [signal] ends the command and its children; the step then counts as skipped, with the signal's reason
+ * @property {number} [secondsMax] after so long the command and its children are killed, and the step has failed
  */
+
+/** @typedef {{ passed: number, failed: number, skipped: number }} Counts */
+/** @typedef {{ exitCode: number, text: string }} Ended how a command ended, and all that it printed */
 
 /**
  * Runs all steps, also after a failure, and sets the exit code.
- * @param {(Step | Step[])[]} steps those in a list of their own run beside each other, all but one of them quietly
+ * @param {Step[]} steps
  * @param {number} atOnce how many run beside each other; more than one only for quiet ones
  */
 export async function runSteps(steps, atOnce = 1) {
@@ -50,11 +54,9 @@ export async function runSteps(steps, atOnce = 1) {
   const waiting = steps.values()
   const work = async () => {
     for (const step of waiting) {
-      const result = Promise.resolve(ended.get(step.after)).then(() =>
-        Promise.all([step].flat().map(runStep)),
-      )
+      const result = Promise.resolve(ended.get(step.after)).then(() => runStep(step))
       ended.set(step.name, result)
-      results.push(...(await result))
+      results.push(await result)
     }
   }
   await Promise.all(Array.from({ length: atOnce }, work))
@@ -63,7 +65,7 @@ export async function runSteps(steps, atOnce = 1) {
 
 /**
  * Prints the closing line and sets the exit code.
- * @param {{ passed: number, failed: number, skipped: number }[]} results
+ * @param {Counts[]} results
  */
 export function printTotal(results) {
   const total = (name) => results.reduce((sum, result) => sum + result[name], 0)
@@ -73,19 +75,31 @@ export function printTotal(results) {
 
 /**
  * @param {Step} step
- * @returns {Promise<{ passed: number, failed: number, skipped: number }>}
+ * @returns {Promise<Counts & { seconds: number }>}
  */
 export async function runStep(step) {
   const startedAtMs = performance.now()
   if (!step.quiet) console.log(`\n> ${step.name}`)
-  const { exitCode, text } = await runCommand(step)
-  const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1)
-  if (exitCode !== 0 && step.signal?.aborted) {
-    console.log(`- [skip] ${step.name} (${step.signal.reason}); its last output:`)
-    console.log(text.trimEnd().split('\n').slice(-20).join('\n').replace(/^/gm, '     '))
-    return { passed: 0, failed: text.match(/^\s*✘ \[fail\]/gm)?.length ?? 0, skipped: 1 }
+  const ended = await runCommand(step)
+  const seconds = (performance.now() - startedAtMs) / 1000
+  return { ...report(step, ended, seconds), seconds }
+}
+
+/**
+ * Counts the results of a step. Of a quiet step it prints the verdict, and then the failures, or else the skipped tests and
+ * the lines that begin with `note:`.
+ * @param {Pick<Step, 'name' | 'quiet' | 'single'>} step
+ * @param {Ended} ended
+ * @param {number} seconds
+ * @returns {Counts}
+ */
+export function report(step, { exitCode, text }, seconds) {
+  if (step.quiet) {
+    console.log(`${exitCode === 0 ? 'ok  ' : 'FAIL'} ${step.name} (${seconds.toFixed(1)} s)`)
+    const notes = [...skipsIn(text), ...(text.match(/^note: .*/gm) ?? [])]
+    const details = exitCode === 0 ? notes.join('\n') : withoutPassedTests(text).trimEnd()
+    if (details !== '') console.log(details.replace(/^/gm, '     '))
   }
-  if (step.quiet) printQuietStep(step, exitCode, text, seconds)
   return { ...countsOfStep(step, exitCode, text), skipped: skipsIn(text).length }
 }
 
@@ -98,25 +112,30 @@ export function skipsIn(text) {
   return stripColors(text).match(/(?<=^\s*)- \[skip\] .*/gm) ?? []
 }
 
-function printQuietStep(step, exitCode, text, seconds) {
-  console.log(`${exitCode === 0 ? 'ok  ' : 'FAIL'} ${step.name} (${seconds} s)`)
-  if (exitCode !== 0) console.log(text.trimEnd().replace(/^/gm, '     '))
-  else for (const line of skipsIn(text)) console.log(`     ${line}`)
+/**
+ * Removes ava's line for each test that passed, and the log below that line.
+ * @param {string} text
+ * @returns {string}
+ */
+export function withoutPassedTests(text) {
+  return stripColors(text).replaceAll(/^ {2}✔ .*\n(?: {4}.*\n)*/gm, '')
 }
 
-/** Runs one command; its output is returned, and shown at once unless the step is quiet. */
-function runCommand({ command, quiet = false, environment = {}, signal }) {
+/**
+ * Runs one command; its output is returned, and shown at once unless the step is quiet.
+ * @param {Omit<Step, 'name'>} step
+ * @returns {Promise<Ended>}
+ */
+export function runCommand({ command, quiet = false, environment = {}, secondsMax }) {
   const [program, ...commandArguments] = command
   const binaries = path.join(packageRoot, 'node_modules', '.bin')
-  const searchPath = `${binaries}${path.delimiter}${process.env.PATH ?? ''}`
+  const searchPath = [binaries, environment.PATH ?? process.env.PATH ?? ''].join(path.delimiter)
   const child = spawn(program, commandArguments, {
     cwd: packageRoot,
     env: { ...process.env, ...environment, PATH: searchPath },
     stdio: ['ignore', 'pipe', 'pipe'],
-    detached: signal !== undefined,
+    detached: secondsMax !== undefined,
   })
-  const end = () => endGroup(child)
-  signal?.addEventListener('abort', end)
   const chunks = []
   const collect = (stream) => (chunk) => {
     chunks.push(chunk)
@@ -124,24 +143,16 @@ function runCommand({ command, quiet = false, environment = {}, signal }) {
   }
   child.stdout.on('data', collect(process.stdout))
   child.stderr.on('data', collect(process.stderr))
+  if (secondsMax !== undefined && child.pid !== undefined) {
+    const notice = `\nKilled at its time limit of ${Math.round(secondsMax)} s.\n`
+    limitGroup(child, secondsMax, () => collect(process.stderr)(Buffer.from(notice)))
+  }
   return new Promise((resolve) => {
     child.on('error', (error) => resolve({ exitCode: 1, text: String(error) }))
     child.on('close', (exitCode) => {
-      signal?.removeEventListener('abort', end)
       resolve({ exitCode: exitCode ?? 1, text: Buffer.concat(chunks).toString() })
     })
   })
-}
-
-/** Kills a detached child with its process group, and stops waiting for output from any that has left the group. */
-function endGroup(child) {
-  try {
-    process.kill(-child.pid, 'SIGKILL')
-  } catch (error) {
-    if (error.code !== 'ESRCH') throw error
-  }
-  child.stdout.destroy()
-  child.stderr.destroy()
 }
 
 /** A step that exits with an error has failed at least once, even if it died before it could count. */

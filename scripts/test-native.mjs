@@ -1,5 +1,5 @@
 // Builds the C++ tests with CMake and runs them with ctest.
-//   node scripts/test-native.mjs [--clang] [--sanitize address,undefined | --sanitize thread]
+//   node scripts/test-native.mjs [--clang] [--sanitize address,undefined | --sanitize thread] [--build-only]
 // --clang builds with clang, which also checks the annotations of native/os/mutex.h.
 
 import os from 'node:os'
@@ -12,6 +12,7 @@ const flag = process.argv.indexOf('--sanitize')
 const sanitize = flag === -1 ? '' : (process.argv[flag + 1] ?? '')
 
 const folder = buildNative(chosenBuild())
+if (process.argv.includes('--build-only')) process.exit(0)
 run('ctest', [
   ...['--test-dir', path.relative(packageRoot, folder)],
   ...['--output-on-failure', '--no-tests=error'],

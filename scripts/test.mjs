@@ -1,61 +1,106 @@
-// npm test: builds, then runs the tests that a change should wait for: ava in worker threads, and ava with processes of its own.
-// `npm test -- ava` and `-- process` run one part of them, `-- long` those that are left out, `-- native` the C++ tests;
-// `npm run build && npx ava FILE` runs one file.
+// npm test: builds, then runs the unit tests in worker threads and one real start and kill of each program. It prints failures,
+// skipped tests, the slowest files and the totals.
+//   npm test -- test/wal src/services/craton/test/core    every test file whose path begins so, also those that CI alone runs
+//   npm test -- --no-build                                 without compiling first
 
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
+import os from 'node:os'
 import path from 'node:path'
-import { packageRoot, runSteps } from './steps.mjs'
+import { parseArgs } from 'node:util'
+import { packageRoot, printTotal, report, runStep } from './steps.mjs'
+import { runInWorkers } from './suite/entries.mjs'
+import { filesOf, processStep, startsProcesses, testFiles } from './suite/files.mjs'
+import { stop } from './toolchain.mjs'
 
-const ava = (share) => ({
-  name: 'tests',
-  command: ['ava'],
-  environment: { CLUSTOR_TESTS: share },
+const slowestCount = 10
+/** One more than there are cores, because many tests wait for timers and disks. */
+const workersAtOnce = Math.min(os.availableParallelism() + 1, 8)
+
+const { values, positionals } = parseArgs({
+  options: { 'no-build': { type: 'boolean', default: false } },
+  allowPositionals: true,
 })
+if (!existsSync(path.join(packageRoot, 'node_modules'))) stop('run npm install first')
+const files = chosenFiles(positionals)
+// Node.js 22 and later then compile the engine once for all the processes that tests start.
+process.env.NODE_COMPILE_CACHE ??= path.join(packageRoot, 'build', 'compile-cache')
 
-/** These wait for elections and disks much of the time, so the engine's and the products' run side by side. */
-const processes = (share) => {
-  const command = ['ava', '--config', 'ava.process.config.js']
-  const environment = { CLUSTOR_TESTS: share }
+const builds = values['no-build'] ? [] : await build()
+printTotal(builds.some(({ failed }) => failed > 0) ? builds : await runTests())
+
+/**
+ * @param {string[]} prefixes
+ * @returns {string[]}
+ */
+function chosenFiles(prefixes) {
+  if (prefixes.length === 0) return [...filesOf('unit'), ...filesOf('smoke')]
+  const all = testFiles()
+  const matches = prefixes.flatMap((prefix) => {
+    const found = all.filter((file) => file.startsWith(path.normalize(prefix)))
+    if (found.length === 0) stop(`no test file's path begins with ${prefix}`)
+    return found
+  })
+  return [...new Set(matches)]
+}
+
+/** @returns {Promise<import('./steps.mjs').Counts[]>} */
+async function build() {
+  const step = (name, script) =>
+    runStep({ name, command: ['node', script], single: true, quiet: true })
   return [
-    {
-      name: 'processes of the engine',
-      command: [...command, 'dist/**', 'examples/**'],
-      environment,
-    },
-    {
-      name: 'processes of the products',
-      command: [...command, 'src/**'],
-      environment,
-      quiet: true,
-    },
+    await step('compile the addon', 'scripts/build-native.cjs'),
+    await step('compile TypeScript', 'scripts/compile.mjs'),
   ]
 }
 
-/** Packing would compile these itself, within the time limit of a test and while other tests need the processors. */
-const prebuilds = {
-  name: 'compile the release binaries',
-  command: ['node', 'scripts/build-prebuilds.mjs', '--all'],
-  single: true,
+/** @returns {Promise<import('./steps.mjs').Counts[]>} */
+async function runTests() {
+  const results = [
+    ...(await runThreadFiles(files.filter((file) => !startsProcesses(file)))),
+    ...(await runProcessFiles(files.filter(startsProcesses))),
+  ]
+  const times = results.flatMap((result) => result.times).sort((a, b) => b.seconds - a.seconds)
+  console.log('\nThe slowest files:')
+  for (const { file, seconds } of times.slice(0, slowestCount)) {
+    console.log(`${seconds.toFixed(1).padStart(7)} s  ${file}`)
+  }
+  console.log(`\nnote: ${files.length} files in ${Math.round(process.uptime())} s${cpuTime()}`)
+  return results
 }
 
-const parts = {
-  build: [
-    { name: 'compile the addon', command: ['node', 'scripts/build-native.cjs'], single: true },
-    { name: 'compile', command: ['node', 'scripts/compile.mjs'], single: true },
-  ],
-  ava: [ava('short')],
-  process: [processes('short')],
-  long: [prebuilds, ava('long'), processes('long')],
-  native: [{ name: 'C++ tests', command: ['node', 'scripts/test-native.mjs'] }],
-}
-const usual = ['build', 'ava', 'process']
+/** @typedef {import('./steps.mjs').Counts & { times: import('./suite/entries.mjs').FileTime[] }} Result */
 
-const wanted = process.argv.slice(2)
-const chosen = wanted.length === 0 ? usual : ['build', ...wanted]
-const unknown = chosen.filter((name) => !(name in parts))
-if (unknown.length > 0 || !existsSync(path.join(packageRoot, 'node_modules'))) {
-  console.error(`usage: npm test -- [${Object.keys(parts).join('|')}]... (after npm install)`)
-  process.exitCode = 2
-} else {
-  await runSteps(chosen.flatMap((name) => parts[name]))
+/**
+ * @param {string[]} threadFiles
+ * @returns {Promise<Result[]>}
+ */
+async function runThreadFiles(threadFiles) {
+  if (threadFiles.length === 0) return []
+  const step = { name: `${threadFiles.length} files in worker threads`, quiet: true }
+  console.log(`...  ${step.name}`)
+  const startMs = performance.now()
+  const { times, ...ended } = await runInWorkers(threadFiles, workersAtOnce)
+  return [{ ...report(step, ended, (performance.now() - startMs) / 1000), times }]
+}
+
+/**
+ * @param {string[]} processFiles
+ * @returns {Promise<Result[]>}
+ */
+async function runProcessFiles(processFiles) {
+  const results = []
+  for (const file of processFiles) {
+    const { seconds, ...counts } = await runStep(processStep(file))
+    results.push({ ...counts, times: [{ file, seconds }] })
+  }
+  return results
+}
+
+/** @returns {string} the user and system time of this process and its children, where Linux tells it */
+function cpuTime() {
+  if (process.platform !== 'linux') return ''
+  // Fields 14 to 17 of proc_pid_stat(5), in hundredths of a second; the second field is a name that may hold spaces.
+  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1).split(' ')
+  const ticks = fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0)
+  return `, ${Math.round(ticks / 100)} CPU seconds`
 }

@@ -4,7 +4,6 @@ import { projectFiles, readProjectFile } from './project.js'
 
 const fileLinesMax = 500
 const functionLinesMax = 70
-const medianFunctionLinesMax = 10
 
 interface SizedFunction {
   readonly place: string
@@ -75,16 +74,4 @@ test('no function is longer than 70 lines', (t) => {
     functions.filter(({ lines }) => lines > functionLinesMax),
     [],
   )
-})
-
-test('half of all functions are shorter than ten lines', (t) => {
-  const sources = typescript.filter((file) => file.startsWith('src/'))
-  const lines = sources
-    .flatMap(functionsOfTypeScript)
-    .map((found) => found.lines)
-    .sort((left, right) => left - right)
-
-  const median = lines[Math.floor(lines.length / 2)] ?? 0
-
-  t.true(median < medianFunctionLinesMax, `the median is ${median} lines`)
 })

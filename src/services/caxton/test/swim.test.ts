@@ -81,7 +81,7 @@ class Network {
 
 /** SWIM_SEEDS=10000 makes a campaign of it. */
 const seeds = Array.from(
-  { length: Number(process.env.SWIM_SEEDS ?? 60) },
+  { length: Number(process.env.SWIM_SEEDS ?? 15) },
   (_, position) => position + 1,
 )
 

@@ -6,8 +6,10 @@ import { Effects } from './effects.js'
 import { Scenario } from './scenario.js'
 import type { NewWorkload } from './workload.js'
 
-/** DELIVERY_SEEDS=1-10000 makes a campaign of it, DELIVERY_SEEDS=7-7 repeats one seed. */
-const [first = 1, last = first] = (process.env.DELIVERY_SEEDS ?? '1-8').split('-').map(Number)
+/** `npm test` runs few seeds and CI more. DELIVERY_SEEDS=1-10000 makes a campaign of it, DELIVERY_SEEDS=7-7 repeats one seed. */
+const [first = 1, last = first] = (process.env.DELIVERY_SEEDS ?? '1-2').split('-').map(Number)
+/** Fewer seeds may miss a hard case. */
+const campaignSeedsMin = 8
 const simulatedMsMax = 900_000
 
 async function simulate(seed: number, newWorkload: NewWorkload): ReturnType<Scenario['run']> {
@@ -38,7 +40,7 @@ async function simulate(seed: number, newWorkload: NewWorkload): ReturnType<Scen
   }
 }
 
-/** Runs all seeds, and checks that these hard cases came up. */
+/** Runs all seeds, and checks that these hard cases came up in a campaign. */
 async function campaign(
   t: ExecutionContext,
   newWorkload: NewWorkload,
@@ -53,7 +55,8 @@ async function campaign(
   }
 
   t.log(totals)
-  t.true(first === last || hardCases.every((what) => (totals[what] ?? 0) > 0))
+  const isCampaign = last - first + 1 >= campaignSeedsMin
+  t.true(!isCampaign || hardCases.every((what) => (totals[what] ?? 0) > 0))
 }
 
 test.serial(

@@ -1,0 +1,110 @@
+// Runs the jobs of CI and of the release tests: what they need is built once, and each job has a time limit.
+
+import { runCommand, runStep } from '../steps.mjs'
+
+/**
+ * @typedef {object} JobParts
+ * @property {(keyof typeof builds)[]} [needs] what must be built before it, besides the addon and the TypeScript
+ * @property {string} [lacks] what this machine would need for the job, which is then skipped
+ * @typedef {import('../steps.mjs').Step & JobParts} Job
+ */
+
+/**
+ * @typedef {object} Stage
+ * @property {string} name
+ * @property {Job[]} jobs in the order in which they start
+ * @property {number} atOnce how many of them run at the same time
+ */
+
+/** .ci/run names a caching compiler: the release binary has the sources and flags of the addon that npm install compiled. */
+export const cachedCompiler =
+  process.env.CI_CACHED_CXX === undefined ? {} : { CXX: process.env.CI_CACHED_CXX }
+
+const builds = {
+  addon: { name: 'build the addon', command: ['node', 'scripts/build-native.cjs'] },
+  typescript: { name: 'build the TypeScript', command: ['npm', 'run', '--silent', 'build'] },
+  native: {
+    name: 'build the C++ tests and the simulation addon',
+    command: ['node', 'scripts/test-native.mjs', '--build-only'],
+  },
+  binaries: {
+    name: 'build the release binaries',
+    command: ['node', 'scripts/build-prebuilds.mjs', '--all'],
+    environment: cachedCompiler,
+  },
+  release: { name: 'build the previous release', command: ['node', 'scripts/build-release.mjs'] },
+}
+
+/** Several times what the longest job takes. */
+const jobSecondsMax = 12 * 60
+
+/** Runs stages, and keeps the results of all their builds and jobs. */
+export class JobRunner {
+  /** @type {import('../steps.mjs').Counts[]} */
+  results = []
+  #built = new Set()
+  #environment = {}
+  #runSecondsMax
+
+  /** @param {number} runSecondsMax a job that is still running so long after the start of this process fails */
+  constructor(runSecondsMax = Infinity) {
+    this.#runSecondsMax = runSecondsMax
+  }
+
+  /**
+   * Builds what the stage needs, and then runs all its jobs, also after one has failed. No build runs beside a job.
+   * @param {Stage} stage
+   * @returns {Promise<boolean>} whether nothing failed
+   */
+  async runStage({ jobs, atOnce }) {
+    const first = this.results.length
+    const hasPassed = () => this.results.slice(first).every(({ failed }) => failed === 0)
+    for (const name of new Set([
+      'addon',
+      'typescript',
+      ...jobs.flatMap((job) => job.needs ?? []),
+    ])) {
+      if (this.#built.has(name)) continue
+      await this.#run({ ...builds[name], single: true })
+      if (!hasPassed()) return false
+      this.#built.add(name)
+      if (name === 'release') this.#environment.RELEASE_CHECKOUT = await releaseFolder()
+    }
+    const waiting = jobs.values()
+    const work = async () => {
+      for (const job of waiting) await this.#run(job)
+    }
+    await Promise.all(Array.from({ length: atOnce }, work))
+    return hasPassed()
+  }
+
+  /** @param {Job} job */
+  async #run(job) {
+    const leftSeconds = this.#runSecondsMax - process.uptime()
+    if (job.lacks !== undefined) {
+      console.log(`- [skip] ${job.name} (needs ${job.lacks})`)
+      this.results.push({ passed: 0, failed: 0, skipped: 1 })
+    } else if (leftSeconds <= 0) {
+      console.log(`FAIL ${job.name} (the run has reached its time limit)`)
+      this.results.push({ passed: 0, failed: 1, skipped: 0 })
+    } else {
+      const secondsMax = Math.min(job.secondsMax ?? jobSecondsMax, leftSeconds)
+      const environment = { ...this.#environment, ...job.environment }
+      this.results.push(await runStep({ ...job, quiet: true, secondsMax, environment }))
+    }
+  }
+}
+
+/**
+ * @param {number} seconds
+ * @returns {string}
+ */
+export function inMinutes(seconds) {
+  return `${(seconds / 60).toFixed(1)} min`
+}
+
+/** @returns {Promise<string>} the folder of the previous release, which has been built */
+async function releaseFolder() {
+  const { text } = await runCommand({ ...builds.release, quiet: true })
+  return text.trim()
+}

@@ -1,0 +1,136 @@
+// The four stages of CI. Every job runs on every commit; scripts/suite/files.mjs says which test files belong where.
+
+import { existsSync } from 'node:fs'
+import os from 'node:os'
+import path from 'node:path'
+import { filesOf, processStep } from '../suite/files.mjs'
+import { cachedCompiler } from './jobs.mjs'
+
+/** @typedef {import('./jobs.mjs').Job} Job */
+
+const cores = os.availableParallelism()
+
+/** These take minutes. They start first, so that none of them runs alone at the end of stage 3. */
+const longProcessFiles =
+  /\/(safety-lifecycle|upgrade|log-kill|runbook|guide|drills-.*|procedures|agents)\.test/
+
+/**
+ * @param {number} seed the first seed of every random campaign
+ * @returns {import('./jobs.mjs').Stage[]}
+ */
+export function stagesOf(seed) {
+  return [
+    // Each of these jobs uses all cores by itself.
+    { name: 'tests and checks', jobs: checks(), atOnce: 1 },
+    { name: 'simulations', jobs: simulations(seed), atOnce: cores },
+    // Process tests wait for elections and timeouts much of the time.
+    { name: 'processes', jobs: processes(seed), atOnce: cores + 1 },
+    // Packing builds the checkout again, under the feet of any other job.
+    { name: 'package and Node.js 24', jobs: [...tarball(), ...onNode24()], atOnce: 1 },
+  ]
+}
+
+/** @returns {Job[]} */
+function checks() {
+  return [
+    testJob('test', []),
+    { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binaries'] },
+    { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
+    nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
+  ]
+}
+
+/**
+ * @param {number} seed
+ * @returns {Job[]} the longest first
+ */
+function simulations(seed) {
+  const jobs = [
+    nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js'),
+    nodeJob('sim', 'dist/test/sim/main.js', '--seeds', 100, '--seed', seed),
+    testJob('slow-tests', filesOf('slow')),
+    fullTests(seed),
+    nodeJob('sim:crash-points', 'dist/test/sim/crash-points/main.js'),
+    nodeJob('sim:rot', 'dist/test/sim/rot/main.js', '--trials', 200, '--seed', seed),
+    nodeJob('crash-images', 'scripts/crash-images.mjs', '--images', 20_000, '--seed', seed),
+    nodeJob('tamper', 'scripts/tamper.mjs'),
+  ]
+  return jobs.map((job) => ({ ...job, needs: ['native'] }))
+}
+
+/**
+ * Tests of which `npm test` runs a sample: here they take more seeds, and every release.
+ * @param {number} seed
+ * @returns {Job}
+ */
+function fullTests(seed) {
+  const files = [
+    'test/raft/network.test.ts',
+    'test/releases/programs.test.ts',
+    'src/services/caxton/test/swim.test.ts',
+    'src/services/caxton/test/simulation/delivery.test.ts',
+  ]
+  const environment = {
+    ALL_RELEASES: '1',
+    RAFT_SEED: String(seed),
+    RAFT_SEEDS: '50',
+    SWIM_SEEDS: '60',
+    DELIVERY_SEEDS: `${seed}-${seed + 23}`,
+  }
+  return { ...testJob('full-tests', files), environment }
+}
+
+/**
+ * @param {number} seed
+ * @returns {Job[]}
+ */
+function processes(seed) {
+  const files = filesOf('process')
+  const jobs = [
+    nodeJob('campaign', 'dist/test/campaign/main.js', '--seeds', 4, '--first-seed', seed),
+    ...files.filter((file) => longProcessFiles.test(file)).map(processStep),
+    ...files.filter((file) => !longProcessFiles.test(file)).map(processStep),
+  ]
+  return jobs.map((job) => ({ ...job, needs: ['release'] }))
+}
+
+/** @returns {Job[]} */
+function tarball() {
+  return filesOf('packaging').map((file) => ({
+    ...processStep(file),
+    needs: ['binaries'],
+    environment: cachedCompiler,
+  }))
+}
+
+/** @returns {Job[]} */
+function onNode24() {
+  const job = testJob('node-24', ['test/process/readme.test.ts', ...logTests()])
+  const node = process.env.NODE_24 ?? ''
+  if (!existsSync(node)) return [{ ...job, lacks: 'the path of Node.js 24 in NODE_24' }]
+  const PATH = [path.dirname(node), process.env.PATH].join(path.delimiter)
+  return [{ ...job, environment: { PATH } }]
+}
+
+/** @returns {string[]} */
+function logTests() {
+  return filesOf('unit').filter((file) => file.startsWith('test/wal/'))
+}
+
+/**
+ * @param {string} name
+ * @param {string[]} files none for those of `npm test`
+ * @returns {Job}
+ */
+function testJob(name, files) {
+  return nodeJob(name, 'scripts/test.mjs', '--no-build', ...files)
+}
+
+/**
+ * @param {string} name
+ * @param {(string | number)[]} words the program and its arguments
+ * @returns {Job}
+ */
+function nodeJob(name, ...words) {
+  return { name, command: ['node', ...words.map(String)] }
+}

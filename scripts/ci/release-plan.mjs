@@ -1,0 +1,107 @@
+// The parts of `npm run test:release`, and what each needs on the machine.
+
+import { compiled, filesOf } from '../suite/files.mjs'
+
+/**
+ * @typedef {object} Part
+ * @property {string} subject
+ * @property {import('./jobs.mjs').Job[]} jobs
+ * @property {string[]} [debian] packages of Debian
+ * @property {Record<string, string>} [conda] packages of conda-forge, each with a program that it brings
+ * @property {boolean} [needsRoot]
+ */
+
+/** Only to end a job that hangs: the first run of some compiles for minutes, or makes container images. */
+const secondsMax = 60 * 60
+
+const clang = ['cmake', 'clang', 'libclang-rt-dev']
+const arm = ['g++-aarch64-linux-gnu', 'qemu-user']
+const systemd = ['systemd', 'dbus', 'sudo', 'dpkg-dev', 'iproute2', 'procps', 'curl', 'prometheus']
+const zig = { 'zig=0.15.2': 'zig' }
+
+/** @type {Record<string, Part>} */
+export const releaseParts = {
+  asan: {
+    subject: "the C++ tests and the log's JavaScript tests under AddressSanitizer and UBSan",
+    // With clang, the C++ tests share their objects with the fuzzers.
+    jobs: [script('test:asan', '--clang'), script('test:addon')],
+    debian: clang,
+  },
+  tsan: {
+    subject: 'the threaded C++ tests under ThreadSanitizer',
+    jobs: [script('test:tsan')],
+    debian: ['cmake'],
+  },
+  fuzz: {
+    subject: "libFuzzer on the log's decoders, and malformed requests to the admin listener",
+    jobs: [script('fuzz', '--seconds', '20'), script('fuzz:http')],
+    debian: clang,
+  },
+  containers: {
+    subject: 'the Dockerfile and the Kubernetes manifests, run by Podman',
+    jobs: fileJobs('containers'),
+    debian: [
+      ...systemd,
+      ...['podman', 'crun', 'netavark', 'aardvark-dns', 'iptables'],
+      ...['mmdebstrap', 'jq', 'etcd-server'],
+    ],
+    conda: { 'kubernetes-server': 'kube-apiserver', 'kubernetes-client': 'kubectl' },
+    needsRoot: true,
+  },
+  debian: {
+    subject: 'the Debian packages: install, upgrade, downgrade and removal under systemd',
+    jobs: [{ ...script('test:deb'), needs: ['binaries'] }, ...fileJobs('debian')],
+    debian: systemd,
+    needsRoot: true,
+  },
+  docs: {
+    subject: 'the commands in the docs and in the help texts, typed into a shell',
+    jobs: fileJobs('docs'),
+    debian: [...systemd, 'jq', 'openssl', 'nftables', 'zsh', 'fish', 'postgresql'],
+    conda: { seaweedfs: 'weed' },
+    needsRoot: true,
+  },
+  runtimes: {
+    subject: 'the tarball under other runtimes and npm versions, and equal traces on each Node.js',
+    jobs: [...fileJobs('runtimes', 'ava.runtimes.config.js'), script('sim:versions')],
+    debian: arm,
+  },
+  arm: {
+    subject: 'the checksum instructions of ARMv8, in an emulator',
+    jobs: [script('test:arm')],
+    debian: ['cmake', ...arm],
+  },
+  musl: {
+    subject: 'the C++ tests and a failover with musl',
+    jobs: [script('test:musl')],
+    debian: ['cmake', 'musl'],
+    conda: zig,
+  },
+  wine: {
+    subject: 'the C++ tests and a failover under Wine',
+    jobs: [script('test:windows')],
+    debian: ['cmake', 'wine', 'wine64'],
+    conda: { ...zig, micromamba: 'micromamba' },
+  },
+}
+
+/**
+ * @param {string} name of a script in package.json
+ * @param {string[]} flags
+ * @returns {import('./jobs.mjs').Job}
+ */
+function script(name, ...flags) {
+  return { name, command: ['npm', 'run', '--silent', name, '--', ...flags], secondsMax }
+}
+
+/**
+ * @param {import('../suite/files.mjs').TestSet} set
+ * @param {string} config of ava
+ * @returns {import('./jobs.mjs').Job[]}
+ */
+function fileJobs(set, config = 'ava.process.config.js') {
+  return filesOf(set).map((name) => {
+    const command = ['ava', '--config', config, compiled(name)]
+    return { name, command, needs: ['binaries'], secondsMax }
+  })
+}

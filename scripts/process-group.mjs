@@ -1,0 +1,43 @@
+// Time limits for commands that lead a process group of their own.
+
+/** The groups that are running. Ctrl-C does not reach them, so this process ends them before it exits. */
+const groups = new Set()
+const signals = ['SIGINT', 'SIGTERM', 'SIGHUP']
+
+/**
+ * Kills a detached child and its process group when its time is up. What the child leaves running is killed when it exits.
+ * @param {import('node:child_process').ChildProcess} child
+ * @param {number} secondsMax
+ * @param {() => void} onLimit
+ */
+export function limitGroup(child, secondsMax, onLimit) {
+  if (groups.size === 0) for (const signal of signals) process.on(signal, interrupt)
+  groups.add(child.pid)
+  const timer = setTimeout(() => {
+    onLimit()
+    killGroup(child.pid)
+    // A process that has left the group may still hold the pipes.
+    child.stdout.destroy()
+    child.stderr.destroy()
+  }, secondsMax * 1000)
+  child.once('exit', () => killGroup(child.pid))
+  child.once('close', () => {
+    clearTimeout(timer)
+    groups.delete(child.pid)
+    if (groups.size === 0) for (const signal of signals) process.off(signal, interrupt)
+  })
+}
+
+function interrupt() {
+  for (const pid of groups) killGroup(pid)
+  process.exit(130)
+}
+
+/** @param {number} pid of the group's leader */
+function killGroup(pid) {
+  try {
+    process.kill(-pid, 'SIGKILL')
+  } catch (error) {
+    if (error.code !== 'ESRCH') throw error
+  }
+}

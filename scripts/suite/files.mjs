@@ -1,0 +1,94 @@
+// Which command runs which test file. Every file belongs to exactly one set, and a new file joins one by its path.
+
+import { readdirSync } from 'node:fs'
+import path from 'node:path'
+import { packageRoot, workspaces } from '../steps.mjs'
+
+/** The first set with a matching pattern takes a file. */
+const patternsBySet = {
+  /** `npm run verify`: rules about the repository itself. */
+  house: [/^test\/house\//],
+  /** `npm run test:release`, as the parts of the same names. */
+  runtimes: [/^test\/runtimes\//],
+  containers: [/^test\/process\/containers\./],
+  debian: [/\/caxton\/test\/process\/upgrade-apt\./],
+  docs: [/\/process\/(typed-pages|pages|help)\./],
+  /** `npm test`: one real start and kill of each program. */
+  smoke: [/^test\/process\/start-and-kill\./],
+  /** CI, stage 4. */
+  packaging: [/^test\/packaging\/(?!upgrade\.)/],
+  /** CI, stage 3. */
+  process: [/\/process\//, /^test\/packaging\//],
+  /** CI, stage 2: tests in worker threads that need external programs or much processor time. */
+  slow: [
+    /^test\/deploy\//,
+    /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
+    /^test\/replica\/(batch-window|chaos|replacement)\./,
+    /^test\/sim\/placement\//,
+    /^test\/releases\/cluster\./,
+    /^test\/wal\/bench-append\./,
+    /\/ceptra\/test\/quick\./,
+    /\/craton\/test\/sql\//,
+  ],
+  /** `npm test`: all other tests in worker threads. */
+  unit: [/./],
+}
+
+/** @typedef {keyof typeof patternsBySet} TestSet */
+
+/**
+ * @param {TestSet} set
+ * @returns {string[]} its source files, relative to the package root
+ */
+export function filesOf(set) {
+  return testFiles().filter((file) => setOf(file) === set)
+}
+
+/** @returns {string[]} the source files of all tests, relative to the package root */
+export function testFiles() {
+  return ['.', ...workspaces()]
+    .map((folder) => path.join(folder, 'test'))
+    .flatMap((folder) =>
+      readdirSync(path.join(packageRoot, folder), { recursive: true }).map((name) =>
+        path.join(folder, name),
+      ),
+    )
+    .filter((file) => file.endsWith('.test.ts'))
+    .sort()
+}
+
+/**
+ * @param {string} file the source of a test
+ * @returns {string} the file that the compiler makes of it
+ */
+export function compiled(file) {
+  return file.replace(/(^|\/)test\//, '$1dist/test/').replace(/\.ts$/, '.js')
+}
+
+/**
+ * @param {string} file the source of a test
+ * @returns {boolean} whether it runs in a process of its own, and not in a worker thread
+ */
+export function startsProcesses(file) {
+  return /\/(process|packaging|runtimes)\//.test(file)
+}
+
+/**
+ * The step that runs one test file in a process of its own.
+ * @param {string} file the source of a test
+ * @returns {import('../steps.mjs').Step}
+ */
+export function processStep(file) {
+  const command = ['ava', '--config', 'ava.process.config.js', compiled(file)]
+  return { name: file, command, quiet: true }
+}
+
+/**
+ * @param {string} file
+ * @returns {TestSet}
+ */
+function setOf(file) {
+  return Object.keys(patternsBySet).find((set) =>
+    patternsBySet[set].some((pattern) => pattern.test(file)),
+  )
+}
