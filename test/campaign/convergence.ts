@@ -9,6 +9,7 @@ export interface Goal {
   /** The partitions that exist. */
   readonly partitions: ReadonlyMap<string, Replicas>
   readonly drained: string | null
+  readonly timeoutMs: number
 }
 
 /** Where a partition is. */
@@ -27,7 +28,7 @@ type Replica = PartitionStatus & { readonly node: string }
 export function converge(nodes: Nodes, goal: Goal): Promise<Map<string, Placement>> {
   const wanted = new Map<string, Replicas>([['_control', 'all'], ...goal.partitions])
   const targets = new Map<string, number>()
-  return eventually('the cluster converges', async () => {
+  const attempt = async (): Promise<Map<string, Placement>> => {
     nodes.assertNoneExited()
     const replicas = (await Promise.all(nodes.names.map((name) => replicasOn(nodes, name)))).flat()
     const placements = new Map<string, Placement>()
@@ -48,7 +49,8 @@ export function converge(nodes: Nodes, goal: Goal): Promise<Map<string, Placemen
       checkPartitionList(await cluster.partitions(), placements)
     })
     return placements
-  })
+  }
+  return eventually('the cluster converges', attempt, goal.timeoutMs)
 }
 
 async function replicasOn(nodes: Nodes, node: string): Promise<Replica[]> {

@@ -1,22 +1,19 @@
-import { appendFileSync } from 'node:fs'
-import path from 'node:path'
-
-/** One file with the operator's actions and the output of all nodes, in order of arrival. */
+/** The operator's actions and the output of all nodes, in order of arrival. */
 export class Journal {
-  readonly file: string
-  readonly #startedMs = performance.now()
+  readonly #append: (text: string) => void
+  readonly #startedNs = process.hrtime.bigint()
 
-  constructor(directory: string) {
-    this.file = path.join(directory, 'journal.log')
+  constructor(append: (text: string) => void) {
+    this.#append = append
   }
 
   get seconds(): number {
-    return (performance.now() - this.#startedMs) / 1_000
+    return Number(process.hrtime.bigint() - this.#startedNs) / 1e9
   }
 
   write(source: string, text: string): void {
     const head = `${this.seconds.toFixed(2).padStart(7)} ${source.padEnd(8)}`
     const lines = text.split('\n').filter((line) => line !== '')
-    appendFileSync(this.file, lines.map((line) => `${head} ${line}\n`).join(''))
+    this.#append(lines.map((line) => `${head} ${line}\n`).join(''))
   }
 }

@@ -1,7 +1,7 @@
 /** `npm run campaign`: random operator actions on real clusters (docs/reference/test-tools.md). */
 import { parseArgs } from 'node:util'
 
-import { loadBuild } from './build.js'
+import { processHost } from './host.js'
 import { describeStep, drawPlan } from './plan.js'
 import type { Plan } from './plan.js'
 import { runSeed } from './run-seed.js'
@@ -48,7 +48,7 @@ async function readOptions() {
     jobCount: count('jobs', 1),
     printsPlans: values.plan === true,
     buildFlag: values.build === undefined ? '' : ` --build ${values.build}`,
-    build: await loadBuild(values.build),
+    host: await processHost(values.build),
   }
 }
 
@@ -61,7 +61,7 @@ async function runCampaign(): Promise<void> {
   const queue = plans.values()
   const work = async (): Promise<void> => {
     for (const plan of queue) {
-      const result = await runSeed(options.build, plan, exiting.signal)
+      const result = await runSeed(options.host, plan, exiting.signal)
       counts[result.outcome] += 1
       report(plan, result)
     }

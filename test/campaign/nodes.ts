@@ -3,11 +3,8 @@ import path from 'node:path'
 
 import type { Client } from '../../src/client.js'
 import type { PartitionStatus } from '../../src/replica/partition-status.js'
-import { ProcessCluster, TestProcess } from '../../src/testing.js'
 import type { Ended } from '../../src/testing.js'
-import { freeAddresses } from '../../src/testing/loopback.js'
-import { environmentOf } from '../cluster/command.js'
-import type { Build } from './build.js'
+import type { Command, Host } from './host.js'
 import type { Journal } from './journal.js'
 import { deadlineMs, eventually, expect, Violation } from './violation.js'
 
@@ -21,56 +18,28 @@ export interface NodeSettings {
 }
 
 /** Four members and a successor need five client addresses; the sixth lets one of them move. */
-const endpointCount = 6
-
-/** Small logs and slow timers keep a node cheap, and its leaders stable on a busy machine. */
-const tuning = [
-  '--admin-listen=none',
-  '--segment-bytes=1MiB',
-  '--ledger-bytes-max=256KiB',
-  '--durability=group',
-  '--profile=wan',
-  '--tick-ms=25',
-  '--heartbeat-ms=100',
-  '--slow-ms=1min',
-  '--backup-lag-ms=1s',
-  '--shutdown-timeout-ms=1s',
-]
-
-const env = environmentOf({})
+export const endpointCount = 6
 
 /** The `clustor start` processes of one seed, and the commands that run against them. */
 export class Nodes {
   /** Every client address that a node can have, so that clients outlive changes of membership. */
   readonly endpoints: readonly string[]
   readonly directory: string
-  readonly #build: Build
+  readonly host: Host
   readonly #journal: Journal
   readonly #settings = new Map<string, NodeSettings>()
-  readonly #processes: ProcessCluster
-  /** The nodes that were started and not stopped. */
-  readonly #wanted = new Set<string>()
+  readonly #processes = new Map<string, Command>()
+  readonly #paused = new Set<string>()
   readonly #founders = new Map<string, NodeSettings>()
   #nodeCount = 0
   #clusterCount = 1
   #isClosed = false
 
-  constructor(
-    build: Build,
-    journal: Journal,
-    processes: ProcessCluster,
-    endpoints: readonly string[],
-  ) {
-    this.#build = build
+  constructor(host: Host, journal: Journal, directory: string, endpoints: readonly string[]) {
+    this.host = host
     this.#journal = journal
-    this.#processes = processes
-    this.directory = processes.directory
+    this.directory = directory
     this.endpoints = endpoints
-  }
-
-  static async open(build: Build, journal: Journal, directory: string): Promise<Nodes> {
-    const processes = new ProcessCluster(await ProcessCluster.prepare({ directory, names: [] }))
-    return new Nodes(build, journal, processes, await freeAddresses(endpointCount))
   }
 
   /** The nodes that belong to the cluster or are about to, oldest first. */
@@ -80,7 +49,12 @@ export class Nodes {
 
   /** The nodes that are neither stopped nor paused. */
   get responsive(): string[] {
-    return this.names.filter((name) => this.#wanted.has(name) && this.#processes.isResponsive(name))
+    return this.names.filter((name) => this.#processes.has(name) && !this.#paused.has(name))
+  }
+
+  /** The name of the next node to be added. */
+  get nextName(): string {
+    return `n${this.#nodeCount + 1}`
   }
 
   get cluster(): string {
@@ -103,7 +77,8 @@ export class Nodes {
 
   /** Configures a node under an unused name, without starting it. */
   async add(discovery: NodeSettings['discovery']): Promise<string> {
-    const name = `n${++this.#nodeCount}`
+    const name = this.nextName
+    this.#nodeCount += 1
     const settings = { listen: '', clientListen: '', zone: '', discovery }
     this.#settings.set(name, settings)
     if (discovery === 'table') this.#founders.set(name, settings)
@@ -113,7 +88,7 @@ export class Nodes {
 
   /** Gives a node other addresses for its next start. */
   async readdress(name: string): Promise<void> {
-    const [listen = ''] = await freeAddresses(1)
+    const [listen = ''] = await this.host.freeAddresses(1)
     const used = [...this.#settings.values()].map(({ clientListen }) => clientListen)
     const clientListen = this.endpoints.find((address) => !used.includes(address))
     Object.assign(this.settings(name), { listen, clientListen })
@@ -126,33 +101,36 @@ export class Nodes {
 
   /** Resolves when the node answers clients, which may be before it has found its cluster. */
   async start(name: string): Promise<void> {
-    if (this.#isClosed) throw new Violation('the seed has ended')
-    const flags = this.#flagsOf(name)
-    this.#journal.write('operator', `start ${flags.join(' ')}`)
-    const words = ['start', '--end-with-stdin', ...tuning, ...flags]
-    const started = this.#processes.launch(name, [...this.#build.command, ...words], { env })
-    this.#wanted.add(name)
-    for (const stream of [started.child.stdout, started.child.stderr]) {
-      stream?.on('data', (text: string) => {
-        if (!this.#isClosed) this.#journal.write(name, text)
-      })
-    }
+    this.launch(name)
     await eventually(`${name} answers after its start`, () => {
       this.assertNoneExited()
       return this.ask([name], (client) => client.status())
     })
   }
 
+  /** Starts the process of a node, and does not wait for it. */
+  launch(name: string): void {
+    if (this.#isClosed) throw new Violation('the seed has ended')
+    const flags = this.#flagsOf(name)
+    this.#journal.write('operator', `start ${flags.join(' ')}`)
+    const onOutput = (text: string): void => {
+      if (!this.#isClosed) this.#journal.write(name, text)
+    }
+    const words = ['start', ...this.host.startFlags, ...flags]
+    this.#processes.set(name, this.host.run(words, { onOutput }))
+  }
+
   async stop(name: string, signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
-    if (!this.#wanted.delete(name)) return
-    const running = this.#processes.process(name)
+    const running = this.#processes.get(name)
+    if (running === undefined) return
     this.#journal.write('operator', `${signal} ${name}`)
-    running.child.kill(signal)
+    this.#processes.delete(name)
+    running.signal(signal)
     try {
       if (signal === 'SIGKILL') return
-      await eventually(`${name} exits`, () => expect(!running.isRunning, 'it is still running'))
+      await eventually(`${name} exits`, () => expect(running.ending() !== null, 'it still runs'))
     } finally {
-      await running.kill()
+      await kill(running)
     }
   }
 
@@ -161,7 +139,7 @@ export class Nodes {
     await this.stop(name, 'SIGKILL')
     this.wipe(name)
     // Its row stays in the members table, which must not list the address that another node takes.
-    const [unused = ''] = await freeAddresses(1)
+    const [unused = ''] = await this.host.freeAddresses(1)
     this.settings(name).clientListen = unused
     this.#settings.delete(name)
   }
@@ -174,22 +152,27 @@ export class Nodes {
 
   pause(name: string): void {
     this.#journal.write('operator', `SIGSTOP ${name}`)
-    this.#processes.signal(name, 'SIGSTOP')
+    this.#paused.add(name)
+    this.#processes.get(name)?.signal('SIGSTOP')
   }
 
   resume(name: string): void {
     this.#journal.write('operator', `SIGCONT ${name}`)
-    this.#processes.signal(name, 'SIGCONT')
+    this.#paused.delete(name)
+    this.#processes.get(name)?.signal('SIGCONT')
+  }
+
+  /** The nodes that have exited without being stopped. */
+  get exited(): string[] {
+    return this.names.filter((name) => (this.#processes.get(name)?.ending() ?? null) !== null)
   }
 
   /** @throws Violation if a node has exited without being stopped. */
   assertNoneExited(): void {
-    for (const name of this.#wanted) {
-      const { isRunning, child, stderr } = this.#processes.process(name)
-      if (isRunning) continue
-      const last = stderr.trim().split('\n').at(-1) ?? ''
-      throw new Violation(`${name} exited with ${child.signalCode ?? child.exitCode}: ${last}`)
-    }
+    const [name] = this.exited
+    if (name === undefined) return
+    const { ending, stderr } = this.#processes.get(name)!
+    throw new Violation(`${name} exited with ${ending()}: ${stderr().trim().split('\n').at(-1)}`)
   }
 
   /** Runs a function with a short-lived client of the given nodes. */
@@ -197,7 +180,7 @@ export class Nodes {
     names: readonly string[],
     use: (client: Client) => Promise<Result>,
   ): Promise<Result> {
-    const client = await this.#build.connect({ endpoints: this.#endpointsOf(names) })
+    const client = await this.host.connect({ endpoints: this.#endpointsOf(names) })
     try {
       return await use(client)
     } finally {
@@ -219,10 +202,9 @@ export class Nodes {
   /** Runs `clustor` with the responsive nodes as endpoints. An exit code other than 0 is no error. */
   async command(...words: readonly string[]): Promise<Ended> {
     const endpoints = this.#endpointsOf(this.responsive).join()
-    const running = TestProcess.start([...this.#build.command, ...words], {
-      env: endpoints === '' ? env : { ...env, CLUSTOR_ENDPOINTS: endpoints },
-    })
-    const timer = setTimeout(() => running.child.kill('SIGKILL'), deadlineMs)
+    const env = endpoints === '' ? {} : { CLUSTOR_ENDPOINTS: endpoints }
+    const running = this.host.run(words, { env })
+    const timer = setTimeout(() => running.signal('SIGKILL'), deadlineMs)
     const ended = await running.finish()
     clearTimeout(timer)
     this.#journal.write('operator', `clustor ${words.join(' ')}: exit code ${ended.code}`)
@@ -233,7 +215,7 @@ export class Nodes {
   /** Kills all nodes. The signals are sent before the call returns. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await this.#processes.remove()
+    await Promise.all([...this.#processes.values()].map(kill))
   }
 
   #endpointsOf(names: readonly string[]): string[] {
@@ -267,4 +249,9 @@ export class Nodes {
     if (discovery === 'invitation') return [...own, '--join=invitation']
     return [...own, `--join=${others.map((other) => this.settings(other).listen).join()}`]
   }
+}
+
+function kill(command: Command): Promise<unknown> {
+  command.signal('SIGKILL')
+  return command.finish()
 }

@@ -1,11 +1,10 @@
 import type { Client, ClusterAdministration } from '../../src/client.js'
-import type { Build } from './build.js'
 import { converge } from './convergence.js'
 import type { Placement } from './convergence.js'
 import type { Journal } from './journal.js'
 import type { Nodes } from './nodes.js'
 import type { Replicas } from './step-rules.js'
-import { codeOf, describeError, eventually } from './violation.js'
+import { codeOf, deadlineMs, describeError, eventually } from './violation.js'
 import { Workload } from './workload.js'
 
 /** What the operator expects of a partition. */
@@ -28,14 +27,14 @@ export class Operator {
   readonly nodes: Nodes
   readonly journal: Journal
   readonly partitions = new Map<string, PartitionRecord>()
+  /** Partitions of other state machines, which have their own clients. */
+  readonly otherPartitions = new Map<string, Replicas>()
   drained: string | null = null
-  readonly #build: Build
   readonly #seed: number
   readonly #clients: Client[] = []
   #placements = new Map<string, Placement>()
 
-  constructor(build: Build, nodes: Nodes, journal: Journal, seed: number) {
-    this.#build = build
+  constructor(nodes: Nodes, journal: Journal, seed: number) {
     this.nodes = nodes
     this.journal = journal
     this.#seed = seed
@@ -54,7 +53,12 @@ export class Operator {
   /** Expects an empty partition under this name, and makes sure that clients use it. */
   expectPartition(name: string, replicas: Replicas): void {
     const known = this.partitions.get(name)?.workload
-    const workload = known ?? new Workload(name, this.journal, this.#seed + this.partitions.size)
+    const workload =
+      known ??
+      new Workload(name, this.journal, {
+        seed: this.#seed + this.partitions.size,
+        pauseMsMax: this.nodes.host.clientPauseMsMax,
+      })
     if (known === undefined) workload.start(this.#clients)
     else known.abandon(0, 'removed')
     this.partitions.set(name, { workload, replicas, isFrozen: false, trash: null })
@@ -68,7 +72,7 @@ export class Operator {
   async startClients(): Promise<void> {
     const { endpoints } = this.nodes
     // Slow retries keep the clients of an unavailable partition from using up the processor.
-    const connect = (): Promise<Client> => this.#build.connect({ endpoints, retryMsMin: 50 })
+    const connect = (): Promise<Client> => this.nodes.host.connect({ endpoints, retryMsMin: 50 })
     while (this.#clients.length < clientCount) {
       this.#clients.push(await eventually('a client connects', connect))
     }
@@ -145,18 +149,19 @@ export class Operator {
   }
 
   /** Moves away the partitions that have their only copy on a node. */
-  async evacuate(node: string): Promise<void> {
+  async evacuate(node: string, except?: string): Promise<void> {
     const to = this.nodes.names.find((name) => name !== node && name !== this.drained)!
     const sole = [...this.live.keys()].filter(
-      (name) => this.placement(name).holders.join() === node,
+      (name) => name !== except && this.placement(name).holders.join() === node,
     )
     for (const partition of sole) await this.move(partition, node, to)
     if (sole.length > 0) await this.converge()
   }
 
-  async converge(): Promise<void> {
-    const partitions = new Map([...this.live].map(([name, { replicas }]) => [name, replicas]))
-    this.#placements = await converge(this.nodes, { partitions, drained: this.drained })
+  async converge(timeoutMs = deadlineMs): Promise<void> {
+    const partitions = new Map(this.otherPartitions)
+    for (const [name, { replicas }] of this.live) partitions.set(name, replicas)
+    this.#placements = await converge(this.nodes, { partitions, drained: this.drained, timeoutMs })
     const rows = [...this.#placements].map(
       ([name, { leader, holders }]) => `${name} on ${holders.join()} led by ${leader}`,
     )

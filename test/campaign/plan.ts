@@ -13,8 +13,8 @@ export interface Disturbance {
 }
 
 /** One operation. Nodes are named by role, because the cluster decides where partitions go. */
-export interface Step {
-  readonly kind: StepKind
+export interface Step<Kind = StepKind> {
+  readonly kind: Kind
   readonly variant: string
   readonly partition: string
   /** A node that holds the partition, one that does not, the oldest node, or the previous step's. */
@@ -43,7 +43,13 @@ export function drawPlan(seed: number, stepCount: number): Plan {
   return { seed, founding, nodeCount, steps: steps.slice(0, stepCount) }
 }
 
-export function describeStep({ kind, variant, partition, node, disturbance }: Step): string {
+export function describeStep({
+  kind,
+  variant,
+  partition,
+  node,
+  disturbance,
+}: Step<string>): string {
   const name = variant === '' ? kind : `${kind} (${variant})`
   const text = `${name}, partition ${partition}, ${node} node`
   if (disturbance === null) return text
@@ -87,5 +93,5 @@ const drawDisturbance = (random: Random): Disturbance => ({
   durationMs: 100 * integerBetween(random, 10, 35),
 })
 
-const anyOf = <Choice>(random: Random, choices: readonly Choice[]): Choice =>
+export const anyOf = <Choice>(random: Random, choices: readonly Choice[]): Choice =>
   choices[integerBetween(random, 0, choices.length - 1)] as Choice

@@ -1,11 +1,11 @@
 /** Runs one plan against real processes. */
-import { mkdtempSync, rmSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import path from 'node:path'
 
 import { directoryOnDisk } from '../support/temporary-directory.js'
-import type { Build } from './build.js'
+import type { Host } from './host.js'
 import { Journal } from './journal.js'
-import { Nodes } from './nodes.js'
+import { endpointCount, Nodes } from './nodes.js'
 import * as backups from './operations/backups.js'
 import * as failures from './operations/failures.js'
 import * as membership from './operations/membership.js'
@@ -30,7 +30,7 @@ export interface SeedResult {
   readonly journalFile: string
 }
 
-const operations: Readonly<Record<StepKind, (step: StepContext) => Promise<void>>> = {
+export const operations: Readonly<Record<StepKind, (step: StepContext) => Promise<void>>> = {
   join: membership.join,
   replace: membership.replace,
   remove: membership.remove,
@@ -61,11 +61,12 @@ interface Progress {
 }
 
 /** @param signal kills the nodes at once, for a process that is about to exit. */
-export async function runSeed(build: Build, plan: Plan, signal: AbortSignal): Promise<SeedResult> {
+export async function runSeed(host: Host, plan: Plan, signal: AbortSignal): Promise<SeedResult> {
   const directory = mkdtempSync(path.join(directoryOnDisk(), `clustor-campaign-${plan.seed}-`))
-  const journal = new Journal(directory)
-  const nodes = await Nodes.open(build, journal, directory)
-  const operator = new Operator(build, nodes, journal, plan.seed)
+  const journalFile = path.join(directory, 'journal.log')
+  const journal = new Journal((text) => appendFileSync(journalFile, text))
+  const nodes = new Nodes(host, journal, directory, await host.freeAddresses(endpointCount))
+  const operator = new Operator(nodes, journal, plan.seed)
   const abort = (): void => {
     nodes.close().catch(() => undefined)
   }
@@ -82,13 +83,17 @@ export async function runSeed(build: Build, plan: Plan, signal: AbortSignal): Pr
     await nodes.close()
     signal.removeEventListener('abort', abort)
   }
-  const result = { ...progress, problems, seconds: journal.seconds, journalFile: journal.file }
+  const result = { ...progress, problems, seconds: journal.seconds, journalFile }
   if (problems.length > 0) return { ...result, outcome: 'failed' }
   rmSync(directory, { recursive: true, force: true })
   return { ...result, outcome: progress.appliedCount > 0 ? 'passed' : 'skipped' }
 }
 
-async function found(operator: Operator, { founding, nodeCount }: Plan): Promise<void> {
+/** Starts the cluster and its clients, and creates the first partitions. */
+export async function found(
+  operator: Operator,
+  { founding, nodeCount }: Pick<Plan, 'founding' | 'nodeCount'>,
+): Promise<void> {
   const { nodes } = operator
   if (founding === 'table') while (nodes.names.length < nodeCount) await nodes.add('table')
   else await nodes.add('lone')
@@ -130,7 +135,10 @@ async function runSteps(
 }
 
 /** A drain or freeze lasts until the end of the step after it. */
-async function endEarlierStates(operator: Operator, { kind, partition }: Step): Promise<void> {
+export async function endEarlierStates(
+  operator: Operator,
+  { kind, partition }: Step<string>,
+): Promise<void> {
   if (kind !== 'drain') await operator.resumeDrained()
   for (const name of operator.live.keys()) {
     if (kind !== 'freeze' || name !== partition) await operator.thaw(name)
@@ -139,7 +147,7 @@ async function endEarlierStates(operator: Operator, { kind, partition }: Step): 
 
 /** Adds `clustor why` to the journal.
  *  @returns the failure, and any violation that clients had seen before it. */
-async function diagnose(operator: Operator, failure: unknown): Promise<string[]> {
+export async function diagnose(operator: Operator, failure: unknown): Promise<string[]> {
   const isOwnBug = failure instanceof Error && !(failure instanceof Violation)
   const problems = new Set([(isOwnBug ? failure.stack : undefined) ?? describeError(failure)])
   try {

@@ -16,9 +16,9 @@ export class StepContext {
   readonly partition: string
   /** The step's node. An operation that adds or removes one sets it for the next step. */
   node: string
-  readonly #step: Step
+  readonly #step: Step<string>
 
-  constructor(operator: Operator, step: Step, previousNode: string) {
+  constructor(operator: Operator, step: Step<string>, previousNode: string) {
     this.operator = operator
     this.nodes = operator.nodes
     this.variant = step.variant

@@ -6,22 +6,23 @@ export class Violation extends Error {}
 /** How long the cluster has to reach a goal. It allows for an overloaded machine. */
 export const deadlineMs = 60_000
 
-const retryMs = 200
+const retryMsMax = 1_000
 
 /** Repeats an attempt until it returns without throwing.
- *  @throws Violation with the last error after `deadlineMs`; any Violation of the attempt at once. */
+ *  @throws Violation with the last error after `timeoutMs`; any Violation of the attempt at once. */
 export async function eventually<Result>(
   goal: string,
   attempt: () => Result | Promise<Result>,
+  timeoutMs = deadlineMs,
 ): Promise<Result> {
-  const endMs = performance.now() + deadlineMs
-  for (;;) {
+  const endMs = performance.now() + timeoutMs
+  for (let retryMs = 100; ; retryMs = Math.min(2 * retryMs, retryMsMax)) {
     try {
       return await attempt()
     } catch (error) {
       if (error instanceof Violation) throw error
       if (performance.now() > endMs) {
-        throw new Violation(`not within ${deadlineMs / 1_000} s: ${goal}: ${describeError(error)}`)
+        throw new Violation(`not within ${timeoutMs / 1_000} s: ${goal}: ${describeError(error)}`)
       }
     }
     await sleep(retryMs)

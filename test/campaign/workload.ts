@@ -23,6 +23,7 @@ export class Workload {
   readonly #partition: string
   readonly #journal: Journal
   readonly #random: Random
+  readonly #pauseMsMax: number
   readonly #startedNs = process.hrtime.bigint()
   readonly #recorders: Recorder[] = []
   /** When each abandoned history ended. */
@@ -31,7 +32,12 @@ export class Workload {
   #stopping = new AbortController()
   #running: Promise<unknown> = Promise.resolve()
 
-  constructor(partition: string, journal: Journal, seed: number) {
+  constructor(
+    partition: string,
+    journal: Journal,
+    { seed, pauseMsMax }: { seed: number; pauseMsMax: number },
+  ) {
+    this.#pauseMsMax = pauseMsMax
     this.#partition = partition
     this.#journal = journal
     this.#random = new SeededRandom(seed)
@@ -77,15 +83,18 @@ export class Workload {
 
   /** Checks that every client can write, and that the subscriber receives it. */
   async checkProgress(): Promise<void> {
-    let last = ''
     for (const store of this.#stores) {
-      last = await eventually(`every client of ${this.#partition} can write`, () =>
-        this.#put(store),
-      )
+      await eventually(`every client of ${this.#partition} can write`, () => this.#put(store))
     }
-    await eventually(`the subscriber of ${this.#partition} receives ${last} or an error`, () => {
+    // A subscriber that has to skip compacted entries may miss any one write.
+    const keys: string[] = []
+    await eventually(`the subscriber of ${this.#partition} receives a new write`, async () => {
       this.#fail(this.#subscriber.problem)
-      expect(this.#subscriber.hasReceived(last), 'it is still waiting')
+      keys.push(await this.#put(this.#stores[0]!))
+      expect(
+        keys.some((key) => this.#subscriber.hasReceived(key)),
+        'it is still waiting',
+      )
     })
   }
 
@@ -143,7 +152,7 @@ export class Workload {
       else await this.#put(store).catch(() => undefined)
       // Slow answers lengthen the pause, which leaves an overloaded machine time for the step.
       const backoffMs = Math.min(4 * (performance.now() - beganMs), backoffMsMax)
-      await sleep(integerBetween(random, 20, 250) + backoffMs)
+      await sleep(integerBetween(random, 20, this.#pauseMsMax) + backoffMs)
     }
   }
 

@@ -4,9 +4,8 @@ import { isDeepStrictEqual } from 'node:util'
 
 import type { Transaction } from '../../src/client.js'
 
-export const prefix = 'txn/'
-/** Lock holders write their token here, on condition that they hold the lock. */
-export const guardedKey = `${prefix}guarded`
+/** Lock holders write their token to the key that ends in this, on condition that they hold the lock. */
+export const guardedName = '/guarded'
 
 /** A write, or the state of a key; the value is null for a deleted or missing one. */
 export interface Change {
@@ -162,7 +161,9 @@ function* checkLocks(holds: readonly Hold[], changes: readonly Change[]): Genera
     if (fromMs < before.untilMs) yield `${token} got the lock while ${before.token} held it`
     if (token <= before.token) yield `token ${token} came after ${before.token}`
   }
-  const tokens = changes.filter(({ key }) => key === guardedKey).map(({ value }) => Number(value))
+  const tokens = changes
+    .filter(({ key }) => key.endsWith(guardedName))
+    .map(({ value }) => Number(value))
   for (const [at, token] of tokens.entries()) {
     if (token < (tokens[at - 1] ?? 0)) yield `${token} wrote after a later holder`
   }

@@ -6,45 +6,64 @@ import type { Random } from '../../src/base/random.js'
 import { Client } from '../../src/client.js'
 import type { KeyValueClient, Lock, Transaction } from '../../src/client.js'
 import { until } from '../../src/testing.js'
-import { guardedKey, prefix } from './check-coordination.js'
+import { guardedName } from './check-coordination.js'
 import type { Change, Coordination, Hold, Transacted } from './check-coordination.js'
 import { wasNotApplied } from './recorder.js'
 
 const timeoutMs = 2_000
 const ttlMs = 1_500
-const keys = ['a', 'b', 'c', 'd'].map((name) => prefix + name)
-const lastKey = `${prefix}last`
+const names = ['/a', '/b', '/c', '/d']
+const lastName = '/last'
+
+export interface RecorderOptions {
+  /** Of its keys, none of which may exist yet. */
+  readonly prefix?: string
+  /** The longest pause between two transactions of a client, and between two requests for the lock. */
+  readonly pauseMsMax?: number
+}
 
 export class CoordinationRecorder {
   readonly #endpoints: readonly string[]
   readonly #random: Random
   readonly #transactions: Transacted[] = []
   readonly #holds: Hold[] = []
+  readonly #prefix: string
+  readonly #pauseMsMax: number
+  /** The version before its first write. */
+  #startVersion = 0
   #count = 0
 
-  constructor(endpoints: readonly string[], random: Random) {
+  constructor(endpoints: readonly string[], random: Random, options: RecorderOptions = {}) {
+    this.#prefix = options.prefix ?? 'txn'
+    this.#pauseMsMax = options.pauseMsMax ?? 8
     this.#endpoints = endpoints
     this.#random = random
   }
 
   /** The first transaction needs every node, so it comes before the first fault. */
   async prepare(): Promise<void> {
-    await this.#withStore((store) => until(() => store.transaction({}).catch(() => false)))
+    const { version } = await this.#withStore((store) => until(() => store.transaction({})))
+    this.#startVersion = version
   }
 
   /** @param healed resolves when the faults are over. */
   async run(isOver: () => boolean, healed: Promise<void>): Promise<Coordination> {
+    const prefix = `${this.#prefix}/`
     const working = Promise.all([
       ...[1, 2].map(() => this.#withStore((store) => this.#transact(store, isOver))),
       ...[1, 2].map(() => this.#contend(isOver)),
     ])
     const finishing = Promise.all([working, healed]).then(() =>
       this.#withStore(async (store) => {
-        await store.put(lastKey, 'last')
+        await store.put(this.#prefix + lastName, 'last')
         return store.list({ prefix })
       }),
     )
-    const watching = [0, 2].map((pauseMs) => this.#withStore((store) => watch(store, pauseMs)))
+    const watching = [0, 2].map((pauseMs) =>
+      this.#withStore((store) =>
+        watch(store.watch({ prefix }, { after: this.#startVersion }), pauseMs),
+      ),
+    )
     const [{ rows, version }, ...watches] = await Promise.all([finishing, ...watching])
     const listed = rows.map((row) => ({ ...row, value: String(row.value) }))
     const listing = { version, rows: listed }
@@ -53,6 +72,7 @@ export class CoordinationRecorder {
 
   /** Reads two keys, and writes both on condition that neither has changed. */
   async #transact(store: KeyValueClient, isOver: () => boolean): Promise<void> {
+    const keys = names.map((name) => this.#prefix + name)
     while (!isOver()) {
       const first = this.#between(0, keys.length - 1)
       const pair = [first, first + this.#between(1, 3)].map((at) => keys[at % keys.length]!)
@@ -65,7 +85,7 @@ export class CoordinationRecorder {
         const then = [{ put: pair[0]!, value }, second]
         await this.#record(store, { if: conditions, then, else: gets })
       }
-      await sleep(this.#between(1, 8))
+      await sleep(this.#between(1, this.#pauseMsMax))
     }
   }
 
@@ -97,6 +117,7 @@ export class CoordinationRecorder {
         const lock = await store.lock('history', { ttlMs, timeoutMs }).catch(() => null)
         if (lock !== null) await this.#hold(store, lock)
       })
+      await sleep(this.#between(1, this.#pauseMsMax))
     }
   }
 
@@ -108,7 +129,7 @@ export class CoordinationRecorder {
     }
     lock.signal.addEventListener('abort', end)
     await sleep(this.#between(10, 200))
-    const then = [{ put: guardedKey, value: `${lock.token}` }]
+    const then = [{ put: this.#prefix + guardedName, value: `${lock.token}` }]
     await this.#record(store, { if: [lock.isHeld], then })
     if (lock.signal.aborted) return
     if (this.#between(0, 7) > 0) {
@@ -131,11 +152,14 @@ export class CoordinationRecorder {
   }
 }
 
-async function watch(store: KeyValueClient, pauseMs: number): Promise<Change[]> {
+async function watch(
+  events: ReturnType<KeyValueClient['watch']>,
+  pauseMs: number,
+): Promise<Change[]> {
   const changes: Change[] = []
-  for await (const { key, value, version } of store.watch({ prefix }, { after: 0 })) {
+  for await (const { key, value, version } of events) {
     changes.push({ key, version, value: value && String(value) })
-    if (key === lastKey) break
+    if (key.endsWith(lastName)) break
     if (pauseMs > 0) await sleep(pauseMs)
   }
   return changes

@@ -95,7 +95,7 @@ async function backUpCluster(operator: Operator): Promise<Map<string, number>> {
 }
 
 /** @returns the last entry in the backup, which covers every write acknowledged before the call. */
-async function createBackup({ nodes, live }: Operator, partition: string): Promise<number> {
+export async function createBackup({ nodes, live }: Operator, partition: string): Promise<number> {
   const acknowledged = live.get(partition)?.workload.lastVersion ?? 0
   const index = numberIn(await runCreate(nodes, `--partition=${partition}`), 'index')
   if (index >= acknowledged) return index
