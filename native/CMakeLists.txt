@@ -73,7 +73,7 @@ if(CMAKE_JS_INC)
   set(CLUSTOR_SIMULATION ${CLUSTOR_BINDING})
   list(FILTER CLUSTOR_SIMULATION EXCLUDE REGEX "/(addon|executor)\\.cc$")
   add_library(clustor_simulation SHARED ${CLUSTOR_SIMULATION} ${CMAKE_JS_SRC}
-    simulation/addon.cc simulation/executor.cc simulation/simulated_disk.cc)
+    simulation/addon.cc simulation/executor.cc simulation/pump.cc simulation/simulated_disk.cc)
   target_link_libraries(clustor_simulation PRIVATE clustor_test_support)
   foreach(name clustor clustor_simulation)
     set_target_properties(${name} PROPERTIES PREFIX "" SUFFIX ".node")

@@ -49,6 +49,7 @@ async function build() {
     runStep({ name, command: ['node', script], single: true, quiet: true })
   return [
     await step('compile the addon', 'scripts/build-native.cjs'),
+    await step('link the addon of the world simulator', 'scripts/build-world.mjs'),
     await step('compile TypeScript', 'scripts/compile.mjs'),
   ]
 }

@@ -4,7 +4,7 @@ import { runCommand, runStep } from '../steps.mjs'
 
 /**
  * @typedef {object} JobParts
- * @property {(keyof typeof builds)[]} [needs] what must be built before it, besides the addon and the TypeScript
+ * @property {(keyof typeof builds)[]} [needs] what must be built before it, besides the addons and the TypeScript
  * @property {string} [lacks] what this machine would need for the job, which is then skipped
  * @typedef {import('../steps.mjs').Step & JobParts} Job
  */
@@ -22,6 +22,10 @@ export const cachedCompiler =
 
 const builds = {
   addon: { name: 'build the addon', command: ['node', 'scripts/build-native.cjs'] },
+  world: {
+    name: 'link the addon of the world simulator',
+    command: ['node', 'scripts/build-world.mjs'],
+  },
   typescript: { name: 'build the TypeScript', command: ['npm', 'run', '--silent', 'build'] },
   native: {
     name: 'build the C++ tests and the simulation addon',
@@ -61,6 +65,7 @@ export class JobRunner {
     const hasPassed = () => this.results.slice(first).every(({ failed }) => failed === 0)
     for (const name of new Set([
       'addon',
+      'world',
       'typescript',
       ...jobs.flatMap((job) => job.needs ?? []),
     ])) {

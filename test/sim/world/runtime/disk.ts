@@ -1,0 +1,140 @@
+import { Directory, spaceFor } from './inodes.js'
+import type { Inode } from './inodes.js'
+import { systemError } from './system-error.js'
+import type { World } from './world.js'
+
+/** A name in a directory. */
+export interface Link {
+  readonly directory: Directory
+  readonly name: string
+}
+
+/** A creation, removal or rename. It reaches the disk whole or not at all. */
+export interface NameChange {
+  readonly inode: Inode
+  readonly from?: Link
+  readonly to?: Link
+}
+
+const capacityBytes = 100 * 2 ** 30
+
+/** One volume, with the guarantees of POSIX and no more: bytes are durable after a sync of their file, and names after a sync
+ *  of their directory. */
+export class Disk {
+  root = new Directory()
+  /** Which calls fail with EIO. */
+  failing: 'nothing' | 'changes' | 'everything' = 'nothing'
+  readonly #world: World
+  #unsynced: NameChange[] = []
+  #beforeChange: ((path: string) => void) | null = null
+  /** What the files may take together; null unless another program has filled the disk. */
+  #usableBytes: number | null = null
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  get space(): { readonly freeBytes: number; readonly totalBytes: number } {
+    const freeBytes = (this.#usableBytes ?? capacityBytes) - this.root.usedBytes
+    return { freeBytes: Math.max(0, freeBytes), totalBytes: capacityBytes }
+  }
+
+  /** Another program takes all free space but `leftBytes`, until `free`. */
+  fill(leftBytes: number): void {
+    this.#usableBytes = this.root.usedBytes + leftBytes
+  }
+
+  free(): void {
+    this.#usableBytes = null
+  }
+
+  /** Calls `interrupt` once, just before the nth change from now on. If that ends the calling process, the change fails.
+   *  @param counts selects the files whose changes are counted. */
+  interruptAfter(
+    nth: number,
+    interrupt: () => void,
+    counts = (_path: string): boolean => true,
+  ): void {
+    let left = nth
+    this.#beforeChange = (path) => {
+      if (this.#world.current === this.#world.main || !counts(path) || --left > 0) return
+      this.cancelInterruption()
+      interrupt()
+    }
+  }
+
+  cancelInterruption(): void {
+    this.#beforeChange = null
+  }
+
+  /** Replaces the whole volume with a copy of a directory. */
+  restore(image: Directory): void {
+    this.root = image.copy()
+    this.#unsynced = []
+  }
+
+  /** Begins a call that only reads. @throws EIO */
+  beginRead(syscall: string, path: string): void {
+    if (this.failing === 'everything' || !this.#world.current.isAlive) {
+      throw systemError('EIO', syscall, path)
+    }
+  }
+
+  /** Begins a call that changes something. @throws EIO */
+  beginChange(syscall: string, path: string): void {
+    this.beginRead(syscall, path)
+    this.#beforeChange?.(path)
+    if (this.failing === 'changes' || !this.#world.current.isAlive) {
+      throw systemError('EIO', syscall, path)
+    }
+    this.#world.record(`${syscall} ${path}`)
+  }
+
+  hasRoomToGrow(fromBytes: number, toBytes: number): boolean {
+    const neededBytes = spaceFor(toBytes) - spaceFor(fromBytes)
+    return this.#usableBytes === null || neededBytes <= 0 || neededBytes <= this.space.freeBytes
+  }
+
+  changeName(change: NameChange): void {
+    apply(change, 'entries')
+    this.#unsynced.push(change)
+  }
+
+  /** A rename between two directories also takes the earlier changes of the other one to the disk. */
+  syncDirectory(directory: Directory): void {
+    const directories = new Set([directory])
+    const synced: NameChange[] = []
+    for (const change of this.#unsynced.toReversed()) {
+      const touched = linksOf(change).map((link) => link.directory)
+      if (!touched.some((each) => directories.has(each))) continue
+      for (const each of touched) directories.add(each)
+      synced.unshift(change)
+    }
+    for (const change of synced) apply(change, 'durableEntries')
+    this.#unsynced = this.#unsynced.filter((change) => !synced.includes(change))
+  }
+
+  /** The power fails. Any unsynced change of a name may be lost, and with it the later ones that depend on it. */
+  crash(): void {
+    const lost = new Set<string>()
+    for (const change of this.#unsynced) {
+      const links = linksOf(change).map(({ directory, name }) => `${directory.number}/${name}`)
+      const subjects = [String(change.inode.number), ...links]
+      if (subjects.some((each) => lost.has(each)) || this.#world.between(0, 1) < 0.5) {
+        for (const each of subjects) lost.add(each)
+      } else {
+        apply(change, 'durableEntries')
+      }
+    }
+    this.root = this.root.afterCrash(this.#world)
+    this.#unsynced = []
+  }
+}
+
+const linksOf = ({ from, to }: NameChange): Link[] =>
+  [from, to].filter((link) => link !== undefined)
+
+function apply({ inode, from, to }: NameChange, view: 'entries' | 'durableEntries'): void {
+  from?.directory[view].delete(from.name)
+  to?.directory[view].set(to.name, inode)
+}

@@ -1,0 +1,136 @@
+/** Files and directories: what programs see, and what a power failure may leave of it. */
+import type { World } from './world.js'
+
+export type Inode = File | Directory
+
+const sectorBytes = 512
+const blockBytes = 4_096
+
+let inodeCount = 0
+
+export class Directory {
+  readonly number = ++inodeCount
+  readonly entries = new Map<string, Inode>()
+  /** The entries that have reached the disk. */
+  readonly durableEntries = new Map<string, Inode>()
+
+  static of(entries: Iterable<readonly [string, Inode]>): Directory {
+    const directory = new Directory()
+    for (const [name, inode] of entries) {
+      directory.entries.set(name, inode)
+      directory.durableEntries.set(name, inode)
+    }
+    return directory
+  }
+
+  get usedBytes(): number {
+    return [...this.entries.values()].reduce((sum, { usedBytes }) => sum + usedBytes, blockBytes)
+  }
+
+  /** A durable copy of everything that programs see in it. */
+  copy(): Directory {
+    return Directory.of([...this.entries].map(([name, inode]) => [name, inode.copy()]))
+  }
+
+  /** What is left of it when the power fails. */
+  afterCrash(world: World): Directory {
+    const entries = [...this.durableEntries]
+    return Directory.of(entries.map(([name, inode]) => [name, inode.afterCrash(world)]))
+  }
+}
+
+/** A write since the last sync, and the bytes that it replaced. */
+interface UnsyncedWrite {
+  readonly offset: number
+  readonly byteCount: number
+  readonly replaced: Buffer
+}
+
+export class File {
+  readonly number = ++inodeCount
+  /** Zero after `#size`. */
+  #buffer: Buffer
+  #size: number
+  #durableSize: number
+  #unsynced: UnsyncedWrite[] = []
+
+  /** @param bytes its durable content, which it takes over. */
+  constructor(bytes: Buffer = Buffer.alloc(0)) {
+    this.#buffer = bytes
+    this.#size = this.#durableSize = bytes.length
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  get usedBytes(): number {
+    return spaceFor(this.#size)
+  }
+
+  /** A copy of at most `byteCount` bytes. */
+  read(offset = 0, byteCount = Infinity): Buffer {
+    return Buffer.from(this.#buffer.subarray(offset, Math.min(this.#size, offset + byteCount)))
+  }
+
+  write(offset: number, bytes: Uint8Array): void {
+    this.#remember(offset, bytes.length)
+    if (offset + bytes.length > this.#size) this.resize(offset + bytes.length)
+    this.#buffer.set(bytes, offset)
+  }
+
+  resize(size: number): void {
+    if (size < this.#size) {
+      this.#remember(size, this.#size - size)
+      this.#buffer.fill(0, size, this.#size)
+    } else if (size > this.#buffer.length) {
+      this.#buffer = Buffer.concat([this.#buffer], Math.max(size, 2 * this.#buffer.length))
+    }
+    this.#size = size
+  }
+
+  sync(): void {
+    this.#durableSize = this.#size
+    this.#unsynced = []
+  }
+
+  copy(): File {
+    return new File(this.read())
+  }
+
+  /** Each unsynced sector is new, old, zero or garbage, and the size is the old or the new one. */
+  afterCrash(world: World): File {
+    const bytes = Buffer.from(this.#buffer)
+    for (const { offset, replaced } of this.#unsynced.toReversed()) bytes.set(replaced, offset)
+    bytes.fill(0, this.#durableSize)
+    // Half of the files get all of their writes or none.
+    const style = world.between(0, 4)
+    for (const start of this.#unsyncedSectors()) {
+      const end = Math.min(start + sectorBytes, bytes.length)
+      const fate = style < 1 ? 0 : style < 2 ? 4 : world.between(0, 8)
+      if (fate < 4) this.#buffer.copy(bytes, start, start, end)
+      else if (fate >= 7) bytes.set(world.randomBytes(end - start), start)
+      else if (fate >= 6) bytes.fill(0, start, end)
+    }
+    return new File(bytes.subarray(0, world.between(0, 1) < 0.5 ? this.#durableSize : this.#size))
+  }
+
+  #remember(offset: number, byteCount: number): void {
+    const replaced = offset < this.#durableSize ? this.read(offset, byteCount) : noBytes
+    this.#unsynced.push({ offset, byteCount, replaced })
+  }
+
+  #unsyncedSectors(): Set<number> {
+    const starts = new Set<number>()
+    for (const { offset, byteCount } of this.#unsynced) {
+      const end = offset + byteCount
+      for (let at = offset - (offset % sectorBytes); at < end; at += sectorBytes) starts.add(at)
+    }
+    return starts
+  }
+}
+
+const noBytes = Buffer.alloc(0)
+
+/** The space that a file of this size takes. */
+export const spaceFor = (size: number): number => Math.ceil(size / blockBytes) * blockBytes

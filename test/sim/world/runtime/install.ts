@@ -1,0 +1,47 @@
+/** Puts Node.js on the simulated world. Import it before any module of the engine, since some capture functions as they load. */
+import crypto from 'node:crypto'
+import { syncBuiltinESMExports } from 'node:module'
+import zlib from 'node:zlib'
+
+import { installNativeLog } from './native-log.js'
+import { installNetwork } from './node-net.js'
+import { installFiles } from './node-fs.js'
+import { inThreadPool, replace } from './replace.js'
+import { installTime } from './time.js'
+
+installTime()
+installRandomness()
+installCompression()
+installNetwork()
+installFiles()
+installNativeLog()
+// Root makes extra file calls, and a seed must give the same run for every user.
+replace(process, 'geteuid', () => 1_000)
+syncBuiltinESMExports()
+
+function installRandomness(): void {
+  replace(Math, 'random', (world) => world.between(0, 1))
+  replace(crypto, 'randomBytes', (world, count: number) => world.randomBytes(count))
+  replace(crypto, 'randomInt', (world, first: number, second?: number) =>
+    Math.floor(second === undefined ? world.between(0, first) : world.between(first, second)),
+  )
+  replace(crypto, 'randomUUID', (world) =>
+    world
+      .randomBytes(16)
+      .toString('hex')
+      .replace(/(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-'),
+  )
+  // Its one caller fills a pool that outlives a world. Varying bytes would make a run depend on the seeds before it.
+  replace(crypto, 'randomFillSync', (_, pool: Buffer) => pool.fill(0x5a))
+}
+
+function installCompression(): void {
+  for (const name of ['gzip', 'gunzip'] as const) {
+    replace(zlib, name, (world, bytes: Uint8Array, ...rest: unknown[]) => {
+      const done = rest.pop() as (error: unknown, result?: Buffer) => void
+      const options = rest[0] as zlib.ZlibOptions | undefined
+      const result = inThreadPool(world, 0.1, () => zlib[`${name}Sync`](bytes, options))
+      result.then((output) => done(null, output), done)
+    })
+  }
+}

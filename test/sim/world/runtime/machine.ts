@@ -1,0 +1,43 @@
+import { Disk } from './disk.js'
+import { SimulatedProcess } from './process.js'
+import type { World } from './world.js'
+
+/** A computer with one disk and a wall clock. */
+export class Machine {
+  readonly world: World
+  readonly name: string
+  readonly disk: Disk
+  readonly processes = new Set<SimulatedProcess>()
+  /** How far its wall clock is ahead. */
+  clockOffsetMs = 0
+  /** False from a power failure until the next process starts. */
+  isOn = true
+
+  constructor(world: World, name: string) {
+    this.world = world
+    this.name = name
+    this.disk = new Disk(world)
+  }
+
+  /** Starts a process, which exits with the code that `main` returns.
+   *  @param delayMs how long the program takes to load. */
+  spawn(main: () => Promise<number>, delayMs = 0): SimulatedProcess {
+    const { scheduler } = this.world
+    const process = new SimulatedProcess(this, scheduler.nowMs)
+    this.isOn = true
+    scheduler.after(delayMs, process, () => {
+      main().then(
+        (code) => process.end({ kind: 'exited', code }),
+        (error: unknown) => process.fail(error),
+      )
+    })
+    return process
+  }
+
+  /** Ends every process. What the disk had not synced may be lost or torn. */
+  powerOff(): void {
+    this.isOn = false
+    for (const process of this.processes) process.end({ kind: 'power-failure' })
+    this.disk.crash()
+  }
+}

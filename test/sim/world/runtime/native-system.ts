@@ -1,0 +1,71 @@
+/** The operating system as the C++ log sees it: native/simulation/world/script_env.cc calls these methods. */
+import path from 'node:path'
+
+import type { SimulatedProcess } from './process.js'
+import { find, list, mkdir, open, remove, rename } from './syscalls.js'
+import type { OpenFile } from './syscalls.js'
+import { isSystemError } from './system-error.js'
+import { currentWorld } from './world.js'
+import type { World } from './world.js'
+
+const descriptors = new WeakMap<SimulatedProcess, OpenFile[]>()
+
+function filesOf({ current }: World): OpenFile[] {
+  const files = descriptors.get(current) ?? []
+  descriptors.set(current, files)
+  return files
+}
+
+const fileOf = (world: World, descriptor: number): OpenFile => filesOf(world)[descriptor]!
+
+/** A failed call returns its negated errno. */
+function syscall<Arguments extends unknown[]>(
+  call: (world: World, ...given: Arguments) => unknown,
+): (...given: Arguments) => unknown {
+  return (...given) => {
+    try {
+      return call(currentWorld()!, ...given)
+    } catch (error) {
+      if (isSystemError(error)) return error.errno
+      throw error
+    }
+  }
+}
+
+/** Like `PosixEnv`, this makes each new directory durable. */
+function makeDirectories(world: World, directory: string): void {
+  if (find(world, directory) !== undefined) return
+  makeDirectories(world, path.dirname(directory))
+  mkdir(world, directory)
+  open(world, path.dirname(directory)).sync()
+}
+
+export const nativeSystem = {
+  open: syscall((world, file: string, flags: string) => {
+    return filesOf(world).push(open(world, file, flags)) - 1
+  }),
+  pread: syscall((world, descriptor: number, offset: number, byteCount: number) =>
+    fileOf(world, descriptor).read(offset, byteCount),
+  ),
+  pwrite: syscall((world, descriptor: number, offset: number, bytes: Buffer) =>
+    fileOf(world, descriptor).write(offset, bytes),
+  ),
+  fdatasync: syscall((world, descriptor: number) => fileOf(world, descriptor).sync()),
+  fallocate: syscall((world, descriptor: number, size: number) => {
+    const file = fileOf(world, descriptor)
+    file.resize(Math.max(size, file.size))
+  }),
+  fstat: syscall((world, descriptor: number) => fileOf(world, descriptor).size),
+  unlink: syscall((world, file: string) => remove(world, file)),
+  rename: syscall(rename),
+  /** The inode number; 0 for a missing file. */
+  access: syscall((world, file: string) => find(world, file)?.number ?? 0),
+  mkdir: syscall(makeDirectories),
+  opendir: syscall((world, directory: string) => list(world, directory).map(([name]) => name)),
+  fsync: syscall((world, directory: string) => open(world, directory).sync()),
+  /** The inode number of the lock file. */
+  flock: syscall((world, file: string) => open(world, file, 'a').inode.number),
+  statvfs: syscall((world, file: string) => world.locate(file).disk.space.freeBytes),
+  randomBytes: syscall((world, count: number) => world.randomBytes(count)),
+  wallClockMs: syscall((world) => world.wallClockMs),
+}

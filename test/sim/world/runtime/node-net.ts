@@ -1,0 +1,209 @@
+/** `node:net` in memory. No real socket is opened while a world runs. */
+import { EventEmitter } from 'node:events'
+import fs from 'node:fs'
+import net from 'node:net'
+import { Duplex } from 'node:stream'
+
+import type { SimulatedProcess } from './process.js'
+import { replace } from './replace.js'
+import { systemError } from './system-error.js'
+import type { World } from './world.js'
+
+interface Address {
+  readonly port?: number
+  readonly path?: string
+}
+
+type Packet = Buffer | 'end' | 'reset'
+
+const host = '127.0.0.1'
+const synRetryMs = 1_000
+
+export function installNetwork(): void {
+  replace(net, 'createServer', (world, ...given: unknown[]) =>
+    new Server(world).on('connection', given.at(-1) as (socket: Socket) => void),
+  )
+  replace(net, 'connect', (world, address: Address, onReady: () => void) => {
+    const socket = new Socket(world.current, world.network.nextPort()).once('connect', onReady)
+    socket.dial(address)
+    return socket
+  })
+}
+
+export class Server extends EventEmitter {
+  readonly process: SimulatedProcess
+  readonly #world: World
+  #key: number | string = 0
+
+  constructor(world: World) {
+    super()
+    this.#world = world
+    this.process = world.current
+  }
+
+  listen(where: Address | number, ...rest: unknown[]): this {
+    const { port = 0, path }: Address = typeof where === 'number' ? { port: where } : where
+    const onListening = rest.at(-1)
+    if (typeof onListening === 'function') this.once('listening', onListening as () => void)
+    const { network } = this.#world
+    if (!this.process.isAlive) return this
+    this.#key = path ?? (port === 0 ? network.nextPort() : port)
+    try {
+      if (network.places.get(this.#key)?.server?.process.isAlive === true) {
+        throw systemError('EADDRINUSE', 'listen', String(this.#key))
+      }
+      if (path !== undefined) fs.writeFileSync(path, '')
+      network.places.set(this.#key, { machine: this.process.machine, server: this })
+      process.nextTick(() => this.emit('listening'))
+    } catch (error) {
+      setImmediate(() => this.emit('error', error))
+    }
+    return this
+  }
+
+  unref(): this {
+    return this
+  }
+
+  address(): net.AddressInfo | string {
+    const key = this.#key
+    return typeof key === 'string' ? key : { address: host, family: 'IPv4', port: key }
+  }
+
+  close(onClosed?: () => void): this {
+    const place = this.#world.network.places.get(this.#key)
+    if (place?.server === this) {
+      place.server = null
+      if (typeof this.#key === 'string') removeSocketFile(this.#key)
+    }
+    setImmediate(() => {
+      onClosed?.()
+      this.emit('close')
+    })
+    return this
+  }
+}
+
+function removeSocketFile(path: string): void {
+  try {
+    fs.rmSync(path)
+  } catch {
+    // libuv ignores this failure too.
+  }
+}
+
+/** One end of a TCP connection: ordered, and reliable until it is reset. */
+class Socket extends Duplex {
+  readonly remoteAddress = host
+  readonly remotePort: number
+  readonly #process: SimulatedProcess
+  readonly #world: World
+  readonly #inFlight: Packet[] = []
+  readonly #forgetExit: () => void
+  #peer: Socket | null = null
+
+  constructor(process: SimulatedProcess, remotePort: number) {
+    super({ allowHalfOpen: false })
+    this.remotePort = remotePort
+    this.#process = process
+    this.#world = process.machine.world
+    this.#forgetExit = process.onExit(() => {
+      // A machine without power says nothing.
+      if (process.exit?.kind !== 'power-failure') this.#send('end')
+    })
+  }
+
+  dial(address: Address): void {
+    const { network, scheduler } = this.#world
+    const own = this.#process.machine
+    const attempt = (): void => {
+      if (this.destroyed) return
+      const { machine = own, server } = network.places.get(address.path ?? address.port ?? 0) ?? {}
+      if (!machine.isOn || !network.passes(own, machine) || !network.passes(machine, own)) {
+        scheduler.after(synRetryMs, this.#process, attempt)
+      } else if (server?.process.isAlive === true) {
+        this.#establish(server)
+      } else {
+        this.destroy(
+          systemError('ECONNREFUSED', 'connect', address.path ?? `${host}:${address.port}`),
+        )
+      }
+    }
+    this.cork()
+    scheduler.after(2 * network.drawLatencyMs(), this.#process, attempt)
+  }
+
+  setNoDelay(): this {
+    return this
+  }
+
+  setKeepAlive(): this {
+    return this
+  }
+
+  override _read(): void {
+    // Packets are pushed as they arrive.
+  }
+
+  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
+    this._writev([{ chunk }], done)
+  }
+
+  override _writev(chunks: readonly { chunk: Buffer }[], done: () => void): void {
+    if (this.#process.isAlive) this.#send(Buffer.concat(chunks.map(({ chunk }) => chunk)))
+    done()
+  }
+
+  override _final(done: () => void): void {
+    if (this.#process.isAlive) this.#send('end')
+    done()
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    if (this.#process.isAlive) {
+      this.#send('end')
+      this.#forgetExit()
+    }
+    // A real socket emits `close` in a later phase of the event loop.
+    setImmediate(done, error)
+  }
+
+  #establish(server: Server): void {
+    const accepted = new Socket(server.process, this.remotePort)
+    accepted.#peer = this
+    this.#peer = accepted
+    this.#world.scheduler.after(0, server.process, () => server.emit('connection', accepted))
+    this.uncork()
+    this.emit('connect')
+  }
+
+  #send(packet: Packet): void {
+    const peer = this.#peer
+    if (peer === null) return
+    if (packet instanceof Buffer) this.#world.record(packet)
+    if (peer.#process.isAlive) {
+      this.#inFlight.push(packet)
+      this.#transmit(peer)
+    } else if (packet instanceof Buffer && peer.#process.machine.isOn) {
+      peer.#send('reset')
+    }
+  }
+
+  /** Each event delivers the oldest packet, so varying latencies do not reorder them. */
+  #transmit(peer: Socket): void {
+    const { network, scheduler } = this.#world
+    scheduler.after(network.drawLatencyMs(), peer.#process, () => {
+      if (network.passes(this.#process.machine, peer.#process.machine)) {
+        peer.#receive(this.#inFlight.shift()!)
+      } else {
+        network.whenHealed(() => this.#transmit(peer))
+      }
+    })
+  }
+
+  #receive(packet: Packet): void {
+    if (this.destroyed) return
+    if (packet === 'reset') this.destroy(systemError('ECONNRESET', 'read', ''))
+    else this.push(packet === 'end' ? null : packet)
+  }
+}

@@ -1,0 +1,74 @@
+import type { Machine } from './machine.js'
+import type { ScheduledEvent } from './scheduler.js'
+
+/** How a process ended. */
+export type Exit =
+  | { readonly kind: 'exited'; readonly code: number }
+  | { readonly kind: 'killed' | 'power-failure' }
+  | { readonly kind: 'crashed'; readonly error: unknown }
+
+/** A program on a machine. All processes share one JavaScript heap: an ended one gets no more events, and its calls fail. */
+export class SimulatedProcess {
+  readonly machine: Machine
+  /** The origin of its `performance.now()`. */
+  readonly startedMs: number
+  /** Null while it runs. */
+  exit: Exit | null = null
+  readonly #cleanups = new Set<() => void>()
+  /** The events that became due during a pause; null unless it is paused. */
+  #deferred: ScheduledEvent[] | null = null
+
+  constructor(machine: Machine, startedMs: number) {
+    this.machine = machine
+    this.startedMs = startedMs
+    machine.processes.add(this)
+  }
+
+  get isAlive(): boolean {
+    return this.exit === null
+  }
+
+  /** Whether an event that is due may run now. */
+  admits(event: ScheduledEvent): boolean {
+    this.#deferred?.push(event)
+    return this.isAlive && this.#deferred === null
+  }
+
+  /** SIGSTOP. */
+  pause(): void {
+    if (this.isAlive) this.#deferred ??= []
+  }
+
+  /** SIGCONT. */
+  resume(): void {
+    const deferred = this.#deferred ?? []
+    this.#deferred = null
+    // A timer can still be cancelled by an event that runs before it.
+    for (const event of deferred) this.machine.world.scheduler.after(0, this, () => event.run?.())
+  }
+
+  /** Ends the process at once, also in the middle of one of its own system calls. */
+  end(exit: Exit): void {
+    if (!this.isAlive) return
+    this.exit = exit
+    this.#deferred = null
+    this.machine.processes.delete(this)
+    // Promise callbacks that the cleanups trigger belong to the ended process, and so have no effect.
+    const event = this.machine.world.scheduler.after(0, this, () => {
+      for (const cleanup of this.#cleanups) cleanup()
+      this.#cleanups.clear()
+    })
+    event.isCleanup = true
+  }
+
+  /** An uncaught exception or an unhandled rejection. */
+  fail(error: unknown): void {
+    this.end({ kind: 'crashed', error })
+  }
+
+  /** Registers what the operating system does when the process ends. @returns a function that cancels it. */
+  onExit(cleanup: () => void): () => void {
+    this.#cleanups.add(cleanup)
+    return () => this.#cleanups.delete(cleanup)
+  }
+}
