@@ -59,10 +59,22 @@ export function groupsOf(files) {
   const groups = new Map()
   for (const file of files) {
     const source = readFileSync(path.join(packageRoot, file), 'utf8')
-    const key = needsOwnWorker.some((pattern) => pattern.test(source)) ? file : path.dirname(file)
+    const key = needsOwnWorker.some((pattern) => pattern.test(source))
+      ? file
+      : sharedKey(file, source)
     groups.set(key, [...(groups.get(key) ?? []), file])
   }
   return [...groups.values()].sort((left, right) => right.length - left.length)
+}
+
+/**
+ * Tests in virtual time replace the globals in the same way, so they share a worker with each other.
+ * @param {string} file
+ * @param {string} source
+ * @returns {string}
+ */
+function sharedKey(file, source) {
+  return source.includes("/virtual-test.js'") ? 'virtual time' : path.dirname(file)
 }
 
 /**

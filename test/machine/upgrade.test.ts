@@ -1,6 +1,6 @@
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { defineMachine } from '../../src/index.js'
 import type { MachineDefinition } from '../../src/index.js'
 import { commonActivation, inactive } from '../../src/machine/machine-code.js'

@@ -3,9 +3,9 @@ import { rm } from 'node:fs/promises'
 import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { forceNodeRecovery, Node, runNode } from '../../src/index.js'
 import type { NodeOptions, StopMode } from '../../src/index.js'
 import { readAnyNodeFile } from '../../src/node/members/node-file.js'

@@ -1,5 +1,4 @@
-import test from 'ava'
-
+import { test } from '../sim/world/virtual-test.js'
 import { Node } from '../../src/node/node.js'
 import { until } from '../../src/testing.js'
 import { nodeOptions } from '../snapshot/backup-shop.js'

@@ -9,9 +9,9 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import type { NodeOptions } from '../../src/node/node-options.js'

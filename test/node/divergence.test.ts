@@ -1,5 +1,5 @@
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 import { defineMachine } from '../../src/index.js'
 import type { NodeOptions, StateMachine } from '../../src/index.js'
 import { asIndex } from '../../src/base/ids.js'

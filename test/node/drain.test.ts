@@ -1,5 +1,4 @@
-import test from 'ava'
-
+import { test } from '../sim/world/virtual-test.js'
 import { LoopbackCluster, putCommand, untilChange } from '../cluster/loopback-cluster.js'
 
 test('an idle leader hands over when it is drained, although no log is longer than its own', async (t) => {

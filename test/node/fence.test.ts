@@ -1,5 +1,4 @@
-import test from 'ava'
-
+import { test } from '../sim/world/virtual-test.js'
 import { Client } from '../../src/client/client.js'
 import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
 

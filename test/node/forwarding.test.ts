@@ -1,5 +1,4 @@
-import test from 'ava'
-
+import { test } from '../sim/world/virtual-test.js'
 import { Client } from '../../src/client.js'
 import type { CommittedBatch, StateMachine } from '../../src/index.js'
 import { TestCluster } from '../../src/testing.js'

@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import type { PartitionHistory } from '../../src/base/history.js'
 import { Client } from '../../src/client/client.js'
 import { forceRecovery } from '../../src/node/recovery/force-recovery.js'

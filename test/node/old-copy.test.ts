@@ -1,6 +1,6 @@
 import { cpSync, rmSync } from 'node:fs'
-import test from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'

@@ -1,8 +1,7 @@
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 
-import test from 'ava'
-
+import { test } from '../sim/world/virtual-test.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import { rejoinFromBackup } from '../../src/node/recovery/restore-backup.js'

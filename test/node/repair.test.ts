@@ -1,9 +1,9 @@
-import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { currentLogDirectory } from '../../src/wal/current-log.js'
 import { eventually } from '../support/eventually.js'
 import {
@@ -47,10 +47,8 @@ function rot(partitionDirectory: string): void {
     .sort()
   const path = join(directory, segment)
   const bytes = readFileSync(path)
-  const position = bytes.indexOf('k100')
-  const file = openSync(path, 'r+')
-  writeSync(file, Buffer.of((bytes[position] ?? 0) ^ 1), 0, 1, position)
-  closeSync(file)
+  bytes[bytes.indexOf('k100')]! ^= 1
+  writeFileSync(path, bytes)
 }
 
 test('S14: a log that rotted is replaced by a copy from the others, and its replica votes again', async (t) => {

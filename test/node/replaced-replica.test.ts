@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises'
 import path from 'node:path'
-import test from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { asReplica } from '../../src/base/ids.js'
 import { ClustorError } from '../../src/base/errors.js'
 import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'

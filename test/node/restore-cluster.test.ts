@@ -8,9 +8,9 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { readRestoredCluster } from '../../src/node/members/restored-cluster.js'
 import { Node } from '../../src/node/node.js'

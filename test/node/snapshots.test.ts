@@ -2,9 +2,9 @@ import { readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import type { CommittedBatch, StateMachine } from '../../src/apply/state-machine.js'
 import type { ClustorError } from '../../src/base/errors.js'
 import { asIndex } from '../../src/base/ids.js'

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import test from 'ava'
+import { test } from '../sim/world/virtual-test.js'
 import { Client } from '../../src/client.js'
 import type { ClustorError } from '../../src/client.js'
 import { KeyValueMachine, Node } from '../../src/index.js'
