@@ -24,7 +24,6 @@ const patternsBySet = {
     /^test\/deploy\//,
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
     /^test\/replica\/(batch-window|chaos|replacement)\./,
-    /^test\/sim\/placement\//,
     /^test\/releases\/cluster\./,
     /^test\/wal\/bench-append\./,
     /\/ceptra\/test\/quick\./,

@@ -72,7 +72,8 @@ export class Cluster {
       send: (message) => {
         this.#trace.add(`send ${describe(message)}`)
         if (isVote(message.message)) this.votesSent.push(message.message)
-        if (this.#mayTalk(message)) this.network.send(message)
+        this.#noteLogs(message)
+        this.network.send(message)
       },
       pull: (from, contentHash) => this.#pull(node, this.node(from), contentHash),
       nowMs: () => epochMs + this.#trace.step * stepMs,
@@ -155,17 +156,15 @@ export class Cluster {
   }
 
   /** Channels are between logs, not between names: docs/explanation/replica-loss.md, "A lost disk". */
-  #mayTalk(message: PeerMessage): boolean {
+  #noteLogs(message: PeerMessage): void {
     const [from, to] = [this.node(message.message.from), this.node(message.message.to)]
     this.#logsOf.set(message, [from.incarnation, to.incarnation])
-    return from.acquaintances.admits(to)
   }
 
   #isHeard(message: PeerMessage): boolean {
     const [from, to] = [this.node(message.message.from), this.node(message.message.to)]
     const [sender, receiver] = this.#logsOf.get(message) ?? []
-    const isOpen = sender === from.incarnation && receiver === to.incarnation
-    return isOpen && to.acquaintances.admits(from)
+    return sender === from.incarnation && receiver === to.incarnation
   }
 
   /** A connection of its own for a snapshot; each piece takes a step, and a cut link breaks it. */

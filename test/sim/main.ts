@@ -1,5 +1,5 @@
-/** npm run sim -- --seeds N [--seed S] [--trace FILE] [--json] [--first] [--placement]: whole clusters under faults, one from each seed.
- *  --first stops at the first seed that fails. --placement runs clusters with a control plane, which move their partition. */
+/** npm run sim -- --seeds N [--seed S] [--trace FILE] [--json] [--first]: whole clusters under faults, one from each seed.
+ *  --first stops at the first seed that fails. */
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 
@@ -11,7 +11,6 @@ import { faultNames, noFaults } from './faults.js'
 import type { FaultCounts } from './faults.js'
 import { LogDisk } from './log-disk.js'
 import { MemoryDisk } from './memory-disk.js'
-import { runPlacement } from './placement/run-placement.js'
 import { runSeed } from './run-seed.js'
 
 const coreSteps = 3_000
@@ -23,7 +22,6 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
     trace: { type: 'string' },
     first: { type: 'boolean', default: false },
-    placement: { type: 'boolean', default: false },
     json: { type: 'boolean', default: false },
     disk: { type: 'string', default: 'real' },
     // Logs that are sure to rot in each run.
@@ -48,8 +46,6 @@ const core = {
   ...{ membershipChanges: 0, transfers: 0, snapshotsSent: 0, snapshotsInstalled: 0 },
   ...{ compactions: 0, crashesWithVote: 0, answersHeldUp: 0 },
 }
-/** Of clusters with a control plane. */
-const events: Record<string, number> = {}
 const digests: string[] = []
 let failed = 0
 let simulatedSteps = 0
@@ -59,25 +55,22 @@ let clusterMs = 0
 Error.stackTraceLimit = 0
 for (let seed = firstSeed; seed < firstSeed + seedCount; seed++) {
   const startedMs = performance.now()
-  const report = await (values.placement ? runPlacement : runSeed)(seed, {
+  const report = await runSeed(seed, {
     keepsTrace: values.trace !== undefined,
     createDisk,
     rotCount,
   })
   clusterMs += performance.now() - startedMs
   addUp(faults, report.faults)
-  for (const [name, count] of Object.entries(report.events ?? {}))
-    events[name] = (events[name] ?? 0) + count
   simulatedSteps += report.steps
   operations += report.operations
   digests.push(report.digest)
   if (values.trace !== undefined) writeFileSync(values.trace, report.traceText)
-  const failure = report.failure ?? (values.placement ? null : runCores(seed))
+  const failure = report.failure ?? runCores(seed)
   if (failure === null) continue
   failed += 1
   console.error(`seed ${seed}: ${failure}`)
-  const kind = values.placement ? '--placement ' : ''
-  console.error(`  replay: npm run sim -- ${kind}--seeds 1 --seed ${seed} --trace trace.txt`)
+  console.error(`  replay: npm run sim -- --seeds 1 --seed ${seed} --trace trace.txt`)
   if (values.first) break
 }
 print()
@@ -114,11 +107,6 @@ function addUp(totals: FaultCounts, counts: FaultCounts): void {
 
 /** Those of cores alone are named `core...`. */
 function allFaults(): Record<string, number> {
-  if (values.placement) {
-    // Stewards change the members there, so what the operator of the other runs counts is left out.
-    const met = Object.entries(faults).filter(([, count]) => count > 0)
-    return { ...Object.fromEntries(met), ...events }
-  }
   const ofCores = Object.entries(core).map(([name, count]) => {
     return [`core${name.charAt(0).toUpperCase()}${name.slice(1)}`, count]
   })

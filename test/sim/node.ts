@@ -8,7 +8,6 @@ import type { PartitionStatus } from '../../src/replica/partition-status.js'
 import type { ReplicaSettings } from '../../src/replica/settings.js'
 import type { PieceSource } from '../../src/transport/peer/pull.js'
 import type { PeerMessage } from '../../src/transport/wire/message-codec.js'
-import { Acquaintances } from './acquaintances.js'
 import { SimulatedClock, stepMs } from './clock.js'
 import type { Disk } from './disk.js'
 import { WatchedMachine } from './watched-machine.js'
@@ -42,7 +41,6 @@ export class SimulatedNode {
   disk: Disk
   /** How many disks it had, this one included: peers know each other's. */
   incarnation = 1
-  acquaintances = new Acquaintances()
   /** Set when its log was lost to rot: the entry before which it votes for nobody. */
   votesFrom: LogIndex | undefined
   /** How many processes there were. */
@@ -79,11 +77,6 @@ export class SimulatedNode {
     return this.replica !== null
   }
 
-  /** Whether its log took the place of a rotten one, and has back everything that that one had acknowledged. */
-  get isRepaired(): boolean {
-    return this.votesFrom !== undefined && this.#status?.abstains === false
-  }
-
   /** What the replica said when it was last looked at; null while it is down. */
   status(): PartitionStatus | null {
     return this.#status
@@ -117,13 +110,7 @@ export class SimulatedNode {
       abstainBefore: this.votesFrom,
       machine,
       pullSnapshot: (from, contentHash) => this.#parts.pull(from, contentHash),
-      membershipApplied: (configuration, index) => {
-        this.acquaintances.noteMembership(configuration, index)
-      },
-      membershipRestored: (configuration, index) => {
-        this.#parts.installed()
-        this.acquaintances.noteMembership(configuration, index)
-      },
+      membershipRestored: () => this.#parts.installed(),
       random: new SeededRandom(random.nextUint32()),
       settings: this.#parts.settings,
       ticks: {
@@ -177,7 +164,6 @@ export class SimulatedNode {
     // What waits was sent to the lost log, over a channel that has ended.
     this.#held = []
     this.incarnation += 1
-    this.acquaintances = new Acquaintances()
     this.votesFrom = votesFrom
   }
 

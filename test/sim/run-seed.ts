@@ -25,8 +25,6 @@ export interface RunOptions {
 
 export interface SeedReport {
   readonly faults: FaultCounts
-  /** What else happened, by name. */
-  readonly events?: Readonly<Record<string, number>>
   readonly steps: number
   readonly operations: number
   /** Of the trace: equal seeds give equal ones. */

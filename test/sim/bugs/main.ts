@@ -8,6 +8,7 @@ import { parseArgs } from 'node:util'
 
 import { PlantedBuild } from './planted-build.js'
 import { logBugs, plantedBugs } from './planted.js'
+import { nodeBugs } from './planted-in-node.js'
 import type { LogBug, PlantedBug } from './planted.js'
 
 /** The first seed of a run that failed, and what its checker said. */
@@ -15,6 +16,32 @@ interface Finding {
   readonly seed: number
   readonly verdict: string
 }
+
+/** The arguments of a run that stops at the first seed that fails; the first is the program. */
+type Simulator = (firstSeed: string, seedCount: string) => string[]
+
+const replicas =
+  (...flags: readonly string[]): Simulator =>
+  (firstSeed, seedCount) => [
+    'test/sim/main.js',
+    '--seed',
+    firstSeed,
+    '--seeds',
+    seedCount,
+    '--rot',
+    '1',
+    '--first',
+    ...flags,
+  ]
+
+const world: Simulator = (firstSeed, seedCount) => [
+  'test/sim/world/main.js',
+  '--first-seed',
+  firstSeed,
+  '--seeds',
+  seedCount,
+  '--first',
+]
 
 const build = fileURLToPath(new URL('../../../', import.meta.url))
 const seedsFile = path.join(build, '../test/sim/bugs/seeds.json')
@@ -27,7 +54,9 @@ const { values } = parseArgs({
 })
 
 const seedByBug = JSON.parse(readFileSync(seedsFile, 'utf8')) as Record<string, number | undefined>
-const bugs = [...plantedBugs, ...logBugs].filter(({ name }) => name.includes(values.only))
+const bugs = [...plantedBugs, ...logBugs, ...nodeBugs].filter(({ name }) =>
+  name.includes(values.only),
+)
 const soundSeeds = new Set<string>()
 const copy = new PlantedBuild(build)
 try {
@@ -41,16 +70,17 @@ try {
 function isFound(bug: PlantedBug | LogBug): boolean {
   // For bugs that are not in the log a model of it does, and does it faster.
   const disk = 'logBug' in bug ? 'real' : 'memory'
+  const simulator = nodeBugs.some((each) => each === bug) ? world : replicas('--disk', disk)
   const finding =
     'logBug' in bug
-      ? search(bug.name, build, ['--disk', disk, '--log-bug', bug.logBug])
-      : copy.with(bug, () => search(bug.name, copy.folder, ['--disk', disk]))
+      ? search(bug.name, build, replicas('--disk', disk, '--log-bug', bug.logBug))
+      : copy.with(bug, () => search(bug.name, copy.folder, simulator))
   if (finding === null) {
     console.log(`| ${bug.name} | NOT FOUND |`)
     return false
   }
   const { seed, verdict } = finding
-  if (!isSound(disk, seed)) {
+  if (!isSound(simulator, seed)) {
     console.log(`| ${bug.name} | ${seed} | THE SEED ALSO FAILS WITHOUT THE BUG |`)
     return false
   }
@@ -59,16 +89,16 @@ function isFound(bug: PlantedBug | LogBug): boolean {
   return true
 }
 
-function search(name: string, folder: string, flags: readonly string[]): Finding | null {
+function search(name: string, folder: string, simulator: Simulator): Finding | null {
   const recorded = seedByBug[name]
-  const replayed = recorded === undefined ? null : simulate(folder, flags, recorded, '1')
-  return replayed ?? simulate(folder, flags, 1, values.seeds)
+  const replayed = recorded === undefined ? null : simulate(folder, simulator, recorded, '1')
+  return replayed ?? simulate(folder, simulator, 1, values.seeds)
 }
 
 /** A seed that fails without the bug proves nothing. */
-function isSound(disk: string, seed: number): boolean {
-  const key = `${disk} ${seed}`
-  if (!soundSeeds.has(key) && simulate(build, ['--disk', disk], seed, '1') !== null) return false
+function isSound(simulator: Simulator, seed: number): boolean {
+  const key = simulator(String(seed), '1').join(' ')
+  if (!soundSeeds.has(key) && simulate(build, simulator, seed, '1') !== null) return false
   soundSeeds.add(key)
   return true
 }
@@ -85,13 +115,12 @@ function noteSeed(name: string, seed: number): void {
 /** @throws when the simulator ends without a verdict. */
 function simulate(
   folder: string,
-  flags: readonly string[],
+  simulator: Simulator,
   firstSeed: number,
   seedCount: string,
 ): Finding | null {
-  const program = path.join(folder, 'test/sim/main.js')
-  const range = ['--seeds', seedCount, '--seed', String(firstSeed)]
-  const words = [program, ...range, '--rot', '1', '--first', ...flags]
+  const [program = '', ...flags] = simulator(String(firstSeed), seedCount)
+  const words = [path.join(folder, program), ...flags]
   const { stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8' })
   const [, seed, verdict = ''] = /^seed (\d+): (.*)$/m.exec(stderr) ?? []
   if (seed !== undefined) return { seed: Number(seed), verdict }

@@ -3,7 +3,14 @@ import path from 'node:path'
 import type { PlantedBug } from './planted.js'
 
 /** What the simulator imports, below the folder of the compiled code. */
-const folders = ['src', 'test/sim', 'test/raft/support', 'test/support']
+const folders = [
+  'src',
+  'test/sim',
+  'test/campaign',
+  'test/history',
+  'test/raft/support',
+  'test/support',
+]
 
 /** A copy of the compiled code that takes one bug at a time. It lies inside the checkout, so it finds the same packages,
  *  but outside dist, where compiling would remove it. */

@@ -354,13 +354,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: '../test/sim/repairs.js',
     text: 'release(replica, node.id)\n',
     replacement: 'Promise.resolve({ index: 0 })\n',
-    also: [
-      {
-        file: '../test/sim/acquaintances.js',
-        text: 'known?.incarnation === incarnation',
-        replacement: 'true',
-      },
-    ],
   },
   {
     name: 'a snapshot lacks the sessions',

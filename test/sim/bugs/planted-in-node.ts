@@ -1,0 +1,52 @@
+import type { PlantedBug } from './planted.js'
+
+/** Bugs of `src/node` and of the fence, which only `npm run sim:world` runs. */
+export const nodeBugs: readonly PlantedBug[] = [
+  {
+    name: 'an empty log votes in place of a lost one',
+    file: 'node/partitions/log-opener.js',
+    text: 'mustExist: this.#hasHadLog(identity, toOpen),',
+    replacement: 'mustExist: false,',
+    also: ['this.#assertSameLog(replica, greeting);', 'this.#assertKnown(replica, known);'].map(
+      (text) => ({ file: 'node/members/peer-register.js', text, replacement: '' }),
+    ),
+  },
+  {
+    name: 'a log is not checked against its anchor',
+    file: 'node/partitions/log-opener.js',
+    text: 'assertNewest({ partition, incarnation, epoch, entries });',
+    replacement: '',
+  },
+  {
+    name: 'the last copy of a partition is deleted',
+    file: 'node/recovery/copy-guard.js',
+    text: 'async whyNeeded(copy) {',
+    replacement: 'async whyNeeded(copy) { return null;',
+  },
+  {
+    name: 'a node with an empty disk founds its cluster a second time',
+    file: 'node/members/founding.js',
+    text: 'if (first !== undefined) {',
+    // It still joins a cluster that was founded with its own directory.
+    replacement:
+      'if (first !== undefined && (!mayFound || first.members.some((each) => each.directory === directory))) {',
+  },
+  {
+    name: 'a learner is promoted before _control knows it as a holder',
+    file: 'node/members/membership-steward.js',
+    text: 'await this.#ports.source().beforePromotion?.(status);',
+    replacement: '',
+  },
+  {
+    name: 'a copy is dropped before the others have stored that its removal is committed',
+    file: 'node/members/membership-steward.js',
+    text: 'partition.closeSession(asIndex(0))',
+    replacement: 'Promise.resolve()',
+  },
+  {
+    name: 'a frozen partition takes writes',
+    file: 'apply/fence.js',
+    text: 'if (!isFrozen)',
+    replacement: 'if (true)',
+  },
+]

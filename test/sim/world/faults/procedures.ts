@@ -1,0 +1,135 @@
+/** Documented procedures that the campaign with real processes does not run. */
+import { existsSync } from 'node:fs'
+import path from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+
+import { integerBetween } from '../../../../src/base/random.js'
+import { createBackup } from '../../../campaign/operations/backups.js'
+import { numberIn, succeed } from '../../../campaign/operations/commands.js'
+import { createPartition, deletePartition } from '../../../campaign/operations/partitions.js'
+import { anyOf } from '../../../campaign/plan.js'
+import { NotApplicable } from '../../../campaign/step-context.js'
+import { eventually, expect, Violation } from '../../../campaign/violation.js'
+import type { FaultContext } from '../fault-context.js'
+import { divergingMachines } from '../program.js'
+import { typedPartition } from '../typed-clients.js'
+
+/** One replica's state diverges, and `clustor rebuild` must replace that replica and no other. */
+export async function rebuild({ operator, nodes, node, machine }: FaultContext): Promise<void> {
+  await operator.resumeDrained()
+  divergingMachines.add(machine)
+  await operator.typed.verify()
+  await operator.converge()
+  divergingMachines.delete(machine)
+  const rebuilt = async (): Promise<string> => {
+    const output = await succeed(nodes, 'rebuild', `--partition=${typedPartition}`, '--json')
+    return (JSON.parse(output) as { rebuilt: string[] }).rebuilt.join()
+  }
+  const first = await rebuilt()
+  if (first !== node) throw new Violation(`rebuild replaced [${first}] instead of ${node}`)
+  await operator.converge()
+  const second = await rebuilt()
+  if (second !== '') throw new Violation(`the state of ${second} still differs after a rebuild`)
+}
+
+/** `clustor repair NODE` replaces an intact replica. It may refuse while the others cannot spare it. */
+export async function repair(step: FaultContext): Promise<void> {
+  const { operator, nodes, partition } = step
+  step.livePartition()
+  await operator.resumeDrained()
+  await nodes.command('repair', step.choose(step.holders), `--partition=${partition}`)
+}
+
+/** The operator asks for moves without waiting for the previous one, while nobody writes. Then the power of all nodes fails. */
+export async function moveHastily(step: FaultContext): Promise<void> {
+  const { operator, nodes, partition, random } = step
+  if (step.livePartition().replicas === 'all') throw new NotApplicable('it is on every node')
+  await operator.resumeDrained()
+  await operator.stopClients()
+  await nodes.ask(nodes.names, async ({ cluster }) => {
+    const moves: Promise<unknown>[] = []
+    for (let left = integerBetween(random, 1, 5); left > 0; left--) {
+      const row = (await cluster.partitions()).find((each) => each.partition === partition)!
+      const outsiders = nodes.names.filter((name) => !row.nodes.includes(name))
+      if (outsiders.length === 0) break
+      const move = { partition, from: anyOf(random, row.nodes), to: anyOf(random, outsiders) }
+      // A later move may overtake it.
+      moves.push(cluster.movePartition({ ...move, timeoutMs: 5_000 }).catch(() => undefined))
+      await sleep(integerBetween(random, 20, 800))
+    }
+    await Promise.all(moves)
+  })
+  await operator.converge()
+  for (const name of nodes.names) nodes.machine(name).powerOff()
+  await operator.converge()
+  await operator.startClients()
+}
+
+/** The node gives up its data, and joins as a new one. */
+export async function setAside(step: FaultContext): Promise<void> {
+  const { nodes, node } = step
+  await step.makeDispensable()
+  await step.restart('SIGTERM', () => nodes.command('recover', 'set-aside', nodes.dataDir(node)))
+}
+
+/** A node with the only copy of a partition gives up its data. `repair --forget` must keep that copy. */
+export async function setOnlyCopyAside(step: FaultContext): Promise<void> {
+  const { operator, nodes } = step
+  const [partition] = [...operator.live].find(([, { replicas }]) => replicas === 1) ?? []
+  if (partition === undefined) throw new NotApplicable('every partition has several copies')
+  await operator.resumeDrained()
+  const node = (step.node = step.choose(operator.placement(partition).holders))
+  await operator.evacuate(node, partition)
+  operator.expectEmptyTrash(node)
+  await nodes.stop(node)
+  const output = await succeed(nodes, 'recover', 'set-aside', nodes.dataDir(node), '--json')
+  const copy = path.join((JSON.parse(output) as { directory: string }).directory, partition)
+  nodes.launch(node)
+  await eventually(`${node} has joined again`, () => nodes.replicas(node))
+  await sleep(3_000)
+  await nodes.command('repair', '--forget')
+  if (!existsSync(copy)) throw new Violation(`the last copy of ${partition} was deleted`)
+  await deletePartition(operator, partition)
+  await createPartition(operator, partition, 1)
+}
+
+/** The node loses its disk, and is seeded from the backup ("Seed a node that lost its disk"). */
+export async function rejoin(step: FaultContext): Promise<void> {
+  const { operator, nodes, node } = step
+  await step.makeDispensable()
+  await eventually('default takes a snapshot', async () => {
+    const { code, stderr } = await nodes.command('snapshot', 'create')
+    expect(code === 0, stderr)
+  })
+  await createBackup(operator, 'default')
+  await step.restart('SIGKILL', async () => {
+    nodes.wipe(node)
+    const flags = ['--as=rejoin', '--partition=default', `--to=${nodes.dataDir(node)}`]
+    await succeed(nodes, 'backup', 'restore', nodes.backupDir, ...flags)
+  })
+}
+
+/** Rolls a partition back to a point in time ("Roll the cluster back"). */
+export async function rollBackToTime(step: FaultContext): Promise<void> {
+  const { operator, nodes, partition } = step
+  const { workload } = step.livePartition()
+  if (step.events.some((event) => event.startsWith('clock jump')))
+    throw new NotApplicable('--at needs synchronized clocks')
+  await operator.thaw(partition)
+  await operator.resumeDrained()
+  const keptIndex = await createBackup(operator, partition)
+  const at = new Date().toISOString()
+  await sleep(100)
+  await workload.write(10)
+  const laterIndex = await createBackup(operator, partition)
+  await Promise.all(nodes.names.map((name) => nodes.stop(name)))
+  const first = step.choose(step.holders)
+  const flags = [`--partition=${partition}`, `--at=${at}`, `--to=${nodes.dataDir(first)}`]
+  const words = ['backup', 'restore', nodes.backupDir, '--as=replace', '--yes', '--json', ...flags]
+  const index = numberIn(await succeed(nodes, ...words), 'index')
+  if (index < keptIndex || index >= laterIndex) {
+    throw new Violation(`--at restored entry ${index}, but the backup then ended at ${keptIndex}`)
+  }
+  workload.abandon(index, 'removed')
+  for (const name of new Set([first, ...nodes.names])) nodes.launch(name)
+}

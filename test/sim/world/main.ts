@@ -1,0 +1,113 @@
+/** `npm run sim:world`: clusters of real nodes in virtual time (docs/reference/test-tools.md). */
+import { writeFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { parseArgs } from 'node:util'
+
+import { describeError } from '../../campaign/violation.js'
+import { crashPointPlan, procedures } from './crash-points.js'
+import type { ProcedureName } from './crash-points.js'
+import { interruptions } from './faults/troubles.js'
+import { drawWorldPlan } from './plan.js'
+import { Report } from './report.js'
+import { WorldThread } from './world-thread.js'
+
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--first]] [--jobs N]
+       npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
+
+type Job = (thread: WorldThread) => Promise<void>
+
+const options = readOptions()
+const report = new Report()
+const jobs = (options.hasCrashPoints ? crashPointJobs() : seedJobs()).values()
+await Promise.all(Array.from({ length: options.threadCount }, work))
+process.exitCode = report.finish({
+  isCampaign: !options.hasCrashPoints && options.seeds.length >= 100,
+})
+
+async function work(): Promise<void> {
+  let thread: WorldThread | undefined
+  try {
+    for (const job of jobs) {
+      if (options.stopsAtFirst && report.failedCount > 0) return
+      await job((thread ??= new WorldThread()))
+    }
+  } finally {
+    await thread?.close()
+  }
+}
+
+function seedJobs(): Job[] {
+  return options.seeds.map((seed) => async (thread) => {
+    const result = await thread.run(drawWorldPlan(seed))
+    if (options.journalFile !== undefined) writeFileSync(options.journalFile, result.journal)
+    report.add(`seed ${seed}`, `--seed ${seed}`, result)
+  })
+}
+
+/** Each job goes on until its procedure ends without reaching the next file operation. */
+function crashPointJobs(): Job[] {
+  const { procedureNames, from, to, every } = options
+  return procedureNames.flatMap((procedure) =>
+    interruptions.map((kind) => async (thread) => {
+      for (let nth = from; nth <= to; nth += every) {
+        const result = await thread.run(crashPointPlan({ procedure, kind, nth }))
+        if (options.journalFile !== undefined && result.failures.length > 0) {
+          writeFileSync(options.journalFile, result.journal)
+        }
+        const flags = `--crash-points --procedure ${procedure} --from ${nth} --to ${nth}`
+        report.add(`${procedure}, ${kind} ${nth}`, flags, result)
+        if (!result.events.some((event) => event.startsWith(kind))) return
+      }
+    }),
+  )
+}
+
+function readOptions() {
+  try {
+    return parseOptions()
+  } catch (error) {
+    console.error(`${describeError(error)}\nusage: ${usage}`)
+    process.exit(2)
+  }
+}
+
+function parseOptions() {
+  const [text, flag] = [{ type: 'string' }, { type: 'boolean', default: false }] as const
+  const counts = {
+    seed: text,
+    seeds: text,
+    'first-seed': text,
+    jobs: text,
+    every: text,
+    from: text,
+    to: text,
+  }
+  const { values } = parseArgs({
+    options: { ...counts, journal: text, procedure: text, first: flag, 'crash-points': flag },
+  })
+  const count = (name: keyof typeof counts, usual: number): number => {
+    const value = values[name] ?? String(usual)
+    if (/^[1-9]\d{0,8}$/.test(value)) return Number(value)
+    throw new Error(`--${name} is "${value}"; it must be a whole number from 1 to 999999999`)
+  }
+  if (values.seed !== undefined && (values.seeds ?? values['first-seed']) !== undefined) {
+    throw new Error('--seed cannot be combined with --seeds or --first-seed')
+  }
+  if (values.journal !== undefined && values.seed === undefined && !values['crash-points']) {
+    throw new Error('--journal needs --seed')
+  }
+  const names = Object.keys(procedures) as ProcedureName[]
+  const procedureNames = names.filter((name) => name === (values.procedure ?? name))
+  if (procedureNames.length === 0) throw new Error(`--procedure must be one of ${names.join(', ')}`)
+  const first = count('seed', count('first-seed', 1))
+  const length = values.seed === undefined ? count('seeds', 10) : 1
+  return {
+    seeds: Array.from({ length }, (_, offset) => first + offset),
+    threadCount: count('jobs', availableParallelism()),
+    journalFile: values.journal,
+    stopsAtFirst: values.first,
+    hasCrashPoints: values['crash-points'],
+    procedureNames,
+    ...{ from: count('from', 1), to: count('to', 999_999_999), every: count('every', 1) },
+  }
+}

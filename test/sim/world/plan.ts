@@ -1,0 +1,149 @@
+/** Draws what happens in a world. The plan depends only on the seed. */
+import { integerBetween, SeededRandom } from '../../../src/base/random.js'
+import type { Random } from '../../../src/base/random.js'
+import { anyOf, drawPlan } from '../../campaign/plan.js'
+import type { Plan, Step } from '../../campaign/plan.js'
+import { initialPartitions } from '../../campaign/step-rules.js'
+import type { StepKind } from '../../campaign/step-rules.js'
+import type { FaultContext } from './fault-context.js'
+import { failDisk, failPower, fillDisk, loseDataUnseen, restoreVolume } from './faults/disks.js'
+import { damageFile } from './faults/files.js'
+import {
+  moveHastily,
+  rebuild,
+  rejoin,
+  repair,
+  rollBackToTime,
+  setAside,
+  setOnlyCopyAside,
+} from './faults/procedures.js'
+import { troubleKinds } from './faults/troubles.js'
+import type { Trouble } from './faults/troubles.js'
+
+interface FaultRule {
+  readonly run: (step: FaultContext) => Promise<void>
+  readonly variants?: readonly string[]
+  /** How often it is drawn, relative to the others; 1 by default. */
+  readonly weight?: number
+  /** Whether a trouble may accompany it. */
+  readonly isTroubled?: boolean
+}
+
+/** The steps that a world adds to those of the campaign. None changes which nodes and partitions there are. */
+export const faultRules = {
+  damage: { run: damageFile, variants: ['flip', 'flip', 'remove', 'revert'], weight: 2 },
+  'full-disk': { run: fillDisk, weight: 2 },
+  'disk-errors': { run: failDisk, variants: ['writes', 'reads and writes'], weight: 2 },
+  'power-failure': { run: failPower, variants: ['one node', 'all nodes'], weight: 2 },
+  'volume-copy': { run: restoreVolume, variants: ['old', 'recent', 'peers down'], weight: 3 },
+  'unseen-loss': { run: loseDataUnseen, variants: ['disk', 'partition'], weight: 2 },
+  'hasty-moves': { run: moveHastily, weight: 3 },
+  rebuild: { run: rebuild },
+  repair: { run: repair, isTroubled: true },
+  'set-aside': { run: setAside, isTroubled: true },
+  'only-copy-aside': { run: setOnlyCopyAside },
+  rejoin: { run: rejoin, isTroubled: true },
+  'rollback-at': { run: rollBackToTime },
+} as const satisfies Record<string, FaultRule>
+
+export type FaultKind = keyof typeof faultRules
+
+export interface WorldStep extends Step<StepKind | FaultKind> {
+  readonly trouble: Trouble | null
+  /** Seeds the choices within the step. */
+  readonly seed: number
+}
+
+export interface WorldPlan extends Pick<Plan, 'seed' | 'nodeCount'> {
+  /** `adoption`: the cluster runs without a control plane first. */
+  readonly founding: Plan['founding'] | 'adoption'
+  /** The share of the nodes' starts that take seconds. */
+  readonly slowStartPercent: number
+  readonly startFlags: readonly string[]
+  readonly foundingTrouble: Trouble | null
+  readonly steps: readonly WorldStep[]
+}
+
+/** Of each style of seed: how many steps it has, and how many of them are operations of the campaign. */
+const styles = {
+  operations: { stepCount: 5, operationCount: 4 },
+  faults: { stepCount: 5, operationCount: 2 },
+  files: { stepCount: 9, operationCount: 0 },
+}
+
+/** Short timers would cost the simulation more than they show. */
+export const commonFlags = [
+  '--admin-listen=none',
+  '--ledger-bytes-max=64KiB',
+  '--headroom-bytes=64KiB',
+  '--tick-ms=100',
+  '--heartbeat-ms=300',
+  '--election-timeout-ms-min=900',
+  '--election-timeout-ms-max=1800',
+  '--high-round-trip-ms=0',
+  '--backup-lag-ms=3s',
+  '--shutdown-timeout-ms=1s',
+]
+
+/** One choice of each row. Small segments make snapshots and compaction happen within seconds. */
+const flagChoices = [
+  [['--durability=strict'], ['--durability=group']],
+  [
+    ['--segment-bytes=512KiB'],
+    ['--segment-bytes=128KiB', '--snapshot-log-bytes=128KiB', '--log-keep-bytes=0'],
+    ['--segment-bytes=128KiB', '--snapshot-interval-ms=8s', '--log-keep-bytes=0'],
+  ],
+]
+
+/** A seed has mostly operations, mostly faults, or only damaged files: rare combinations are likelier than with one mixture. */
+export function drawWorldPlan(seed: number): WorldPlan {
+  const random = new SeededRandom(~seed)
+  const startFlags = [...commonFlags, ...flagChoices.flatMap((row) => anyOf(random, row))]
+  const style = anyOf(random, ['operations', 'faults', 'files'] as const)
+  const { stepCount, operationCount } = styles[style]
+  const { steps: operations, ...cluster } = drawPlan(seed, operationCount)
+  const steps: WorldStep[] = operations.map((step) => ({
+    ...step,
+    trouble: drawTrouble(random),
+    seed: random.nextUint32(),
+  }))
+  while (steps.length < stepCount) {
+    const kind = style === 'files' ? 'damage' : drawFaultKind(random)
+    steps.splice(integerBetween(random, 0, steps.length), 0, drawFault(random, kind))
+  }
+  const founding = integerBetween(random, 0, 7) === 0 ? 'adoption' : cluster.founding
+  const slowStartPercent = style === 'files' ? 5 : anyOf(random, [10, 35])
+  const foundingTrouble = drawTrouble(random)
+  return { ...cluster, founding, startFlags, slowStartPercent, foundingTrouble, steps }
+}
+
+function drawTrouble(random: Random): Trouble | null {
+  if (integerBetween(random, 0, 1) === 0) return null
+  return {
+    kind: anyOf(random, troubleKinds),
+    victim: anyOf(random, ['subject', 'subject', 'newcomer', 'any', 'any'] as const),
+    nth: integerBetween(random, 1, anyOf(random, [10, 40, 150])),
+  }
+}
+
+function drawFaultKind(random: Random): FaultKind {
+  const rules = Object.entries(faultRules) as [FaultKind, FaultRule][]
+  return anyOf(
+    random,
+    rules.flatMap(([kind, { weight = 1 }]) => Array<FaultKind>(weight).fill(kind)),
+  )
+}
+
+function drawFault(random: Random, kind: FaultKind): WorldStep {
+  const { variants = [''], isTroubled = false }: FaultRule = faultRules[kind]
+  return {
+    kind,
+    variant: anyOf(random, variants),
+    partition: anyOf(random, Object.keys(initialPartitions)),
+    node: anyOf(random, ['holder', 'holder', 'same'] as const),
+    choice: integerBetween(random, 0, 59),
+    disturbance: null,
+    trouble: isTroubled ? drawTrouble(random) : null,
+    seed: random.nextUint32(),
+  }
+}

@@ -1,0 +1,36 @@
+/** What the nodes of a world run: `clustor start`, with the options that only a program can give. */
+import { defineMachine, KeyValueMachine, Node } from '../../../src/index.js'
+import type { NodeOptions } from '../../../src/index.js'
+import type { Machine } from './runtime/machine.js'
+import { currentWorld } from './runtime/world.js'
+import type { World } from './runtime/world.js'
+
+/** On these machines a command changes the state differently, as faulty memory would. */
+export const divergingMachines = new WeakSet<Machine>()
+
+/** For a cluster that begins without a control plane: the version of the program that its nodes start with. */
+export const programVersions = new WeakMap<World, 'without control' | 'adopting'>()
+
+export const tally = defineMachine({
+  initial: () => ({ ids: [] as number[], noise: 0 }),
+  commands: {
+    add(state, id: number) {
+      if (divergingMachines.has(currentWorld()!.current.machine)) state.noise += 1
+      return state.ids.push(id) - 1
+    },
+  },
+  queries: { ids: (state) => state.ids },
+})
+
+const openNode = Node.open.bind(Node)
+
+Node.open = (async ({ machines, ...options }: NodeOptions): Promise<Node> => {
+  const version = programVersions.get(currentWorld()!)
+  if (version !== 'without control') {
+    const adopt = version === 'adopting'
+    return openNode({ ...options, machines: { ...machines, tally }, ...(adopt && { adopt }) })
+  }
+  const node = await openNode(options)
+  await node.openPartition('default', { stateMachine: () => new KeyValueMachine() })
+  return node
+}) as typeof Node.open

@@ -1,0 +1,52 @@
+/** Does what `clustor why` says first, as an operator who trusts it would. */
+import type { ReportedReason } from '../../../src/telemetry/ranking.js'
+import { rankOf } from '../../../src/telemetry/ranking.js'
+import type { WorldNodes } from './nodes.js'
+
+type Remedy = (nodes: WorldNodes, reason: ReportedReason) => Promise<void>
+
+/** The reasons whose remedy is an action. The others say to wait, to check something, or what to do if nodes are lost for good. */
+const remedies: Readonly<Partial<Record<string, Remedy>>> = {
+  'majority-damaged': runWhileStopped,
+  'node-removed': runWhileStopped,
+  'partition-stopped': (nodes, { toldBy }) => nodes.restart(toldBy),
+  'replicas-differ': runCommand,
+  'snapshot-failed': runCommand,
+  'backup-failed': runCommand,
+  'no-answer': startExited,
+  'node-unreachable': startExited,
+  'quorum-lost': startExited,
+  'replica-silent': startExited,
+}
+
+/** The current problems of the cluster, the most important first. */
+export async function askWhy(nodes: WorldNodes): Promise<ReportedReason[]> {
+  const { stdout } = await nodes.command('why', '--json')
+  const { reasons } = JSON.parse(stdout) as { reasons: ReportedReason[] }
+  return reasons.filter((reason) => rankOf(reason) !== 'note')
+}
+
+export async function applyRemedy(nodes: WorldNodes, reason: ReportedReason): Promise<void> {
+  await remedies[reason.code]?.(nodes, reason)
+}
+
+function commandIn({ help }: ReportedReason): string[] {
+  const line = /`clustor ([^`]+)`/.exec(help)?.[1]
+  if (line === undefined) throw new Error(`the remedy has no command: ${help}`)
+  return line.split(' ')
+}
+
+async function runCommand(nodes: WorldNodes, reason: ReportedReason): Promise<void> {
+  await nodes.command(...commandIn(reason))
+}
+
+async function runWhileStopped(nodes: WorldNodes, reason: ReportedReason): Promise<void> {
+  await nodes.stop(reason.toldBy)
+  await runCommand(nodes, reason)
+  nodes.launch(reason.toldBy)
+}
+
+function startExited(nodes: WorldNodes): Promise<void> {
+  for (const name of nodes.exited) nodes.launch(name)
+  return Promise.resolve()
+}

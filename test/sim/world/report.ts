@@ -1,0 +1,58 @@
+import { stepKinds } from '../../campaign/step-rules.js'
+import { expectationOf } from './expected-failures.js'
+import { troubleKinds } from './faults/troubles.js'
+import { faultRules } from './plan.js'
+import type { WorldResult } from './run-world.js'
+
+/** A campaign that never met one of these proves nothing about it. */
+const requiredEvents = [
+  ...stepKinds,
+  ...Object.keys(faultRules),
+  ...troubleKinds,
+  ...['flip', 'remove:', 'revert', 'slow start', 'why', 'founding (adoption)'],
+]
+
+/** Prints each run as it ends, and the totals. */
+export class Report {
+  failedCount = 0
+  #runCount = 0
+  #simulatedSeconds = 0
+  readonly #missingEvents = new Set(requiredEvents)
+  /** The runs in which each expected failure occurred. */
+  readonly #expected = new Map<string, Set<string>>()
+
+  /** @param flags those of `npm run sim:world` that repeat the run. */
+  add(name: string, flags: string, result: WorldResult): void {
+    const { failures, events, simulatedSeconds, traceDigest } = result
+    this.#runCount += 1
+    this.#simulatedSeconds += simulatedSeconds
+    for (const required of this.#missingEvents) {
+      if (events.some((event) => event.startsWith(required))) this.#missingEvents.delete(required)
+    }
+    for (const { name: fault } of failures.flatMap((failure) => expectationOf(failure) ?? [])) {
+      this.#expected.set(fault, (this.#expected.get(fault) ?? new Set<string>()).add(name))
+    }
+    const unexpected = failures.find((failure) => expectationOf(failure) === undefined)
+    const outcome = unexpected ? 'FAILED' : failures.length > 0 ? 'failed as expected' : 'passed'
+    console.log(
+      `${name} ${outcome}: ${simulatedSeconds.toFixed(0)} simulated seconds, trace ${traceDigest}`,
+    )
+    if (unexpected === undefined) return
+    this.failedCount += 1
+    console.error(`${name}: ${unexpected.problem}\n  events: ${unexpected.events.join('; ')}`)
+    console.error(`  replay: npm run sim:world -- ${flags} --journal journal.txt`)
+  }
+
+  /** @returns the exit code. */
+  finish({ isCampaign }: { readonly isCampaign: boolean }): number {
+    for (const [fault, runs] of this.#expected) {
+      console.log(`expected failure: ${fault} (${[...runs].join(', ')})`)
+    }
+    const missing = isCampaign && this.failedCount === 0 ? [...this.#missingEvents] : []
+    if (missing.length > 0) console.log(`FAILED: never exercised: ${missing.join(', ')}`)
+    const failedCount = this.failedCount + Math.min(1, missing.length)
+    console.log(`${(this.#simulatedSeconds / 60).toFixed(0)} simulated minutes`)
+    console.log(`${this.#runCount - this.failedCount} passed, ${failedCount} failed`)
+    return failedCount === 0 ? 0 : 1
+  }
+}

@@ -1,0 +1,30 @@
+import './runtime/install.js'
+
+import test from 'ava'
+
+import { expectationOf } from './expected-failures.js'
+import { drawWorldPlan } from './plan.js'
+import { runWorld } from './run-world.js'
+import type { WorldResult } from './run-world.js'
+
+/** The first steps of a seed. CI runs whole ones. */
+function beginningOf(seed: number): Promise<WorldResult> {
+  const plan = drawWorldPlan(seed)
+  return runWorld({ ...plan, steps: plan.steps.slice(0, 2) })
+}
+
+test.serial(
+  'clusters of real nodes keep their guarantees, and a seed repeats its trace',
+  async (t) => {
+    const [first, other, again] = [await beginningOf(2), await beginningOf(3), await beginningOf(2)]
+
+    for (const { failures } of [first, other]) {
+      t.deepEqual(
+        failures.filter((failure) => expectationOf(failure) === undefined),
+        [],
+      )
+    }
+    t.deepEqual(again, first)
+    t.not(other.traceDigest, first.traceDigest)
+  },
+)

@@ -1,0 +1,183 @@
+/** Runs one plan in a world of its own. */
+import './runtime/install.js'
+
+import { mkdirSync } from 'node:fs'
+
+import { integerBetween, SeededRandom } from '../../../src/base/random.js'
+import { Journal } from '../../campaign/journal.js'
+import { endpointCount } from '../../campaign/nodes.js'
+import { describeStep } from '../../campaign/plan.js'
+import { diagnose, endEarlierStates, operations } from '../../campaign/run-seed.js'
+import { NotApplicable } from '../../campaign/step-context.js'
+import { describeError } from '../../campaign/violation.js'
+import { CoordinationRounds } from './coordination.js'
+import { FaultContext, LossReported } from './fault-context.js'
+import type { SeedState } from './fault-context.js'
+import { troubled } from './faults/troubles.js'
+import { foundCluster } from './founding.js'
+import { worldHost } from './host.js'
+import { WorldNodes } from './nodes.js'
+import { WorldOperator } from './operator.js'
+import { faultRules } from './plan.js'
+import type { WorldPlan, WorldStep } from './plan.js'
+import type { Directory } from './runtime/inodes.js'
+import { World } from './runtime/world.js'
+
+/** A broken guarantee, and what preceded it. */
+export interface Failure {
+  readonly problem: string
+  /** The steps, faults and remedies up to then. */
+  readonly events: readonly string[]
+  /** Those of them that belong to the last step. */
+  readonly stepEvents: readonly string[]
+}
+
+export interface WorldResult {
+  readonly seed: number
+  readonly failures: readonly Failure[]
+  readonly events: readonly string[]
+  readonly simulatedSeconds: number
+  /** Equal digests mean equal runs. */
+  readonly traceDigest: string
+  readonly journal: string
+}
+
+export function runWorld(plan: WorldPlan): Promise<WorldResult> {
+  return World.run(plan.seed, async (world) => {
+    const addresses = Array.from({ length: endpointCount }, () => world.network.nextPort())
+    return new Run(
+      world,
+      plan,
+      addresses.map((port) => `127.0.0.1:${port}`),
+    ).result()
+  })
+}
+
+/** These abandon writes or refuse them, which the checks of transactions and watches do not model. */
+const kindsWithoutCoordination = [
+  'rollback',
+  'rollback-at',
+  'force',
+  'restore',
+  'freeze',
+  'volume-copy',
+  'hasty-moves',
+]
+
+class Run implements SeedState {
+  readonly operator: WorldOperator
+  readonly events: string[] = []
+  readonly volumeCopies = new Map<string, Directory[]>()
+  readonly #world: World
+  readonly #plan: WorldPlan
+  readonly #rounds: CoordinationRounds
+  readonly #failures: Failure[] = []
+  #journal = ''
+  #node = ''
+  /** The position of the current step in `events`. */
+  #stepStart = 0
+
+  constructor(world: World, plan: WorldPlan, endpoints: readonly string[]) {
+    this.#world = world
+    this.#plan = plan
+    const journal = new Journal((text) => (this.#journal += text))
+    const random = new SeededRandom(plan.seed + 2 ** 31)
+    const host = worldHost(world, {
+      startFlags: plan.startFlags,
+      drawStartMs: () => {
+        if (integerBetween(random, 0, 99) >= plan.slowStartPercent)
+          return integerBetween(random, 100, 500)
+        this.note('slow start')
+        return integerBetween(random, 1_000, 8_000)
+      },
+      onCrash: (machine, error) =>
+        this.fail(`a process on ${machine} crashed: ${describeError(error)}`),
+    })
+    mkdirSync('/shared')
+    const nodes = new WorldNodes(host, journal, '/shared', endpoints)
+    this.operator = new WorldOperator(nodes, journal, plan.seed, this.note)
+    this.#rounds = new CoordinationRounds(endpoints, random)
+  }
+
+  readonly note = (event: string): void => {
+    this.events.push(event)
+    this.operator.journal.write('event', event)
+  }
+
+  async result(): Promise<WorldResult> {
+    try {
+      const { operator, note } = this
+      await foundCluster(
+        { operator, note, random: new SeededRandom(this.#plan.seed + 2 ** 30) },
+        this.#plan,
+      )
+      for (const step of this.#plan.steps) await this.#runStep(step)
+    } catch (error) {
+      if (error instanceof LossReported) this.note('a loss is reported')
+      else this.fail((await diagnose(this.operator, error))[0]!)
+    }
+    return {
+      seed: this.#plan.seed,
+      failures: this.#failures,
+      events: this.events,
+      simulatedSeconds: this.#world.scheduler.nowMs / 1_000,
+      traceDigest: this.#world.traceDigest,
+      journal: this.#journal,
+    }
+  }
+
+  async #runStep(step: WorldStep): Promise<void> {
+    const { operator } = this
+    this.#stepStart = this.events.length
+    const context = new FaultContext(this, step, this.#node, new SeededRandom(step.seed))
+    operator.journal.write('STEP', `${describeStep(step)}: ${context.node}`)
+    if (this.#plan.steps.some(({ variant }) => variant === 'revert')) this.#copyVolumes()
+    const run = async (): Promise<void> => {
+      await this.#perform(step, context)
+      await operator.verify()
+      await endEarlierStates(operator, step)
+    }
+    if (step.kind === 'restore') this.#rounds.forgetTokens()
+    if (kindsWithoutCoordination.includes(step.kind) || operator.live.get('default')!.isFrozen) {
+      await run()
+    } else {
+      const problem = await this.#rounds.during(run)
+      if (problem !== null) this.fail(problem)
+    }
+    this.#node = context.node
+  }
+
+  async #perform({ kind, variant, trouble }: WorldStep, context: FaultContext): Promise<void> {
+    const operation = async (): Promise<void> => {
+      const position = this.events.push(variant === '' ? kind : `${kind} (${variant})`) - 1
+      try {
+        await (isFault(kind) ? faultRules[kind].run : operations[kind])(context)
+      } catch (error) {
+        if (!(error instanceof NotApplicable)) throw error
+        this.events.splice(position, 1)
+        this.operator.journal.write('STEP', `not applicable: ${error.message}`)
+      }
+    }
+    this.operator.typed.isUncertain = kind === 'force' || kind === 'restore'
+    await troubled(context, trouble, context.node, operation)
+    this.operator.typed.isUncertain = false
+  }
+
+  #copyVolumes(): void {
+    for (const name of this.operator.nodes.names) {
+      const copy = this.#world.machine(name).disk.root.copy()
+      this.volumeCopies.set(name, [...(this.volumeCopies.get(name) ?? []), copy])
+    }
+  }
+
+  fail(problem: string): void {
+    this.operator.journal.write('FAILED', problem)
+    this.#failures.push({
+      problem,
+      events: [...this.events],
+      stepEvents: this.events.slice(this.#stepStart),
+    })
+  }
+}
+
+const isFault = (kind: string): kind is keyof typeof faultRules => Object.hasOwn(faultRules, kind)

@@ -1,0 +1,21 @@
+import { once } from 'node:events'
+import { Worker } from 'node:worker_threads'
+
+import type { WorldPlan } from './plan.js'
+import type { WorldResult } from './run-world.js'
+
+/** A thread for worlds. They replace its globals, so one runs at a time, and the caller's own stay as they are. */
+export class WorldThread {
+  readonly #worker = new Worker(new URL('worker.js', import.meta.url))
+
+  /** @throws (rejects) when the simulator itself fails. */
+  async run(plan: WorldPlan): Promise<WorldResult> {
+    this.#worker.postMessage(plan)
+    const [result] = (await once(this.#worker, 'message')) as [WorldResult]
+    return result
+  }
+
+  async close(): Promise<void> {
+    await this.#worker.terminate()
+  }
+}
