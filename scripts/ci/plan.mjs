@@ -9,10 +9,11 @@ import { cachedCompiler } from './jobs.mjs'
 /** @typedef {import('./jobs.mjs').Job} Job */
 
 const cores = os.availableParallelism()
+const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
 /** These take minutes. They start first, so that none of them runs alone at the end of stage 3. */
 const longProcessFiles =
-  /\/(safety-lifecycle|upgrade|log-kill|runbook|guide|drills-.*|procedures|agents)\.test/
+  /\/(safety-lifecycle|upgrade|log-kill|runbook|guide|drills-.*|procedures|agents|partition|mcp|placement|members)\.test/
 
 /**
  * @param {number} seed the first seed of every random campaign
@@ -50,6 +51,10 @@ function simulations(seed) {
     nodeJob('sim', 'dist/test/sim/main.js', '--seeds', 100, '--seed', seed),
     testJob('slow-tests', filesOf('slow')),
     fullTests(seed),
+    {
+      ...testJob('sim:delivery', [deliveryTest]),
+      environment: { DELIVERY_SEEDS: `${seed}-${seed + 5}` },
+    },
     nodeJob('sim:crash-points', 'dist/test/sim/crash-points/main.js'),
     nodeJob('sim:rot', 'dist/test/sim/rot/main.js', '--trials', 200, '--seed', seed),
     nodeJob('crash-images', 'scripts/crash-images.mjs', '--images', 20_000, '--seed', seed),
@@ -68,14 +73,15 @@ function fullTests(seed) {
     'test/raft/network.test.ts',
     'test/releases/programs.test.ts',
     'src/services/caxton/test/swim.test.ts',
-    'src/services/caxton/test/simulation/delivery.test.ts',
+    deliveryTest,
   ]
   const environment = {
     ALL_RELEASES: '1',
     RAFT_SEED: String(seed),
     RAFT_SEEDS: '50',
     SWIM_SEEDS: '60',
-    DELIVERY_SEEDS: `${seed}-${seed + 23}`,
+    // These seeds are known to meet every hard case; sim:delivery tries others.
+    DELIVERY_SEEDS: '1-8',
   }
   return { ...testJob('full-tests', files), environment }
 }

@@ -26,7 +26,7 @@ const patternsBySet = {
     /^test\/replica\/(batch-window|chaos|replacement)\./,
     /^test\/releases\/cluster\./,
     /^test\/wal\/bench-append\./,
-    /\/ceptra\/test\/quick\./,
+    /\/ceptra\/test\/(event-time|quick)\./,
     /\/craton\/test\/sql\//,
   ],
   /** `npm test`: all other tests in worker threads. */
