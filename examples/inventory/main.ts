@@ -5,10 +5,12 @@ import { text } from 'node:stream/consumers'
 import { ClustorError, Node } from 'clustor'
 import { stock } from './stock.js'
 
+const { FIRST_PORT = 26021, FIRST_HTTP_PORT = 8080 } = process.env
+const address = (offset: number): string => `127.0.0.1:${Number(FIRST_PORT) + offset}`
 const members = {
-  n1: { listen: '127.0.0.1:26021', clientListen: '127.0.0.1:26031' },
-  n2: { listen: '127.0.0.1:26022', clientListen: '127.0.0.1:26032' },
-  n3: { listen: '127.0.0.1:26023', clientListen: '127.0.0.1:26033' },
+  n1: { listen: address(0), clientListen: address(10) },
+  n2: { listen: address(1), clientListen: address(11) },
+  n3: { listen: address(2), clientListen: address(12) },
 }
 const [nodeId = 'n1', directory = 'data'] = process.argv.slice(2)
 const dataDir = `${directory}/${nodeId}`
@@ -37,7 +39,7 @@ const failure = (error: unknown): Answer => [
   { error: String(error) },
 ]
 
-const port = 8080 + Object.keys(members).indexOf(nodeId)
+const port = Number(FIRST_HTTP_PORT) + Object.keys(members).indexOf(nodeId)
 createServer((request, response) => {
   const send = ([status, body]: Answer): unknown =>
     response

@@ -6,8 +6,8 @@ import { seedRefusal } from '../../src/admin/seed-refusals.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import { Node } from '../../src/node/node.js'
+import { until } from '../../src/testing.js'
 import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
-import { eventually } from '../support/eventually.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { ask } from './admin-client.js'
 import type { Answer } from './admin-client.js'
@@ -167,7 +167,7 @@ test('a write that admission refuses is 429 with Retry-After and the throttle en
   const burst: AdminRoutes = (app) => {
     app.post('/burst', { config: { refusal: seedRefusal } }, async () => {
       const partition = await node.whenOpen('default')
-      await eventually(() => partition.status().role === 'leader')
+      await until(() => partition.status().role === 'leader')
       const write = () => partition.propose(putCommand('k', 'v'), { tenant: 'trial' })
       return Promise.all(Array.from({ length: 10 }, write))
     })

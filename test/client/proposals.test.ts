@@ -3,7 +3,7 @@ import test from 'ava'
 import { ClustorError } from '../../src/base/errors.js'
 import { asIndex } from '../../src/base/ids.js'
 import { Client } from '../../src/client.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { FakeCluster } from '../support/fake-cluster.js'
 import type { SeenProposal } from '../support/fake-cluster.js'
 
@@ -76,7 +76,7 @@ test('L06: proposals that a dying leader applied or lost are sent again to the n
   await Promise.all(proposeAll(client, texts(1, 3)))
   cluster.fate = ({ sequence }) => (sequence <= 4 ? 'apply' : 'lose')
   const promises = proposeAll(client, texts(4, 10))
-  await eventually(() => cluster.seen.length === 10)
+  await until(() => cluster.seen.length === 10)
 
   cluster.fate = () => 'answer'
   cluster.leader = 1
@@ -216,7 +216,7 @@ test('a proposal that is sent once is told a refusal at once, and a lost connect
   t.deepEqual(await codeOf(once('p2')), ['ERR_BUSY', 'not-applied'])
   cluster.fate = () => 'lose'
   const lost = codeOf(once('p3'))
-  await eventually(() => cluster.seen.length === 3, 'the proposal')
+  await until(() => cluster.seen.length === 3, { what: 'the proposal' })
   await cluster.nodes[1]!.stop()
 
   t.is((await lost)[1], 'unknown')
@@ -271,7 +271,7 @@ test('a proposal that was never sent is not applied when its caller gives up', a
   const client = await Client.connect({ endpoints: cluster.endpoints, inflightProposalsMax: 2 })
   cluster.fate = () => 'lose'
   const held = proposeAll(client, texts(1, 2))
-  await eventually(() => cluster.seen.length === 2)
+  await until(() => cluster.seen.length === 2)
   const controller = new AbortController()
 
   const waiting = client.propose('orders', Buffer.from('p3'), { timeoutMs: 1 })
@@ -411,7 +411,7 @@ test('closing fails what is under way and tells how far it may have gone', async
   const client = await Client.connect({ endpoints: cluster.endpoints, inflightProposalsMax: 1 })
   cluster.fate = () => 'lose'
   const failures = proposeAll(client, texts(1, 2)).map(codeOf)
-  await eventually(() => cluster.seen.length === 1)
+  await until(() => cluster.seen.length === 1)
 
   await client.close()
 

@@ -2,8 +2,8 @@ import test from 'ava'
 
 import { ClustorError } from '../../src/base/errors.js'
 import { Client } from '../../src/client.js'
+import { until } from '../../src/testing.js'
 import { collect } from '../support/collect.js'
-import { eventually } from '../support/eventually.js'
 import { FakeCluster } from '../support/fake-cluster.js'
 import type { FakeMachine } from '../support/fake-cluster.js'
 import { keyValueMachine } from '../support/key-value-fake.js'
@@ -35,7 +35,7 @@ test('queries survive the loss of a node', async (t) => {
   cluster.nodes[0]!.query = (requests) => (held += requests.length)
 
   const answers = Array.from({ length: 10 }, () => client.query('orders', question))
-  await eventually(() => held === 10)
+  await until(() => held === 10)
   cluster.leader = 1
   await cluster.nodes[0]!.stop()
 

@@ -2,8 +2,8 @@ import test from 'ava'
 
 import { ClustorError } from '../../src/base/errors.js'
 import { Client } from '../../src/client.js'
+import { until } from '../../src/testing.js'
 import { collect } from '../support/collect.js'
-import { eventually } from '../support/eventually.js'
 import { FakeCluster } from '../support/fake-cluster.js'
 
 function fill(cluster: FakeCluster, count: number, payloadBytes = 10): void {
@@ -67,7 +67,7 @@ test('L09: a slow consumer holds the node back and loses nothing', async (t) => 
 
   const entries = client.subscribe('orders')
   await entries.next()
-  await eventually(() => pages >= 10)
+  await until(() => pages >= 10)
   await client.status()
   t.true(pages < 15, 'about 1 MiB is on its way')
   for (let index = 2; index <= 1000; index++) {
@@ -115,16 +115,16 @@ test('a signal, a consumer that stops and a closed client each end a subscriptio
   const abortedAt = collect(byAbort)
   await stopped.next()
   await closed.next()
-  await eventually(() => running === 3)
+  await until(() => running === 3)
 
   controller.abort()
   await t.throwsAsync(abortedAt, { code: 'ERR_ABORTED' })
   await stopped.return()
-  await eventually(() => running === 1)
+  await until(() => running === 1)
   const waiting = closed.next()
   await client.close()
   await t.throwsAsync(waiting, { code: 'ERR_CLOSED' })
-  await eventually(() => running === 0)
+  await until(() => running === 0)
   await cluster.stop()
 })
 

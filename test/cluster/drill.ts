@@ -7,6 +7,7 @@ import type { ExecutionContext } from 'ava'
 import { shellWord } from '../../src/base/shell-word.js'
 import type { Client } from '../../src/client.js'
 import type { Reason } from '../../src/telemetry/explanations.js'
+import { rankOf } from '../../src/telemetry/ranking.js'
 import { until } from '../../src/testing.js'
 import type { Ended, PreparedCluster, TestProcess } from '../../src/testing.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
@@ -146,9 +147,23 @@ export class Drill extends KeyValueNodes {
     })
   }
 
+  /** Waits until `clustor why` on a machine has only notes, and reasons with the expected codes. A busy machine makes any node's
+   *  event loop lag, which is no result of a drill. */
+  async untilNoProblems(on: string, ...expected: readonly string[]): Promise<void> {
+    await until(async () => {
+      const { stdout, stderr } = await this.#why(on, ['--json'])
+      const { reasons } = JSON.parse(stdout || '{}') as { reasons?: Reason[] }
+      const isTolerated = ({ code }: Reason): boolean =>
+        [...expected, 'event-loop-lag'].includes(code)
+      if (reasons?.every((reason) => isTolerated(reason) || rankOf(reason) === 'note') === true)
+        return true
+      throw new Error(stdout + stderr)
+    })
+  }
+
   /** Asserts that `why` finds no problem, that the cluster accepts writes, and that every acknowledged row is there. */
   async assertHealed(on = 'n1'): Promise<void> {
-    this.#t.is((await this.untilPrinted(on, /^No problems found/)).code, 0)
+    await this.untilNoProblems(on)
     await this.write('healed')
     await this.ask(this.running, (client) => this.assertRows(client))
   }

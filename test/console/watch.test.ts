@@ -5,7 +5,7 @@ import { ClusterWatch } from '../../src/node/observe/cluster-watch.js'
 import type { ClusterWatchPorts } from '../../src/node/observe/cluster-watch.js'
 import type { Reason } from '../../src/telemetry/explanations.js'
 import type { ChannelListener } from '../../src/transport/peer/datagrams.js'
-import { poll } from '../support/told.js'
+import { until } from '../../src/testing.js'
 
 type Changes = Partial<ClusterWatchPorts>
 const refused = (): Promise<never> => Promise.reject(new Error('refused'))
@@ -79,5 +79,5 @@ test.serial('a clock that is set back does not freeze the facts', async (t) => {
 
   Date.now = () => now() - 3_600_000
 
-  await t.notThrowsAsync(poll(async () => (await watch.facts()).atMs < atMs || undefined))
+  await t.notThrowsAsync(until(async () => (await watch.facts()).atMs < atMs || undefined))
 })

@@ -21,7 +21,7 @@ import type { Partition } from '../../src/replica/replica.js'
 import { listBackup, verifyBackup } from '../../src/snapshot/backup/inspect-backup.js'
 import { openSealed } from '../../src/snapshot/backup/sealed-bytes.js'
 import { KeyRing } from '../../src/wal/key-ring.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { putCommand } from '../cluster/loopback-cluster.js'
 
@@ -281,7 +281,7 @@ test('a scheduled backup that keeps failing is reported once', async (t) => {
   writeFileSync(backupTo, '')
 
   await put(partition, 1, 2)
-  await eventually(() => told.length > 0)
+  await until(() => told.length > 0)
   await t.throwsAsync(partition.snapshots.backUp())
 
   t.is(told.length, 1)

@@ -1,7 +1,7 @@
 import { test } from '../sim/world/virtual-test.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { LoopbackCluster } from '../cluster/loopback-cluster.js'
 
 const machines = { 'key-value': () => new KeyValueMachine() }
@@ -25,7 +25,7 @@ test('O02: what some node does not know is not used; once it is, that version ca
   const use = (gate: string): boolean[] => [...open.values()].map((node) => node.usesGate(gate))
   const [n1] = await Promise.all(cluster.names.map((name) => start(name, older)))
   await Promise.all([...open.values()].map((node) => node.ready()))
-  await eventually(() => use('shop-1').every(Boolean))
+  await until(() => use('shop-1').every(Boolean))
 
   await start('n2', newer)
   const early = n1?.cluster.finalizeUpgrade()
@@ -36,6 +36,6 @@ test('O02: what some node does not know is not used; once it is, that version ca
   for (const name of cluster.names) await start(name, newer)
   const { gates } = (await open.get('n3')?.cluster.finalizeUpgrade()) ?? {}
   t.deepEqual(gates, ['shop-2'])
-  await eventually(() => use('shop-2').every(Boolean))
+  await until(() => use('shop-2').every(Boolean))
   await t.throwsAsync(start('n1', older), { code: 'ERR_FORMAT_NEWER', message: /shop-2/ })
 })

@@ -1,8 +1,8 @@
 import { test } from '../sim/world/virtual-test.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
-import { eventually } from '../support/eventually.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
+import { until } from '../../src/testing.js'
 import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
 
 const small = {
@@ -27,21 +27,24 @@ test('S16: who joined while a node was away is known to it, although the entry w
   const newcomer = await Node.open({ ...joining, join })
   t.teardown(() => newcomer.close())
   await newcomer.openPartition(partitionName, { stateMachine: () => new KeyValueMachine() })
-  await eventually(() => leader.status().configuration.incoming.length === 4, 'n4 votes')
+  await until(() => leader.status().configuration.incoming.length === 4, { what: 'n4 votes' })
   const rows = Array.from({ length: 40 }, (_, at) => `k${at}`)
   await Promise.all(rows.map((key) => leader.propose(putCommand(key, 'v'.repeat(8_000)))))
   await Promise.all([leader.snapshot(), cluster.partition(other).snapshot()])
   t.true(leader.status().firstIndex > 20)
 
   await cluster.start(away, small)
-  await eventually(() => {
-    const [known] = cluster
-      .node(away)
-      .status()
-      .peers.filter(({ node }) => node === 'n4')
-    return known?.state === 'connected'
-  }, 'n4 is reached')
+  await until(
+    () => {
+      const [known] = cluster
+        .node(away)
+        .status()
+        .peers.filter(({ node }) => node === 'n4')
+      return known?.state === 'connected'
+    },
+    { what: 'n4 is reached' },
+  )
   const voterCount = (): number => cluster.partition(away).status().configuration.incoming.length
-  await eventually(() => voterCount() === 4, 'the snapshot is installed')
+  await until(() => voterCount() === 4, { what: 'the snapshot is installed' })
   t.is(voterCount(), 4)
 })

@@ -5,8 +5,8 @@ import { test } from '../sim/world/virtual-test.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
 import { rejoinFromBackup } from '../../src/node/recovery/restore-backup.js'
-import { eventually } from '../support/eventually.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
+import { until } from '../../src/testing.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { LoopbackCluster, partitionName, putCommand } from '../cluster/loopback-cluster.js'
 
@@ -48,7 +48,7 @@ test('a node that joins takes the snapshot from the backup, and the rest from th
   t.teardown(() => newcomer.close())
   const machine = new KeyValueMachine()
   await newcomer.openPartition(partitionName, { stateMachine: () => machine })
-  await eventually(() => leader.status().configuration.incoming.length === 4, 'n4 votes')
-  await eventually(() => machine.keyCount === 41, 'n4 has all keys')
+  await until(() => leader.status().configuration.incoming.length === 4, { what: 'n4 votes' })
+  await until(() => machine.keyCount === 41, { what: 'n4 has all keys' })
   t.is(writtenMs(join(dataDir, partitionName, 'snapshots')), fetchedMs)
 })

@@ -5,7 +5,7 @@ import type { ExecutionContext } from 'ava'
 
 import { test } from '../sim/world/virtual-test.js'
 import { currentLogDirectory } from '../../src/wal/current-log.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import {
   LoopbackCluster,
   partitionName,
@@ -25,10 +25,10 @@ async function written(t: ExecutionContext): Promise<{ cluster: LoopbackCluster;
   )
   await Promise.all(rows)
   const [rotten = ''] = cluster.names.filter((name) => name !== leader.status().leader)
-  await eventually(() => countOf(cluster, rotten) === rowCount)
+  await until(() => countOf(cluster, rotten) === rowCount)
   // An entry may be applied before it is in the file.
   const { appliedIndex } = cluster.partition(rotten).status()
-  await eventually(() => cluster.partition(rotten).status().durableIndex >= appliedIndex)
+  await until(() => cluster.partition(rotten).status().durableIndex >= appliedIndex)
   return { cluster, rotten }
 }
 
@@ -59,12 +59,12 @@ test('S14: a log that rotted is replaced by a copy from the others, and its repl
 
   const partition = await cluster.start(rotten)
 
-  await eventually(() => countOf(cluster, rotten) === rowCount, 'everything is back')
+  await until(() => countOf(cluster, rotten) === rowCount, { what: 'everything is back' })
   const leader = await cluster.leader()
-  await eventually(() => leader.status().configuration.incoming.length === 3, 'it votes')
+  await until(() => leader.status().configuration.incoming.length === 3, { what: 'it votes' })
   t.false(partition.status().abstains)
   const { repairs } = cluster.node(rotten)
-  await eventually(() => repairs.list()[0]?.state === 'done')
+  await until(() => repairs.list()[0]?.state === 'done')
   const [aside] = await repairs.damagedFiles()
   t.true((aside?.bytes ?? 0) > 0)
   await repairs.forget()
@@ -85,7 +85,7 @@ test('S14: rot that is found while the log is open heals, too, and the partition
   const after = await cluster.node(rotten).whenOpen(partitionName)
 
   t.not(after, before as never)
-  await eventually(() => countOf(cluster, rotten) === rowCount, 'everything is back')
+  await until(() => countOf(cluster, rotten) === rowCount, { what: 'everything is back' })
 })
 
 test('S14: without a majority of others the damaged log stays where it is, and the reason is told', async (t) => {
@@ -99,16 +99,16 @@ test('S14: without a majority of others the damaged log stays where it is, and t
   rot(join(dataDir, partitionName))
 
   const opened = cluster.start(rotten)
-  await eventually(() => cluster.isOpen(rotten))
+  await until(() => cluster.isOpen(rotten))
   const { repairs } = cluster.node(rotten)
-  await eventually(() => (repairs.list()[0]?.obstacle ?? null) !== null)
+  await until(() => (repairs.list()[0]?.obstacle ?? null) !== null)
   t.like(repairs.list()[0], { state: 'waiting' })
   t.regex(repairs.list()[0]?.obstacle ?? '', /a majority (is required|of the members must)/)
   t.deepEqual(await repairs.damagedFiles(), [])
 
   await cluster.start(other ?? '')
   await opened
-  await eventually(() => countOf(cluster, rotten) === rowCount, 'everything is back')
+  await until(() => countOf(cluster, rotten) === rowCount, { what: 'everything is back' })
 })
 
 test('a member that was away while another was repaired catches up when that one leads', async (t) => {
@@ -119,7 +119,7 @@ test('a member that was away while another was repaired catches up when that one
     cluster.node('n1').cluster.transferLeadership({ partition: partitionName, to: 'n1' })
   await lead()
   await (await cluster.leader()).propose(putCommand('before', 'v'))
-  await eventually(() => cluster.names.every((name) => countOf(cluster, name) === 1))
+  await until(() => cluster.names.every((name) => countOf(cluster, name) === 1))
   await cluster.stop('n5')
   cluster.node('n1').repairs.replace(partitionName)
   const repaired = await cluster.node('n1').whenOpen(partitionName)
@@ -132,7 +132,7 @@ test('a member that was away while another was repaired catches up when that one
 
   await cluster.start('n5')
 
-  await eventually(() => countOf(cluster, 'n5') === 2, 'it has caught up')
+  await until(() => countOf(cluster, 'n5') === 2, { what: 'it has caught up' })
   t.is(cluster.partition('n5').status().leader, 'n1')
 })
 
@@ -143,7 +143,7 @@ test('a requested repair is refused while it would cost the majority', async (t)
   await cluster.leader()
   await cluster.stop('n3')
   const node = cluster.node('n1')
-  await eventually(() => node.status().peers.some(({ state }) => state !== 'connected'))
+  await until(() => node.status().peers.some(({ state }) => state !== 'connected'))
 
   t.throws(() => node.repairs.replace(partitionName), { message: /no reachable majority/ })
   await t.notThrowsAsync(cluster.partition('n1').propose(putCommand('a', 'v'), { forward: true }))

@@ -6,7 +6,7 @@ import { asReplica } from '../../src/base/ids.js'
 import { ClustorError } from '../../src/base/errors.js'
 import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
 import type { MembershipChange, ReplicaChange } from '../../src/raft/membership.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import {
   LoopbackCluster,
   partitionName,
@@ -45,7 +45,7 @@ test('M09: a voter that lost its disk is refused, counts for nothing, and is bac
   )
 
   await wipe(cluster, wiped)
-  await eventually(() => cluster.problems.some(({ code }) => code === 'ERR_REPLICA_REPLACED'))
+  await until(() => cluster.problems.some(({ code }) => code === 'ERR_REPLICA_REPLACED'))
   await cluster.stop(other)
   const error = await t.throwsAsync(leader.propose(putCommand('b', 'two'), { timeoutMs: 600 }))
   t.regex(

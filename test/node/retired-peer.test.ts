@@ -1,8 +1,8 @@
 import { test } from '../sim/world/virtual-test.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Node } from '../../src/node/node.js'
-import { eventually } from '../support/eventually.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
+import { until } from '../../src/testing.js'
 import { LoopbackCluster, partitionName } from '../cluster/loopback-cluster.js'
 
 test('a node that joined and was removed is not added again, and once retired not dialled', async (t) => {
@@ -27,7 +27,9 @@ test('a node that joined and was removed is not added again, and once retired no
       stateMachine: () => new KeyValueMachine(),
     })
     const { replica } = partition.status()
-    await eventually(() => leader.status().configuration.incoming.includes(replica), 'it votes')
+    await until(() => leader.status().configuration.incoming.includes(replica), {
+      what: 'it votes',
+    })
     return { node, replica }
   }
   const { node, replica } = await join('n4')

@@ -9,7 +9,7 @@ import { clientTls } from '../../src/security.js'
 import { writeOpenChannel, writePropose } from '../../src/transport/wire/client-codec.js'
 import { decodeError } from '../../src/transport/wire/control-codec.js'
 import { frameTypes } from '../../src/transport/wire/frame-types.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { RawClient } from '../support/raw-client.js'
 import { shop } from '../cluster/certified-shop.js'
 import { putCommand, untilChange } from '../cluster/loopback-cluster.js'
@@ -25,13 +25,13 @@ async function openDefault(node: Node): Promise<Partition> {
 /** Proposes the second command of each session that there may be; resolves with the codes of the answers. */
 async function steal(address: string, identity: string, sessionsMax: number): Promise<string[]> {
   const thief = await RawClient.connect(address, {}, await clientTls(identity))
-  await eventually(() => thief.countOf(frameTypes.welcome) === 1, 'a welcome')
+  await until(() => thief.countOf(frameTypes.welcome) === 1, { what: 'a welcome' })
   writeOpenChannel(thief.writer, 1, 'default')
   for (let session = 1; session <= sessionsMax; session++) {
     const stamp = { session: asIndex(session), sequence: 2, acknowledgedSequence: 0 }
     writePropose(thief.writer, { channel: 1, request: session }, stamp, putCommand('a', 'stolen'))
   }
-  await eventually(() => thief.bodies.length === sessionsMax + 1, 'an answer to each')
+  await until(() => thief.bodies.length === sessionsMax + 1, { what: 'an answer to each' })
   thief.socket.destroy()
   return thief.bodies
     .slice(1)

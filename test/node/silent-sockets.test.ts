@@ -6,9 +6,9 @@ import type { ExecutionContext } from 'ava'
 import { clientTls } from '../../src/security.js'
 import { frameTypes } from '../../src/transport/wire/frame-types.js'
 import { parseAddress } from '../../src/transport/sockets.js'
+import { until } from '../../src/testing.js'
 import { ask } from '../admin/admin-client.js'
 import { shop } from '../cluster/certified-shop.js'
-import { eventually } from '../support/eventually.js'
 import { RawClient } from '../support/raw-client.js'
 
 const handshakeStart = Buffer.of(0x16, 0x03)
@@ -25,7 +25,7 @@ async function occupy(t: ExecutionContext, address: string, count: number, from 
 }
 
 async function isWelcomed(caller: RawClient): Promise<boolean> {
-  await eventually(() => caller.bodies.length > 0 || caller.ended)
+  await until(() => caller.bodies.length > 0 || caller.ended)
   return caller.countOf(frameTypes.welcome) === 1
 }
 
@@ -66,5 +66,5 @@ test('silent connections to the admin port are bounded, and keep no probe out', 
   const sockets = await occupy(t, address, 200)
 
   t.is((await ask(address, '/livez')).status, 200)
-  await eventually(() => sockets.filter(({ closed }) => !closed).length <= 4 + 64)
+  await until(() => sockets.filter(({ closed }) => !closed).length <= 4 + 64)
 })

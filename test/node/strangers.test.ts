@@ -9,8 +9,8 @@ import { KeyValueMachine } from '../../src/key-value/machine.js'
 import type { Node } from '../../src/node/node.js'
 import { clientTls } from '../../src/security.js'
 import { frameTypes } from '../../src/transport/wire/frame-types.js'
-import { eventually } from '../support/eventually.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
+import { until } from '../../src/testing.js'
 import { RawClient } from '../support/raw-client.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { shop } from '../cluster/certified-shop.js'
@@ -50,7 +50,7 @@ test('nobody speaks as a node without the certificate of that node', async (t) =
   const claim = async (identity: string): Promise<RawClient> => {
     const peer = await RawClient.connect(node.status().listen, hello, await clientTls(identity))
     t.teardown(() => peer.socket.destroy())
-    await eventually(() => peer.bodies.length > 0, 'an answer')
+    await until(() => peer.bodies.length > 0, { what: 'an answer' })
     return peer
   }
 

@@ -13,12 +13,15 @@ import { packageRoot } from '../house/project.js'
 import { assertReadable, browserTest, go, headline } from '../support/browser.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
+const cratonAddress = `127.0.0.1:${await freePortRange(1)}`
+const caxtonPort = await freePortRange(3)
 /** The products take ranges of ports; these lie below those that the system hands out. */
 const env = {
   ...process.env,
-  CRATON_SERVER_CLUSTER_ADDRESS: '127.0.0.1:19701',
-  CRATON_SERVER_HTTP_ADDRESS: '127.0.0.1:19702',
-  CAXTON_SERVER: 'http://127.0.0.1:19740',
+  CRATON_SERVER_CLUSTER_ADDRESS: '127.0.0.1:0',
+  CRATON_SERVER_HTTP_ADDRESS: '127.0.0.1:0',
+  CRATON_TELEMETRY_METRICS_ADDRESS: '127.0.0.1:0',
+  CAXTON_SERVER: `http://127.0.0.1:${caxtonPort}`,
 }
 const around = { cwd: packageRoot, env }
 const quakes = 'data/earthquakes.ndjson'
@@ -65,8 +68,8 @@ async function returnByKey(page: Page, key: string): Promise<void> {
 browserTest(
   'craton: an event with its proof, projections, and SQL as of a position',
   async (t, page) => {
-    const address = await serve(t, 'craton-server', '--bind', '127.0.0.1:19700')
-    const server = '--server=http://127.0.0.1:19700'
+    const address = await serve(t, 'craton-server', '--bind', cratonAddress)
+    const server = `--server=http://${cratonAddress}`
     const file = path.join(temporaryDirectory(t), 'mild.sql')
     writeFileSync(file, migration)
     await run('craton-admin', server, 'migrate', '--migration-file', file)
@@ -104,7 +107,7 @@ test('craton: where the API asks this machine for a key, the console gives no da
   const keys = path.join(path.dirname(config), 'keys')
   writeFileSync(keys, '')
   writeFileSync(config, `[auth]\nmode = "api-key"\napi_keys_file = "${keys}"\n`)
-  const address = await serve(t, 'craton-server', '--bind', '127.0.0.1:19700', '--config', config)
+  const address = await serve(t, 'craton-server', '--bind', cratonAddress, '--config', config)
   const { href } = new URL('clustor/v1/pages/craton', address)
 
   t.like(await (await fetch(href)).json(), {
@@ -188,7 +191,7 @@ browserTest(
 )
 
 browserTest('caxton: a conversation over time', async (t, page) => {
-  const address = await serve(t, 'caxton', 'dev', '--api-port', String(await freePortRange(30)))
+  const address = await serve(t, 'caxton', 'dev', '--api-port', String(caxtonPort))
   await page.goto(address)
   await returnByKey(page, 'x')
   await page.getByRole('row', { name: /^intake .* 0\.0 0\.0$/ }).waitFor()

@@ -45,10 +45,7 @@ mountingTest('full disk: its node is named, and resumes when there is space', as
   disk.free()
   await drill.run('n1', ...commandsIn(help))
   // The small disk is in memory, which the nodes were told to accept.
-  await drill.untilPrinted(
-    'n1',
-    /^(n\d may lose .* unsafeFileSystem is set.\n.*\n){3}(Note: .*\n.*\n)*$/,
-  )
+  await drill.untilNoProblems('n1', 'risky-options')
   await drill.write('after')
   await drill.ask(three, (client) => drill.assertRows(client))
 })

@@ -80,7 +80,7 @@ test('restore to a new cluster: a machine without data names the backup, and the
 
   const { stdout } = await drill.run('n1', commandsIn(help).at(-1))
   await drill.startAsPrinted('n1', stdout)
-  await drill.untilPrinted('n1', /^No problems found/)
+  await drill.untilNoProblems('n1')
   await using client = await Client.connect({
     endpoints: [`unix:${drill.dataDir('n1')}/admin.sock`],
   })

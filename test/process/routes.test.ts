@@ -1,8 +1,8 @@
-import { setTimeout as pause } from 'node:timers/promises'
 import test from 'ava'
 import { ask } from '../admin/admin-client.js'
 import type { Answer } from '../admin/admin-client.js'
 import { DevCluster } from '../cluster/command.js'
+import { until } from '../../src/testing.js'
 
 const orders = '/v1/partitions/orders'
 
@@ -65,7 +65,7 @@ test('every changing route of /v1 does its work', async (t) => {
   for (const [route, path, body] of changes) {
     const { status, text } = await call(route, path, body)
     t.true(status === 200 || status === 202, `${route}: ${status} ${text}`)
-    while (/"waiting"|"filling"/.test((await ask(address, '/v1/repairs')).text)) await pause(50)
+    await until(async () => !/"waiting"|"filling"/.test((await ask(address, '/v1/repairs')).text))
   }
 
   const { paths } = (await ask(address, '/v1/openapi.json')).json

@@ -4,7 +4,7 @@ import test from 'ava'
 
 import { replaceFromBackup } from '../../src/node/recovery/replace-from-backup.js'
 import { verifyBackup } from '../../src/snapshot/backup/inspect-backup.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { BackupShop, noteTime } from './backup-shop.js'
 
 for (const withSnapshot of [false, true]) {
@@ -68,7 +68,7 @@ test('an idle leader notices a gap by itself, reports it, and repairs it', async
   for (let round = 0; round < 3; round++) await shop.write(orders)
 
   rmSync(join(shop.place, shop.objects(/\/log\//).at(-2) ?? ''))
-  await eventually(() => told.length > 0 && orders.status().snapshots?.backup?.lastError === null)
+  await until(() => told.length > 0 && orders.status().snapshots?.backup?.lastError === null)
 
   t.regex(told.join(), /the backup has a gap: entr/)
   t.is(await shop.restoredKeys(), 15)

@@ -14,7 +14,7 @@ import type {
   RequestStamp,
   SubscriptionEntry,
 } from '../../src/transport/wire/client-service.js'
-import { eventually } from './eventually.js'
+import { until } from '../../src/testing.js'
 
 /** A proposal as a leader saw it. */
 export interface SeenProposal {
@@ -178,7 +178,7 @@ export class FakeNode implements ClientService, PartitionService {
 
   /** Resolves when so many clients are connected. */
   async hasClients(count: number): Promise<void> {
-    await eventually(() => this.server?.connectionCount === count, `${count} clients`)
+    await until(() => this.server?.connectionCount === count, { what: `${count} clients` })
   }
 
   readonly guard = { pass: (): Promise<void> => Promise.resolve() }

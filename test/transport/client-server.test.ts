@@ -15,7 +15,7 @@ import type { Replies } from '../../src/transport/wire/client-service.js'
 import { decodeError, decodePlain } from '../../src/transport/wire/control-codec.js'
 import { frameTypes } from '../../src/transport/wire/frame-types.js'
 import { nextBatchLimit } from '../../src/transport/server/request-batch.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { FakeCluster } from '../support/fake-cluster.js'
 import type { FakeNode } from '../support/fake-cluster.js'
 import { RawClient } from '../support/raw-client.js'
@@ -42,7 +42,7 @@ for (const { name, hello, code } of refusedHellos) {
     const { cluster, node } = await serving()
     const client = await RawClient.connect(node.address, hello)
 
-    await eventually(() => client.ended || client.refusal !== null)
+    await until(() => client.ended || client.refusal !== null)
 
     t.is(client.refusal!.code, code)
     t.is(node.problems[0]!.code, code)
@@ -54,10 +54,10 @@ for (const { name, hello, code } of refusedHellos) {
 test('a frame over 4 MiB is refused by its length', async (t) => {
   const { cluster, node } = await serving()
   const client = await RawClient.connect(node.address)
-  await eventually(() => client.bodies.length === 1)
+  await until(() => client.bodies.length === 1)
 
   client.socket.write(Buffer.from([1, 0, 0x40, 0]))
-  await eventually(() => client.refusal !== null)
+  await until(() => client.refusal !== null)
 
   t.is(client.refusal!.code, 'ERR_FRAME_TOO_LARGE')
   client.socket.destroy()
@@ -71,7 +71,7 @@ test('requests on a channel that was not opened, and answers as requests, cost t
 
   writeQuery(one.writer, { channel: 3, request: 1 }, 'local', Buffer.from('?'))
   two.writer.frame(Buffer.alloc(16, frameTypes.answer))
-  await eventually(() => one.refusal !== null && two.refusal !== null)
+  await until(() => one.refusal !== null && two.refusal !== null)
 
   t.deepEqual([one.refusal!.code, two.refusal!.code], ['ERR_PROTOCOL', 'ERR_PROTOCOL'])
   one.socket.destroy()
@@ -86,7 +86,7 @@ test('a partition that the node does not hold is an error of the request, not of
   writeOpenChannel(client.writer, 0, 'nowhere')
   writeQuery(client.writer, { channel: 0, request: 7 }, 'local', Buffer.from('?'))
   writeStatus(client.writer, { channel: 0, request: 8 }, 'node')
-  await eventually(() => client.bodies.length === 3)
+  await until(() => client.bodies.length === 3)
 
   t.is(decodeError(client.bodies[1]!, 8).code, 'ERR_PARTITION_UNKNOWN')
   t.is(client.bodies[1]!.readUInt32LE(4), 7)
@@ -103,7 +103,7 @@ test('a proposal without a session is applied as often as it is sent', async (t)
   for (const request of [1, 2]) {
     writePropose(client.writer, { channel: 0, request }, null, Buffer.from('again'))
   }
-  await eventually(() => client.bodies.length === 3)
+  await until(() => client.bodies.length === 3)
 
   t.deepEqual(cluster.texts, ['again', 'again'])
   client.socket.destroy()
@@ -122,13 +122,13 @@ test('a connection with too many requests under way is not read until some are a
   for (let request = 0; request < 100; request++) {
     writeQuery(client.writer, { channel: 0, request }, 'local', Buffer.from('?'))
   }
-  await eventually(() => replies.length === 10)
+  await until(() => replies.length === 10)
   for (let answered = 0; answered < 100; answered++) {
     t.true(replies.length - answered <= 10)
     replies[answered]!()
-    await eventually(() => replies.length > answered + 1 || answered === 99)
+    await until(() => replies.length > answered + 1 || answered === 99)
   }
-  await eventually(() => client.countOf(frameTypes.answer) === 100)
+  await until(() => client.countOf(frameTypes.answer) === 100)
 
   t.is(replies.length, 100)
   client.socket.destroy()
@@ -144,7 +144,7 @@ test('a client that does not read its answers is not read either, and memory sta
     reply.answer(0, asIndex(1), answer)
   }
   const client = await RawClient.connect(node.address)
-  await eventually(() => client.bodies.length === 1)
+  await until(() => client.bodies.length === 1)
   client.socket.pause()
 
   writeOpenChannel(client.writer, 0, 'orders')
@@ -152,14 +152,14 @@ test('a client that does not read its answers is not read either, and memory sta
     writeQuery(client.writer, { channel: 0, request }, 'local', Buffer.from('?'))
   }
   let before = -1
-  await eventually(() => {
+  await until(() => {
     const stands = served === before && served > 0
     before = served
     return stands
   })
   t.true(served < 250, `${served} answers were made for a client that reads none`)
   client.socket.resume()
-  await eventually(() => client.countOf(frameTypes.answer) === 500)
+  await until(() => client.countOf(frameTypes.answer) === 500)
 
   t.is(served, 500)
   client.socket.destroy()
@@ -176,10 +176,10 @@ test('more clients than allowed are told so while the others have something unde
     { fromIndex: asIndex(1), creditBytes: 1000 },
   )
   writeStatus(first.writer, { channel: 0, request: 2 }, 'node')
-  await eventually(() => first.bodies.length === 2)
+  await until(() => first.bodies.length === 2)
 
   const second = await RawClient.connect(node.address)
-  await eventually(() => second.refusal !== null)
+  await until(() => second.refusal !== null)
 
   t.is(second.refusal!.code, 'ERR_BUSY')
   t.is(node.server!.connectionCount, 1)
@@ -191,7 +191,7 @@ test('more clients than allowed are told so while the others have something unde
 test('a closing node tells its clients', async (t) => {
   const { cluster, node } = await serving()
   const client = await RawClient.connect(node.address)
-  await eventually(() => client.bodies.length === 1)
+  await until(() => client.bodies.length === 1)
 
   await cluster.stop()
 
@@ -207,13 +207,13 @@ test('a subscription sends as much as its credit allows, and stops when it is ca
 
   writeOpenChannel(client.writer, 0, 'orders')
   writeSubscribe(client.writer, tag, { fromIndex: asIndex(1), creditBytes: 1000 })
-  await eventually(() => entries() === 10)
+  await until(() => entries() === 10)
   writeCredit(client.writer, tag, 500)
-  await eventually(() => entries() === 15)
+  await until(() => entries() === 15)
   writeCancel(client.writer, tag)
   writeCredit(client.writer, tag, 10_000)
   writeStatus(client.writer, { channel: 0, request: 6 }, 'partition')
-  await eventually(() => client.countOf(frameTypes.answer) === 1)
+  await until(() => client.countOf(frameTypes.answer) === 1)
 
   t.is(entries(), 15)
   client.socket.destroy()
@@ -259,7 +259,7 @@ test('batched requests keep their order, their stamps and their own answers', as
   for (const text of 'gh') writeQuery(client.writer, tag(text), 'linearizable', Buffer.from(text))
   for (const text of 'ij') writeQuery(client.writer, tag(text), 'local', Buffer.from(text))
   for (const text of 'kl') writePropose(client.writer, tag(text), null, Buffer.from(text))
-  await eventually(() => client.countOf(frameTypes.answer) === 12)
+  await until(() => client.countOf(frameTypes.answer) === 12)
 
   t.deepEqual(seen, [
     ...['a 9/1/0', 'b 9/2/0', 'c 9/4/0', 'd 8/5/0', 'e 8/6/1', 'f 8/7/1'],

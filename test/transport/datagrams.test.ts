@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava'
 
 import { Datagrams } from '../../src/transport/peer/datagrams.js'
 import { encodeGreeting, takesDatagrams } from '../../src/transport/wire/handshake.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { isConnected, join, startNode } from '../support/peer-network.js'
 import type { TestNode } from '../support/peer-network.js'
 
@@ -14,7 +14,7 @@ async function twoNodes(t: ExecutionContext): Promise<[TestNode, TestNode]> {
   const nodes: [TestNode, TestNode] = [await startNode(1), await startNode(2)]
   for (const { transport } of nodes) t.teardown(() => transport.close())
   join(...nodes)
-  await eventually(() => nodes.every(isConnected))
+  await until(() => nodes.every(isConnected))
   return nodes
 }
 
@@ -34,7 +34,7 @@ test('a datagram reaches the channel of its name, whatever other channels do', a
     t.true(one.transport.datagrams.open(name, deaf).send(peerOf(one), Buffer.from(name)))
   }
 
-  await eventually(() => heard.length > 0)
+  await until(() => heard.length > 0)
   t.deepEqual(heard, [`${peerOf(two)} news`])
 })
 
@@ -48,7 +48,7 @@ test('a channel hears that a node is gone, and drops what is sent there', async 
 
   await two.transport.close()
 
-  await eventually(() => gone.includes(peerOf(one)) && !isConnected(one))
+  await until(() => gone.includes(peerOf(one)) && !isConnected(one))
   t.false(channel.send(peerOf(one), Buffer.of(1)))
 })
 

@@ -9,7 +9,7 @@ import { FrameWriter } from '../../src/transport/wire/frame-writer.js'
 import { frameTypes } from '../../src/transport/wire/frame-types.js'
 import { encodeGreeting } from '../../src/transport/wire/handshake.js'
 import type { PeerTransportOptions } from '../../src/transport/peer/peer-transport.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { ManualTimers } from '../support/manual-timers.js'
 import { addressOf, introduce, startNode } from '../support/peer-network.js'
 
@@ -99,7 +99,7 @@ test('a dialer that says nothing is refused when its time is over', async (t) =>
   const timers = new ManualTimers()
   const one = await startNode(1, { timers })
   const refused = refusalTo(one.transport.address, null)
-  await eventually(() => timers.waitingCount === 2)
+  await until(() => timers.waitingCount === 2)
 
   timers.advance(2_000)
 
@@ -123,7 +123,7 @@ for (const { name, change, code } of wrongNodes) {
     const other = await startNode(2, { timers, ...change })
     introduce(one, addressOf(other))
 
-    await eventually(() => one.problems.length > 0 && other.problems.length > 0)
+    await until(() => one.problems.length > 0 && other.problems.length > 0)
 
     t.deepEqual([one.problems[0]!.code, other.problems[0]!.code], [code, code])
     t.is(one.transport.status()[0]!.state, 'waiting')
@@ -154,7 +154,7 @@ for (const { name, change, code } of refusedWelcomes) {
     const one = await startNode(1, { timers: new ManualTimers() })
     introduce(one, { replica: 2, address: `127.0.0.1:${port}` })
 
-    await eventually(() => told.length === 1)
+    await until(() => told.length === 1)
 
     t.deepEqual(told, [code])
     t.is(one.problems[0]!.code, code)

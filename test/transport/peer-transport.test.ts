@@ -8,7 +8,7 @@ import { FrameWriter } from '../../src/transport/wire/frame-writer.js'
 import { encodeGreeting } from '../../src/transport/wire/handshake.js'
 import { callPeer } from '../../src/transport/peer/peer-call.js'
 import { systemTimers } from '../../src/os/timers.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { ManualTimers } from '../support/manual-timers.js'
 import {
   addressOf,
@@ -29,7 +29,7 @@ async function twoNodes(timers?: ManualTimers): Promise<[TestNode, TestNode]> {
   const options = timers === undefined ? {} : { timers }
   const nodes: [TestNode, TestNode] = [await startNode(1, options), await startNode(2, options)]
   join(...nodes)
-  await eventually(() => nodes.every(bothWaysUp), 'both connected')
+  await until(() => nodes.every(bothWaysUp), { what: 'both connected' })
   return nodes
 }
 
@@ -49,7 +49,7 @@ test('messages travel in both directions, in order, with their frames', async (t
   for (let context = 1; context <= 100; context++) one.link.send(heartbeatOf(context, fromOneToTwo))
   one.link.send(append)
   two.link.send(heartbeatOf(7, fromTwoToOne))
-  await eventually(() => two.received.length === 101 && one.received.length === 1)
+  await until(() => two.received.length === 101 && one.received.length === 1)
 
   t.deepEqual(
     contextsOf(two).slice(0, 100),
@@ -69,10 +69,10 @@ test('one connection that the other side dialed is enough to send', async (t) =>
   const two = await startNode(2)
   introduce(two, addressOf(one))
   introduce(one, { replica: 2, address: '127.0.0.1:1' })
-  await eventually(() => isConnected(one) && isConnected(two))
+  await until(() => isConnected(one) && isConnected(two))
 
   one.link.send(heartbeatOf(1, fromOneToTwo))
-  await eventually(() => two.received.length === 1)
+  await until(() => two.received.length === 1)
 
   t.is(one.unreachable.length, 0)
   await closeAll(one, two)
@@ -96,12 +96,12 @@ test('a full queue drops what does not fit and reports it', async (t) => {
   const one = await startNode(1, { options: { sendQueueBytesMax: 64 * 1024 } })
   const two = await startNode(2)
   join(one, two)
-  await eventually(() => isConnected(one))
+  await until(() => isConnected(one))
 
   one.link.send(appendOf(0, [Buffer.alloc(40_000)]))
   one.link.send(appendOf(1, [Buffer.alloc(40_000)]))
   one.link.send(heartbeatOf(1, fromOneToTwo))
-  await eventually(() => two.received.length === 2)
+  await until(() => two.received.length === 2)
 
   t.deepEqual(
     two.received.map(({ message }) => message.kind),
@@ -115,7 +115,7 @@ test('a cut connection is reported at once', async (t) => {
   const [one, two] = await twoNodes(new ManualTimers())
 
   await two.transport.close()
-  await eventually(() => !isConnected(one))
+  await until(() => !isConnected(one))
 
   t.deepEqual(one.unreachable, [2])
   t.is(one.transport.status()[0]!.lastError!.code, 'ERR_CONNECTION_LOST')
@@ -127,13 +127,13 @@ test('a restarted peer is connected without any pause: it dials, and is dialed b
   const [one, two] = await twoNodes(timers)
   const { address } = two.transport
   await two.transport.close()
-  await eventually(() => one.transport.status()[0]!.state === 'waiting')
+  await until(() => one.transport.status()[0]!.state === 'waiting')
 
   const again = await startNode(2, { timers, listen: address })
   introduce(again, addressOf(one))
-  await eventually(() => one.transport.status()[0]!.connects === 4, 'both ways up again')
+  await until(() => one.transport.status()[0]!.connects === 4, { what: 'both ways up again' })
   one.link.send(heartbeatOf(9, fromOneToTwo))
-  await eventually(() => again.received.length === 1)
+  await until(() => again.received.length === 1)
 
   t.is(timers.now(), 0)
   await closeAll(one, again)
@@ -151,7 +151,7 @@ test('a peer that is not there is tried again after pauses that grow', async (t)
     [200, 400],
     [200, 400],
   ] as const) {
-    await eventually(waiting)
+    await until(waiting)
     timers.advance(atLeastMs - 1)
     t.true(waiting())
     timers.advance(atMostMs - atLeastMs + 1)
@@ -167,7 +167,7 @@ test('a peer is told as unreachable after so many failures in a row', async (t) 
   introduce(one, { replica: 2, address: '127.0.0.1:1' })
 
   for (const toldCount of [0, 0, 1, 1]) {
-    await eventually(() => one.transport.status()[0]!.state === 'waiting')
+    await until(() => one.transport.status()[0]!.state === 'waiting')
     t.is(one.problems.length, toldCount)
     timers.advance(200)
   }
@@ -186,7 +186,7 @@ test('a silent peer counts as lost', async (t) => {
   })
   const one = await startNode(1, { timers, options: { peerSilenceMsMax: 4_000 } })
   introduce(one, { replica: 2, address: `127.0.0.1:${port}` })
-  await eventually(() => isConnected(one))
+  await until(() => isConnected(one))
 
   timers.advance(4_000)
   t.true(isConnected(one))
@@ -208,7 +208,7 @@ test('pings keep an idle connection alive', async (t) => {
   for (let check = 0; check < 12; check++) {
     const before = received(one) + received(two)
     timers.advance(750)
-    if (check % 3 === 2) await eventually(() => received(one) + received(two) > before)
+    if (check % 3 === 2) await until(() => received(one) + received(two) > before)
   }
 
   t.true(isConnected(one) && isConnected(two))
@@ -224,7 +224,7 @@ test('a partition that the peer does not hold is refused, reported, and found wh
   two.link.detach()
 
   one.link.send(heartbeatOf(1, fromOneToTwo))
-  await eventually(() => one.unreachable.length === 1)
+  await until(() => one.unreachable.length === 1)
   t.is(one.transport.status()[0]!.lastError!.code, 'ERR_PARTITION_UNKNOWN')
   t.true(isConnected(one), 'other partitions go on')
 
@@ -237,7 +237,7 @@ test('a partition that the peer does not hold is refused, reported, and found wh
   )
   timers.advance(20)
   one.link.send(heartbeatOf(2, fromOneToTwo))
-  await eventually(() => late.length === 1)
+  await until(() => late.length === 1)
 
   t.deepEqual(late, [2])
   await closeAll(one, two)
@@ -249,14 +249,14 @@ test('a partition that the peer does not hold is a problem only when that lasts'
   const [one, two] = [await startNode(1, settings), await startNode(2, settings)]
   t.teardown(() => closeAll(one, two))
   join(one, two)
-  await eventually(() => [one, two].every(bothWaysUp))
+  await until(() => [one, two].every(bothWaysUp))
   two.link.detach()
   const toldCounts: number[] = []
 
   for (const pauseMs of [0, 60_000, 5_000, 5_000, 5_000]) {
     timers.advance(pauseMs)
     one.link.send(heartbeatOf(1, fromOneToTwo))
-    await eventually(() => one.unreachable.length > toldCounts.length)
+    await until(() => one.unreachable.length > toldCounts.length)
     toldCounts.push(one.problems.length)
   }
 
@@ -274,7 +274,7 @@ test('a partition of the same name and another id is refused', async (t) => {
   )
 
   one.link.send(heartbeatOf(1, fromOneToTwo))
-  await eventually(() => one.unreachable.length === 1)
+  await until(() => one.unreachable.length === 1)
 
   t.is(one.transport.status()[0]!.lastError!.code, 'ERR_PARTITION_UNKNOWN')
   await closeAll(one, two)
@@ -301,7 +301,7 @@ test('a peer that is not admitted is refused by code, heard by nobody, and let i
   )
 
   one.link.send(heartbeatOf(1, fromOneToTwo))
-  await eventually(() => one.unreachable.length === 1)
+  await until(() => one.unreachable.length === 1)
 
   for (const { transport } of [one, two]) {
     t.is(transport.status()[0]!.lastError!.code, 'ERR_EPOCH_MISMATCH')
@@ -312,7 +312,7 @@ test('a peer that is not admitted is refused by code, heard by nobody, and let i
   isClosed = false
   timers.advance(20)
   one.link.send(heartbeatOf(2, fromOneToTwo))
-  await eventually(() => two.received.length === 1)
+  await until(() => two.received.length === 1)
 
   await closeAll(one, two)
 })
@@ -335,13 +335,13 @@ test('a peer whose channel is to be opened again is refused, opens it, and is ad
     },
   )
   one.link.send(heartbeatOf(1, fromOneToTwo))
-  await eventually(() => two.received.length === 1)
+  await until(() => two.received.length === 1)
 
   two.link.reopen(asReplica(1))
-  await eventually(() => one.unreachable.length === 1)
+  await until(() => one.unreachable.length === 1)
   timers.advance(20)
   one.link.send(heartbeatOf(2, fromOneToTwo))
-  await eventually(() => two.received.length === 2)
+  await until(() => two.received.length === 2)
 
   t.deepEqual(admitted, [1, 1])
   await closeAll(one, two)
@@ -369,20 +369,20 @@ test('what a peer sends while it is being admitted waits, in order and bounded, 
     for (let context = 1; context <= 20; context++) {
       one.link.send(heartbeatOf(context, fromOneToTwo))
     }
-    await eventually(() => received(two) >= bytesBefore + 20 * 32)
+    await until(() => received(two) >= bytesBefore + 20 * 32)
     t.is(count(), 0)
     decide()
 
     if (isAdmitted) {
-      await eventually(() => two.received.length === 16)
+      await until(() => two.received.length === 16)
       t.deepEqual(
         contextsOf(two),
         [...Array(16).keys()].map((n) => n + 1),
       )
       one.link.send(heartbeatOf(21, fromOneToTwo))
-      await eventually(() => two.received.length === 17)
+      await until(() => two.received.length === 17)
     } else {
-      await eventually(() => one.unreachable.length === 1)
+      await until(() => one.unreachable.length === 1)
       t.is(one.transport.status()[0]!.lastError!.code, 'ERR_DISK_FULL')
       t.deepEqual(two.received, [])
     }
@@ -393,12 +393,12 @@ test('what a peer sends while it is being admitted waits, in order and bounded, 
 test('a detached partition hears nothing more and sends nothing', async (t) => {
   const [one, two] = await twoNodes(new ManualTimers())
   one.link.send(heartbeatOf(1, fromOneToTwo))
-  await eventually(() => two.received.length === 1)
+  await until(() => two.received.length === 1)
 
   two.link.detach()
   two.link.send(heartbeatOf(1, fromTwoToOne))
   one.link.send(heartbeatOf(2, fromOneToTwo))
-  await eventually(() => one.unreachable.length === 1)
+  await until(() => one.unreachable.length === 1)
 
   t.is(two.received.length, 1)
   t.is(one.received.length, 0)
@@ -412,7 +412,7 @@ test('an append whose frames do not verify costs the connection and is counted',
   flipped[35]! ^= 1
 
   one.link.send({ message, frames: flipped })
-  await eventually(() => one.unreachable.length === 1)
+  await until(() => one.unreachable.length === 1)
 
   t.is(one.transport.status()[0]!.lastError!.code, 'ERR_FRAME_CORRUPT')
   t.is(two.transport.status()[0]!.corruptMessages, 1)
@@ -468,11 +468,11 @@ test('peers come, move and go while the transport runs', async (t) => {
 
   one.transport.setPeers([peer(two, '127.0.0.1:1')])
   one.transport.setPeers([peer(two), peer(three)])
-  await eventually(() => one.transport.status().every(({ connects }) => connects === 2))
+  await until(() => one.transport.status().every(({ connects }) => connects === 2))
   one.transport.setPeers([peer(three)])
-  await eventually(() => !isConnected(two))
+  await until(() => !isConnected(two))
   one.link.send(heartbeatOf(1, { from: 1, to: 3 }))
-  await eventually(() => three.received.length === 1)
+  await until(() => three.received.length === 1)
 
   t.deepEqual(
     one.transport.status().map(({ node }) => node),

@@ -17,7 +17,7 @@ import { subjectsOf, type AppendMatrix } from '../../bench/append/settings.js'
 import { PrefixTruncator, primeLog } from '../../bench/append/steady-logs.js'
 import { DurableLog } from '../../src/log.js'
 import { statsDirectory } from '../../src/wal/inspect.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const matrix: AppendMatrix = {
@@ -256,7 +256,7 @@ test('a primed log that is kept short uses its segments again', async (t) => {
   const truncator = new PrefixTruncator([log])
   while (log.stats().rotations < primed.rotations + 6) {
     await log.appendBatch(batch)
-    await eventually(() => log.stats().segmentCount <= 2)
+    await until(() => log.stats().segmentCount <= 2)
   }
   await truncator.stop()
   await log.close()

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import type { ClustorError, OpenLogOptions } from '../../src/log.js'
 import { DurableLog } from '../../src/log.js'
-import { eventually } from '../support/eventually.js'
+import { until } from '../../src/testing.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
 const small = { segmentBytes: 64 * 1024, ledgerBytesMax: 64 * 1024 }
@@ -87,7 +87,7 @@ test('W06: the background scrubber finds rot that nobody reads', async (t) => {
   const { directory, told, log } = await written(t, { scrubPassMs: 1000, scrubIntervalMs: 1000 })
   damage(directory)
 
-  await eventually(() => told.length > 0, 'rot is found')
+  await until(() => told.length > 0, { what: 'rot is found' })
 
   t.is(told[0]?.code, 'ERR_LOG_QUARANTINED')
   t.true(log.stats().scrub.paused)
@@ -98,7 +98,9 @@ test('a paused scrubber leaves the log alone until it is resumed', async (t) => 
   t.true(log.stats().scrub.paused)
 
   log.resumeScrub()
-  await eventually(() => log.stats().scrub.verifiedBytes > 0, 'the scrubber has read something')
+  await until(() => log.stats().scrub.verifiedBytes > 0, {
+    what: 'the scrubber has read something',
+  })
   log.pauseScrub()
 
   t.true(log.stats().scrub.paused)

@@ -85,7 +85,7 @@ export const ceptra: Program = {
       })
     }
   },
-  launch: (node, members) => ({
+  launch: (node, members, directory) => ({
     line: 'ceptra start',
     env: {
       CEPTRA_ADMIN_BIND: addressOf(node),
@@ -93,9 +93,9 @@ export const ceptra: Program = {
       CEPTRA_CONTROL_PLANE_URL: `http://${addressOf(node)}`,
       CEPTRA_PEER_RAFT_ADDRS: members.map((each) => `${each.name}=${addressOf(each, 1)}`).join(),
       CEPTRA_DATA_DIR: node.name,
-      CEPTRA_TLS_IDENTITY_CERT: `${node.name}-identity/cert.pem`,
-      CEPTRA_TLS_IDENTITY_KEY: `${node.name}-identity/key.pem`,
-      CEPTRA_TLS_TRUST_BUNDLE: `${node.name}-identity/ca.pem`,
+      CEPTRA_TLS_IDENTITY_CERT: `${directory}/${node.name}-identity/cert.pem`,
+      CEPTRA_TLS_IDENTITY_KEY: `${directory}/${node.name}-identity/key.pem`,
+      CEPTRA_TLS_TRUST_BUNDLE: `${directory}/${node.name}-identity/ca.pem`,
     },
   }),
   async write(node, id) {

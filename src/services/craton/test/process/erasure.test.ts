@@ -24,7 +24,8 @@ test('an erased person is on no node, in no history and in no backup, not even b
   await admit('patient-2', 'Other')
   await client.migrate('001', migration)
   const history = 'SELECT name FROM beds AS OF POSITION 0'
-  t.deepEqual((await client.sql(history)).rows, [[secret]])
+  // The first query of a tenant waits for its database to start.
+  t.deepEqual((await until(() => client.sql(history))).rows, [[secret]])
   const [backup, daily] = [
     path.join(bench.directory, 'backup'),
     path.join(bench.directory, 'daily'),

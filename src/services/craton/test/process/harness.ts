@@ -13,6 +13,11 @@ export const launcher = (program: string): string[] => [
 ]
 export const data = fileURLToPath(new URL('../../../../../../data/', import.meta.url))
 
+const anyPorts = {
+  CRATON_SERVER_HTTP_ADDRESS: '127.0.0.1:0',
+  CRATON_TELEMETRY_METRICS_ADDRESS: '127.0.0.1:0',
+}
+
 /** A test, or a file of them. */
 export interface Owner {
   teardown(end: () => unknown): void
@@ -55,7 +60,9 @@ export class Bench extends ProcessCluster {
     args: readonly string[],
     environment: Record<string, string> = {},
   ): Promise<TestProcess> {
-    const server = this.background('craton-server', args, environment)
+    // Variables would take precedence over the addresses in a file.
+    const unlessConfigured = args.includes('--config') ? {} : anyPorts
+    const server = this.background('craton-server', args, { ...unlessConfigured, ...environment })
     await server.printed()
     return server
   }
