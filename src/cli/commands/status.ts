@@ -33,18 +33,21 @@ export function addStatus(program: Command, context: CommandContext): void {
 async function status(flags: StatusFlags, context: CommandContext): Promise<void> {
   const { signal, output } = context
   for (;;) {
-    const nodes = await viewWithLeader(flags, signal)
+    const nodes = await viewWithLeader(flags, signal).catch((error: unknown) => {
+      // Ctrl-C is the normal end of a watch, also while the nodes are being asked.
+      if (flags.watch !== undefined && signal.aborted) return null
+      throw error
+    })
+    if (nodes === null) break
     if (flags.watch !== undefined) output.clearScreen()
     show(nodes, flags, output)
     context.exitCode = isWell(nodes) ? exitCodes.ok : exitCodes.notReady
     if (flags.watch === undefined) return
     const pauseMs = flags.watch === true ? watchMsDefault : flags.watch
     const stopped = await delay(pauseMs, false, { signal }).catch(() => true)
-    if (stopped) {
-      context.exitCode = exitCodes.ok
-      return
-    }
+    if (stopped) break
   }
+  context.exitCode = exitCodes.ok
 }
 
 /** When the leader is none of the endpoints, the other nodes of the cluster are asked as well. */
