@@ -45,7 +45,7 @@ export class GateSite extends ProcessCluster {
     const server = this.launch('data', command, options)
     const serves = async (): Promise<boolean> =>
       Object.values(await this.access('admin/ann')).every((verdict) => verdict === 'ok')
-    await until(serves, { timeoutMs: 60_000 })
+    await until(serves)
     return server
   }
 
