@@ -6,6 +6,7 @@ import type { RemovalAnswer } from './cluster/removal.js'
 import type { AppendAnswer } from './cluster/routing.js'
 import type { DefinitionAnswer } from './cluster/versions.js'
 import type { Delivery } from './delivery/queries.js'
+import type { RuleHealth } from './engine/bundle-health.js'
 import type { Derived } from './engine/outbox.js'
 import { CeptraError, messageOf } from './errors.js'
 import type { Explanation } from './explain/evidence.js'
@@ -16,6 +17,9 @@ import type { DerivedExplanation } from './partition/explainer.js'
 
 /** The evidence of an alert, and what became of it at each sink. */
 export type AlertExplanation = DerivedExplanation & { readonly deliveries: readonly Delivery[] }
+
+/** What a rule made of an event, and the rule's health. */
+export type EventExplanation = Explanation & { readonly health?: RuleHealth | null }
 
 /** For calls that do not read the log: a node that is silent for longer counts as gone. */
 const timeoutMs = 20_000
@@ -88,7 +92,13 @@ export class CeptraClient {
     return this.get(`/v1/why/${encodeURIComponent(id)}`)
   }
 
-  whyNot(rule: string, event: string): Promise<Explanation> {
+  /** Whether a rule can be evaluated; null for a version from before the gate `ceptra-alert-lifecycle`. */
+  async health(rule: string): Promise<RuleHealth | null> {
+    const path = `/v1/why?${new URLSearchParams({ rule }).toString()}`
+    return (await this.get<{ health: RuleHealth | null }>(path)).health
+  }
+
+  whyNot(rule: string, event: string): Promise<EventExplanation> {
     return this.get(`/v1/why?${new URLSearchParams({ rule, event }).toString()}`)
   }
 

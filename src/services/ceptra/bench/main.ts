@@ -3,6 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { CeptraClient } from '../client.js'
+import { currentFlags } from '../engine/installed.js'
 import type { EventsAnswer } from '../engine/partition.js'
 import { Partition } from '../engine/partition.js'
 import { resultOf, send } from '../http-request.js'
@@ -75,7 +76,7 @@ function engineAlone(): Append {
     {
       kind: 'define',
       leaderMs: 1,
-      body: JSON.stringify({ text: bundle, from: 2, bounded: true, ordered: true }),
+      body: JSON.stringify({ text: bundle, from: 2, ...currentFlags }),
     },
     1,
   )

@@ -3,7 +3,19 @@ import type { DerivedEvent } from '../engine/outbox.js'
 
 /** A derived event on one line. */
 export function describeEvent({ id, time, status, rule, data }: DerivedEvent): string {
-  const fields = Object.entries(data).map(([name, value]) => `${shown(name)}=${shown(value)}`)
+  const { labels, ...rest } = data
+  // The labels of a lane read like fields, and the payload often repeats them.
+  const isLane =
+    typeof labels === 'object' &&
+    labels !== null &&
+    !Array.isArray(labels) &&
+    !('annotations' in data)
+  const isRepeated =
+    isLane &&
+    Object.entries(labels).every(([name, value]) => !(name in rest) || shown(rest[name]) === value)
+  const fields = Object.entries(isRepeated ? { ...labels, ...rest } : data).map(
+    ([name, value]) => `${shown(name)}=${shown(value)}`,
+  )
   return `${moment(time)}  ${status.padEnd(8)}  ${rule}  ${fields.join(' ')}  ${id}`
 }
 

@@ -3,6 +3,7 @@ import { messageOf } from '../errors.js'
 import type { NodeState } from '../node/state.js'
 import { describeSinks } from './deliveries.js'
 import { counted, moment, shown } from './describe.js'
+import { describeHealth, describeSenders } from './health.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 import { describeMemory, describeUncounted } from './uncounted.js'
@@ -48,7 +49,12 @@ function printPartition(partition: NodeState['partitions'][number]): void {
     console.log(
       `    ${bundle} version ${version}: ${counted(alerts, 'alert')} firing, ${counted(lanes, 'lane')}, ${watermark === null ? 'no event yet' : `watermark ${moment(watermark)}`}`,
     )
-    for (const line of describeUncounted(each)) console.log(`      ${line}`)
+    for (const line of [
+      ...describeSenders(each),
+      ...describeUncounted(each),
+      ...each.health.map(describeHealth),
+    ])
+      console.log(`      ${line}`)
   }
   for (const { name: bundle, version, live } of partition.staged) {
     console.log(

@@ -1,8 +1,9 @@
 import { Command } from 'commander'
-import type { AlertExplanation } from '../client.js'
+import type { AlertExplanation, EventExplanation } from '../client.js'
 import type { Contribution, Explanation } from '../explain/evidence.js'
 import { printDeliveries } from './deliveries.js'
 import { describeEvent, moment, shown } from './describe.js'
+import { describeHealth } from './health.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 
@@ -12,12 +13,12 @@ interface WhyOptions extends ServerOptions {
   readonly json?: true
 }
 
-/** `why ID`, and `why --rule R --event E`. */
+/** `why ID`, `why --rule R`, and `why --rule R --event E`. */
 export function whyCommand(): Command {
   const command = new Command('why')
     .description('show the events that caused an alert, or why a rule did not fire for an event')
     .argument('[id]', 'the id of an alert')
-    .option('--rule <name>', 'with --event: a rule')
+    .option('--rule <name>', 'show the health of a rule; with --event, what it made of that event')
     .option('--event <id>', 'with --rule: the id of an event')
     .option('--json', 'print the full explanation as JSON')
   return withServer(command).action(async (id: string | undefined, options: WhyOptions) => {
@@ -26,11 +27,21 @@ export function whyCommand(): Command {
     if (id !== undefined) print(await client.why(id), options)
     else if (rule !== undefined && event !== undefined)
       print(await client.whyNot(rule, event), options)
-    else throw new Error('name an alert, or a rule and an event: ceptra why --rule NAME --event ID')
+    else if (rule !== undefined) {
+      const health = await client.health(rule)
+      if (options.json) console.log(JSON.stringify({ health }, null, 2))
+      else
+        console.log(
+          health === null
+            ? 'define its bundle again to get the health of this rule'
+            : describeHealth(health),
+        )
+    } else
+      throw new Error('name an alert, or a rule and an event: ceptra why --rule NAME --event ID')
   })
 }
 
-function print(explanation: Explanation | AlertExplanation, { json }: WhyOptions): void {
+function print(explanation: EventExplanation | AlertExplanation, { json }: WhyOptions): void {
   if (json) {
     console.log(JSON.stringify(explanation, null, 2))
     return
@@ -61,7 +72,9 @@ function printAlert({ derived, confirmed, cause }: AlertExplanation): void {
   )
 }
 
-function printEvent({ event, taken, uncounted, matched, provisos }: Explanation): void {
+function printEvent(explanation: EventExplanation): void {
+  const { event, taken, uncounted, matched, provisos, health } = explanation
+  if (health && health.failed > 0) console.log(describeHealth(health))
   console.log(`${event.id} of ${event.time}`)
   if (!taken) console.log('no source of the bundle takes this event')
   else console.log(matched ? 'the rule matched' : 'the rule did not match')

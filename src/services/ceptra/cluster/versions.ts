@@ -1,11 +1,19 @@
 import type { Node } from 'clustor'
 import { warningsOf } from '../engine/budget.js'
-import { boundedGate, compileVersion, lifecycleGate } from '../engine/installed.js'
+import type { Version } from '../engine/installed.js'
+import {
+  boundedGate,
+  compileVersion,
+  flagsOf,
+  fleetGate,
+  lifecycleGate,
+} from '../engine/installed.js'
 import { assertNewer } from '../engine/partition.js'
 import type { Definition } from '../engine/partition.js'
 import { CeptraError, hasCode, messageOf } from '../errors.js'
 import type { Bundle } from '../language/bundle.js'
 import { bundleId } from '../language/bundle.js'
+import { splitRulesOf } from '../language/partitioning.js'
 import type { PartitionService } from '../partition/partition-service.js'
 import type { Partitions } from '../partition/partitions.js'
 import { until } from '../waiting.js'
@@ -46,11 +54,21 @@ export class Versions {
     this.#ports = ports
   }
 
+  /** Checks a bundle against this cluster. @returns its warnings.
+   *  @throws ERR_BUNDLE_INVALID for an option behind a closed gate, and for a rule that contradicts `partition_key`. */
+  check(bundle: Bundle): string[] {
+    const flags = this.#flags
+    if (flags.fleet !== true) assertCompiles({ text: bundle.text, ...flags })
+    const splits = this.#ports.partitions.names.length > 1 ? splitRulesOf(bundle) : []
+    if (bundle.partitionKey === null || splits.length === 0)
+      return [...warningsOf(bundle), ...splits]
+    throw new CeptraError('ERR_BUNDLE_INVALID', splits.join('\n'))
+  }
+
   /** Stages a version in every partition, and activates it when it is the first. @throws ERR_BUNDLE_VERSION; as `activate`. */
   async define(bundle: Bundle): Promise<DefinitionAnswer> {
     const { name, version } = bundle
-    if (!this.#ports.node.usesGate(lifecycleGate)) assertLegacy(bundle)
-    const warnings = warningsOf(bundle)
+    const warnings = this.check(bundle)
     const id = bundleId(bundle)
     const all = await this.#ports.partitions.caughtUp()
     const inForce = versionInForce(all, name)
@@ -108,6 +126,15 @@ export class Versions {
     return { name }
   }
 
+  get #flags(): Omit<Version, 'text'> {
+    const { node, partitions } = this.#ports
+    const ordered = node.usesGate(lifecycleGate)
+    const fleet = ordered && node.usesGate(fleetGate)
+    const partitioned = fleet && partitions.names.length > 1
+    const flags = { bounded: node.usesGate(boundedGate), ordered, fleet, partitioned }
+    return flagsOf((name) => flags[name])
+  }
+
   #raise(id: string, bundle: string): Promise<void> {
     const { node, partitions } = this.#ports
     const limits = { threshold: 1, deadlineMs: Date.now() + barrierMs, windowMs: warmupWindowMs }
@@ -148,8 +175,7 @@ export class Versions {
     const definition: Definition = {
       text: bundle.text,
       from: Math.max(wanted, ...firsts),
-      ...(this.#ports.node.usesGate(boundedGate) && { bounded: true }),
-      ...(this.#ports.node.usesGate(lifecycleGate) && { ordered: true }),
+      ...this.#flags,
     }
     await this.#ports.peers.propose(partition, 'define', JSON.stringify(definition))
     if (definition.from === wanted) return []
@@ -220,9 +246,9 @@ export const logStartsOf = ({ open }: Partitions): LogStarts =>
   Object.fromEntries(open.map(({ name, status }) => [name, status.firstIndex]))
 
 /** @throws ERR_BUNDLE_INVALID for an option that a node of an earlier release would refuse. */
-function assertLegacy({ text }: Bundle): void {
+function assertCompiles(version: Version): void {
   try {
-    compileVersion({ text })
+    compileVersion(version)
   } catch (error) {
     throw new CeptraError('ERR_BUNDLE_INVALID', messageOf(error), { cause: error })
   }

@@ -25,6 +25,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.bundle }} did not count some events ({{ $labels.reason }}), so alerts may be missing. See `ceptra status`.'
+      - alert: CeptraRuleFailing
+        expr: ceptra_rule_failing > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The rule {{ $labels.rule }} of {{ $labels.bundle }} cannot be evaluated, so its alerts are missing. `ceptra status` gives the cause.
+      - alert: CeptraSenderBehind
+        expr: ceptra_sender_lag_ms > 120000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A sender delays the alerts of {{ $labels.bundle }}. `ceptra status` names it.
       - alert: CeptraStateFull
         expr: ceptra_state_full > 0
         labels: { severity: critical }

@@ -21,6 +21,18 @@ export interface BundleClock {
   save(): ClockState
 }
 
+/** What an ordered pipeline needs of its clock. */
+export interface PipelineClock
+  extends
+    BundleClock,
+    Readonly<Pick<EventClock, 'oldest' | 'reached' | 'ahead' | 'present' | 'confirmed'>>,
+    Pick<EventClock, 'tick' | 'force' | 'catchUp' | 'load'> {
+  /** The duration of an outage for whose backlogs the watermark waits. */
+  readonly outageMs?: number
+  /** Notes an event. @returns false when it is behind the watermark. */
+  observe(timeMs: number, leaderMs: number, sender: string): boolean
+}
+
 /** A lone event that is far ahead is followed after so much silence, if timers are pending that a wrong jump would trigger. */
 const patienceMs = 60_000
 

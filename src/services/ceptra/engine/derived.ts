@@ -25,7 +25,7 @@ export interface Derived {
   readonly channel: string
   readonly event: DerivedEvent
   readonly labels: Readonly<Record<string, string>>
-  /** Present when the rule has `labels` or `annotations`. Both then stand in the event's `data` too. */
+  /** Present when the rule has `labels` or `annotations`, which then stand in the event's `data`, or when only `labels` does. */
   readonly annotations?: Readonly<Record<string, string>>
   readonly basis?: Basis
   /** The moment whose windows were judged. */

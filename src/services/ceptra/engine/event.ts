@@ -105,3 +105,14 @@ export function partitionKeyOf(value: unknown): string {
   const key = partitionkey ?? source
   return typeof key === 'string' ? key : ''
 }
+
+/** An event without a time is dated by the largest leader time in the log, which a clock that was once ahead keeps in the future.
+ *  Here it gets the time of its own entry. */
+export function restamped(
+  event: Event,
+  { leaderMs, stampMs }: { leaderMs: number; stampMs: number },
+): Event {
+  if (stampMs === leaderMs || event.time !== leaderMs) return event
+  const hasTime = (fieldsOf(event.headers as object)['time'] ?? null) !== null
+  return hasTime ? event : { ...event, time: stampMs }
+}

@@ -20,17 +20,36 @@ export const boundedGate = 'ceptra-bounded-rules'
 /** Behind this gate new versions are `ordered`, and a partition that has one writes format 5. */
 export const lifecycleGate = 'ceptra-alert-lifecycle'
 
+/** Behind this gate new versions have the flag `fleet`, and a partition that has one writes format 6. */
+export const fleetGate = 'ceptra-fleets'
+
 /** A version of a bundle. Its proposer sets the flags, so that all replicas treat it alike. */
 export interface Version {
   readonly text: string
   readonly bounded?: true
   /** Its events are evaluated in the order of their times. */
   readonly ordered?: true
+  /** It keeps time per sender, evaluates whole instants, and sends the labels of a lane with its alerts. */
+  readonly fleet?: true
+  /** The cluster has several partitions, so `partition_key` is checked. Only set beside `fleet`. */
+  readonly partitioned?: true
 }
 
+/** The flags that a version can have. */
+export const versionFlags = ['bounded', 'ordered', 'fleet', 'partitioned'] as const
+
+/** The flags of a version that is defined with all gates open. */
+export const currentFlags = { bounded: true, ordered: true, fleet: true } as const
+
+/** Picks the flags that are set, always in the same order. */
+export const flagsOf = (
+  isSet: (flag: (typeof versionFlags)[number]) => boolean,
+): Omit<Version, 'text'> =>
+  Object.fromEntries(versionFlags.filter(isSet).map((name) => [name, true]))
+
 /** @throws BundleError */
-export const compileVersion = ({ text, ordered }: Version): Bundle =>
-  compileBundle(text, { legacy: ordered !== true })
+export const compileVersion = ({ text, ordered, fleet }: Version): Bundle =>
+  compileBundle(text, { legacy: ordered !== true, fleet: fleet === true })
 
 interface InstalledPorts {
   readonly budget: Budget
@@ -40,7 +59,9 @@ interface InstalledPorts {
 /** Makes the pipeline that a version's flags ask for. */
 export function pipelineOf(partition: string, version: Version, ports: InstalledPorts): Pipeline {
   const bundle = compileVersion(version)
-  if (version.ordered === true) return new OrderedPipeline(bundle, { partition, ...ports })
+  const isPartitioned = version.partitioned === true
+  if (version.ordered === true)
+    return new OrderedPipeline(bundle, { partition, isPartitioned, ...ports })
   return new LegacyPipeline(partition, bundle, ports.emit, version.bounded === true)
 }
 
@@ -56,8 +77,8 @@ export class Installed {
   readonly pipeline: Pipeline
   readonly marks = new Marks()
 
-  constructor(partition: string, { text, bounded, ordered }: Version, ports: InstalledPorts) {
-    this.version = { text, ...(bounded && { bounded }), ...(ordered && { ordered }) }
+  constructor(partition: string, version: Version, ports: InstalledPorts) {
+    this.version = { text: version.text, ...flagsOf((name) => version[name] === true) }
     this.pipeline = pipelineOf(partition, this.version, ports)
   }
 

@@ -4,12 +4,16 @@
 import type { Bundle } from '../language/bundle.js'
 import type { SavedArrival } from './arrivals.js'
 import { Arrival, flag } from './arrivals.js'
-import type { ClockState } from './clock.js'
-import { EventClock, unsetClock } from './clock.js'
+import { BundleHealth } from './bundle-health.js'
+import type { ClockState, PipelineClock } from './clock.js'
+import { EventClock, finite, unsetClock } from './clock.js'
 import type { Tick } from './entries.js'
 import type { Event } from './event.js'
-import { fieldsOf } from './event.js'
-import { LabelSets } from './label-sets.js'
+import { restamped } from './event.js'
+import type { FleetState, SenderStatus } from './fleet-clock.js'
+import { FleetClock } from './fleet-clock.js'
+import { adoptAnnouncements, takeOverAlerts } from './handover.js'
+import type { HealthState } from './health.js'
 import { LateSamples } from './late-samples.js'
 import type { Budget } from './memory.js'
 import { Account } from './memory.js'
@@ -24,10 +28,10 @@ import { Reservations } from './reservations.js'
 import type { Progress, RuleRunner } from './rules/evaluator.js'
 import { TimerQueue } from './rules/lane-table.js'
 import { runnersOf } from './rules/runners.js'
+import { denyForgotten, expireLanes } from './rules/stragglers.js'
+import { Sampler } from './sampler.js'
 import { Judgement } from './scope.js'
-import type { SourcePlan } from './sources.js'
-import { Sources } from './sources.js'
-import { domainMessage, lateMessage, notNumberMessage, Uncounted } from './uncounted.js'
+import { lateMessage, Uncounted } from './uncounted.js'
 import type { Windows } from './windows.js'
 
 interface PipelinePorts {
@@ -35,6 +39,8 @@ interface PipelinePorts {
   readonly partition: string
   readonly budget: Budget
   readonly emit: (firing: Firing) => void
+  /** Whether the cluster has several partitions. */
+  readonly isPartitioned?: boolean
 }
 
 /** Within an entry, events are settled in steps of this much event time: series keep one folded window, and each step moves it. */
@@ -43,7 +49,7 @@ const settleStepMs = 250
 /** A version of a bundle that has the flag `ordered`. */
 export class OrderedPipeline implements Pipeline {
   readonly bundle: Bundle
-  readonly clock: EventClock
+  readonly clock: PipelineClock
   readonly queries: readonly QueryReader[]
   readonly correctionMs: number
   readonly memory: Account
@@ -51,17 +57,19 @@ export class OrderedPipeline implements Pipeline {
   readonly late = new LateSamples()
   readonly counts: PipelineCounts = { errors: 0 }
   readonly recentPanes = new RecentPanes()
+  readonly health: BundleHealth
+  /** The clock, if the version has the flag `fleet`. */
+  readonly #fleet: FleetClock | null
   readonly #windows: readonly Windows[]
-  readonly #judgement: Judgement
-  readonly #sources: Sources<Windows>
-  readonly #noSamples: readonly number[]
+  readonly #sampler: Sampler
   readonly #rules: readonly RuleRunner[]
   /** The rules that must see every event when it is settled, also one that matched nothing in order. */
   #following: readonly RuleRunner[] = []
   readonly #reservations: Reservations
-  readonly #labelSets = new LabelSets()
+  /** The latest events of the current entry, which have the same time. They have yet to enter the buffer. */
+  readonly #arriving: Arrival[] = []
   readonly #buffer = new ReorderBuffer()
-  readonly #outages = new Outages()
+  readonly #outages = new Outages((durationMs) => this.#fleet?.awaitBacklogs(durationMs))
   readonly #timers = new TimerQueue()
   readonly #progress: Progress = { index: 0, offset: 0, leaderMs: 0, sawDisorder: false }
   /** The number of events taken. */
@@ -71,29 +79,31 @@ export class OrderedPipeline implements Pipeline {
   /** Whether the clock was reset, and lanes have yet to be moved to the time that events give it. */
   #isReset = false
   #settledTo = -Infinity
+  /** With the flag `fleet`, the highest watermark so far. */
+  #passed = -Infinity
 
-  constructor(bundle: Bundle, { partition, budget, emit }: PipelinePorts) {
-    const { counts } = this
-    const clock = new EventClock(bundle.time.latenessMs)
+  constructor(bundle: Bundle, { partition, budget, emit, isPartitioned = false }: PipelinePorts) {
+    const { counts, late } = this
     const memory = new Account(budget)
+    this.#fleet = bundle.dialect.fleet === true ? new FleetClock(bundle.time, memory) : null
+    const clock = this.#fleet ?? new EventClock(bundle.time.latenessMs)
+    const health = new BundleHealth(bundle)
     const uncounted = new Uncounted(bundle.name)
     const queries = readersOf(bundle, memory, clock)
     const windows = [...new Set(queries.map(({ lanes }) => lanes))]
     const judgement = new Judgement(bundle.labels, bundle.version, queries)
-    const targetsOf = (metric: string): Windows[] =>
-      windows.filter(({ named }) => named.query.range.metric === metric)
     this.bundle = bundle
     this.clock = clock
     this.memory = memory
     this.uncounted = uncounted
     this.queries = queries
     this.#windows = windows
-    this.#judgement = judgement
-    this.#sources = new Sources(bundle, { judgement, counts, targetsOf, bounded: true })
-    this.#noSamples = new Array<number>(this.#sources.samples.length).fill(Number.NaN)
-    const shared = { judgement, queries, clock, memory, counts, uncounted, emit }
+    this.health = health
+    const shared = { judgement, queries, clock, memory, counts, uncounted, health, emit }
     const [timers, progress, outages] = [this.#timers, this.#progress, this.#outages]
-    this.#rules = runnersOf({ partition, bundle, timers, progress, outages, ...shared })
+    const context = { partition, bundle, timers, progress, outages, ...shared }
+    this.#rules = runnersOf(context)
+    this.#sampler = new Sampler({ context, windows, rules: this.#rules, late, isPartitioned })
     this.#reservations = new Reservations(this.#rules, memory)
     this.correctionMs = Math.max(
       0,
@@ -103,7 +113,13 @@ export class OrderedPipeline implements Pipeline {
   }
 
   get waiting(): boolean {
-    return this.#buffer.first !== undefined || this.#timers.first !== undefined
+    return (
+      (this.#buffer.first ?? this.#timers.first) !== undefined || this.#fleet?.needsTicks === true
+    )
+  }
+
+  get senders(): SenderStatus | undefined {
+    return this.#fleet?.status
   }
 
   get overflows(): number {
@@ -133,7 +149,10 @@ export class OrderedPipeline implements Pipeline {
       before?.(event)
       if (this.#apply(event, { isSparse: 2 * takenCount < event.offset })) takenCount++
     }
-    this.#settle(this.clock.watermark)
+    this.#endArrivals()
+    // Without lateness, the end of a request is the end of its last instant.
+    const endsInstant = this.#fleet === null || this.bundle.time.latenessMs === 0
+    this.#settle(this.clock.watermark, { endsInstant })
   }
 
   tick({ stampMs }: EntryTime, tick: Tick): void {
@@ -159,6 +178,7 @@ export class OrderedPipeline implements Pipeline {
     this.uncounted.clearRecent()
     this.#outages.reset()
     this.#isReset = true
+    this.#passed = -Infinity
     this.#settledTo = -Infinity
   }
 
@@ -171,7 +191,7 @@ export class OrderedPipeline implements Pipeline {
     if (former instanceof OrderedPipeline && this.clock.watermark > -Infinity) {
       this.#adopt(former, from)
     }
-    this.#takeOver(former)
+    takeOverAlerts(this.#rules, this.#buffer.all, former)
   }
 
   #adopt(former: OrderedPipeline, from: number): void {
@@ -189,7 +209,9 @@ export class OrderedPipeline implements Pipeline {
       const same = former.#rules.find((each) => identityOf(each) === identityOf(rule))
       if (same === undefined) continue
       rule.adopt?.(same, { from, valuesOf })
-      if (!rule.evaluator.rule.resolves) this.#adoptAnnouncements(rule, same, former)
+      if (rule.evaluator.rule.resolves) continue
+      const announced = { runner: same, arrivals: former.#buffer.all }
+      adoptAnnouncements({ runner: rule, arrivals: this.#buffer.all }, announced)
     }
     this.#settle(this.clock.watermark)
   }
@@ -213,12 +235,22 @@ export class OrderedPipeline implements Pipeline {
       windows: this.#windows.map((windows) => windows.save()),
       rules: this.#rules.map(({ tables }) => tables.map((table) => table.save())),
       waiting: this.#buffer.all.map((arrival) => arrival.save()),
+      ...(this.#fleet && {
+        fleet: {
+          ...this.#fleet.saveFleet(),
+          passed: finite(this.#passed),
+          health: this.health.save(),
+        },
+      }),
     }
   }
 
   /** Fills a pipeline that has taken no event. */
   load(state: OrderedState): void {
-    this.clock.load(state.clock)
+    if (this.#fleet === null) this.clock.load(state.clock)
+    else this.#fleet.load(state.clock, state.fleet)
+    this.#passed = state.fleet?.passed ?? -Infinity
+    this.health.load(state.fleet?.health ?? [])
     this.#settledTo = this.clock.watermark
     Object.assign(this.counts, state.counts)
     Object.assign(this.late, state.late)
@@ -239,52 +271,26 @@ export class OrderedPipeline implements Pipeline {
   }
 
   /** Moves the watermark to that of another version, as far as the difference in `lateness` explains it. */
-  #advanceTo({ clock, bundle }: OrderedPipeline): void {
+  #advanceTo(other: OrderedPipeline): void {
+    const { clock, bundle } = other
     this.memory.refresh()
     this.clock.force(Math.min(clock.watermark, this.clock.reached - bundle.time.latenessMs))
-    this.#settle(this.clock.watermark)
-  }
-
-  /** Keeps what the former version fired for events that still wait here. A legacy version evaluated every event at its arrival. */
-  #takeOver(former: Pipeline): void {
-    const firing = new Set(former.ongoing().map(({ rule, lane }) => `${rule.name}\0${lane}`))
-    const waiting = this.#buffer.all
-    for (const runner of this.#rules) {
-      const { evaluator } = runner
-      const { name, resolves } = evaluator.rule
-      const { dialect, rules } = former.bundle
-      const isDone = !resolves && dialect.legacy && rules.some((rule) => rule.name === name)
-      for (const arrival of waiting) {
-        const key = `${name}\0${evaluator.laneOf(arrival.values)}`
-        if (isDone || (resolves && firing.has(key))) runner.takeOver?.(arrival)
-      }
-    }
-  }
-
-  /** A staged version emits nothing, so a waiting event has had its alert only if the former version announced it. */
-  #adoptAnnouncements(rule: RuleRunner, same: RuleRunner, former: OrderedPipeline): void {
-    const keyOf = ({ index, offset }: Arrival): string => `${index} ${offset}`
-    const known = new Map(former.#buffer.all.map((arrival) => [keyOf(arrival), arrival]))
-    for (const arrival of this.#buffer.all) {
-      const isAnnounced = known.get(keyOf(arrival))?.has(same.evaluator.position, flag.announced)
-      if (isAnnounced === true) arrival.mark(rule.evaluator.position, flag.announced)
-      else arrival.unmark(rule.evaluator.position, flag.announced)
-    }
+    this.#settle(this.clock.watermark, { endsInstant: (this.#fleet && other.#fleet) === null })
   }
 
   /** @returns whether a source takes the event. */
   #apply(event: Event, { isSparse }: { isSparse: boolean }): boolean {
     const { clock } = this
     const { time } = event
-    const { leaderMs } = this.#progress
-    const { watermark } = clock
-    this.#judgement.moment = { event, values: noValues, at: time, watermark, leaderMs, view: 'all' }
-    const taken = this.#sources.matching()
-    if (taken.length === 0) return false
-    const arrival = this.#read(event, taken)
+    const arrival = this.#sampler.read(event)
+    if (arrival === null) return false
+    if (this.#arriving[0]?.time !== time) this.#endArrivals()
+    this.recentPanes.add(time)
     if (isSparse) arrival.line = structuredClone(arrival.line)
     this.#outages.observe(time, clock.present)
-    const isTimely = clock.observe(time, leaderMs)
+    if ((clock.outageMs ?? 0) > 0) this.#outages.observeBacklog(time)
+    const sender = this.#sampler.senderOf(event, arrival)
+    const isTimely = clock.observe(time, this.#progress.leaderMs, sender)
     if (!isTimely || Math.abs(clock.watermark - this.#settledTo) >= settleStepMs) {
       this.#settle(clock.watermark)
     }
@@ -293,61 +299,11 @@ export class OrderedPipeline implements Pipeline {
     this.#progress.index = event.index
     this.#progress.offset = event.offset
     if (!arrival.isInOrder && !this.#progress.sawDisorder) this.#noteDisorder()
-    this.#count(arrival, event)
+    this.#sampler.count(arrival, event)
     if (this.memory.isFull) this.#refuseNewLanes(arrival)
     if (isTimely) this.#arrive(arrival)
     else this.#correct(arrival, event)
     return true
-  }
-
-  #read(event: Event, taken: readonly SourcePlan<Windows>[]): Arrival {
-    const { leaderMs } = this.#progress
-    this.recentPanes.add(event.time)
-    this.uncounted.taken(leaderMs)
-    const labels = this.#labelSets.of(this.#sources.labelsOf(taken))
-    const samples = this.#noSamples.slice()
-    for (const source of taken) {
-      for (const sample of source.samples) {
-        const value = this.#sources.sampleOf(sample)
-        if (value === null || sample.targets.length === 0) continue
-        samples[sample.slot] = value
-        if (!Number.isNaN(value)) continue
-        this.uncounted.note(event, 'not_a_number', notNumberMessage(sample.metric))
-      }
-    }
-    const arrival = new Arrival(event, labels, samples, leaderMs)
-    arrival.parsed = event
-    return arrival
-  }
-
-  #count(arrival: Arrival, event: Event): void {
-    const { labels, values, time, samples } = arrival
-    const { watermark } = this.clock
-    for (const { slot, targets } of this.#sources.samples) {
-      const value = samples[slot] as number
-      if (Number.isNaN(value)) continue
-      for (const windows of targets) {
-        const outcome = windows.accepts(time, watermark) ? windows.add(labels, time, value) : 'late'
-        if (outcome === 'counted' || outcome === 'ignored' || !windows.selects(values)) continue
-        const subject = `query ${windows.named.name}`
-        if (outcome === 'late') {
-          this.late.note(windows.named, event, watermark)
-          this.uncounted.note(event, 'late', lateMessage(subject, time, watermark))
-        } else {
-          const detail = outcome === 'budget' ? this.memory.refusal : domainMessage(windows.bound)
-          this.uncounted.refuse(event, { subject, cause: outcome }, detail)
-        }
-        this.#drop(arrival, windows)
-      }
-    }
-  }
-
-  /** A condition is not evaluated for an event that its windows lack. */
-  #drop(arrival: Arrival, windows: Windows): void {
-    arrival.dropped = [...(arrival.dropped ?? []), windows.position]
-    for (const { evaluator } of this.#rules) {
-      if (evaluator.windows.includes(windows)) arrival.mark(evaluator.position, flag.denied)
-    }
   }
 
   /** Refuses at arrival, so that the answer to the request can say so. */
@@ -362,34 +318,54 @@ export class OrderedPipeline implements Pipeline {
   }
 
   #arrive(arrival: Arrival): void {
+    if (arrival.time < this.#passed) denyForgotten(this.#rules, arrival, this.#passed)
     this.#reservations.claim(arrival)
     this.#charge(arrival)
     for (const rule of this.#rules) rule.arrive?.(arrival)
-    arrival.parsed = null
-    this.#buffer.add(arrival, this.#progress.sawDisorder ? 'object' : 'packed')
-    // A full buffer shortens `lateness`. Events that then arrive behind the watermark still count, within `correction`.
-    while (this.#buffer.bytes > this.memory.bufferBytesMax) {
-      this.clock.force((this.#buffer.first as Arrival).time)
-      this.#settle(this.clock.watermark)
+    this.#arriving.push(arrival)
+    if (this.#fleet === null) this.#endArrivals()
+  }
+
+  #endArrivals(): void {
+    if (this.#arriving.length === 0) return
+    for (const rule of this.#rules) rule.endArrivals?.()
+    for (const arrival of this.#arriving) {
+      arrival.parsed = null
+      this.#buffer.add(arrival, this.#progress.sawDisorder ? 'object' : 'packed')
     }
+    this.#arriving.length = 0
+    while (this.#buffer.bytes > this.memory.bufferBytesMax) this.#makeRoom()
+  }
+
+  /** A full buffer shortens `lateness`: events that then arrive behind the watermark still count, within `correction`. It does
+   *  not end the wait for a sender, whose lanes would look silent. */
+  #makeRoom(): void {
+    const first = this.#buffer.first as Arrival
+    if (this.#fleet?.isHeld === true) {
+      this.#following = this.#rules
+      this.#settleInstant(first, { isEarly: true })
+      return
+    }
+    this.clock.force(first.time)
+    this.#settle(this.clock.watermark, { endsInstant: true })
   }
 
   #charge(arrival: Arrival): void {
     this.memory.bytes += arrival.bytes
     this.#reservations.charge(arrival)
-    if (this.#progress.sawDisorder) this.#toWindows(arrival, 'wait')
+    if (this.#progress.sawDisorder) this.#sampler.forward(arrival, 'wait')
   }
 
   /** Only an event that is out of order asks for the latest event of a lane, so lanes do not track it before the first. */
   #noteDisorder(): void {
     this.#progress.sawDisorder = true
-    for (const arrival of this.#buffer.all) this.#toWindows(arrival, 'wait')
+    for (const arrival of this.#buffer.all) this.#sampler.forward(arrival, 'wait')
   }
 
   #correct(arrival: Arrival, event: Event): void {
     const { watermark } = this.clock
     this.#staleBelow = arrival.sequence
-    this.#toWindows(arrival, 'settleLate')
+    this.#sampler.forward(arrival, 'settleLate')
     for (const rule of this.#rules) {
       const { evaluator } = rule
       const isOver = evaluator.windows.some((each) => !each.accepts(arrival.time, watermark))
@@ -397,25 +373,15 @@ export class OrderedPipeline implements Pipeline {
       if (!isOver && rule.correct(arrival)) continue
       const { name } = evaluator.rule
       this.late.noteRule(name, event, watermark)
-      this.uncounted.note(event, 'late', lateMessage(`rule ${name}`, event.time, watermark))
+      const message = lateMessage(`rule ${name}`, event.time, watermark, this.bundle.dialect)
+      this.uncounted.note(event, 'late', message)
+      if (this.#fleet) this.uncounted.remember(event, { subject: `rule ${name}`, cause: 'late' })
     }
   }
 
-  #toWindows(arrival: Arrival, step: 'wait' | 'settle' | 'settleLate'): void {
-    const { samples, dropped } = arrival
-    for (const { slot, targets } of this.#sources.samples) {
-      const value = samples[slot] as number
-      if (Number.isNaN(value)) continue
-      for (const windows of targets) {
-        if (dropped?.includes(windows.position) === true) continue
-        if (step === 'wait') windows.noteWaiting(arrival)
-        else windows.settle(arrival, value, step)
-      }
-    }
-  }
-
-  /** Settles the events up to a watermark, and runs the timers before it. Of the same millisecond, events come first. */
-  #settle(watermark: number): void {
+  /** Settles the events up to a watermark, and runs the timers before it. Of the same millisecond, events come first.
+   *  @param endsInstant whether no further event with the time of the watermark is waited for. */
+  #settle(watermark: number, { endsInstant = this.#fleet === null } = {}): void {
     if (this.#isReset && watermark > -Infinity) {
       for (const rule of this.#rules) rule.rewind(this.clock.reached)
       this.#isReset = false
@@ -425,11 +391,13 @@ export class OrderedPipeline implements Pipeline {
       const arrival = this.#buffer.first
       const timer = this.#timers.first
       const time = arrival?.time ?? Infinity
+      const isDue = time < watermark || (endsInstant && time === watermark)
       if (timer !== undefined && timer.due < Math.min(time, watermark)) timer.table.expire(timer)
-      else if (arrival !== undefined && time <= watermark) this.#settleEvent(arrival)
+      else if (arrival !== undefined && isDue) this.#settleInstant(arrival)
       else break
     }
     this.#settledTo = watermark
+    if (this.#fleet !== null) this.#passed = Math.max(this.#passed, watermark)
     for (const windows of this.#windows) windows.sweep(this.clock.confirmed)
   }
 
@@ -437,30 +405,33 @@ export class OrderedPipeline implements Pipeline {
   #settleWaiting(): void {
     this.#following = this.#rules
     for (let first = this.#buffer.first; first !== undefined; first = this.#buffer.first) {
-      this.#settleEvent(first)
+      this.#settleInstant(first)
     }
+  }
+
+  /** Settles the first waiting event, and with the flag `fleet` all that have its time.
+   *  @param isEarly whether the watermark has yet to reach them, so that only the timers of their own lanes may run. */
+  #settleInstant(first: Arrival, { isEarly = false } = {}): void {
+    let arrival: Arrival | undefined = first
+    do {
+      if (isEarly) expireLanes(this.#rules, arrival)
+      this.#settleEvent(arrival)
+      if (this.#fleet === null) return
+      arrival = this.#buffer.first
+    } while (arrival?.time === first.time)
+    for (const rule of this.#following) rule.endInstant?.()
   }
 
   #settleEvent(arrival: Arrival): void {
     this.#buffer.shift(arrival)
     this.memory.bytes -= arrival.bytes
     this.#reservations.release(arrival)
-    this.#toWindows(arrival, 'settle')
+    this.#sampler.forward(arrival, 'settle')
     const isStale = arrival.sequence < this.#staleBelow
     if (!arrival.isInOrder) this.#staleBelow = Math.max(this.#staleBelow, arrival.sequence)
     const isDecided = arrival.isPlain && !isStale
     for (const rule of isDecided ? this.#following : this.#rules) rule.settle(arrival, isStale)
   }
-}
-
-const noValues: readonly string[] = []
-
-/** An event without a time is dated by the largest leader time in the log, which a clock that was once ahead keeps in the future.
- *  Here it gets the time of its own entry. */
-export function restamped(event: Event, { leaderMs, stampMs }: EntryTime): Event {
-  if (stampMs === leaderMs || event.time !== leaderMs) return event
-  const hasTime = (fieldsOf(event.headers as object)['time'] ?? null) !== null
-  return hasTime ? event : { ...event, time: stampMs }
 }
 
 interface OrderedState {
@@ -474,4 +445,5 @@ interface OrderedState {
   readonly windows: readonly unknown[]
   readonly rules: readonly (readonly unknown[])[]
   readonly waiting: readonly SavedArrival[]
+  readonly fleet?: FleetState & { passed: number | null; health: readonly HealthState[] }
 }

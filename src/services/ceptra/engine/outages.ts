@@ -26,6 +26,13 @@ const gapsMax = 32
 export class Outages {
   state: OutagesState = { stampMs: null, open: null, gaps: [] }
 
+  readonly #onOutage: (durationMs: number) => void
+
+  /** @param onOutage is called when the partition is at work again. */
+  constructor(onOutage: (durationMs: number) => void) {
+    this.#onOutage = onOutage
+  }
+
   /** Notes a tick. @param nowMs the event time that the bundle had reached before it. */
   tick(stampMs: number, { elapsedMs, isLast }: Tick, nowMs: number): void {
     // A tick without elapsed time is of a new leader, or of a partition that takes no events.
@@ -46,6 +53,7 @@ export class Outages {
     const fromMs = this.#pastGaps(nowMs)
     const { start, end } = state.open ?? { start: fromMs, end: fromMs }
     state.open = { start, end: end + durationMs }
+    this.#onOutage(durationMs)
   }
 
   /** Notes an event before the clock sees it. */
@@ -62,6 +70,17 @@ export class Outages {
     const gap = { start: fromMs, end: Math.min(timeMs, fromMs + end - start) }
     if (gap.end - gap.start >= end - start - marginMs) {
       state.gaps = [...state.gaps.slice(1 - gapsMax), gap]
+    }
+  }
+
+  /** Notes an event that came while the watermark waits for backlogs. One that is dated within the last gap shows that it is none. */
+  observeBacklog(timeMs: number): void {
+    const { state } = this
+    const gap = state.gaps.at(-1)
+    if (gap === undefined) return
+    const marginMs = Math.min((gap.end - gap.start) / 4, 2 * outageMsMin)
+    if (timeMs > gap.start + marginMs && timeMs < gap.end - marginMs) {
+      state.gaps = state.gaps.slice(0, -1)
     }
   }
 

@@ -3,6 +3,7 @@ import { bundleId } from '../language/bundle.js'
 import type { Bundle } from '../language/bundle.js'
 import type { ClockState } from './clock.js'
 import { unsetClock } from './clock.js'
+import { describe } from './describe.js'
 import type { Entry } from './entries.js'
 import { derivedId } from './hash.js'
 import type { Stall } from './horizon.js'
@@ -285,6 +286,10 @@ export class Partition {
     const late = new Set(
       uncounted.flatMap(({ reason, offset }) => (reason === 'late' ? offset : [])),
     )
+    // A sender that is behind the others is not late if the bundles wait for it.
+    const isPerSender =
+      this.active.size > 0 && [...this.active.values()].every(({ version }) => version.fleet)
+    if (isPerSender && late.size === 0) this.latenessMs = 0
     this.intake.dedup.expire(this.intake.leaderMs, this.horizon)
     const said = { derived: this.#derived, fired: this.#fired }
     return { accepted: events.length, duplicates, refused, late: [...late], uncounted, ...said }
@@ -410,42 +415,3 @@ export function assertNewer({ name, version }: Bundle, inForce: number): void {
 /** An alert whose `labels` change is another alert to its receivers. */
 const alertKey = ({ rule, lane, labels }: Firing): string =>
   `${rule.name}\0${lane}\0${JSON.stringify(labels ?? {})}`
-
-/** The CloudEvent of a firing, with what explains it. */
-export function describe(
-  partition: string,
-  { name, version, labels: names }: Bundle,
-  firing: Firing,
-): Omit<Derived, 'sequence'> {
-  const { rule, status, id, time, windowEnd, values, at, since, readings, index, offset } = firing
-  const { annotations, basis } = firing
-  const lane = rule.by.map((label) => [label, values[names.indexOf(label)] ?? ''] as const)
-  const labels = { ...Object.fromEntries(lane), ...firing.labels }
-  const data = annotations === undefined ? firing.data : { ...firing.data, labels, annotations }
-  return {
-    bundle: name,
-    channel: rule.channel,
-    event: {
-      specversion: '1.0',
-      id,
-      source: `/ceptra/${partition}/${name}`,
-      type: `ceptra.${rule.name}`,
-      time: new Date(time).toISOString(),
-      datacontenttype: 'application/json',
-      ...rule.attributes,
-      rule: rule.name,
-      defversion: version,
-      status,
-      windowend: windowEnd,
-      data,
-    },
-    labels,
-    ...(annotations && { annotations }),
-    ...(basis && { basis }),
-    at,
-    since,
-    readings,
-    index,
-    offset,
-  }
-}

@@ -1,8 +1,10 @@
 import type { Bundle } from '../language/bundle.js'
 import type { Rule } from '../language/rules.js'
+import type { BundleHealth } from './bundle-health.js'
 import type { BundleClock } from './clock.js'
 import type { Tick } from './entries.js'
 import type { Event } from './event.js'
+import type { SenderStatus } from './fleet-clock.js'
 import type { LabelValues } from './lanes.js'
 import type { LateSamples } from './late-samples.js'
 import type { RecentPanes } from './recent-panes.js'
@@ -44,6 +46,8 @@ export interface Basis {
   readonly pendingSince?: number
   /** Of a sequence: the event of each step. */
   readonly steps?: readonly Position[]
+  /** Whether the version has the flag `fleet`. */
+  readonly fleet?: true
 }
 
 /** An alert begins or resolves. */
@@ -76,6 +80,10 @@ export interface Pipeline {
   readonly uncounted: Uncounted
   readonly counts: PipelineCounts
   readonly recentPanes: RecentPanes
+  /** Legacy versions have none. */
+  readonly health?: BundleHealth
+  /** Only versions with the flag `fleet` know their senders. */
+  readonly senders?: SenderStatus | undefined
   /** What it is charged to the partition's budget. */
   readonly memory: { readonly bytes: number }
   /** Whether time alone may change its alerts, so that ticks are needed. */

@@ -1,3 +1,4 @@
+import type { Dialect } from '../language/dialect.js'
 import type { Query, RangeFunction } from '../language/promql.js'
 import { CounterSeries } from './counter.js'
 import type { PaneWindow } from './panes.js'
@@ -23,12 +24,16 @@ export interface OrderedSeries {
   load(state: never): void
 }
 
-export function makeSeries({ range }: Query, window: PaneWindow): OrderedSeries {
+export function makeSeries(
+  { range }: Query,
+  window: PaneWindow,
+  { fleet }: Dialect,
+): OrderedSeries {
   const { fn, quantile } = range
   if (fn === 'rate' || fn === 'increase') return new OrderedCounter(window, fn)
   if (fn === 'quantile_over_time') return new Twins(() => new QuantileSeries(window, quantile))
   if (fn === 'distinct_over_time') return new Twins(() => new DistinctSeries(window))
-  return new OrderedNumbers(window)
+  return fleet === true ? new FleetNumbers(window) : new OrderedNumbers(window)
 }
 
 /** Seven doubles, the spare room of their array, and their copy in a snapshot. */
@@ -42,6 +47,11 @@ class OrderedNumbers extends NumberSeries implements OrderedSeries {
 
   get bytes(): number {
     return seriesBytes + paneBytes * this.rowCount
+  }
+
+  /** The last pane that has a settled sample. */
+  protected get settledPane(): number {
+    return this.#head[0] ?? -Infinity
   }
 
   settle(pane: number, timeMs: number, value: number): void {
@@ -64,6 +74,13 @@ class OrderedNumbers extends NumberSeries implements OrderedSeries {
   override load([length = 0, ...numbers]: readonly number[]): void {
     this.#head = numbers.slice(0, length)
     super.load(numbers.slice(length))
+  }
+}
+
+/** When the watermark goes back for a sender, a series may be read before its last settled sample. Such a pane is complete. */
+class FleetNumbers extends OrderedNumbers {
+  override settledValue(endPane: number, fn: RangeFunction): number {
+    return endPane < this.settledPane ? this.value(endPane, fn) : super.settledValue(endPane, fn)
   }
 }
 

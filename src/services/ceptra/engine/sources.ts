@@ -1,25 +1,32 @@
 import type { Bundle } from '../language/bundle.js'
 import type { Expression } from '../language/cel.js'
 import { toPlain } from '../language/cel.js'
+import type { BundleHealth } from './bundle-health.js'
 import { derivedId } from './hash.js'
+import type { Health } from './health.js'
 import type { LabelValues } from './lanes.js'
 import type { PipelineCounts } from './pipeline.js'
 import type { Judgement } from './scope.js'
 import { variablesOf } from './scope.js'
 
+/** An expression of a source, with the health that follows its evaluations. */
+interface Watched {
+  readonly expression: Expression
+  readonly health: Health | undefined
+}
+
 /** A source with everything looked up that is the same for each event. */
 export interface SourcePlan<Target> {
-  readonly when: Expression | null
+  readonly when: Watched | null
   /** Its expressions for the labels of the bundle, in their order. */
-  readonly labels: readonly (Expression | undefined)[]
+  readonly labels: readonly (Watched | undefined)[]
   readonly samples: readonly SamplePlan<Target>[]
 }
 
-export interface SamplePlan<Target> {
+export interface SamplePlan<Target> extends Watched {
   /** Its position among the samples of all sources. */
   readonly slot: number
   readonly metric: string
-  readonly expression: Expression
   /** Where samples of the metric go. */
   readonly targets: readonly Target[]
 }
@@ -30,6 +37,7 @@ interface SourcePorts<Target> {
   readonly targetsOf: (metric: string) => readonly Target[]
   /** Whether long label values are shortened. */
   readonly bounded: boolean
+  readonly health?: BundleHealth
 }
 
 /** Evaluates the sources of a bundle for the current event of a judgement. */
@@ -41,15 +49,23 @@ export class Sources<Target> {
   readonly #counts: PipelineCounts
   readonly #bounded: boolean
 
-  constructor(bundle: Bundle, { judgement, counts, targetsOf, bounded }: SourcePorts<Target>) {
+  constructor(bundle: Bundle, ports: SourcePorts<Target>) {
+    const { judgement, counts, targetsOf, bounded, health } = ports
+    const watched = (expression: Expression): Watched => ({
+      expression,
+      health: health?.ofSource(expression),
+    })
     let slot = 0
     this.#plans = bundle.sources.map(({ when, labels, samples }) => ({
-      when,
-      labels: bundle.labels.map((label) => labels.find(({ name }) => name === label)?.expression),
+      when: when && watched(when),
+      labels: bundle.labels.map((label) => {
+        const named = labels.find(({ name }) => name === label)
+        return named && watched(named.expression)
+      }),
       samples: samples.map(({ name: metric, expression }) => ({
+        ...watched(expression),
         slot: slot++,
         metric,
-        expression,
         targets: targetsOf(metric),
       })),
     }))
@@ -80,8 +96,8 @@ export class Sources<Target> {
   }
 
   /** A number is a sample and true is 1. @returns null for false, null and a missing field; NaN for any other value. */
-  sampleOf({ expression }: SamplePlan<Target>): number | null {
-    const value = this.#evaluate(expression)
+  sampleOf(sample: SamplePlan<Target>): number | null {
+    const value = this.#evaluate(sample)
     if (typeof value === 'number') return Math.abs(value) <= sampleMax ? value + 0 : Number.NaN
     if (value === true) return 1
     if (typeof value === 'bigint') return Number(value)
@@ -90,17 +106,18 @@ export class Sources<Target> {
 
   #labelOf(sources: readonly SourcePlan<Target>[], position: number): string {
     for (const { labels } of sources) {
-      const expression = labels[position]
-      const value = expression === undefined ? undefined : this.#evaluate(expression)
+      const label = labels[position]
+      const value = label === undefined ? undefined : this.#evaluate(label)
       if (value === undefined || value === null) continue
       return this.#bounded ? shortened(asLabel(value)) : asLabel(value)
     }
     return ''
   }
 
-  #evaluate(expression: Expression): unknown {
+  #evaluate({ expression, health }: Watched): unknown {
     const value = expression.attempt(this.#variables)
     if (value === undefined) this.#counts.errors++
+    health?.note(expression, this.#variables, value)
     return value
   }
 }

@@ -1,3 +1,5 @@
+import type { Dialect } from '../language/dialect.js'
+
 /** Why an accepted event did not count for a query or a rule. */
 export const uncountedReasons = ['late', 'no_room', 'not_a_number'] as const
 export type UncountedReason = (typeof uncountedReasons)[number]
@@ -17,14 +19,14 @@ export interface Position {
   readonly offset: number
 }
 
-/** Consecutive events of one entry for which a query or a rule had no room. `to` is behind the last. */
+/** Consecutive events of one entry for which a query or a rule had no room, or that were late. `to` is behind the last. */
 export interface RefusedRun {
   readonly index: number
   readonly from: number
   to: number
   /** Such as `query n` or `rule silent`. */
   readonly subject: string
-  readonly cause: 'budget' | 'lane_domains'
+  readonly cause: 'budget' | 'lane_domains' | 'late'
 }
 
 /** The events that were dropped as late among the last ones of a bundle. */
@@ -42,7 +44,7 @@ const recentMax = 32
 export class Uncounted {
   readonly #bundle: string
   counts: Record<UncountedReason, number> = { late: 0, no_room: 0, not_a_number: 0 }
-  /** Reading the log again cannot tell where memory ran out, so `why` looks it up here. */
+  /** Reading the log again cannot tell where memory ran out or which sender held the watermark, so `why` looks it up here. */
   runs: RefusedRun[] = []
   readonly #notes: (UncountedEvent & Position)[] = []
   /** A bit for each of the last events, set for a late one. It is only reported, and not replicated. */
@@ -88,8 +90,12 @@ export class Uncounted {
 
   /** Notes that a query or a rule had no room for an event. */
   refuse(event: Position, what: Pick<RefusedRun, 'subject' | 'cause'>, detail: string): void {
-    const { index, offset } = event
     this.note(event, 'no_room', `${what.subject}: ${detail}`)
+    this.remember(event, what)
+  }
+
+  /** Keeps for `why` that a query or a rule did not count an event. */
+  remember({ index, offset }: Position, what: Pick<RefusedRun, 'subject' | 'cause'>): void {
     const run = this.runs
       .slice(-32)
       .find((each) => each.index === index && each.to === offset && each.subject === what.subject)
@@ -108,8 +114,22 @@ export class Uncounted {
   }
 }
 
-export const lateMessage = (subject: string, timeMs: number, watermark: number): string =>
-  `${subject}: the event is ${(watermark - timeMs) / 1_000} s behind the watermark; raise time.lateness, or check the sender's clock`
+export function lateMessage(
+  subject: string,
+  timeMs: number,
+  watermark: number,
+  dialect?: Dialect,
+): string {
+  const remedy =
+    dialect?.fleet === true
+      ? "raise time.lateness, tell senders apart by source or time.sender, or check the sender's clock"
+      : "raise time.lateness, or check the sender's clock"
+  const distance = watermark > timeMs ? `${(watermark - timeMs) / 1_000} s ` : ''
+  return `${subject}: the event is ${distance}behind the watermark; ${remedy}`
+}
+
+export const overtakenMessage = (rule: string): string =>
+  `rule ${rule}: its lane had already been evaluated past the event; raise time.lateness if the sender is out of order, or time.idle if it pauses`
 
 export const notNumberMessage = (metric: string): string =>
   `sample ${metric}: the value is not a number within ±1e290; convert text with double()`

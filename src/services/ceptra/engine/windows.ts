@@ -1,4 +1,5 @@
 import type { Bundle } from '../language/bundle.js'
+import type { Dialect } from '../language/dialect.js'
 import type { NamedQuery } from '../language/rules.js'
 import type { Query } from '../language/promql.js'
 import { AggregateTree } from './aggregate.js'
@@ -56,6 +57,7 @@ export class Windows extends LaneLayout {
   hasNegative = false
   readonly #offsetMs: number
   readonly #memory: Account
+  readonly #dialect: Dialect
   readonly #lanes = new Map<string, Lane>()
   #seriesCount = 0
   #foundFor: LabelValues | null = null
@@ -67,6 +69,7 @@ export class Windows extends LaneLayout {
     this.named = named
     this.position = ports.position
     this.#memory = ports.memory
+    this.#dialect = bundle.dialect
     this.#offsetMs = named.query.range.offsetMs
     this.bound = this.seriesLabels.reduce(
       (product, label) => product * (bundle.laneDomains.get(label) ?? Infinity),
@@ -132,7 +135,7 @@ export class Windows extends LaneLayout {
     const before = series.bytes
     const pane = paneOf(time, this.window.paneMs)
     const sample = this.#sample(values, value)
-    if (how === 'settle') series.settle(pane, time, sample)
+    if (how === 'settle' && this.#dialect.fleet !== true) series.settle(pane, time, sample)
     else series.settleLate(pane, time, sample)
     this.#memory.bytes += series.bytes - before
     if (lane.group !== null) for (const { tree } of lane.group.trees) tree.touch(position)
@@ -150,6 +153,12 @@ export class Windows extends LaneLayout {
         : this.#aggregate(lane, lane.group, { query, view, endPane, values })
     if (Number.isNaN(value)) return undefined
     return query.aggregation === 'count' && lane.group === null ? 1 : value
+  }
+
+  /** Whether a lane has a sample in a pane after that of a time. */
+  hasSampleAfter(values: LabelValues, timeMs: number): boolean {
+    const pane = paneOf(timeMs + this.#offsetMs, this.window.paneMs)
+    return this.#find(values)?.series.some((series) => series.paneAfter(pane) < Infinity) === true
   }
 
   /** The end of the first pane in which a sample of that time enters or leaves the window, other than by arriving. */
@@ -215,7 +224,7 @@ export class Windows extends LaneLayout {
   }
 
   #make(): OrderedSeries {
-    return makeSeries(this.named.query, this.window)
+    return makeSeries(this.named.query, this.window, this.#dialect)
   }
 
   #sample(values: LabelValues, value: number): number {

@@ -1,11 +1,11 @@
+import { describe } from '../engine/describe.js'
 import type { WireEntry } from '../engine/entries.js'
 import { decodeEntry } from '../engine/entries.js'
 import type { Version as Definition } from '../engine/installed.js'
-import { followClock, pipelineOf } from '../engine/installed.js'
+import { currentFlags, followClock, pipelineOf } from '../engine/installed.js'
 import { ownBudget } from '../engine/memory.js'
 import { OrderedPipeline } from '../engine/ordered-pipeline.js'
 import type { DerivedEvent } from '../engine/outbox.js'
-import { describe } from '../engine/partition.js'
 import type { Firing, Pipeline } from '../engine/pipeline.js'
 import type { Omitted } from '../engine/rereading.js'
 import { Rereader } from '../engine/rereading.js'
@@ -92,7 +92,7 @@ export class Comparison {
   ) {
     this.#reader = new Rereader(omitted)
     this.#old = before === null ? null : new Version(partition, before, limitBytes)
-    this.#new = new Version(partition, { text: after, bounded: true, ordered: true }, limitBytes)
+    this.#new = new Version(partition, { text: after, ...currentFlags }, limitBytes)
   }
 
   get #pipelines(): Pipeline[] {

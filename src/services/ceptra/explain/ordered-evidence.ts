@@ -3,11 +3,11 @@ import { EventClock, unsetClock } from '../engine/clock.js'
 import type { Entry, WireEntry } from '../engine/entries.js'
 import { decodeEntry, resetsClock, tickOf } from '../engine/entries.js'
 import type { Event } from '../engine/event.js'
+import { restamped } from '../engine/event.js'
 import { compileVersion } from '../engine/installed.js'
 import { LabelSet } from '../engine/label-sets.js'
 import type { LabelValues } from '../engine/lanes.js'
 import { Account, ownBudget } from '../engine/memory.js'
-import { restamped } from '../engine/ordered-pipeline.js'
 import { paneOf } from '../engine/panes.js'
 import { readingsOf } from '../engine/payload.js'
 import type { QueryReader } from '../engine/query-reader.js'
@@ -16,7 +16,12 @@ import { Rereader } from '../engine/rereading.js'
 import { Judgement, ruleWindowOf, variablesOf } from '../engine/scope.js'
 import { Sources } from '../engine/sources.js'
 import type { Position, RefusedRun } from '../engine/uncounted.js'
-import { domainMessage, lateMessage, notNumberMessage } from '../engine/uncounted.js'
+import {
+  domainMessage,
+  lateMessage,
+  notNumberMessage,
+  overtakenMessage,
+} from '../engine/uncounted.js'
 import type { Windows } from '../engine/windows.js'
 import type { Bundle } from '../language/bundle.js'
 import { toPlain } from '../language/cel.js'
@@ -94,9 +99,19 @@ export class OrderedEvidence {
     for (const event of events) {
       if (this.#isComplete || (basis !== undefined && order(event, basis.until) > 0)) return
       this.#apply(restamped(event, { leaderMs: this.#reader.leaderMs, stampMs: entry.leaderMs }))
-      const isPast = order(event, this.#target) >= 0 && this.#clock.watermark >= this.#at
+      const isPast = order(event, this.#target) >= 0 && this.#clock.watermark >= this.#completeAt
       this.#isComplete = basis === undefined && isPast
     }
+  }
+
+  /** This clock follows the most advanced sender, and others may be `lag` behind it. */
+  get #completeAt(): number {
+    return this.#at + (this.#isFleet ? this.#bundle.time.lagMs : 0)
+  }
+
+  /** The watermark of such a version cannot be computed from a part of the log, so the question lists its late events. */
+  get #isFleet(): boolean {
+    return this.#bundle.dialect.fleet === true
   }
 
   #enter(event: Event, values: LabelValues, at = event.time): void {
@@ -137,7 +152,9 @@ export class OrderedEvidence {
     const age = paneOf(this.#at, paneMs) - paneOf(event.time + offsetMs, paneMs)
     if (age < 0 || age >= count || !windows.selects(values)) return false
     if (windows.keyOf(values) !== windows.keyOf(target.values)) return false
-    const cut = this.#question.basis?.cut ?? 'event'
+    const { forMs, condition } = this.#rule
+    const seesInstants = forMs !== null || !(condition.isMonotonic || condition.readsEvent)
+    const cut = this.#question.basis?.cut ?? (this.#isFleet && seesInstants ? 'time' : 'event')
     if (cut === 'pane' || offsetMs > 0 || event.time < this.#at) return true
     return event.time === this.#at && (cut === 'time' || order(event, target) <= 0)
   }
@@ -146,11 +163,14 @@ export class OrderedEvidence {
     const { watermark } = this.#clock
     const subject = `query ${windows.named.name}`
     const isTarget = order(event, this.#target) === 0
-    if (!windows.accepts(event.time, watermark)) {
-      if (isTarget) this.#report('late', lateMessage(subject, event.time, watermark))
-      return false
+    const refusal = this.#refusalOf(event, subject)
+    const isLate = this.#isFleet
+      ? refusal?.cause === 'late'
+      : !windows.accepts(event.time, watermark)
+    if (isLate && isTarget) {
+      this.#report('late', lateMessage(subject, event.time, watermark, this.#bundle.dialect))
     }
-    return this.#refusalOf(event, subject) === undefined
+    return !isLate && refusal === undefined
   }
 
   #refusalOf({ index, offset }: Position, subject: string): RefusedRun | undefined {
@@ -164,7 +184,10 @@ export class OrderedEvidence {
     this.#isTaken = true
     const { name, unless, sequence, absentMs, queries } = this.#rule
     const { watermark } = this.#clock
-    if (event.time + ((unless ?? sequence)?.withinMs ?? absentMs ?? Infinity) < watermark) {
+    const endMs = event.time + ((unless ?? sequence)?.withinMs ?? absentMs ?? Infinity)
+    if (this.#refusalOf(event, `rule ${name}`)?.cause === 'late') {
+      this.#report('late', overtakenMessage(name))
+    } else if (!this.#isFleet && endMs < watermark) {
       this.#report('late', lateMessage(`rule ${name}`, event.time, watermark))
     }
     const limits = readersOf(this.#bundle, new Account(ownBudget()), this.#clock)
@@ -173,7 +196,7 @@ export class OrderedEvidence {
     for (const [subject, bound] of [...subjects, [`rule ${name}`, 0] as const]) {
       const cause = this.#refusalOf(event, subject)?.cause
       const detail = cause === 'budget' ? 'state_bytes_max was used up' : domainMessage(bound)
-      if (cause !== undefined) this.#report('no_room', `${subject}: ${detail}`)
+      if (cause !== undefined && cause !== 'late') this.#report('no_room', `${subject}: ${detail}`)
     }
   }
 
@@ -257,11 +280,15 @@ export class OrderedEvidence {
     if (unless !== null) {
       return `no event with \`${unless.when.source}\` followed within ${unless.withinMs / 1_000} s`
     }
-    if (sequence !== null) return `all steps matched within ${sequence.withinMs / 1_000} s`
+    if (sequence !== null) {
+      const isAwaited = (sequence.pattern?.forbiddenAfter.length ?? 0) > 0
+      return `all steps matched${isAwaited ? ', and no forbidden event followed,' : ''} within ${sequence.withinMs / 1_000} s`
+    }
     if (basis.pendingSince !== undefined) {
       return `the condition held from ${iso(basis.pendingSince)} to ${iso(this.#at)}`
     }
-    return basis.cut === 'time' ? `the window changed without an event at ${iso(this.#at)}` : null
+    const isByTime = basis.cut === 'time' && this.#at !== this.#event.time
+    return isByTime ? `the window changed without an event at ${iso(this.#at)}` : null
   }
 }
 

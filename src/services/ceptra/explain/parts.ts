@@ -12,6 +12,9 @@ export interface Part {
 /** The conditions that a rule joins with `&&`, each by itself: whoever asks why it did not fire sees which one was in the way. */
 export function partsOf({ expressions, when, sequence }: Rule, variables: object): Part[] {
   return (sequence?.steps.map(({ source }) => source) ?? conjuncts(when.source)).map((source) => {
+    if (sequence?.pattern && /\bsteps[.[]/.test(source)) {
+      return { expression: source, value: null, error: 'it depends on the earlier steps' }
+    }
     try {
       return { expression: source, value: toPlain(expressions.compile(source).evaluate(variables)) }
     } catch (error) {

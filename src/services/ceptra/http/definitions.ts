@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { removeBundle } from '../cluster/removal.js'
-import { budgetsOf, warningsOf } from '../engine/budget.js'
+import { budgetsOf } from '../engine/budget.js'
 import { CeptraError, messageOf } from '../errors.js'
 import type { Bundle } from '../language/bundle.js'
 import { compileBundle } from '../language/bundle.js'
@@ -52,7 +52,7 @@ export function definitionRoutes(app: FastifyInstance, services: () => Services)
       version,
       rules: rules.length,
       queries: queries.length,
-      warnings: [...warningsOf(bundle), ...inlineSecretWarnings(bundle.text)],
+      warnings: [...services().versions.check(bundle), ...inlineSecretWarnings(bundle.text)],
       memory: budgetsOf(bundle),
     }
   })

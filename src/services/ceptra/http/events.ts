@@ -3,7 +3,7 @@ import type { AlertExplanation } from '../client.js'
 import { CeptraError } from '../errors.js'
 import type { Services } from '../node/services.js'
 import { stateOf } from '../node/state.js'
-import { explainDerived, explainEvent } from '../partition/explainer.js'
+import { explainDerived, explainEvent, healthOfRule } from '../partition/explainer.js'
 import type { PartitionService } from '../partition/partition-service.js'
 import { latestEvents } from '../partition/totals.js'
 import type { WithQuery } from './request.js'
@@ -35,10 +35,12 @@ export function eventRoutes(app: FastifyInstance, services: () => Services): voi
   )
 
   app.get<WithQuery>('/v1/why', observer, async ({ query: { rule, event } }) => {
-    if (typeof rule !== 'string' || typeof event !== 'string') {
+    if (typeof rule !== 'string' || Array.isArray(event)) {
       throw new CeptraError('ERR_PAYLOAD_INVALID', 'say which: /v1/why?rule=NAME&event=ID')
     }
-    return explainEvent(await services().partitions.forReading(), rule, event)
+    const all = await services().partitions.forReading()
+    const health = await healthOfRule(all, rule)
+    return event === undefined ? { health } : { ...(await explainEvent(all, rule, event)), health }
   })
 
   app.get('/v1/late', observer, async () => {

@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { logStartsOf } from '../cluster/versions.js'
 import type { EntryKind } from '../engine/entries.js'
+import { flagsOf, versionFlags } from '../engine/installed.js'
 import { CeptraError } from '../errors.js'
 import type { Services } from '../node/services.js'
 import { bodyOf, Fields, observer } from './request.js'
@@ -25,8 +26,7 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
         'discard',
         'text',
         'from',
-        'bounded',
-        'ordered',
+        ...versionFlags,
         'epoch',
         'routes',
         'patch',
@@ -41,13 +41,10 @@ export function peerRoutes(app: FastifyInstance, services: () => Services): void
 /** An entry that the engine cannot read would stop every replica. */
 function checked(kind: EntryKind, fields: Fields): object {
   if (kind === 'define') {
-    const bounded = fields.any('bounded') === true
-    const ordered = fields.any('ordered') === true
     return {
       text: fields.text('text') ?? '',
       from: fields.number('from'),
-      ...(bounded && { bounded }),
-      ...(ordered && { ordered }),
+      ...flagsOf((name) => fields.any(name) === true),
     }
   }
   // The engine checks a patch itself.

@@ -96,9 +96,11 @@ function memberOf({ op, args }: ASTNode): [string, string] | null {
 export const readsVariable = (node: ASTNode, names: readonly string[]): boolean =>
   [...nodes(node)].some(({ op, args }) => op === 'id' && names.includes(args))
 
-/** The keys that an expression reads as `labels.key` or `labels["key"]`. */
-export const labelsNamed = (node: ASTNode): string[] =>
-  [...nodes(node)].map(memberOf).flatMap((member) => (member?.[0] === 'labels' ? member[1] : []))
+/** The keys that an expression reads as `variable.key` or `variable["key"]`. */
+export const keysNamed = (node: ASTNode, variable: string): string[] =>
+  [...nodes(node)].map(memberOf).flatMap((member) => (member?.[0] === variable ? member[1] : []))
+
+export const labelsNamed = (node: ASTNode): string[] => keysNamed(node, 'labels')
 
 /** Those of a bundle's labels that an expression may read. */
 export function labelsRead(node: ASTNode, labels: readonly string[]): readonly string[] {

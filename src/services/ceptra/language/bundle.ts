@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
-import { compileAs, located, requireGate } from './compile.js'
+import { checkFleetOptions, compileAs, located, readLabel, requireGate } from './compile.js'
 import type { Dialect, NamedExpression } from './compile.js'
+import { currentDialect } from './dialect.js'
 import { Field } from './fields.js'
 import type { Expression } from './cel.js'
 import { Expressions } from './cel.js'
@@ -31,6 +32,8 @@ export interface Bundle {
   readonly text: string
   readonly dialect: Dialect
   readonly time: TimePolicy
+  /** The label whose value senders use as the partition key; null if the bundle does not say. */
+  readonly partitionKey: string | null
   /** The most values of a label in one partition. */
   readonly laneDomains: ReadonlyMap<string, number>
   /** All labels that sources declare, sorted. */
@@ -45,10 +48,12 @@ export interface Bundle {
 
 /** Compiles the YAML of a bundle.
  *  @throws BundleError whose message begins with the line. */
-export function compileBundle(text: string, dialect: Dialect = { legacy: false }): Bundle {
+export function compileBundle(text: string, dialect = currentDialect): Bundle {
   const root = Field.parse(text).allow(['bundle', 'workflow'])
   const head = root.get('bundle')
-  head.allow(['name', 'def_version', 'policy_version', 'lane_domains', 'time'])
+  head.allow(['name', 'def_version', 'policy_version', 'lane_domains', 'time', 'partition_key'])
+  checkFleetOptions(head, ['partition_key'], dialect)
+  const key = head.get('partition_key')
   const phases = root.get('workflow').allow(['name', 'phases']).get('phases').items()
   const warnings: string[] = []
   const ofType = (type: RegExp): Field[] => phases.filter((phase) => type.test(typeOf(phase)))
@@ -85,7 +90,8 @@ export function compileBundle(text: string, dialect: Dialect = { legacy: false }
     version: head.get('def_version').present ? head.get('def_version').count() : 1,
     text,
     dialect,
-    time: readTimePolicy(head.get('time'), dialect),
+    time: readTimePolicy(head.get('time'), { dialect, labels, queries, rules }),
+    partitionKey: key.present ? readLabel(key, labels) : null,
     laneDomains: readLaneDomains(head.get('lane_domains'), declared),
     labels: declared.labels,
     sources,

@@ -57,6 +57,13 @@ export class Expressions {
     for (const alias of aliases) this.#environment.registerVariable(alias, 'map<string, Metric>')
   }
 
+  /** The same language with the variable `steps`, for a sequence that names its steps. */
+  withSteps(): Expressions {
+    const expressions = new Expressions([...this.#aliases], this.#dialect)
+    expressions.#environment.registerVariable('steps', 'map<string, dyn>')
+    return expressions
+  }
+
   /** @throws ExpressionError naming what is wrong and where. */
   compile(source: string): Expression {
     try {

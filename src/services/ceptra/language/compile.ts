@@ -28,6 +28,29 @@ export function checkGated(map: Field, names: readonly string[], dialect: Dialec
   }
 }
 
+/** Refuses an option that is behind the gate `ceptra-fleets`. */
+export function requireFleetGate(field: Field, { fleet }: Dialect, option = field.name): void {
+  if (fleet === true) return
+  field.fail(
+    `${option} needs the feature gate ceptra-fleets: upgrade every node, then run \`clustor upgrade finalize\``,
+  )
+}
+
+/** Checks the options of a map that are behind the gate `ceptra-fleets`. */
+export function checkFleetOptions(map: Field, names: readonly string[], dialect: Dialect): void {
+  for (const [name, field] of map.entries()) {
+    if (!names.includes(name)) continue
+    if (!field.present) field.fail(`${name} has no value`)
+    requireFleetGate(field, dialect)
+  }
+}
+
+/** Reads the name of a label that a source declares. */
+export function readLabel(field: Field, labels: readonly string[]): string {
+  const label = field.text()
+  return labels.includes(label) ? label : field.fail(`no source declares the label ${label}`)
+}
+
 /** Compiles the expression in a field, so that an error names its line. */
 export function compileAs(expressions: Expressions, field: Field, type?: 'bool'): Expression {
   const expression = located(field, () => expressions.compile(field.text()))

@@ -2,6 +2,7 @@
 import type { ASTNode } from '@marcbachmann/cel-js'
 import { nodes } from './analysis.js'
 import type { Bundle } from './bundle.js'
+import type { Expression } from './cel.js'
 
 export interface PayloadField {
   readonly path: readonly string[]
@@ -22,10 +23,7 @@ export function payloadFields(bundles: readonly Bundle[]): PayloadField[] {
   )
   const numbers = keysOf([...samples, ...all.flatMap(numericOperands)])
   const labels = keysOf([...nodes(sources.map((source) => source.labels))])
-  const guarded = all.filter(
-    ({ op, args }) => op === 'call' && ['has', 'coalesce'].includes(args[0]),
-  )
-  const optional = keysOf([...nodes(guarded)])
+  const optional = keysOf([...nodes(all.filter(isGuard))])
   const paths = [...keysOf(all)].map((key) => JSON.parse(key) as string[] | null)
   return paths.flatMap((path) => {
     const key = JSON.stringify(path)
@@ -36,13 +34,39 @@ export function payloadFields(bundles: readonly Bundle[]): PayloadField[] {
   })
 }
 
+const requiredByExpression = new WeakMap<Expression, readonly string[][]>()
+
+/** The fields of events that an expression reads outside `has` and `coalesce`, each as a path that begins with its variable. */
+export function requiredPaths(expression: Expression): readonly (readonly string[])[] {
+  const known = requiredByExpression.get(expression)
+  if (known !== undefined) return known
+  const all = [...nodes(expression.ast)]
+  const guarded = new Set(nodes(all.filter(isGuard)))
+  const members = all.filter((node) => !guarded.has(node) && variablePathOf(node) !== null)
+  const inner = new Set(members.flatMap(({ args }) => [...nodes(args)]))
+  const paths = members
+    .filter((node) => !inner.has(node))
+    .map((node) => variablePathOf(node) ?? [])
+    .filter(([variable = '']) => ['payload', 'headers', 'steps'].includes(variable))
+  requiredByExpression.set(expression, paths)
+  return paths
+}
+
+const isGuard = ({ op, args }: ASTNode): boolean =>
+  op === 'call' && ['has', 'coalesce'].includes(args[0])
+
 /** `['a', 'b']` for `payload.a["b"]`; null for any other expression. */
-function pathOf({ op, args }: ASTNode): string[] | null {
-  if (op === 'id') return args === 'payload' ? [] : null
+function pathOf(node: ASTNode): string[] | null {
+  const path = variablePathOf(node)
+  return path?.[0] === 'payload' ? path.slice(1) : null
+}
+
+function variablePathOf({ op, args }: ASTNode): string[] | null {
+  if (op === 'id') return [args]
   if (op !== '.' && op !== '[]') return null
   const [target, key] = args
   const name = typeof key === 'string' ? key : key.op === 'value' ? key.args : null
-  const outer = pathOf(target)
+  const outer = variablePathOf(target)
   return outer === null || typeof name !== 'string' ? null : [...outer, name]
 }
 

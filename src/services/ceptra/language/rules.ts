@@ -1,12 +1,14 @@
 import { isMonotonic, labelsRead, readsVariable } from './analysis.js'
 import type { NamedExpression } from './compile.js'
-import { checkGated, compileAs } from './compile.js'
+import { checkGated, compileAs, readLabel } from './compile.js'
 import type { Expression } from './cel.js'
 import { Expressions } from './cel.js'
 import { library } from './cel-library.js'
 import type { Dialect } from './dialect.js'
 import type { Field } from './fields.js'
 import type { Query } from './promql.js'
+import type { Sequence } from './sequence.js'
+import { assertStepsKnown, hasNamedSteps, readSequence } from './sequence.js'
 import type { Template } from './template.js'
 import { readTemplates } from './template.js'
 
@@ -64,12 +66,6 @@ export interface Condition {
   readonly isMonotonic: boolean
 }
 
-/** Conditions that events of one lane must match in this order. */
-export interface Sequence {
-  readonly withinMs: number
-  readonly steps: readonly Expression[]
-}
-
 export const eventVariables = ['payload', 'headers', 'partition_key']
 const timeVariables = ['window_start_ns', 'window_end_ns', 'watermark_ns', 'processing_time_ns']
 
@@ -93,7 +89,7 @@ export function readRules(phase: Field, context: RuleContext): Rule[] {
   return options
     .get('rules')
     .items()
-    .map((rule) => readRule(rule, { ...context, bindings, expressions }))
+    .map((rule) => readRule(rule, toolsOf(rule, { ...context, bindings, expressions })))
 }
 
 type Bindings = Map<string, Map<string, number>>
@@ -138,7 +134,7 @@ function readRule(field: Field, tools: RuleTools): Rule {
   }
   const optional = (name: string): number | null =>
     field.get(name).present ? field.get(name).duration() : null
-  const sequence = readSequence(field.get('sequence'), compile)
+  const sequence = readSequence(field.get('sequence'), compile, tools.dialect)
   const absentMs = optional('absent')
   const isImplied = !field.get('when').present && (sequence !== null || absentMs !== null)
   const when = isImplied ? expressions.compile('true') : compile(field.get('when'), 'bool')
@@ -154,6 +150,12 @@ function readRule(field: Field, tools: RuleTools): Rule {
   const templates = readRuleTemplates(field, when, tools)
   assertLanesStayApart(field.get('labels'), templates.labels, by)
   for (const position of templates.queries) read.add(position)
+  if (hasNamedSteps(field.get('sequence'))) {
+    const parts = [...templates.labels, ...templates.annotations].flatMap((each) => each.parts)
+    for (const part of [...payload.map(({ expression }) => expression), ...parts]) {
+      if (typeof part !== 'string') assertStepsKnown(field, part, sequence?.pattern?.steps ?? [])
+    }
+  }
   return {
     name: field.get('name').text(),
     when,
@@ -183,7 +185,9 @@ function checkOptions(field: Field, dialect: Dialect): void {
   checkGated(field, gatedOptions, dialect)
   for (const [name, others] of conflicts) {
     const other = has(name) ? others.find(has) : undefined
-    if (other !== undefined) field.get(other).fail(`${name} cannot be combined with ${other}`)
+    if (other === undefined) continue
+    const remedy = name === 'sequence' && other === 'unless' ? '; add a step with not' : ''
+    field.get(other).fail(`${name} cannot be combined with ${other}${remedy}`)
   }
   if (!has('forget')) return
   const lasting = ['absent', 'for'].find(has)
@@ -193,21 +197,12 @@ function checkOptions(field: Field, dialect: Dialect): void {
   }
 }
 
-const stepsMax = 16
-
-function readSequence(
-  field: Field,
-  compile: (source: Field, type: 'bool') => Expression,
-): Sequence | null {
-  if (!field.present) return null
-  const steps = field.allow(['within', 'steps']).get('steps').items()
-  if (steps.length < 2 || steps.length > stepsMax) {
-    field.get('steps').fail(`steps must be a list of 2 to ${stepsMax} conditions`)
-  }
-  return {
-    withinMs: field.get('within').duration(),
-    steps: steps.map((step) => compile(step, 'bool')),
-  }
+/** Only a rule that names its steps has the variable `steps`. */
+function toolsOf(rule: Field, tools: RuleTools): RuleTools {
+  if (!hasNamedSteps(rule.get('sequence'))) return tools
+  if (tools.bindings.has('steps'))
+    rule.fail('steps is a variable of this rule: choose another alias')
+  return { ...tools, expressions: tools.expressions.withSteps() }
 }
 
 function analyze({ ast }: Expression, queries: number[], tools: RuleTools): Condition {
@@ -238,7 +233,7 @@ function readBy(
   const field = rule.get('by')
   const isLasting = rule.get('for').present && condition.queries.length > 0
   if (!field.present) return isLasting ? condition.labels : lanesOf(queries, tools)
-  const by = readLabels(field, tools.labels)
+  const by = field.items().map((item) => readLabel(item, tools.labels))
   const missing = condition.labels.filter((label) => isLasting && !by.includes(label))
   if (missing.length === 0) return by
   return field.fail(
@@ -297,13 +292,6 @@ function resolve(field: Field, { references, source }: Expression, bindings: Bin
         `${alias} has no query "${query}" (in ${source.trim()}); there are ${[...names.keys()].join(', ')}`,
       )
     )
-  })
-}
-
-function readLabels(field: Field, labels: readonly string[]): string[] {
-  return field.items().map((item) => {
-    const label = item.text()
-    return labels.includes(label) ? label : item.fail(`no source declares the label ${label}`)
   })
 }
 

@@ -13,7 +13,7 @@ import { Versions } from '../cluster/versions.js'
 import { startDeliveries } from '../delivery/deliveries.js'
 import { SecretFiles } from '../delivery/secret-files.js'
 import { CeptraError } from '../errors.js'
-import { boundedGate, lifecycleGate } from '../engine/installed.js'
+import { boundedGate, fleetGate, lifecycleGate } from '../engine/installed.js'
 import { routes } from '../http/routes.js'
 import { startDuties } from '../partition/duties.js'
 import { Partitions } from '../partition/partitions.js'
@@ -23,7 +23,7 @@ import { Background } from '../waiting.js'
 import { BootSettings } from './boot-settings.js'
 import { ConsolePage } from './console-page.js'
 import { Maintenance } from './maintenance.js'
-import { healthOf, readinessOf } from './readiness.js'
+import { healthOf } from './readiness.js'
 import type { Services } from './services.js'
 
 /** How to open a node of ceptra. */
@@ -68,7 +68,7 @@ export class Ceptra {
       retainLogMs: bootSettings.values.log_retention_ms,
       retainLogBytes: Math.floor(bootSettings.values.log_retention_bytes / partitionCount),
       ...options.node,
-      gates: [boundedGate, lifecycleGate],
+      gates: [boundedGate, lifecycleGate, fleetGate],
       machines: { ceptra: partitions.makeMachine },
       partitions: partitions.names,
       admin: { listen: adminBind, routes: [(app) => routes(services)(app as never)] },
@@ -133,7 +133,7 @@ export class Ceptra {
 
   #show(): void {
     const { node } = this.services
-    node.health.add('ceptra', () => healthOf(readinessOf(this.services)))
+    node.health.add('ceptra', () => healthOf(this.services))
     node.why.setCommands({ start: 'ceptra start' })
     const page = new ConsolePage(this.services)
     node.pages.add(

@@ -2,6 +2,7 @@ import type { Health } from 'clustor/admin'
 import type { Peers } from '../cluster/peers.js'
 import type { SettingValues } from '../engine/settings.js'
 import type { PartitionService } from '../partition/partition-service.js'
+import { failingRulesOf } from '../partition/rule-log.js'
 import type { Services } from './services.js'
 
 const applyLagMsMax = 2_000
@@ -11,6 +12,8 @@ const backlogMax = 1_000
 const clockSkewMsMax = 5_000
 /** Late events are reported for so long after the last event of their bundle. */
 const lateReportMs = 15 * 60_000
+/** More than the longest default of `time.idle`, so that a sender that has merely stopped is not reported. */
+const senderBehindMsMax = 120_000
 
 /** Why a node is not as ready as it should be. What stands in the way of requests to this very node makes it unready; what only its
  *  operator can mend, or another node suffers from, is told and takes no traffic away. */
@@ -56,6 +59,14 @@ export const reasonTable = {
   events_late: {
     blocks: false,
     help: 'most recent events of a bundle were too late to count; see `ceptra late`, and `ceptra reset-clock` if the watermark is ahead of the feed',
+  },
+  rule_failing: {
+    blocks: false,
+    help: 'a rule cannot be evaluated, so its alerts are missing; `ceptra status` names it and the cause',
+  },
+  sender_behind: {
+    blocks: false,
+    help: 'a sender is more than two minutes behind the others; `ceptra status` names it: check its clock and its backlog',
   },
   events_in_future: {
     blocks: false,
@@ -167,6 +178,12 @@ function judge({ status, view, lagMs, leads, refusals }: PartitionService, peers
     events_late: view.bundles.some(
       ({ mostlyLate, recent }) => mostlyLate && Date.now() - recent.atMs < lateReportMs,
     ),
+    rule_failing: failingRulesOf(view).size > 0,
+    sender_behind: view.bundles.some(
+      ({ senders }) =>
+        senders !== null &&
+        (senders.cutOff !== null || (senders.slowest?.behindMs ?? 0) > senderBehindMsMax),
+    ),
     events_in_future: refusals.isMostlyFuture,
     clock_skew: view.leaderMs - Date.now() > clockSkewMsMax,
     state_full: view.memory.isFull,
@@ -180,9 +197,15 @@ function judge({ status, view, lagMs, leads, refusals }: PartitionService, peers
 }
 
 /** The check that `/readyz` asks. */
-export function healthOf(readiness: Readiness): Health {
+export function healthOf(services: Services): Health {
+  const readiness = readinessOf(services)
+  const failing = new Map(services.partitions.open.flatMap(({ view }) => [...failingRulesOf(view)]))
   const { ready, reasons } = readiness
   const sentences = reasons.map((reason) => `${reason}: ${reasonTable[reason].help}`)
   const status = !ready ? 'unhealthy' : reasons.length > 0 ? 'degraded' : 'ok'
-  return { status, message: sentences.join('; '), fields: { ...readiness } }
+  return {
+    status,
+    message: [...sentences, ...failing.values()].join('; '),
+    fields: { ...readiness },
+  }
 }

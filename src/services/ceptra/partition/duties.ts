@@ -6,6 +6,7 @@ import type { SystemLog } from '../telemetry/system-log.js'
 import type { Background } from '../waiting.js'
 import type { PartitionService } from './partition-service.js'
 import type { Partitions } from './partitions.js'
+import { RuleLog } from './rule-log.js'
 import { Stopwatch } from './stopwatch.js'
 
 interface DutyPorts {
@@ -28,11 +29,13 @@ export function startDuties(name: string, ports: DutyPorts, background: Backgrou
   }
   const stopwatch = new Stopwatch()
   let wasWaiting = false
+  const ruleLog = new RuleLog(name, ports.systemLog)
   repeat('warmup', 100, (partition) => warmUp(partition, ports))
   repeat('settings', 1_000, (partition) => copySettings(partition, ports.partitions))
   repeat('duties', 1_000, async (partition) => {
     await partition.look()
     partition.rate.note(partition.view.taken, performance.now())
+    ruleLog.note(partition.view, performance.now())
     const elapsedMs = stopwatch.lap(partition, performance.now())
     const { waiting } = partition.view
     if (partition.leads && (waiting || wasWaiting)) {

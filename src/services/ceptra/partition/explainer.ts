@@ -1,6 +1,8 @@
+import type { RuleHealth } from '../engine/bundle-health.js'
 import type { WireEntry } from '../engine/entries.js'
 import { decodeEntry, splitEvents } from '../engine/entries.js'
 import { readEvent } from '../engine/event.js'
+import type { Version } from '../engine/installed.js'
 import type { Derived } from '../engine/outbox.js'
 import { CeptraError } from '../errors.js'
 import type { ComparisonResult } from '../explain/comparison.js'
@@ -16,6 +18,23 @@ export interface DerivedExplanation extends Explanation {
   readonly derived: Derived
   /** Whether the values computed again from the log are those that the alert was made with. */
   readonly confirmed: boolean
+}
+
+/** The health of a rule in force: the sums of all partitions, and the error of one where it fails. Legacy versions have none.
+ *  @throws ERR_BUNDLE_UNKNOWN */
+export async function healthOfRule(
+  partitions: readonly PartitionService[],
+  rule: string,
+): Promise<RuleHealth | null> {
+  await Promise.all(partitions.slice(0, 1).map((partition) => findRule(partition, rule)))
+  const all = partitions.flatMap(({ view }) => view.bundles.flatMap(({ health }) => health))
+  const parts = all.filter(({ name }) => name === rule)
+  const worst =
+    parts.find(({ isFailing }) => isFailing) ?? parts.find(({ failed }) => failed > 0) ?? parts[0]
+  if (worst === undefined) return null
+  const sum = (key: 'evaluated' | 'matched' | 'failed'): number =>
+    parts.reduce((total, part) => total + part[key], 0)
+  return { ...worst, evaluated: sum('evaluated'), matched: sum('matched'), failed: sum('failed') }
 }
 
 /** Each reading of the log has a thread with windows of its own, and anybody who may read can ask for one. */
@@ -55,13 +74,7 @@ export async function explainEvent(
   eventId: string,
 ): Promise<Explanation> {
   for (const partition of partitions) {
-    const { name, version, rules } = await partition.ask('ruleText', rule)
-    if (name === null || version === null) {
-      throw new CeptraError(
-        'ERR_BUNDLE_UNKNOWN',
-        `there is no rule ${rule}; there are ${rules.join(', ') || 'none'}`,
-      )
-    }
+    const { name, version } = await findRule(partition, rule)
     const index = await partition.ask('eventIndex', eventId)
     if (index === null) continue
     const entry = await readEntry(partition, index)
@@ -70,6 +83,17 @@ export async function explainEvent(
     return explain(partition, { entry, offset, rule, ...version }, start)
   }
   throw new CeptraError('ERR_EVENT_UNKNOWN', `no event ${eventId} came, or it is too long ago`)
+}
+
+/** The bundle in force that has a rule. */
+async function findRule(
+  partition: PartitionService,
+  rule: string,
+): Promise<{ name: string; version: Version }> {
+  const { name, version, rules } = await partition.ask('ruleText', rule)
+  if (name !== null && version !== null) return { name, version }
+  const message = `there is no rule ${rule}; there are ${rules.join(', ') || 'none'}`
+  throw new CeptraError('ERR_BUNDLE_UNKNOWN', message)
 }
 
 /** Runs a new version, and the one in force, over everything that the logs still have. */

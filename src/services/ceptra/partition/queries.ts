@@ -55,6 +55,8 @@ export const queries = {
       recent: pipeline.uncounted.recent,
       mostlyLate: pipeline.uncounted.isMostlyLate,
       pending: pipeline.pendingCount,
+      health: pipeline.health?.report() ?? [],
+      senders: pipeline.senders ?? null,
       bytes: pipeline.memory.bytes,
     })),
     staged: [...partition.staged.values()].map(({ installed, live, next, from }) => ({
@@ -89,7 +91,9 @@ export const queries = {
     const { bundle, at, basis } = derived
     const text = partition.textOf(derived)
     const version: Version | null =
-      text === undefined ? null : { text, ...(basis && { ordered: true }) }
+      text === undefined
+        ? null
+        : { text, ...(basis && { ordered: true }), ...(basis?.fleet && { fleet: true }) }
     const index = Math.min(derived.index, ...(basis?.steps ?? []).map((step) => step.index))
     const since = basis?.pendingSince ?? at
     return { derived, version, start: startOf(partition, { bundle, at, index, since }, version) }

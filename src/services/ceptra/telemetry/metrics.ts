@@ -94,6 +94,24 @@ export const metricTable = {
     'partition_id',
     'bundle',
   ),
+  ceptra_rule_matches_total: counter(
+    'Evaluations of a rule that were true.',
+    'partition_id',
+    'bundle',
+    'rule',
+  ),
+  ceptra_rule_failures_total: counter(
+    'Evaluations that failed; optional fields do not count.',
+    'partition_id',
+    'bundle',
+    'rule',
+  ),
+  ceptra_rule_failing: gauge('1 while a rule keeps failing.', 'partition_id', 'bundle', 'rule'),
+  ceptra_sender_lag_ms: gauge(
+    'How far the sender that holds the watermark is behind the newest event.',
+    'partition_id',
+    'bundle',
+  ),
   ceptra_definition_warmup_pending: gauge(
     '1 while a staged version reads the log.',
     'partition_id',

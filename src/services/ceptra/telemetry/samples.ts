@@ -130,5 +130,13 @@ function addBundle(
   for (const [reason, count] of Object.entries(bundle.uncounted))
     add('ceptra_uncounted_events_total', count, { ...labels, reason })
   add('ceptra_rule_errors_total', bundle.errors, labels)
+  for (const { name: rule, matched, failed, isFailing } of bundle.health) {
+    add('ceptra_rule_matches_total', matched, { ...labels, rule })
+    add('ceptra_rule_failures_total', failed, { ...labels, rule })
+    add('ceptra_rule_failing', Number(isFailing), { ...labels, rule })
+  }
+  if (bundle.senders !== null) {
+    add('ceptra_sender_lag_ms', bundle.senders.slowest?.behindMs ?? 0, labels)
+  }
   add('ceptra_definition_lane_overflow_total', bundle.overflows, labels)
 }

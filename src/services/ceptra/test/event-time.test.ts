@@ -171,7 +171,7 @@ for (const rule of ['absent: 10s', 'when: "true", unless: {within: 10s, when: "t
       engine.apply('tick', '0')
       decodeState(engine.partition, encodeState(engine.partition))
       if (kind === 'resent') for (let second = 5; second < 64; second++) beat(second, 'a', 'b')
-      pass(64, 90, 'a', 'b')
+      pass(64, 130, 'a', 'b')
 
       t.deepEqual(timeline(engine.said), [`firing ${firesAt}`])
       t.like(engine.said[0]?.data, { labels: { of: 'dead' } })

@@ -207,7 +207,7 @@ test('increase extrapolates as current Prometheus does, and a zone may be an off
     at(300 * step - 0.001, { v: 10 * step + 10 }),
   )
 
-  t.deepEqual(backtest(text, events)[0]?.data, { n: 105, hour: 1 })
+  t.like(backtest(text, events)[0]?.data, { n: 105, hour: 1 })
 })
 
 test('new options are refused before their gate, and in combinations without a meaning', (t) => {

@@ -12,7 +12,14 @@ interface Lane {
   /** Its last matching event. */
   last: KeptEvent
   alert: Match | null
+  /** With the flag `fleet`: the time of its newest event, also of one that waits for the watermark. */
+  heardAt?: number
+  /** Two successive events of the lane between which an outage lies. */
+  lost?: { readonly from: number; readonly to: number; readonly outageMs: number }
 }
+
+/** A lane without events for this share of an outage has lost them. */
+const lostShare = 0.75
 
 /** A rule with `absent`: a lane fires when it has had no matching event for that long, and resolves at its next one. */
 export class AbsentRule implements RuleRunner {
@@ -43,8 +50,28 @@ export class AbsentRule implements RuleRunner {
     return slotBytes + laneBytes({ values: arrival.values, last: this.evaluator.keep(arrival) })
   }
 
+  /** Other lanes may deliver a backlog for an outage in which this one has lost its events. */
+  arrive(arrival: Arrival): void {
+    const lane = this.evaluator.isFleet ? this.#slotOf(arrival)?.state : undefined
+    if (lane === undefined) return
+    const { outageMs = 0 } = this.evaluator.context.clock
+    const { time } = arrival
+    const { heardAt: from = lane.last.time, lost } = lane
+    lane.heardAt = Math.max(from, time)
+    if (outageMs === 0) return
+    if (time - from >= lostShare * outageMs) lane.lost = { from, to: time, outageMs }
+    else if (lost !== undefined && time > lost.from && time < lost.to) {
+      if (lost.to - time >= lostShare * outageMs) lane.lost = { ...lost, from: time }
+      else if (time - lost.from >= lostShare * outageMs) lane.lost = { ...lost, to: time }
+      else delete lane.lost
+    }
+  }
+
   settle(arrival: Arrival): void {
-    if (this.evaluator.atEvent(arrival, 'settled').test() === true) this.#see(arrival)
+    const { evaluator } = this
+    if (evaluator.atEvent(arrival, 'settled').test() !== true) return
+    const last = evaluator.isFleet ? this.#slotOf(arrival)?.state.last : undefined
+    if (arrival.time >= (last?.time ?? -Infinity)) this.#see(arrival)
   }
 
   correct(arrival: Arrival): boolean {
@@ -59,6 +86,8 @@ export class AbsentRule implements RuleRunner {
   rewind(nowMs: number): void {
     for (const slot of this.#lanes.slots) {
       slot.state.last = { ...slot.state.last, time: Math.min(slot.state.last.time, nowMs) }
+      delete slot.state.heardAt
+      delete slot.state.lost
       this.#schedule(slot)
     }
   }
@@ -96,6 +125,7 @@ export class AbsentRule implements RuleRunner {
     }
     this.#lanes.charge(slot, 2 * (last.line.length - state.last.line.length))
     state.last = last
+    if (last.time >= (state.lost?.to ?? Infinity)) delete state.lost
     this.#schedule(slot)
   }
 
@@ -106,9 +136,11 @@ export class AbsentRule implements RuleRunner {
   }
 
   #schedule(slot: Slot<Lane>): void {
-    const { last, alert } = slot.state
+    const { last, alert, lost } = slot.state
     const afterMs = alert === null ? this.#absentMs : (this.evaluator.rule.forgetMs ?? Infinity)
-    this.#lanes.schedule(slot, this.evaluator.context.outages.after(last.time, afterMs))
+    const due = this.evaluator.context.outages.after(last.time, afterMs)
+    const lostMs = lost !== undefined && due > lost.from ? lost.outageMs : 0
+    this.#lanes.schedule(slot, Math.max(due, last.time + afterMs + lostMs))
   }
 
   #onTimer(slot: Slot<Lane>, at: number): void {

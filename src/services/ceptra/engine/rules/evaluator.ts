@@ -5,8 +5,11 @@ import type { Rule } from '../../language/rules.js'
 import { eventVariables } from '../../language/rules.js'
 import type { Arrival, KeptEvent } from '../arrivals.js'
 import { flag, LazyEvent } from '../arrivals.js'
-import type { EventClock } from '../clock.js'
+import type { BundleHealth } from '../bundle-health.js'
+import type { PipelineClock } from '../clock.js'
 import { derivedId } from '../hash.js'
+import type { Health } from '../health.js'
+import { typeOf } from '../health.js'
 import type { LabelValues } from '../lanes.js'
 import { laneKey } from '../lanes.js'
 import type { Account } from '../memory.js'
@@ -17,6 +20,7 @@ import type { QueryReader } from '../query-reader.js'
 import type { Judgement, Moment, RuleWindow } from '../scope.js'
 import { ruleWindowOf, variablesOf } from '../scope.js'
 import type { Position, Uncounted } from '../uncounted.js'
+import { overtakenMessage } from '../uncounted.js'
 import type { Windows } from '../windows.js'
 import type { LaneTable, TimerQueue } from './lane-table.js'
 
@@ -28,6 +32,8 @@ export interface Progress {
   leaderMs: number
   /** Whether any event has arrived after one with a later time. */
   sawDisorder: boolean
+  /** Whether the events of one lane and instant have come in several requests. */
+  sawSplitInstant?: true
 }
 
 /** What the rules of a bundle share. */
@@ -36,12 +42,13 @@ export interface RuleContext {
   readonly bundle: Bundle
   readonly judgement: Judgement
   readonly queries: readonly QueryReader[]
-  readonly clock: EventClock
+  readonly clock: PipelineClock
   readonly outages: Outages
   readonly timers: TimerQueue
   readonly memory: Account
   readonly counts: PipelineCounts
   readonly uncounted: Uncounted
+  readonly health: BundleHealth
   readonly progress: Progress
   readonly emit: (firing: Firing) => void
 }
@@ -50,7 +57,7 @@ export interface RuleContext {
  *  and `correct` at once. */
 export interface RuleRunner {
   readonly evaluator: Evaluator
-  readonly tables: readonly Pick<LaneTable<never>, 'save' | 'load'>[]
+  readonly tables: readonly Pick<LaneTable<never>, 'save' | 'load' | 'expireBefore'>[]
   readonly pendingCount: number
   readonly alertCount: number
   /** Whether `settle` does nothing for an event that came in order and has no flag. */
@@ -61,6 +68,12 @@ export interface RuleRunner {
   newLaneBytes?(arrival: Arrival): number
   /** The event has arrived; earlier ones may still come. */
   arrive?(arrival: Arrival): void
+  /** All events of one millisecond that a request has in a row have arrived. */
+  endArrivals?(): void
+  /** All events of one millisecond are settled. */
+  endInstant?(): void
+  /** Whether the rule has forgotten what it would need for an event that the watermark has gone back to. */
+  hasForgotten?(arrival: Arrival, passed: number): boolean
   /** The watermark has passed the event. @param isStale whether an earlier event arrived after it. */
   settle(arrival: Arrival, isStale: boolean): void
   /** The event arrived behind the watermark. @returns false if it is too late to count. */
@@ -92,6 +105,9 @@ export class Evaluator {
   readonly context: RuleContext
   /** The windows that its condition reads. */
   readonly windows: readonly Windows[]
+  /** Whether its version has the flag `fleet`: it sees whole instants, and events that are older than their lane. */
+  readonly isFleet: boolean
+  readonly #health: Health
   readonly #variables: object
   readonly #window: RuleWindow
   readonly #lanePositions: readonly number[]
@@ -103,6 +119,8 @@ export class Evaluator {
     this.rule = rule
     this.position = position
     this.context = context
+    this.isFleet = bundle.dialect.fleet === true
+    this.#health = context.health.rules[position] as Health
     const read = rule.condition.queries.flatMap((at) => queries[at] ?? [])
     this.windows = [...new Set(read.map(({ lanes }) => lanes))]
     this.#sums = read.flatMap(({ query, lanes }) =>
@@ -156,8 +174,19 @@ export class Evaluator {
   /** The value of a condition; undefined when it has none, which counts as an error. */
   test(expression: Expression = this.rule.when): unknown {
     const value = expression.attempt(this.#variables)
+    this.#health.note(expression, this.#variables, value)
+    if (value === false) return value
     if (value === undefined) this.context.counts.errors++
+    else if (value === true) this.#health.noteMatch()
+    else if (value !== null) {
+      this.#health.fail(`\`${expression.source.trim()}\` is ${typeOf(value)}, not true or false`)
+    }
     return value
+  }
+
+  /** Sets the variable `steps` of a sequence that names its steps. */
+  bindSteps(steps: object): void {
+    Object.assign(this.#variables, { steps })
   }
 
   /** Whether a condition is true. A missing value is not counted: the event was tested before, or there is none. */
@@ -200,7 +229,11 @@ export class Evaluator {
       readings: readingsOf(rule, judgement),
       index: event.index,
       offset: event.offset,
-      basis: { ...basis, until: { index: progress.index, offset: progress.offset } },
+      basis: {
+        ...basis,
+        until: { index: progress.index, offset: progress.offset },
+        ...(this.isFleet && { fleet: true }),
+      },
     }
   }
 
@@ -233,6 +266,13 @@ export class Evaluator {
   refuse(event: Position): void {
     const { uncounted, memory } = this.context
     uncounted.refuse(event, { subject: `rule ${this.rule.name}`, cause: 'budget' }, memory.refusal)
+  }
+
+  /** Reports that an event cannot count, because later events of its lane were evaluated before it came. */
+  noteOvertaken(event: Position): void {
+    const { uncounted } = this.context
+    uncounted.note(event, 'late', overtakenMessage(this.rule.name))
+    uncounted.remember(event, { subject: `rule ${this.rule.name}`, cause: 'late' })
   }
 
   #idOf({ index, offset, lane }: Draft, kind: string, windowEnd: number): string {

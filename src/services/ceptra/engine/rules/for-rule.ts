@@ -17,7 +17,8 @@ interface Lane extends Watch {
   alert: Match | null
 }
 
-/** A rule with `for`: the life cycle of a Prometheus alert. A lane is evaluated at its events and whenever its windows change. */
+/** A rule with `for`: the life cycle of a Prometheus alert. A lane is evaluated after its events of one millisecond, and
+ *  whenever its windows change. */
 export class ForRule implements RuleRunner {
   readonly evaluator: Evaluator
   readonly tables: RuleRunner['tables']
@@ -25,6 +26,8 @@ export class ForRule implements RuleRunner {
   readonly #watcher: Watcher
   readonly #forMs: number
   readonly #readsQueries: boolean
+  /** The last event of each lane in the instant that is being settled. */
+  readonly #touched = new Map<string, Arrival>()
 
   constructor(evaluator: Evaluator, forMs: number) {
     this.evaluator = evaluator
@@ -56,18 +59,27 @@ export class ForRule implements RuleRunner {
   }
 
   settle(arrival: Arrival): void {
-    const value = this.evaluator.atEvent(arrival, 'settled').test()
-    const slot = this.#follow(arrival, value, arrival.time)
-    if (slot !== undefined) this.#step(slot, { at: arrival.time, value, cut: 'event' })
+    const { evaluator } = this
+    if (!evaluator.isFleet) this.#evaluate(arrival, 'event')
+    else if (arrival.has(evaluator.position, flag.denied)) return
+    else if (this.#readsQueries || evaluator.atEvent(arrival, 'settled').test() !== undefined) {
+      this.#touched.set(evaluator.laneOf(arrival.values), arrival)
+    }
+  }
+
+  endInstant(): void {
+    if (this.#touched.size === 0) return
+    for (const arrival of this.#touched.values()) this.#evaluate(arrival, 'time')
+    this.#touched.clear()
   }
 
   /** The past of a lane is not rewritten: it is evaluated again at the watermark. */
   correct(arrival: Arrival): boolean {
     const { evaluator } = this
-    const { watermark } = evaluator.context.clock
-    const value = evaluator.atEvent(arrival, 'settled', watermark).test()
-    const slot = this.#follow(arrival, value, watermark)
-    if (slot !== undefined) this.#lanes.schedule(slot, Math.min(slot.due, watermark))
+    const at = this.#notBefore(arrival, evaluator.context.clock.watermark)
+    const value = evaluator.atEvent(arrival, 'settled', at).test()
+    const slot = this.#follow(arrival, value, at)
+    if (slot !== undefined) this.#lanes.schedule(slot, Math.min(slot.due, at))
     return true
   }
 
@@ -106,6 +118,23 @@ export class ForRule implements RuleRunner {
     return [...this.#lanes.slots].flatMap(({ state }) => state.alert ?? [])
   }
 
+  #evaluate(arrival: Arrival, cut: 'event' | 'time'): void {
+    const at = this.#notBefore(arrival, arrival.time)
+    const evaluator = this.evaluator.atEvent(arrival, 'settled', at)
+    const isTested = evaluator.isFleet && !this.#readsQueries
+    const value = isTested ? evaluator.holds() : evaluator.test()
+    const slot = this.#follow(arrival, value, at)
+    if (slot === undefined) return
+    if (at > arrival.time) this.#onTimer(slot, at)
+    else this.#step(slot, { at, value, cut })
+  }
+
+  /** A time, or the later one at which the lane of an event was last evaluated. */
+  #notBefore({ values }: Arrival, timeMs: number): number {
+    const lane = this.#lanes.get(this.evaluator.laneOf(values))?.state
+    return Math.max(timeMs, lane?.evaluatedAt ?? timeMs)
+  }
+
   /** The lane of an event, unless the event says nothing about it or the lane need not be watched. */
   #follow(arrival: Arrival, value: unknown, nowMs: number): Slot<Lane> | undefined {
     const { evaluator } = this
@@ -127,9 +156,10 @@ export class ForRule implements RuleRunner {
     return slot
   }
 
-  #onTimer(slot: Slot<Lane>, at: number): void {
+  #onTimer(slot: Slot<Lane>, due: number): void {
     const { evaluator } = this
     const { state } = slot
+    const at = this.#watcher.advance(state, due)
     if (at >= this.#forgetAt(state)) {
       if (state.alert !== null) evaluator.resolve(state.alert, at)
       this.#lanes.delete(slot)
@@ -146,6 +176,7 @@ export class ForRule implements RuleRunner {
     const { evaluator } = this
     const { state } = slot
     const holdMs = evaluator.rule.holdMs ?? 0
+    this.#watcher.advance(state, at)
     if (value === true && !this.#watcher.isPremature(state.since, at)) {
       state.clearedAt = null
       state.activeAt = Math.min(state.activeAt ?? at, at)

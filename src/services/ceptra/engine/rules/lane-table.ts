@@ -107,6 +107,13 @@ export class LaneTable<State> implements TimerOwner {
     this.#onDue(slot as Slot<State>, due)
   }
 
+  /** Runs the timers of one lane before a time, ahead of the watermark. */
+  expireBefore(key: string, timeMs: number): void {
+    for (let slot = this.get(key); slot !== undefined && slot.due < timeMs; slot = this.get(key)) {
+      this.expire(slot)
+    }
+  }
+
   save(): unknown {
     return Array.from(this.slots, ({ key, state, bytes, due }) => [key, state, bytes, finite(due)])
   }

@@ -15,8 +15,15 @@ interface WatchedLane extends Watch {
   holds: boolean
 }
 
+/** The events of one lane in one millisecond. */
+interface Instant {
+  readonly last: Arrival
+  readonly isAnnounced: boolean
+}
+
 /** A rule with `when`, and perhaps `hold`. It matches at each event for which the condition holds. A condition that reads only
- *  queries and labels also matches when it becomes true because samples leave its windows.
+ *  queries and labels also matches when it becomes true because samples leave its windows. If a further sample can make such a
+ *  condition false, it is evaluated once after all events of a millisecond: half of a scrape has no meaning.
  *
  *  What counts is the evaluation in the order of time. A match is announced when its event arrives if no delayed event can undo it. */
 export class MatchRule implements RuleRunner {
@@ -29,6 +36,11 @@ export class MatchRule implements RuleRunner {
   readonly #watchPositions: readonly number[]
   readonly #readsQueries: boolean
   readonly #readsOnlyQueries: boolean
+  /** Whether it combines windows or reads the current value of series, so that one event may be a part of a measurement. */
+  readonly #readsScrapes: boolean
+  /** By lane, the last event of the instant that is arriving, and the instant that is being settled. */
+  readonly #arriving = new Map<string, Arrival>()
+  readonly #settling = new Map<string, Instant>()
 
   constructor(evaluator: Evaluator) {
     const { rule, context } = evaluator
@@ -45,6 +57,9 @@ export class MatchRule implements RuleRunner {
     )
     this.#readsQueries = queries.length > 0
     this.#readsOnlyQueries = this.#readsQueries && !readsEvent && !readsTime
+    this.#readsScrapes =
+      evaluator.windows.length > 1 ||
+      evaluator.windows.some(({ named }) => /^(rate|increase|last_)/.test(named.query.range.fn))
   }
 
   get alertCount(): number {
@@ -62,17 +77,32 @@ export class MatchRule implements RuleRunner {
   arrive(arrival: Arrival): void {
     const { evaluator } = this
     if (arrival.has(evaluator.position, flag.denied)) return
-    if (!arrival.isInOrder && this.#readsQueries) this.#arriveOutOfOrder(arrival)
-    else if (evaluator.atEvent(arrival, 'all').test() === true) {
+    if (this.#seesInstants && (this.#readsScrapes || !this.#mayAnnounce)) {
+      if (this.#mayAnnounce) this.#arriving.set(this.#watchKeyOf(arrival), arrival)
+    } else if (!arrival.isInOrder && this.#readsQueries) this.#arriveOutOfOrder(arrival)
+    else if (this.#holdsAtArrival(arrival)) {
       arrival.mark(evaluator.position, flag.matched)
       if (this.#mayAnnounce && !this.#isPremature(arrival, arrival.time)) this.#announce(arrival)
     }
+  }
+
+  endArrivals(): void {
+    if (this.#arriving.size === 0) return
+    for (const arrival of this.#arriving.values()) {
+      const holds = this.evaluator.atEvent(arrival, 'all').holds()
+      if (holds && !this.#isPremature(arrival, arrival.time)) this.#announce(arrival)
+    }
+    this.#arriving.clear()
   }
 
   settle(arrival: Arrival, isStale: boolean): void {
     const { evaluator } = this
     const { position } = evaluator
     if (arrival.has(position, flag.denied)) return
+    if (this.#seesInstants) {
+      this.#gather(arrival)
+      return
+    }
     const slot = this.#isWatching ? this.#follow(arrival, arrival.time) : undefined
     const isAnnounced = arrival.has(position, flag.announced)
     const isCertain = isAnnounced && (evaluator.isMonotonic || (arrival.isInOrder && !isStale))
@@ -83,6 +113,12 @@ export class MatchRule implements RuleRunner {
     evaluator.atEvent(arrival, 'settled')
     // An announced alert may have been taken for an earlier one, which has resolved by now.
     this.#match('event', isAnnounced ? 'firing again' : 'firing')
+  }
+
+  endInstant(): void {
+    if (this.#settling.size === 0) return
+    for (const instant of this.#settling.values()) this.#evaluate(instant)
+    this.#settling.clear()
   }
 
   /** A late event is evaluated in its own window, and in the newest, where it may tip the scales. */
@@ -129,11 +165,45 @@ export class MatchRule implements RuleRunner {
     return this.#readsOnlyQueries && !this.evaluator.isMonotonic
   }
 
+  get #seesInstants(): boolean {
+    return this.evaluator.isFleet && this.#isWatching
+  }
+
   /** A bundle that does not set `lateness` is taken to be in order until an event shows otherwise. */
   get #mayAnnounce(): boolean {
     const { bundle, progress } = this.evaluator.context
     const { wait, expectsDisorder } = bundle.time
-    return !wait && (this.evaluator.isMonotonic || !(expectsDisorder || progress.sawDisorder))
+    if (wait || this.evaluator.isMonotonic) return !wait
+    const isSplit = progress.sawSplitInstant === true && this.#seesInstants && this.#readsScrapes
+    return !(expectsDisorder || progress.sawDisorder || isSplit)
+  }
+
+  /** A condition that sees instants is tested again when it is settled, and its health counts it there. */
+  #holdsAtArrival(arrival: Arrival): boolean {
+    const evaluator = this.evaluator.atEvent(arrival, 'all')
+    return this.#seesInstants ? evaluator.holds() : evaluator.test() === true
+  }
+
+  #gather(arrival: Arrival): void {
+    const { position, context } = this.evaluator
+    const key = this.#watchKeyOf(arrival)
+    const before = this.#settling.get(key)
+    if (before !== undefined && this.#readsScrapes && isOtherHalf(before.last, arrival)) {
+      context.progress.sawSplitInstant = true
+    }
+    const isAnnounced = before?.isAnnounced === true || arrival.has(position, flag.announced)
+    this.#settling.set(key, { last: arrival, isAnnounced })
+  }
+
+  #evaluate({ last, isAnnounced }: Instant): void {
+    const { evaluator } = this
+    const slot = this.#follow(last, last.time)
+    const holds =
+      evaluator.atEvent(last, 'settled').test() === true && !this.#isPremature(last, last.time)
+    if (isAnnounced && !holds) this.#alerts.withdraw(evaluator.laneOf(last.values))
+    if (slot?.state.evaluatedAt === last.time) slot.state.holds = holds
+    if (!holds || (isAnnounced && evaluator.rule.holdMs === null)) return
+    this.#match('time', isAnnounced ? 'firing again' : 'firing')
   }
 
   /** The event may have completed a match of the latest event in its lanes. Only for that one are the windows as in a sorted stream. */
@@ -184,17 +254,23 @@ export class MatchRule implements RuleRunner {
     this.#alerts.begin(evaluator.draft({ cut }), kind)
   }
 
-  #watchOf({ values }: Arrival): Slot<WatchedLane> | undefined {
-    return this.#watched.get(laneKey(values, this.#watchPositions))
+  #watchKeyOf({ values }: Arrival): string {
+    return laneKey(values, this.#watchPositions)
   }
 
-  #follow(arrival: Arrival, nowMs: number): Slot<WatchedLane> | undefined {
+  #watchOf(arrival: Arrival): Slot<WatchedLane> | undefined {
+    return this.#watched.get(this.#watchKeyOf(arrival))
+  }
+
+  #follow(arrival: Arrival, timeMs: number): Slot<WatchedLane> | undefined {
     let slot = this.#watchOf(arrival)
+    const nowMs = slot === undefined ? timeMs : this.#watcher.advance(slot.state, timeMs)
     if (slot !== undefined) {
       this.#watched.charge(slot, this.#watcher.follow(slot.state, arrival, nowMs))
     } else if (this.evaluator.admits(arrival)) {
       const state = { ...this.#watcher.start(arrival, nowMs), holds: false }
-      slot = this.#watched.add(laneKey(arrival.values, this.#watchPositions), state)
+      this.#watcher.advance(state, nowMs)
+      slot = this.#watched.add(this.#watchKeyOf(arrival), state)
       this.#watched.charge(slot, laneBytes(state))
     } else return undefined
     this.#watched.schedule(slot, slot.state.change ?? nowMs)
@@ -204,6 +280,7 @@ export class MatchRule implements RuleRunner {
   #onChange(slot: Slot<WatchedLane>, at: number): void {
     const { state } = slot
     const held = state.holds
+    this.#watcher.advance(state, at)
     state.holds =
       this.evaluator.atTimer(state, at).holds() && !this.#watcher.isPremature(state.since, at)
     if (state.holds && !held) this.#match('time', 'firing by time')
@@ -212,3 +289,9 @@ export class MatchRule implements RuleRunner {
     else this.#watched.schedule(slot, state.change ?? Infinity)
   }
 }
+
+/** Whether two events came in different requests and bring different samples, or samples of different series. */
+const isOtherHalf = (a: Arrival, b: Arrival): boolean =>
+  a.index !== b.index &&
+  (a.samples.some((sample, slot) => Number.isNaN(sample) !== Number.isNaN(b.samples[slot])) ||
+    a.values.some((value, position) => value !== b.values[position]))

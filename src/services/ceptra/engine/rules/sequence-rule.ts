@@ -1,4 +1,4 @@
-import type { Sequence } from '../../language/rules.js'
+import type { Sequence } from '../../language/sequence.js'
 import type { Arrival } from '../arrivals.js'
 import type { Match } from '../pipeline.js'
 import type { Position } from '../uncounted.js'
@@ -62,7 +62,10 @@ export class SequenceRule implements RuleRunner {
   settle(arrival: Arrival): void {
     const evaluator = this.evaluator.atEvent(arrival, 'settled')
     const matches = this.#sequence.steps.map((step) => evaluator.test(step) === true)
-    if (matches.includes(true)) this.#advance(arrival, matches, 'event')
+    if (!matches.includes(true)) return
+    const lastAt = evaluator.isFleet ? this.#slotOf(arrival)?.state.lastAt : undefined
+    if (arrival.time < (lastAt ?? -Infinity)) evaluator.noteOvertaken(arrival)
+    else this.#advance(arrival, matches, 'event')
   }
 
   /** Steps that were evaluated without the event cannot be repeated, so it counts only if it is the latest of its lane. */

@@ -12,6 +12,8 @@ interface Lane {
   pending: Draft[]
   /** The time of the last event of the preventing kind. A late match needs it. */
   preventedAt: number | null
+  /** Whether that event found no match, which a sender that is behind may still bring. */
+  isUnmatched?: boolean
 }
 
 /** A rule with `unless`: a match at t fires at t + within, unless a preventing event follows it by then. Of two events with the
@@ -51,7 +53,19 @@ export class UnlessRule implements RuleRunner {
   settle(arrival: Arrival): void {
     const evaluator = this.evaluator.atEvent(arrival, 'settled')
     if (evaluator.test(this.#unless.when) === true) this.#prevent(arrival)
-    if (evaluator.test() === true) this.#arm(arrival, 'event')
+    if (evaluator.test() !== true) return
+    const lane = evaluator.isFleet ? this.#lanes.get(evaluator.laneOf(arrival.values)) : undefined
+    const preventedAt = lane?.state.preventedAt ?? -Infinity
+    if (preventedAt <= arrival.time) this.#arm(arrival, 'event')
+    else if (preventedAt > this.#endOf(arrival.time)) evaluator.noteOvertaken(arrival)
+  }
+
+  /** Another sender's preventing event is remembered for `lag`. */
+  hasForgotten(arrival: Arrival, passed: number): boolean {
+    const { rule, context } = this.evaluator
+    const { sender, lagMs } = context.bundle.time
+    if (rule.by.includes(sender ?? '') || this.#endOf(arrival.time) + lagMs >= passed) return false
+    return this.evaluator.atEvent(arrival, 'all').holds()
   }
 
   correct(arrival: Arrival): boolean {
@@ -91,6 +105,7 @@ export class UnlessRule implements RuleRunner {
     const { state } = slot
     const count = state.pending.findLastIndex((draft) => draft.time <= time) + 1
     for (const draft of state.pending.splice(0, count)) this.#lanes.charge(slot, -matchBytes(draft))
+    if (this.evaluator.isFleet) state.isUnmatched = count === 0
     state.preventedAt = Math.max(state.preventedAt ?? time, time)
     this.#schedule(slot)
   }
@@ -110,10 +125,18 @@ export class UnlessRule implements RuleRunner {
   }
 
   #schedule(slot: Slot<Lane>): void {
-    const { pending, preventedAt } = slot.state
-    const since = pending[0]?.time ?? preventedAt
-    if (since === null) this.#lanes.delete(slot)
-    else this.#lanes.schedule(slot, this.#endOf(since))
+    const {
+      pending: [first],
+      preventedAt,
+    } = slot.state
+    if (first !== undefined) this.#lanes.schedule(slot, this.#endOf(first.time))
+    else if (preventedAt === null) this.#lanes.delete(slot)
+    else this.#lanes.schedule(slot, this.#forgetAt(slot.state))
+  }
+
+  #forgetAt({ preventedAt, isUnmatched }: Lane): number {
+    const { lagMs } = this.evaluator.context.bundle.time
+    return this.#endOf(preventedAt ?? Infinity) + (isUnmatched === true ? lagMs : 0)
   }
 
   #endOf(timeMs: number): number {
@@ -126,7 +149,7 @@ export class UnlessRule implements RuleRunner {
     this.#schedule(slot)
     if (slot.due > at) return
     const draft = state.pending.shift()
-    if (this.#endOf(state.preventedAt ?? Infinity) <= at) state.preventedAt = null
+    if (this.#forgetAt(state) <= at) state.preventedAt = null
     if (draft !== undefined) this.#lanes.charge(slot, -matchBytes(draft))
     this.#schedule(slot)
     if (draft === undefined || this.#alerts.extend(slot.key, at)) return

@@ -14,6 +14,8 @@ export interface Watch {
   last: KeptEvent
   /** When its windows change next without an event. */
   change: number | null
+  /** The latest time at which it was evaluated. Only versions with the flag `fleet` keep it. */
+  evaluatedAt?: number
 }
 
 /** A value that changes all the time is evaluated so often in a window: every 15 s in five minutes. */
@@ -63,6 +65,13 @@ export class Watcher {
     return 2 * (watch.last.line.length - before)
   }
 
+  /** Moves a lane to the time of an evaluation. The watermark can go back for a sender, but a lane does not.
+   *  @returns the time at which the lane stands. */
+  advance(watch: Watch, at: number): number {
+    if (!this.#evaluator.isFleet) return at
+    return (watch.evaluatedAt = Math.max(watch.evaluatedAt ?? at, at))
+  }
+
   /** Finds the next change after a time. */
   plan(watch: Watch, at: number): void {
     const ends = [this.#emptyAt(watch.since), this.#emptyAt(watch.last.time)]
@@ -86,6 +95,7 @@ export class Watcher {
   /** Moves the times of a lane back after a reset of the clock. */
   rewind(watch: Watch, nowMs: number): void {
     watch.since = Math.min(watch.since, nowMs)
+    if (watch.evaluatedAt !== undefined) watch.evaluatedAt = Math.min(watch.evaluatedAt, nowMs)
     watch.last = { ...watch.last, time: Math.min(watch.last.time, nowMs) }
     this.plan(watch, nowMs)
   }

@@ -1,4 +1,5 @@
 import type { Entry, EntryKind } from '../../engine/entries.js'
+import { currentFlags } from '../../engine/installed.js'
 import type { EventsAnswer } from '../../engine/partition.js'
 import { Partition } from '../../engine/partition.js'
 import { compileBundle } from '../../language/bundle.js'
@@ -14,11 +15,7 @@ export class TestEngine {
   leaderMs = Date.UTC(2024, 0, 1)
 
   /** Its rule fires for every event, with the value of the query as `value` and the event's `user`. */
-  constructor(
-    query = 'sum(sum_over_time(amount[1m]))',
-    time = '{}',
-    flags: object = { bounded: true, ordered: true },
-  ) {
+  constructor(query = 'sum(sum_over_time(amount[1m]))', time = '{}', flags: object = currentFlags) {
     this.#flags = flags
     this.text = `
 bundle: {name: echo, def_version: 1, time: ${time}}

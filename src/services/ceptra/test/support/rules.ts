@@ -40,8 +40,8 @@ export const timeline = (events: readonly DerivedEvent[]): string[] =>
 
 /** A partition with one bundle, whose leader's clock is a day after `startMs`. */
 export class LiveEngine extends TestEngine {
-  constructor(text: string) {
-    super()
+  constructor(text: string, flags?: object) {
+    super(undefined, undefined, flags)
     this.leaderMs += 86_400_000
     this.install(text)
   }

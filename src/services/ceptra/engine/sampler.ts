@@ -1,0 +1,137 @@
+import type { Bundle } from '../language/bundle.js'
+import { Arrival, flag } from './arrivals.js'
+import type { BundleHealth } from './bundle-health.js'
+import type { Event } from './event.js'
+import { partitionKeyOf } from './event.js'
+import { LabelSets } from './label-sets.js'
+import type { LateSamples } from './late-samples.js'
+import type { RuleContext, RuleRunner } from './rules/evaluator.js'
+import { shortened, Sources } from './sources.js'
+import { domainMessage, lateMessage, notNumberMessage } from './uncounted.js'
+import type { Windows } from './windows.js'
+
+interface SamplerPorts {
+  readonly context: RuleContext
+  readonly windows: readonly Windows[]
+  readonly rules: readonly RuleRunner[]
+  readonly late: LateSamples
+  /** Whether the cluster has several partitions. */
+  readonly isPartitioned: boolean
+}
+
+const noValues: readonly string[] = []
+
+/** Evaluates the sources of a bundle for an event, and puts its samples into the windows. */
+export class Sampler {
+  readonly #context: RuleContext
+  readonly #rules: readonly RuleRunner[]
+  readonly #late: LateSamples
+  readonly #sources: Sources<Windows>
+  readonly #noSamples: readonly number[]
+  readonly #labelSets = new LabelSets()
+  /** The positions of the labels that name the sender and hold the partition key; -1 for none. */
+  readonly #senderPosition: number
+  readonly #keyPosition: number
+
+  constructor({ context, windows, rules, late, isPartitioned }: SamplerPorts) {
+    const { bundle, judgement, counts, health } = context
+    const targetsOf = (metric: string): Windows[] =>
+      windows.filter(({ named }) => named.query.range.metric === metric)
+    this.#context = context
+    this.#rules = rules
+    this.#late = late
+    this.#sources = new Sources(bundle, { judgement, counts, targetsOf, bounded: true, health })
+    this.#noSamples = new Array<number>(this.#sources.samples.length).fill(Number.NaN)
+    this.#senderPosition = bundle.labels.indexOf(bundle.time.sender ?? '')
+    this.#keyPosition = isPartitioned ? bundle.labels.indexOf(bundle.partitionKey ?? '') : -1
+  }
+
+  /** @returns null if no source takes the event. */
+  read(event: Event): Arrival | null {
+    const { judgement, clock, progress, uncounted, health, bundle } = this.#context
+    const [{ leaderMs }, { watermark }, at] = [progress, clock, event.time]
+    judgement.moment = { event, values: noValues, at, watermark, leaderMs, view: 'all' }
+    const taken = this.#sources.matching()
+    if (taken.length === 0) return null
+    uncounted.taken(leaderMs)
+    const labels = this.#labelSets.of(this.#sources.labelsOf(taken))
+    if (this.#keyPosition >= 0) checkKey(event, labels.values[this.#keyPosition], health, bundle)
+    const samples = this.#noSamples.slice()
+    for (const source of taken) {
+      for (const sample of source.samples) {
+        const value = this.#sources.sampleOf(sample)
+        if (value === null || sample.targets.length === 0) continue
+        samples[sample.slot] = value
+        if (!Number.isNaN(value)) continue
+        uncounted.note(event, 'not_a_number', notNumberMessage(sample.metric))
+        health
+          .ofSource(sample.expression)
+          ?.fail('the value is not a number; convert text with double()')
+      }
+    }
+    const arrival = new Arrival(event, labels, samples, leaderMs)
+    arrival.parsed = event
+    return arrival
+  }
+
+  senderOf({ source }: Event, { values }: Arrival): string {
+    return this.#senderPosition < 0 ? shortened(source) : (values[this.#senderPosition] ?? '')
+  }
+
+  /** Counts the samples of an event in the view `all`. */
+  count(arrival: Arrival, event: Event): void {
+    const { labels, values, time, samples } = arrival
+    const { clock, uncounted, memory, bundle } = this.#context
+    const { watermark } = clock
+    for (const { slot, targets } of this.#sources.samples) {
+      const value = samples[slot] as number
+      if (Number.isNaN(value)) continue
+      for (const windows of targets) {
+        const outcome = windows.accepts(time, watermark) ? windows.add(labels, time, value) : 'late'
+        if (outcome === 'counted' || outcome === 'ignored' || !windows.selects(values)) continue
+        const subject = `query ${windows.named.name}`
+        if (outcome === 'late') {
+          this.#late.note(windows.named, event, watermark)
+          uncounted.note(event, 'late', lateMessage(subject, time, watermark, bundle.dialect))
+          if (bundle.dialect.fleet === true) uncounted.remember(event, { subject, cause: 'late' })
+        } else {
+          const detail = outcome === 'budget' ? memory.refusal : domainMessage(windows.bound)
+          uncounted.refuse(event, { subject, cause: outcome }, detail)
+        }
+        this.#drop(arrival, windows)
+      }
+    }
+  }
+
+  /** Tells the windows that have counted an event of its next step. */
+  forward(arrival: Arrival, step: 'wait' | 'settle' | 'settleLate'): void {
+    const { samples, dropped } = arrival
+    for (const { slot, targets } of this.#sources.samples) {
+      const value = samples[slot] as number
+      if (Number.isNaN(value)) continue
+      for (const windows of targets) {
+        if (dropped?.includes(windows.position) === true) continue
+        if (step === 'wait') windows.noteWaiting(arrival)
+        else windows.settle(arrival, value, step)
+      }
+    }
+  }
+
+  /** A condition is not evaluated for an event that its windows lack. */
+  #drop(arrival: Arrival, windows: Windows): void {
+    arrival.dropped = [...(arrival.dropped ?? []), windows.position]
+    for (const { evaluator } of this.#rules) {
+      if (evaluator.windows.includes(windows)) arrival.mark(evaluator.position, flag.denied)
+    }
+  }
+}
+
+/** Events without any key all go to one partition, so they split no lane. */
+function checkKey(event: Event, value = '', health: BundleHealth, { partitionKey }: Bundle): void {
+  const key = shortened(partitionKeyOf(event.headers))
+  health.partitionKey.noteEvaluation()
+  if (key === '' || value === '' || key === value) return
+  health.partitionKey.fail(
+    `events are not routed by the label ${partitionKey ?? ''}, so its lanes are split across partitions; send its value as partitionkey, or name its field with ?key= or --key`,
+  )
+}
