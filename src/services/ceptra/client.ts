@@ -48,10 +48,11 @@ export class CeptraClient {
     this.#tls = tls
   }
 
-  /** Sends events, each a line of JSON. Those that are refused are named in the answer, even if all are. */
-  async append(lines: readonly string[]): Promise<AppendAnswer> {
+  /** Sends events, each a line of JSON. Those that are refused are named in the answer, even if all are.
+   *  @param options.raw the lines are complete events: no id or time is derived, and no number is converted. */
+  async append(lines: readonly string[], { raw = false } = {}): Promise<AppendAnswer> {
     const headers = { 'content-type': 'application/x-ndjson', 'idempotency-key': randomUUID() }
-    const answer = await this.#send('/append', {
+    const answer = await this.#send(raw ? '/append?raw=true' : '/append', {
       method: 'POST',
       body: lines.join('\n'),
       headers,
@@ -120,7 +121,7 @@ export class CeptraClient {
   /** Follows redirects, and asks again while nobody leads. Only events go to the leader: any node takes the other calls. */
   async #send(path: string, request: HttpRequest): Promise<HttpAnswer> {
     for (let attempt = 1; ; attempt++) {
-      const server = (path === '/append' ? this.#leader : null) ?? this.#servers[0] ?? ''
+      const server = (path.startsWith('/append') ? this.#leader : null) ?? this.#servers[0] ?? ''
       const answer = await send(new URL(path, server), { ...request, tls: this.#tls }).catch(
         (cause: unknown) => {
           // A node that is gone is no reason to give up, once the cluster has answered; a wrong address is.

@@ -1,17 +1,18 @@
 import { once } from 'node:events'
-import type { EventOptions, InputOptions } from 'clustor/service'
-import { addEventFlags, addInputFlags } from 'clustor/service'
+import type { InputOptions } from 'clustor/service'
 import { Command } from 'commander'
 import type { DerivedEvent } from '../engine/outbox.js'
 import type { ComparisonResult } from '../explain/comparison.js'
+import type { MappingOptions } from '../ingest/mapping.js'
 import type { Rule } from '../language/rules.js'
 import { counted, describeEvent, note } from './describe.js'
-import { EventFile } from './event-file.js'
+import { addEventFileFlags, EventFile } from './event-file.js'
 import { findEvents, readText } from './files.js'
+import { describeHealth } from './health.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 
-interface BacktestOptions extends ServerOptions, InputOptions, EventOptions {
+interface BacktestOptions extends ServerOptions, InputOptions, MappingOptions {
   readonly events?: string
   readonly json?: true
 }
@@ -26,7 +27,7 @@ export function backtestCommand(): Command {
       'read events from this NDJSON, JSON or CSV file; - for standard input',
     )
     .option('--json', 'print derived events as NDJSON')
-  addEventFlags(addInputFlags(command, { onError: 'continue', hasFields: true }))
+  addEventFileFlags(command)
   return withServer(command).action(async (file: string, options: BacktestOptions) => {
     const text = await readText(file)
     if (options.events === undefined) await compare(text, options)
@@ -97,7 +98,8 @@ async function runFile(text: string, file: string, options: BacktestOptions): Pr
     input.summarize()
   }
   await print(backtest.finish())
-  const { duplicates, uncounted } = backtest
+  const { duplicates, uncounted, health } = backtest
+  for (const rule of health) if (rule.failed > 0) note(describeHealth(rule))
   const refused = input.skippedCount
   for (const { reason, count, first } of uncounted) {
     note(

@@ -1,23 +1,23 @@
-import type { EventOptions, InputFile, InputOptions } from 'clustor/service'
-import { addEventFlags, addInputFlags } from 'clustor/service'
+import type { InputFile, InputOptions } from 'clustor/service'
 import { Command } from 'commander'
 import type { CeptraClient } from '../client.js'
 import { messageOf } from '../errors.js'
 import { RequestError } from '../http-request.js'
+import type { MappingOptions } from '../ingest/mapping.js'
 import type { Bundle } from '../language/bundle.js'
 import { counted, describeEvent, note } from './describe.js'
 import type { EventLine } from './event-file.js'
-import { EventFile } from './event-file.js'
+import { addEventFileFlags, EventFile } from './event-file.js'
 import { findEvents } from './files.js'
 import type { ServerOptions } from './server.js'
 import { clientOf, withServer } from './server.js'
 import { UncountedTally } from './uncounted.js'
 
-interface LoadOptions extends ServerOptions, InputOptions, EventOptions {
+interface LoadOptions extends ServerOptions, InputOptions, MappingOptions {
   readonly fromLine: number
 }
 
-/** A request has at most 1 MiB. It is sent once it has `requestBytes`, so the last line always fits. */
+/** An entry of the log has at most 1 MiB. It is sent once it has `requestBytes`, so the last line always fits. */
 const lineBytesMax = 768 * 1024
 const requestBytes = 255 * 1024
 
@@ -25,7 +25,7 @@ export function loadCommand(): Command {
   const command = new Command('load')
     .description('send the events of a file, and show the alerts that they trigger')
     .argument('<file>', 'NDJSON, a JSON array or CSV; - for standard input')
-  addEventFlags(addInputFlags(command, { onError: 'continue', hasFields: true }))
+  addEventFileFlags(command)
   return withServer(command).action(load)
 }
 
@@ -113,7 +113,10 @@ class Sender {
   async #send(lines: readonly EventLine[]): Promise<void> {
     const last = lines.at(-1)
     if (last === undefined) return
-    const answer = await this.#client.append(lines.map(({ text }) => text))
+    const answer = await this.#client.append(
+      lines.map(({ text }) => text),
+      { raw: true },
+    )
     const { totals } = this
     totals.accepted += answer.accepted
     totals.late += answer.late.length
@@ -145,7 +148,10 @@ class Sender {
   async #knownAsWritten(lines: readonly EventLine[]): Promise<Set<EventLine>> {
     const quoted = lines.filter((line) => line.unquoted !== null)
     if (quoted.length === 0) return new Set()
-    const { duplicates } = await this.#client.append(quoted.map(({ unquoted }) => unquoted ?? ''))
+    const { duplicates } = await this.#client.append(
+      quoted.map(({ unquoted }) => unquoted ?? ''),
+      { raw: true },
+    )
     return new Set(
       duplicates.flatMap(({ offset, divergent }) => (divergent ? [] : (quoted[offset] ?? []))),
     )

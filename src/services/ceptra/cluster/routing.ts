@@ -12,7 +12,7 @@ export interface Share {
 
 /** What became of a request with events. Offsets are positions in the request. */
 export interface AppendAnswer extends EventsAnswer {
-  /** The entry that holds the events, by partition. */
+  /** The last entry that holds some of the events, by partition. */
   readonly indexes: Readonly<Record<string, number>>
   /** The same, when all went to one partition. */
   readonly index?: number | undefined
@@ -30,6 +30,31 @@ export function shareOut(lines: string[], partitionCount: number): Share[] {
     share.offsets.push(offset)
   }
   return [...shares.values()]
+}
+
+/** The most bytes of events in one entry of the log. */
+export const entryBytesMax = 1024 * 1024
+
+/** Cuts a share into parts that each fit into an entry. */
+export function entriesOf(share: Share): Share[] {
+  const { partition, lines, offsets } = share
+  // A UTF-16 unit takes at most three bytes.
+  if (3 * lines.reduce((sum, { length }) => sum + length + 1, 0) <= entryBytesMax) return [share]
+  const starts = [0]
+  let bytes = 0
+  for (const [position, line] of lines.entries()) {
+    const lineBytes = Buffer.byteLength(line)
+    if (bytes > 0 && bytes + lineBytes > entryBytesMax) {
+      starts.push(position)
+      bytes = 0
+    }
+    bytes += lineBytes + 1
+  }
+  return starts.map((start, part) => ({
+    partition,
+    lines: lines.slice(start, starts[part + 1]),
+    offsets: offsets.slice(start, starts[part + 1]),
+  }))
 }
 
 /** What a partition said to its share. */
@@ -53,7 +78,10 @@ export function joinAnswers(parts: readonly ShareAnswer[]): AppendAnswer {
     index === null ? [] : [[share.partition, index] as const],
   )
   return {
-    index: parts.length === 1 ? written[0]?.[1] : undefined,
+    index:
+      new Set(parts.map(({ share }) => share.partition)).size === 1
+        ? written.at(-1)?.[1]
+        : undefined,
     indexes: Object.fromEntries(written),
     accepted: parts.reduce((sum, { answer }) => sum + answer.accepted, 0),
     duplicates: placed(({ duplicates }) => duplicates),

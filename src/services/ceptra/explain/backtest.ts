@@ -1,7 +1,9 @@
+import type { RuleHealth } from '../engine/bundle-health.js'
 import { Dedup } from '../engine/dedup.js'
 import { describe } from '../engine/describe.js'
 import type { Event } from '../engine/event.js'
 import { readEvent } from '../engine/event.js'
+import { fingerprintOf } from '../engine/hash.js'
 import { IdKey } from '../engine/id-table.js'
 import { ownBudget } from '../engine/memory.js'
 import { OrderedPipeline } from '../engine/ordered-pipeline.js'
@@ -13,7 +15,7 @@ import type { Bundle } from '../language/bundle.js'
 
 const nothing: readonly DerivedEvent[] = []
 /** Ids are forgotten for want of memory alone, never for their age. */
-const timeless = { index: 0, fingerprint: 0, eventMs: 0, leaderMs: 0 }
+const timeless = { eventMs: 0, leaderMs: 0 }
 
 /** What a bundle would have said to a file of events. */
 export class Backtest {
@@ -57,6 +59,10 @@ export class Backtest {
       }))
   }
 
+  get health(): RuleHealth[] {
+    return this.#pipeline.health.report()
+  }
+
   /** Ends the file. @returns what the bundle says to the events that still waited for the watermark. */
   finish(): readonly DerivedEvent[] {
     this.#pipeline.finish()
@@ -78,14 +84,19 @@ export class Backtest {
         if (!this.#firstUncounted.has(reason))
           this.#firstUncounted.set(reason, `line ${this.#line}, ${message}`)
       }
-    } else this.duplicates++
+    }
     return this.#derived.length === 0 ? nothing : this.#derived.splice(0)
   }
 
-  #isNew({ source, id }: Event): boolean {
+  /** Counts a repeated event, and refuses a different one with a known id. */
+  #isNew({ source, id, payload }: Event): boolean {
     const key = this.#key.ofEvent(source, id)
-    if (this.#seen.find(key) !== undefined) return false
-    this.#seen.add(key, timeless)
-    return true
+    const first = this.#seen.find(key)
+    const fingerprint = fingerprintOf(payload)
+    if (first === undefined) this.#seen.add(key, { ...timeless, index: this.#line, fingerprint })
+    else if (first.fingerprint === fingerprint) this.duplicates++
+    else
+      this.refusal = `another event had its id, at line ${first.index}; name the right field with --id, or pass --no-id`
+    return first === undefined
   }
 }

@@ -1,92 +1,76 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import type { Share, ShareAnswer } from '../cluster/routing.js'
-import { joinAnswers, shareOut } from '../cluster/routing.js'
-import type { EventsAnswer } from '../engine/partition.js'
+import { appendShares } from '../cluster/appending.js'
+import type { AppendAnswer, Share } from '../cluster/routing.js'
+import { shareOut } from '../cluster/routing.js'
 import { CeptraError } from '../errors.js'
 import type { Services } from '../node/services.js'
-import { readEventLines } from './event-lines.js'
-import { wholeNumber } from './request.js'
+import { recordsOf } from './append-body.js'
+import { BundleFields } from './bundle-fields.js'
+import { EventBatch } from './event-batch.js'
+import { mappingOptionsOf } from './mapping-options.js'
+import type { WithQuery } from './request.js'
+import { eventRoute, wholeNumber } from './request.js'
 
-/** Most bytes of events in one request: it becomes one entry of each partition's log. */
-const bodyLimit = 1024 * 1024
-
-/** POST /append: events as CloudEvents (one, a batch, or in the headers), or as lines of JSON. */
+/** POST /append: CloudEvents (one, a batch, or in the headers), or any JSON records. */
 export function appendRoutes(app: FastifyInstance, services: () => Services): void {
-  app.post('/append', { bodyLimit, config: { role: 'client' } }, (request, reply) =>
-    append(services(), request, reply),
-  )
+  const fields = new BundleFields()
+  app.post<WithQuery>('/append', eventRoute, async (request, reply) => {
+    const options = request.query['raw'] === 'true' ? null : mappingOptionsOf(request)
+    const batch = new EventBatch(request, options, await fields.of(services().partitions))
+    await batch.addAll(recordsOf(request))
+    return append(services(), batch, reply)
+  })
 }
 
-async function append(
-  services: Services,
-  request: FastifyRequest,
-  reply: FastifyReply,
-): Promise<object> {
+async function append(services: Services, batch: EventBatch, reply: FastifyReply): Promise<object> {
   const { partitions, peers } = services
-  const { lines, problems } = readEventLines(request)
+  const shares = await sharesOf(services, batch)
+  const targets = shares.map(({ partition }) => partitions.get(partition))
+  const routes = targets.map(({ view }) => view.frozen?.routes[0])
+  // Shippers follow no redirect, and repeat a request only after a 5xx status.
+  const { isShipped, isConverted } = batch
+  if (!isShipped && routes[0] !== undefined && routes.every((route) => route === routes[0])) {
+    return redirect(reply, routes[0], 'PERMANENT_EPOCH')
+  }
+  assertEpoch(services, reply.request)
+  // Several partitions have no one leader that a sender could stay with, so their events are passed on.
+  const only = partitions.names.length === 1 && !isConverted ? targets[0] : undefined
+  if (only?.leads === false) return redirect(reply, peers.leaderUrlOf(only), 'TRANSIENT_REDIRECT')
+  const answer = await writeBatch(services, { batch, shares }, reply.request)
+  if (answer.accepted + answer.duplicates.length === 0) {
+    reply.status(answer.refused.some(({ reason }) => reason === 'PERMANENT_EPOCH') ? 409 : 400)
+  }
+  return answer
+}
+
+/** Shares the events out, with a current view of each partition that seems frozen. */
+export async function sharesOf({ partitions }: Services, { lines }: EventBatch): Promise<Share[]> {
   const shares = shareOut(lines, partitions.names.length)
   const targets = shares.map(({ partition }) => partitions.get(partition))
   // A follower may not have heard yet that a freeze has ended.
   await partitions.forReading(targets.filter(({ view }) => view.frozen !== null))
-  const routes = targets.map(({ view }) => view.frozen?.routes[0])
-  if (routes[0] !== undefined && routes.every((route) => route === routes[0])) {
-    return redirect(reply, routes[0], 'PERMANENT_EPOCH')
-  }
-  assertEpoch(services, request)
-  // Several partitions have no one leader that a sender could stay with, so their events are passed on.
-  const only = partitions.names.length === 1 ? targets[0] : undefined
-  if (only?.leads === false) return redirect(reply, peers.leaderUrlOf(only), 'TRANSIENT_REDIRECT')
-  const key = String(request.headers['idempotency-key'] ?? '')
-  const answer = joinAnswers(await Promise.all(shares.map((share) => write(services, share, key))))
-  if (answer.accepted + answer.duplicates.length === 0) {
-    reply.status(answer.refused.some(({ reason }) => reason === 'PERMANENT_EPOCH') ? 409 : 400)
-  }
+  return shares
+}
+
+/** @throws ERR_BUSY when a shipper's events meet a frozen partition, so that it keeps them. */
+export async function writeBatch(
+  services: Services,
+  { batch, shares }: { batch: EventBatch; shares: readonly Share[] },
+  { headers }: FastifyRequest,
+): Promise<AppendAnswer> {
+  const answer = await appendShares(services, shares, String(headers['idempotency-key'] ?? ''))
+  const frozen = answer.refused.find(({ reason }) => reason === 'PERMANENT_EPOCH')
+  if (batch.isShipped && frozen !== undefined) throw new CeptraError('ERR_BUSY', frozen.message)
   const refused = answer.refused.map((refusal) => ({
     ...refusal,
-    message: problems.get(refusal.offset) ?? refusal.message,
+    message: batch.problems.get(refusal.offset) ?? refusal.message,
   }))
   return { ...answer, refused }
 }
 
-async function write(
-  { partitions, peers }: Services,
-  share: Share,
-  key: string,
-): Promise<ShareAnswer> {
-  const partition = partitions.get(share.partition)
-  if (partition.view.frozen === null) {
-    return {
-      share,
-      ...(await peers.propose<EventsAnswer>(
-        partition,
-        'events',
-        `${key}\n${share.lines.join('\n')}`,
-      )),
-    }
-  }
-  const message = `${partition.name} is frozen; \`ceptra thaw ${partition.name}\` ends that`
-  const refused = share.lines.map((_, offset) => ({
-    offset,
-    reason: 'PERMANENT_EPOCH' as const,
-    message,
-  }))
-  return {
-    share,
-    index: null,
-    answer: {
-      accepted: 0,
-      duplicates: [],
-      refused,
-      late: [],
-      uncounted: [],
-      derived: [],
-      fired: 0,
-    },
-  }
-}
-
 function redirect(reply: FastifyReply, server: string, reason: string): object {
-  const location = new URL('/append', server).href
+  const { search } = new URL(reply.request.url, server)
+  const location = new URL(`/append${search}`, server).href
   reply.header('location', location).status(307)
   return { reason, message: `nothing was stored here: send the events to ${location} (curl: -L)` }
 }

@@ -29,16 +29,26 @@ const statuses: Readonly<Record<string, number>> = {
   ERR_TOO_LARGE: 413,
 }
 
-const tooLarge = 'a request has at most 1 MiB of events: send them in several'
+const tooLarge = (bytesMax: number): string =>
+  `a request has at most ${bytesMax / 1024 ** 2} MiB, also after gzip is unpacked: send smaller batches`
 
 /** Answers with the code, the reason and a sentence; 503 says: try again. */
-export function sendError(given: unknown, _request: FastifyRequest, reply: FastifyReply): unknown {
-  const isTooLarge = (given as { statusCode?: number }).statusCode === 413
-  const error = isTooLarge ? new CeptraError('ERR_LIMIT', tooLarge, { cause: given }) : given
-  const { status, code, retryable } = classify(error)
+export function sendError(error: unknown, request: FastifyRequest, reply: FastifyReply): unknown {
+  const { status, code, message, retryable } = refusalOf(error, request)
   if (status === 503) reply.header('retry-after', '1')
   const reason = reasons[code] ?? (retryable ? 'TRANSIENT_RETRY' : undefined)
-  return reply.status(status).send({ code, message: messageOf(error), retryable, reason })
+  return reply.status(status).send({ code, message, retryable, reason })
+}
+
+/** How an error is answered. */
+export function refusalOf(
+  given: unknown,
+  { routeOptions }: FastifyRequest,
+): ReturnType<typeof classify> & { message: string } {
+  const isTooLarge = (given as { statusCode?: number }).statusCode === 413
+  const error = isTooLarge ? new CeptraError('ERR_LIMIT', tooLarge(routeOptions.bodyLimit)) : given
+  const { status, code, retryable } = classify(error)
+  return { status, code, retryable, message: messageOf(error) }
 }
 
 function classify(error: unknown): { status: number; code: string; retryable: boolean } {
@@ -123,36 +133,61 @@ export const invalid = (message: string): CeptraError =>
 export const bodyOf = ({ body }: FastifyRequest): string =>
   typeof body === 'string' || Buffer.isBuffer(body) ? body.toString() : ''
 
-/** Hands over every body as text, whatever its type says. Below `/admin` it is JSON, whose fields the audit log records, and the
- *  data of a CloudEvent in binary mode may be any bytes. */
+/** The body of a request to a route with `eventRoute`, unpacked. */
+export const bytesOf = ({ body }: FastifyRequest): Buffer =>
+  Buffer.isBuffer(body) ? body : Buffer.alloc(0)
+
+/** Routes that take events. Vector sends batches of up to 10 MB, and drops one that is refused. */
+export const eventRoute = {
+  bodyLimit: 16 * 1024 * 1024,
+  config: { role: 'client', takesEvents: true },
+}
+
+/** `limitBodies` counts the bytes that were sent, and gzip can make a thousand times as many. */
+const unpackedBytesMax = 32 * 1024 * 1024
+
+/** Hands over every body as text, whatever its type says. Below `/admin` it is JSON, whose fields the audit log records. Routes
+ *  that take events get bytes. */
 export function takeText(app: FastifyInstance): void {
+  const unpacked = new Map<FastifyRequest, number>()
+  const unpack = (request: FastifyRequest, sent: Buffer): Buffer | CeptraError => {
+    if (!/^(x-)?gzip$/i.test(request.headers['content-encoding'] ?? '')) return sent
+    if ([...unpacked.values()].reduce((sum, bytes) => sum + bytes, 0) > unpackedBytesMax) {
+      return new CeptraError('ERR_BUSY', 'too many large requests are under way: send it again')
+    }
+    const bytes = gunzip(sent, request.routeOptions.bodyLimit)
+    if (Buffer.isBuffer(bytes)) unpacked.set(request, bytes.length)
+    return bytes
+  }
+  app.addHook('onSend', (request, _reply, _payload, done) => {
+    unpacked.delete(request)
+    done()
+  })
   app.removeAllContentTypeParsers()
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (request, sent: Buffer, done) => {
-    const { url, headers, routeOptions } = request
-    const isPacked =
-      url.startsWith('/append') && /^(x-)?gzip$/i.test(headers['content-encoding'] ?? '')
-    const bytes = isPacked ? gunzip(sent, routeOptions.bodyLimit) : sent
-    const isBinary = url.startsWith('/append') && isBinaryMode(headers)
-    if (bytes instanceof CeptraError) done(bytes)
-    else if (isBinary) done(null, bytes)
-    else if (!isUtf8(bytes)) done(invalid('the body is not valid UTF-8'))
-    else done(null, url.startsWith('/admin/') ? objectOrText(bytes.toString()) : bytes.toString())
+    if ('takesEvents' in request.routeOptions.config) {
+      const bytes = unpack(request, sent)
+      if (bytes instanceof CeptraError) done(bytes)
+      else done(null, bytes)
+    } else if (!isUtf8(sent)) done(notUtf8())
+    else
+      done(
+        null,
+        request.url.startsWith('/admin/') ? objectOrText(sent.toString()) : sent.toString(),
+      )
   })
 }
+
+export const notUtf8 = (): CeptraError => invalid('the body is not valid UTF-8')
 
 function gunzip(bytes: Buffer, maxOutputLength: number): Buffer | CeptraError {
   try {
     return gunzipSync(bytes, { maxOutputLength })
   } catch (error) {
-    if (error instanceof RangeError) return new CeptraError('ERR_LIMIT', tooLarge)
+    if (error instanceof RangeError) return new CeptraError('ERR_LIMIT', tooLarge(maxOutputLength))
     return invalid(`the body is not valid gzip (${messageOf(error)})`)
   }
 }
-
-/** CloudEvents HTTP binding §3: the content type chooses the mode, and a structured event may repeat its attributes in headers. */
-export const isBinaryMode = (headers: FastifyRequest['headers']): boolean =>
-  headers['ce-id'] !== undefined &&
-  !/^application\/cloudevents/i.test(headers['content-type'] ?? '')
 
 function objectOrText(text: string): unknown {
   const value = parseLine(text)

@@ -5,6 +5,7 @@ import { appendRoutes } from './append.js'
 import { definitionRoutes } from './definitions.js'
 import { eventRoutes } from './events.js'
 import { operatorRoutes } from './operator.js'
+import { otlpRoutes } from './otlp.js'
 import { peerRoutes } from './peers.js'
 import { probeRoutes } from './probes.js'
 import { recoveryRoutes } from './recovery.js'
@@ -24,6 +25,7 @@ export const routes =
       definitionRoutes,
       eventRoutes,
       operatorRoutes,
+      otlpRoutes,
       probeRoutes,
       peerRoutes,
       recoveryRoutes,
