@@ -11,7 +11,7 @@ export function describeHealth(health: RuleHealth): string {
 }
 
 /** The lines of `status` about what the watermark of a bundle waits for. */
-export function describeSenders({ senders }: { senders: SenderStatus | null }): string[] {
+export function describeSenders(senders: SenderStatus | null): string[] {
   if (senders === null) return []
   const { active, slowest, cutOff, graceMs } = senders
   const seconds = (ms: number): string => `${Math.round(ms / 1_000)} s`

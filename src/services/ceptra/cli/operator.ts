@@ -49,12 +49,14 @@ function printPartition(partition: NodeState['partitions'][number]): void {
     console.log(
       `    ${bundle} version ${version}: ${counted(alerts, 'alert')} firing, ${counted(lanes, 'lane')}, ${watermark === null ? 'no event yet' : `watermark ${moment(watermark)}`}`,
     )
-    for (const line of [
-      ...describeSenders(each),
+    // A node of an earlier release reports neither.
+    const { senders = null, health = [] } = each as Partial<typeof each>
+    const lines = [
+      ...describeSenders(senders),
       ...describeUncounted(each),
-      ...each.health.map(describeHealth),
-    ])
-      console.log(`      ${line}`)
+      ...health.map(describeHealth),
+    ]
+    for (const line of lines) console.log(`      ${line}`)
   }
   for (const { name: bundle, version, live } of partition.staged) {
     console.log(

@@ -1,5 +1,6 @@
 import type { EventsAnswer } from '../engine/partition.js'
 import type { Partitions } from '../partition/partitions.js'
+import { failingRulesOf } from '../partition/rule-log.js'
 import type { Peers } from './peers.js'
 import type { AppendAnswer, Share, ShareAnswer } from './routing.js'
 import { entriesOf, joinAnswers } from './routing.js'
@@ -33,14 +34,13 @@ async function write(
 ): Promise<ShareAnswer> {
   const partition = partitions.get(share.partition)
   if (partition.view.frozen === null) {
-    return {
-      share,
-      ...(await peers.propose<EventsAnswer>(
-        partition,
-        'events',
-        `${key}\n${share.lines.join('\n')}`,
-      )),
-    }
+    const body = `${key}\n${share.lines.join('\n')}`
+    const { index, answer } = await peers.propose<EventsAnswer>(partition, 'events', body)
+    // The view is up to a second old, and a sender that hears of a failure asks /readyz next.
+    const { uncounted = [] } = answer as Partial<EventsAnswer>
+    const hasFailure = uncounted.some(({ reason }) => reason === 'rule_failed')
+    if (hasFailure && failingRulesOf(partition.view).size === 0) await partition.look()
+    return { share, index, answer }
   }
   const message = `${partition.name} is frozen; \`ceptra thaw ${partition.name}\` ends that`
   const refused = share.lines.map((_, offset) => ({

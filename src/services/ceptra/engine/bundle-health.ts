@@ -1,7 +1,7 @@
 import type { Bundle, Source } from '../language/bundle.js'
 import type { Expression } from '../language/cel.js'
 import type { Rule } from '../language/rules.js'
-import type { HealthState } from './health.js'
+import type { HealthOptions, HealthState } from './health.js'
 import { Health } from './health.js'
 
 /** Whether a rule can work, for reports. Its failures include those of the source expressions that feed it. */
@@ -15,26 +15,37 @@ export interface RuleHealth {
   readonly isFailing: boolean
 }
 
-/** The health of every rule of a bundle, and of every expression of its sources. */
+/** The health of every rule of a bundle, and of the expressions of its sources that rules depend on. */
 export class BundleHealth {
   /** By the position of the rule. */
   readonly rules: readonly Health[]
   /** Fails when events are routed by another key than the bundle declares. */
-  readonly partitionKey = new Health('partition_key: ')
+  readonly partitionKey = new Health({ subject: 'partition_key: ' })
   readonly #sources = new Map<Expression, Health>()
   readonly #bundle: Bundle
 
-  constructor(bundle: Bundle) {
+  /** @param onFailure is called while the event is the subject of the expressions. */
+  constructor(bundle: Bundle, onFailure: (message: string) => void) {
     this.#bundle = bundle
-    this.rules = bundle.rules.map(() => new Health())
+    this.rules = bundle.rules.map(
+      ({ name }) =>
+        new Health({
+          onFailure: (message) => {
+            onFailure(`rule ${name}: ${message}`)
+          },
+        }),
+    )
+    const inputs = new Set(bundle.rules.flatMap((rule) => inputsOf(rule, bundle)))
+    const watch = (expression: Expression | null, options: HealthOptions): void => {
+      if (expression !== null && inputs.has(expression))
+        this.#sources.set(expression, new Health(options))
+    }
     for (const { name: source, when, labels, samples } of bundle.sources) {
-      if (when !== null) this.#sources.set(when, new Health(`source ${source}: `))
-      for (const { name, expression } of labels) {
-        this.#sources.set(expression, new Health(`label ${name}: `, { isOptional: true }))
-      }
-      for (const { name, expression } of samples) {
-        this.#sources.set(expression, new Health(`sample ${name}: `))
-      }
+      watch(when, { subject: `source ${source}: `, onFailure })
+      for (const { name, expression } of labels)
+        watch(expression, { subject: `label ${name}: `, isOptional: true })
+      for (const { name, expression } of samples)
+        watch(expression, { subject: `sample ${name}: `, onFailure })
     }
   }
 
@@ -45,7 +56,8 @@ export class BundleHealth {
   report(): RuleHealth[] {
     return this.#bundle.rules.map((rule, position) => {
       const own = this.rules[position] as Health
-      const all = [own, this.partitionKey, ...this.#inputsOf(rule)]
+      const inputs = inputsOf(rule, this.#bundle).flatMap((each) => this.#sources.get(each) ?? [])
+      const all = [own, this.partitionKey, ...inputs]
       const failing = all.find(({ isFailing }) => isFailing)
       const { state } = failing ?? all.find((each) => each.state.failed > 0) ?? own
       return {
@@ -71,25 +83,24 @@ export class BundleHealth {
   get #all(): Health[] {
     return [this.partitionKey, ...this.rules, ...this.#sources.values()]
   }
+}
 
-  #inputsOf(rule: Rule): Health[] {
-    const { queries, sources } = this.#bundle
-    const ranges = rule.queries.flatMap((position) => queries[position]?.query.range ?? [])
-    const metrics = ranges.map(({ metric }) => metric)
-    const labels = [
-      ...rule.by,
-      ...rule.condition.labels,
-      ...ranges.flatMap(({ item, matchers }) => [item, ...matchers.map(({ label }) => label)]),
-    ]
-    const feeds = ({ samples }: Source): boolean =>
-      metrics.length === 0 || samples.some(({ name }) => metrics.includes(name))
-    return sources
-      .filter(feeds)
-      .flatMap((source) => [
-        ...(source.when === null ? [] : [source.when]),
-        ...source.samples.flatMap((each) => (metrics.includes(each.name) ? each.expression : [])),
-        ...source.labels.flatMap((each) => (labels.includes(each.name) ? each.expression : [])),
-      ])
-      .flatMap((expression) => this.#sources.get(expression) ?? [])
-  }
+/** The expressions of sources that a rule depends on. */
+function inputsOf(rule: Rule, { queries, sources }: Bundle): Expression[] {
+  const ranges = rule.queries.flatMap((position) => queries[position]?.query.range ?? [])
+  const metrics = ranges.map(({ metric }) => metric)
+  const labels = [
+    ...rule.by,
+    ...rule.condition.labels,
+    ...ranges.flatMap(({ item, matchers }) => [item, ...matchers.map(({ label }) => label)]),
+  ]
+  const feeds = ({ samples }: Source): boolean =>
+    metrics.length === 0 || samples.some(({ name }) => metrics.includes(name))
+  return sources
+    .filter(feeds)
+    .flatMap((source) => [
+      ...(source.when === null ? [] : [source.when]),
+      ...source.samples.flatMap((each) => (metrics.includes(each.name) ? each.expression : [])),
+      ...source.labels.flatMap((each) => (labels.includes(each.name) ? each.expression : [])),
+    ])
 }

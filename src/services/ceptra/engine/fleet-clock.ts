@@ -105,7 +105,7 @@ export class FleetClock implements PipelineClock {
   get status(): SenderStatus {
     const { slowest, activeCount } = this.#senders
     const { outage, uptimeMs, cutOff } = this.#timing
-    const isHolding = slowest !== undefined && this.isHeld && outage === null
+    const isHolding = slowest !== undefined && activeCount > 1 && this.isHeld && outage === null
     return {
       active: activeCount,
       slowest: isHolding ? { name: slowest.name, behindMs: this.newest - slowest.time } : null,

@@ -27,6 +27,15 @@ interface Gap {
   isExcused: boolean
 }
 
+export interface HealthOptions {
+  /** Begins its messages, such as `sample amount: `. */
+  readonly subject?: string
+  /** A field fails only if it was present before. */
+  readonly isOptional?: boolean
+  /** Is called when an expression fails. */
+  readonly onFailure?: (message: string) => void
+}
+
 /** So many errors within so many evaluations make an expression fail. */
 const [errorsMin, errorsWithin] = [3, 100]
 /** A field is lost after a gap of this length that is also so many times its longest earlier one. */
@@ -37,6 +46,7 @@ const messageCharactersMax = 400
 export class Health {
   readonly #subject: string
   readonly #isOptional: boolean
+  readonly #onFailure: HealthOptions['onFailure']
   #state: HealthState = {
     evaluated: 0,
     matched: 0,
@@ -46,9 +56,8 @@ export class Health {
     gaps: [],
   }
 
-  /** @param subject begins its messages, such as `sample amount: `.
-   *  @param options.isOptional a field fails only if it was present before. */
-  constructor(subject = '', { isOptional = false } = {}) {
+  constructor({ subject = '', isOptional = false, onFailure }: HealthOptions) {
+    this.#onFailure = onFailure
     this.#subject = subject
     this.#isOptional = isOptional
   }
@@ -79,11 +88,12 @@ export class Health {
     this.#state.matched++
   }
 
-  /** Notes that the last evaluation had no usable result. */
-  fail(message: string): void {
+  /** Notes that the last evaluation had no usable result. @param options.isReported the caller tells the sender itself. */
+  fail(message: string, { isReported = false } = {}): void {
     const state = this.#state
     state.errorsAt = [...state.errorsAt.slice(1 - errorsMin), state.evaluated]
-    this.#record(message, 1)
+    const error = this.#record(message, 1)
+    if (!isReported) this.#onFailure?.(error)
   }
 
   load(state: HealthState): void {
@@ -129,12 +139,13 @@ export class Health {
     gap.length++
     if (!isLost(gap)) return
     const message = `${path.join('.')} is missing in the last ${gap.length} events; was it renamed? If it is optional, guard it with has() or coalesce()`
-    this.#record(message, wasLost ? 1 : gap.length)
+    const error = this.#record(message, wasLost ? 1 : gap.length)
+    this.#onFailure?.(error)
   }
 
-  #record(message: string, failedCount: number): void {
+  #record(message: string, failedCount: number): string {
     this.#state.failed += failedCount
-    this.#state.lastError = (this.#subject + message).slice(0, messageCharactersMax)
+    return (this.#state.lastError = (this.#subject + message).slice(0, messageCharactersMax))
   }
 }
 

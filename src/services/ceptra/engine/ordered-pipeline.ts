@@ -87,11 +87,13 @@ export class OrderedPipeline implements Pipeline {
     const memory = new Account(budget)
     this.#fleet = bundle.dialect.fleet === true ? new FleetClock(bundle.time, memory) : null
     const clock = this.#fleet ?? new EventClock(bundle.time.latenessMs)
-    const health = new BundleHealth(bundle)
     const uncounted = new Uncounted(bundle.name)
     const queries = readersOf(bundle, memory, clock)
     const windows = [...new Set(queries.map(({ lanes }) => lanes))]
     const judgement = new Judgement(bundle.labels, bundle.version, queries)
+    const health = new BundleHealth(bundle, (message) => {
+      if (this.#fleet !== null) uncounted.note(judgement.moment.event, 'rule_failed', message)
+    })
     this.bundle = bundle
     this.clock = clock
     this.memory = memory

@@ -66,7 +66,7 @@ export class Sampler {
         uncounted.note(event, 'not_a_number', notNumberMessage(sample.metric))
         health
           .ofSource(sample.expression)
-          ?.fail('the value is not a number; convert text with double()')
+          ?.fail('the value is not a number; convert text with double()', { isReported: true })
       }
     }
     const arrival = new Arrival(event, labels, samples, leaderMs)

@@ -2,7 +2,8 @@ import type { Dialect } from '../language/dialect.js'
 
 /** Why an accepted event did not count for a query or a rule. */
 export const uncountedReasons = ['late', 'no_room', 'not_a_number'] as const
-export type UncountedReason = (typeof uncountedReasons)[number]
+/** Only versions with the flag `fleet` know `rule_failed`. */
+export type UncountedReason = (typeof uncountedReasons)[number] | 'rule_failed'
 
 /** An event that was accepted and not counted, by its position in the request. */
 export interface UncountedEvent {
@@ -43,7 +44,11 @@ const recentMax = 32
 /** Counts the events that a bundle did not count, once for each reason. */
 export class Uncounted {
   readonly #bundle: string
-  counts: Record<UncountedReason, number> = { late: 0, no_room: 0, not_a_number: 0 }
+  counts: Record<(typeof uncountedReasons)[number], number> & { rule_failed?: number } = {
+    late: 0,
+    no_room: 0,
+    not_a_number: 0,
+  }
   /** Reading the log again cannot tell where memory ran out or which sender held the watermark, so `why` looks it up here. */
   runs: RefusedRun[] = []
   readonly #notes: (UncountedEvent & Position)[] = []
@@ -80,11 +85,11 @@ export class Uncounted {
 
   note({ index, offset }: Position, reason: UncountedReason, message: string): void {
     const isNoted = this.#notes
-      .slice(-uncountedReasons.length)
+      .slice(-uncountedReasons.length - 1)
       .some((note) => note.index === index && note.offset === offset && note.reason === reason)
     if (isNoted) return
     if (reason === 'late') this.#lateBits |= 1
-    this.counts[reason]++
+    this.counts[reason] = (this.counts[reason] ?? 0) + 1
     this.#notes.push({ index, offset, reason, bundle: this.#bundle, message })
   }
 

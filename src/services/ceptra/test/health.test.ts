@@ -99,6 +99,15 @@ for (const [name, rule, payloads] of optional) {
   })
 }
 
+test('the response names the rule and the cause for an event that fails', (t) => {
+  const fleet = new Fleet(bundleOf(['name: large, when: payload.n > 9']))
+
+  const { uncounted } = fleet.send([at(0, { n: 1 }), at(0), at(0, { n: '5' })])
+
+  t.like(uncounted, { length: 1, 0: { offset: 2, reason: 'rule_failed' } })
+  t.regex(uncounted[0]?.message ?? '', /^rule large: .*payload.n is a string$/)
+})
+
 test('the log names a failing rule and its cause once in ten minutes', (t) => {
   const fleet = new Fleet(bundleOf(['name: large, when: payload.n > 9']))
   const lines: string[] = []
