@@ -21,7 +21,7 @@ export function payloadFields(bundles: readonly Bundle[]): PayloadField[] {
   const samples = sources.flatMap((source) =>
     source.samples.map(({ expression }) => expression.ast),
   )
-  const numbers = keysOf([...samples, ...all.flatMap(numericOperands)])
+  const numbers = keysOf([...samples, ...all.flatMap(numericOperands)].flatMap(alternativesOf))
   const labels = keysOf([...nodes(sources.map((source) => source.labels))])
   const optional = keysOf([...nodes(all.filter(isGuard))])
   const paths = [...keysOf(all)].map((key) => JSON.parse(key) as string[] | null)
@@ -75,6 +75,13 @@ function numericOperands({ op, args }: ASTNode): ASTNode[] {
   if (!['-', '*', '/', '%', '+', '<', '<=', '>', '>=', '==', '!='].includes(op)) return []
   const operands = args as ASTNode[]
   return '-*/%'.includes(op) || operands.some(isNumeric) ? operands : []
+}
+
+/** The expressions whose value a node may pass on. */
+function alternativesOf(node: ASTNode): ASTNode[] {
+  const { op, args } = node
+  if (op === '?:') return args.slice(1).flatMap(alternativesOf)
+  return op === 'call' && args[0] === 'coalesce' ? args[1].flatMap(alternativesOf) : [node]
 }
 
 /** A literal number, or the value of a query. */
