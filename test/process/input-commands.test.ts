@@ -212,7 +212,7 @@ test('ceptra knows events that were appended as the file has them', async (t) =>
     fetch(`http://${address(0)}/append`, { method: 'POST', headers, body })
 
   t.like(await (await append(gzipSync(lines))).json(), { accepted: 2 })
-  t.is((await append(gzipSync(' '.repeat(2 ** 21)))).status, 413)
+  t.is((await append(gzipSync(' '.repeat(2 ** 25)))).status, 413)
   t.is((await append(Buffer.from(lines))).status, 400)
   const { stdout, stderr } = await run('ceptra load -', lines)
 
@@ -235,18 +235,18 @@ test('a backtest names the time field, the unit, and the fields that its rules l
   const input = ndjson(
     ...[0, 1].map((hour) => ({
       id: hour,
-      timestamp: 1704067200 + hour * 3600,
+      created_at: 1704067200 + hour * 3600,
       User: 'g',
       amount: hour === 0 ? 101 : '1',
     })),
   )
 
   const unnamed = await run(`${backtest} -`, input)
-  const unitless = await run(`${backtest} - --time timestamp`, input)
-  const { stdout, stderr } = await run(`${backtest} - --time timestamp --time-unit s`, input)
+  const unitless = await run(`${backtest} - --time created_at`, input)
+  const { stdout, stderr } = await run(`${backtest} - --time created_at --time-unit s`, input)
 
   t.like(unnamed, { code: 1, stdout: '' })
-  t.regex(unnamed.stderr, /-:1: field "time" is missing; pass --time timestamp/)
+  t.regex(unnamed.stderr, /-:1: field "time" is missing; pass --time created_at/)
   t.regex(unitless.stderr, /-:1: .*--time-unit s/)
   t.regex(stdout, /^2024-01-01 00:00:00 +firing/)
   t.regex(

@@ -29,6 +29,8 @@ const cases = [
   ['AlertsNotDelivered', 'critical', 15, 'ceptra_emission_refusals_total', '7', '7+1'],
   ['SinkSecretUnreadable', 'warning', 300, 'ceptra_sink_secret_unreadable', '0', '1'],
   ['EventsNotCounted', 'warning', 15, 'ceptra_uncounted_events_total', '7', '7+1'],
+  ['RuleFailing', 'critical', 120, 'ceptra_rule_failing', '0', '1'],
+  ['SenderBehind', 'warning', 300, 'ceptra_sender_lag_ms', '120000', '120001'],
   ['StateFull', 'critical', 0, 'ceptra_state_full', '0', '1'],
   ['ClockSkew', 'warning', 60, 'ceptra_clock_skew_ms', '5000', '5001'],
   ['BackupDamaged', 'critical', 0, 'ceptra_backup_damaged', '0', '1'],

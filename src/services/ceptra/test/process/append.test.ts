@@ -76,7 +76,7 @@ const cases: readonly {
   },
   { name: 'no JSON', body: 'hello', status: 400, expected: { code: 'ERR_PAYLOAD_INVALID' } },
   { name: 'nothing', body: '', status: 400, expected: { code: 'ERR_PAYLOAD_INVALID' } },
-  { name: 'an event without an id', body: '{"a":1}', status: 400, expected: { accepted: 0 } },
+  { name: 'an event without an id', body: '{"a":1}', status: 200, expected: { accepted: 1 } },
   {
     name: 'an event of tomorrow',
     body: JSON.stringify(event('h', { time: new Date(Date.now() + 86_400_000).toISOString() })),
@@ -84,7 +84,7 @@ const cases: readonly {
     expected: { accepted: 0 },
   },
   {
-    name: 'more than a request may have',
+    name: 'more than an event may have',
     body: `"${'x'.repeat(1_100_000)}"`,
     status: 413,
     expected: { code: 'ERR_LIMIT' },

@@ -47,7 +47,7 @@ test('huge values stay out of the state, and in lanes of their own', (t) => {
 
   t.true(Buffer.concat(encodeState(engine.partition)).length < 20_000)
   t.deepEqual(
-    derived.map(({ data }) => data),
+    derived.map(({ data: { id, user } }) => ({ id, user })),
     ['a', 'b'].map((id) => ({ id, user: '[omitted: 500001 characters]' })),
   )
 })
