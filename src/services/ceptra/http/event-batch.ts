@@ -7,6 +7,7 @@ import { entryBytesMax } from '../cluster/routing.js'
 import { CeptraError, messageOf } from '../errors.js'
 import type { MappingOptions } from '../ingest/mapping.js'
 import { EventMapping } from '../ingest/mapping.js'
+import { isPlainEvent } from '../ingest/plain-event.js'
 import type { PayloadField } from '../language/payload-fields.js'
 import { withParameters } from './mapping-options.js'
 import { bytesOf, invalid } from './request.js'
@@ -35,6 +36,7 @@ export class EventBatch {
   isConverted = false
   readonly #request: FastifyRequest
   readonly #mapping: EventMapping | null
+  readonly #hasOptions: boolean
   #digest: string | undefined
   #nonce: string | undefined
 
@@ -47,6 +49,7 @@ export class EventBatch {
     const deriveId = ({ position }: ObjectRecord, timeMs: number | null): string =>
       `${this.#originOf(timeMs)}-${position}`
     this.#request = request
+    this.#hasOptions = Object.keys(options ?? {}).length > 0
     try {
       this.#mapping = options && new EventMapping(options, { ...numberPolicy, fields, deriveId })
     } catch (error) {
@@ -90,7 +93,7 @@ export class EventBatch {
   #lineOf(sent: SentRecord): string {
     if (sent instanceof RecordError) throw sent
     const original = typeof sent === 'string' ? sent : JSON.stringify(sent.fields)
-    if (this.#mapping === null) return original
+    if (this.#mapping === null || (!this.#hasOptions && isPlainEvent(original))) return original
     const position = this.lines.length
     const place = { lineNumber: position + 1, position }
     const { text, value } =
