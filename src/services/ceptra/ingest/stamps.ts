@@ -32,7 +32,11 @@ export class Stamps {
   }
 
   #timeIn(record: ObjectRecord, name: string): number | null {
-    const value = record.fields[name] ?? ''
+    const { fields, original } = record
+    // Spreadsheets capitalize their headers.
+    const isColumn = (key: string): boolean => key.toLowerCase() === name
+    const value =
+      fields[original === null ? (Object.keys(fields).find(isColumn) ?? name) : name] ?? ''
     if (value === '') return null
     const isSeconds =
       typeof value !== 'object' && Number(value) >= secondsMin && Number(value) < secondsMax
