@@ -42,7 +42,7 @@ for (const partitions of ['1', '2']) {
       await eventually(() => pages().some(({ status }) => status === 'resolved'))
       const ids = new Map(pages().map(({ id, status }) => [id, status]))
       t.deepEqual([...ids.values()], ['firing', 'resolved'], 'one alert, and its end')
-      t.deepEqual(pages()[0]?.data, { user, failures: 10 })
+      t.deepEqual(pages()[0]?.data, { user, failures: 10, labels: { user } })
     }
     t.log(`${acknowledged} events, ${receiver.events.length} pages`)
   })
