@@ -28,6 +28,7 @@ export class Nemesis {
   readonly #disks: ReadonlyMap<string, SmallDisk>
   readonly #random: Random
   readonly #kinds: readonly NemesisName[]
+  #turnCount = 0
 
   constructor(
     { cluster, network, disks }: Victims,
@@ -40,11 +41,16 @@ export class Nemesis {
     this.#kinds = kinds
   }
 
+  /** Whether each kind of fault has had its turn. */
+  get hasTriedAll(): boolean {
+    return this.#turnCount >= this.#kinds.length
+  }
+
   /** Works until told to stop, and leaves a whole cluster behind. */
   async run(isOver: () => boolean): Promise<void> {
-    for (let turn = 0; !isOver() && this.#kinds.length > 0; turn++) {
+    for (; !isOver() && this.#kinds.length > 0; this.#turnCount++) {
       await sleep(this.#between(200, 600))
-      const kind = this.#kinds[turn % this.#kinds.length] as NemesisName
+      const kind = this.#kinds[this.#turnCount % this.#kinds.length] as NemesisName
       await this.#disturb(kind, this.#anyOf(this.#cluster.names))
     }
   }

@@ -91,7 +91,9 @@ async function record(
     return new Recorder(`c${at + 1}`, { random: own, startedNs })
   })
   const endMs = performance.now() + seconds * 1_000
-  const isOver = (): boolean => performance.now() > endMs || signal?.aborted === true
+  // On a slow machine, one restart can use up a short run.
+  const isOver = (): boolean =>
+    (performance.now() > endMs && nemesis.hasTriedAll) || signal?.aborted === true
   const healed = nemesis.run(isOver)
   const [coordination] = await Promise.all([
     coordinator.run(isOver, healed),
