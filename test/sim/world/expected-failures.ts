@@ -4,13 +4,25 @@ import type { Failure } from './run-world.js'
 export interface ExpectedFailure {
   readonly name: string
   /** Matches the events of the step that failed, one on each line. */
-  readonly cause: RegExp
+  readonly cause?: RegExp
+  /** Matches any event of the seed. */
+  readonly after?: RegExp
   readonly problem: RegExp
 }
 
 const damagedMetadata = /^(flip|remove|revert): .*\.json/m
 
 export const expectedFailures: readonly ExpectedFailure[] = [
+  {
+    name: 'a wrong epoch in one peers.json closes the intact replicas, and the remedy loses writes',
+    cause: /^flip: peers\.json[^]*^why: majority-damaged/m,
+    problem: /acknowledged writes are missing|not linearizable|subscriber skipped/,
+  },
+  {
+    name: 'a start without current.json deletes the snapshots of an only copy',
+    cause: /^remove: current\.json of an only copy/m,
+    problem: /^does not heal/,
+  },
   {
     name: 'one damaged metadata file keeps a node from starting',
     cause: damagedMetadata,
@@ -19,8 +31,18 @@ export const expectedFailures: readonly ExpectedFailure[] = [
   },
   {
     name: 'a wrong incarnation in peers.json cuts a replica off for good',
-    cause: /^(flip|revert): peers\.json/m,
-    problem: /^does not heal: .* does not follow its leader.*; why says no-leader/,
+    after: /^(flip|revert): peers\.json/m,
+    problem: /^does not heal: .* does not follow its leader: .*pre-candidate/,
+  },
+  {
+    name: 'a log that was created while the clock was ahead cannot be replaced until that time',
+    after: /^clock jump/m,
+    problem: /^does not heal: .*; why says partition-repairing/,
+  },
+  {
+    name: 'after a rollback the other nodes go on in the abandoned history until they hear of it',
+    after: /^rollback.*\n(slow start|.* at a file operation)|^(one-way cut|isolation).*\nrollback/m,
+    problem: /acknowledged writes are missing|not linearizable|subscriber skipped/,
   },
   {
     name: 'a recent volume copy stops a replica for good, although its leader proves it stale',
@@ -34,7 +56,10 @@ export const expectedFailures: readonly ExpectedFailure[] = [
   },
 ]
 
-export const expectationOf = ({ problem, stepEvents }: Failure): ExpectedFailure | undefined =>
+export const expectationOf = (failure: Failure): ExpectedFailure | undefined =>
   expectedFailures.find(
-    (each) => each.problem.test(problem) && each.cause.test(stepEvents.join('\n')),
+    ({ cause = /^/, after = /^/, problem }) =>
+      problem.test(failure.problem) &&
+      cause.test(failure.stepEvents.join('\n')) &&
+      after.test(failure.events.join('\n')),
   )

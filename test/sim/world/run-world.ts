@@ -76,6 +76,7 @@ class Run implements SeedState {
   #node = ''
   /** The position of the current step in `events`. */
   #stepStart = 0
+  #hasStepFailed = false
 
   constructor(world: World, plan: WorldPlan, endpoints: readonly string[]) {
     this.#world = world
@@ -129,6 +130,7 @@ class Run implements SeedState {
   async #runStep(step: WorldStep): Promise<void> {
     const { operator } = this
     this.#stepStart = this.events.length
+    this.#hasStepFailed = false
     const context = new FaultContext(this, step, this.#node, new SeededRandom(step.seed))
     operator.journal.write('STEP', `${describeStep(step)}: ${context.node}`)
     if (this.#plan.steps.some(({ variant }) => variant === 'revert')) this.#copyVolumes()
@@ -172,6 +174,9 @@ class Run implements SeedState {
 
   fail(problem: string): void {
     this.operator.journal.write('FAILED', problem)
+    // A second failure of a step is a consequence of its first.
+    if (this.#hasStepFailed) return
+    this.#hasStepFailed = true
     this.#failures.push({
       problem,
       events: [...this.events],
