@@ -46,8 +46,22 @@ function checks() {
  * @returns {Job[]} the longest first
  */
 function simulations(seed) {
+  const world = 'dist/test/sim/world/main.js'
   const jobs = [
     nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js'),
+    // Fixed seeds: while test/sim/world/expected-failures.ts lists faults, new seeds would keep finding more of their kind.
+    nodeJob('sim:world', world, '--seeds', 40, '--jobs', 1),
+    nodeJob(
+      'sim:world-crash-points',
+      world,
+      '--crash-points',
+      '--every',
+      80,
+      '--from',
+      7,
+      '--jobs',
+      1,
+    ),
     nodeJob('sim', 'dist/test/sim/main.js', '--seeds', 100, '--seed', seed),
     testJob('slow-tests', filesOf('slow')),
     fullTests(seed),

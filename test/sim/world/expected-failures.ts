@@ -3,6 +3,8 @@ import type { Failure } from './run-world.js'
 
 export interface ExpectedFailure {
   readonly name: string
+  /** One that shows it. A change of timing in the engine can move it to another seed. */
+  readonly seed: number
   /** Matches the events of the step that failed, one on each line. */
   readonly cause?: RegExp
   /** Matches any event of the seed. */
@@ -10,47 +12,53 @@ export interface ExpectedFailure {
   readonly problem: RegExp
 }
 
-const damagedMetadata = /^(flip|remove|revert): .*\.json/m
-
 export const expectedFailures: readonly ExpectedFailure[] = [
   {
     name: 'a wrong epoch in one peers.json closes the intact replicas, and the remedy loses writes',
+    seed: 153,
     cause: /^flip: peers\.json[^]*^why: majority-damaged/m,
     problem: /acknowledged writes are missing|not linearizable|subscriber skipped/,
   },
   {
     name: 'a start without current.json deletes the snapshots of an only copy',
+    seed: 369,
     cause: /^remove: current\.json of an only copy/m,
     problem: /^does not heal/,
   },
   {
     name: 'one damaged metadata file keeps a node from starting',
-    cause: damagedMetadata,
+    seed: 8,
+    cause: /^(flip|remove|revert): .*\.json/m,
     problem:
       /^does not heal: n\d+ exited with 1: .*\((ERR_FORMAT_NEWER|ERR_LOG_CORRUPT|ERR_IDENTITY_MISMATCH)\); why/,
   },
   {
     name: 'a wrong incarnation in peers.json cuts a replica off for good',
+    seed: 18,
     after: /^(flip|revert): peers\.json/m,
     problem: /^does not heal: .* does not follow its leader: .*pre-candidate/,
   },
   {
     name: 'a log that was created while the clock was ahead cannot be replaced until that time',
+    seed: 15,
     after: /^clock jump/m,
     problem: /^does not heal: .*; why says partition-repairing/,
   },
   {
     name: 'after a rollback the other nodes go on in the abandoned history until they hear of it',
+    seed: 68,
     after: /^rollback.*\n(slow start|.* at a file operation)|^(one-way cut|isolation).*\nrollback/m,
     problem: /acknowledged writes are missing|not linearizable|subscriber skipped/,
   },
   {
     name: 'a recent volume copy stops a replica for good, although its leader proves it stale',
+    seed: 49,
     cause: /^volume-copy \(recent\)/m,
     problem: /^does not heal: .*ERR_INVARIANT/,
   },
   {
     name: 'writes that an undetectable volume copy has lost are not reported',
+    seed: 17,
     cause: /^volume-copy \(peers down\)/m,
     problem: /^does not heal|acknowledged writes are missing|subscriber skipped|not linearizable/,
   },
