@@ -22,6 +22,7 @@ const patternsBySet = {
   /** CI, stage 2: tests in worker threads that need external programs or much processor time. */
   slow: [
     /^test\/deploy\//,
+    /^test\/node\/safety-/,
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
     /^test\/replica\/(batch-window|chaos|replacement)\./,
     /^test\/releases\/cluster\./,

@@ -1,9 +1,9 @@
 /** Clients of this build and of each release, across a change of history and on a node without a leader. */
 import { join } from 'node:path'
 
-import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { Client } from '../../src/client/client.js'
 import { forceRecovery } from '../../src/node/recovery/force-recovery.js'
 import { replaceFromBackup } from '../../src/node/recovery/replace-from-backup.js'

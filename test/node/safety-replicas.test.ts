@@ -1,7 +1,7 @@
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import test from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { until } from '../../src/testing.js'
 import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'

@@ -1,7 +1,7 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import test from 'ava'
 
+import { test } from '../sim/world/virtual-test.js'
 import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
 import { until } from '../../src/testing.js'
 import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'

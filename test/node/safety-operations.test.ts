@@ -1,5 +1,4 @@
-import test from 'ava'
-
+import { test } from '../sim/world/virtual-test.js'
 import { until } from '../../src/testing.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
 
