@@ -1,7 +1,7 @@
 // Links build/clustor_world.node, the addon of `npm run sim:world`. It reuses the object files of the real addon, so it takes
 // seconds and needs no CMake. Run scripts/build-native.cjs first.
 
-import { readdirSync, renameSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import { packageRoot } from './steps.mjs'
@@ -13,6 +13,10 @@ const ownFiles = [
   ...filesIn('native/simulation/world'),
   ...['executor.cc', 'pump.cc'].map((name) => path.join(packageRoot, 'native/simulation', name)),
 ]
+// The addon may have been copied or restored from a cache, without its object files.
+if (!existsSync(path.join(packageRoot, 'build/Release/obj.target/clustor'))) {
+  run(process.execPath, ['scripts/build-native.cjs', '--force'])
+}
 const objects = [
   ...filesIn('build/Release/obj.target/clustor').filter((file) => /(?<!\/addon)\.o$/.test(file)),
   path.join(packageRoot, 'build/Release/libclustor_small.a'),

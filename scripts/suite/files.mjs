@@ -16,9 +16,9 @@ const patternsBySet = {
   /** `npm test`: one real start and kill of each program. */
   smoke: [/^test\/process\/start-and-kill\./],
   /** CI, stage 4. */
-  packaging: [/^test\/packaging\/(?!upgrade\.)/],
+  packaging: [/^test\/packaging\//],
   /** CI, stage 3. */
-  process: [/\/process\//, /^test\/packaging\//],
+  process: [/\/process\//],
   /** CI, stage 2: tests in worker threads that need external programs or much processor time. */
   slow: [
     /^test\/deploy\//,

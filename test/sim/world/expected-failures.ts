@@ -7,7 +7,7 @@ export interface ExpectedFailure {
   readonly seed: number
   /** Matches the events of the step that failed, one on each line. */
   readonly cause?: RegExp
-  /** Matches any event of the seed. */
+  /** Matches any event of the seed, for a fault that shows later. A group `partition` limits it to problems of that partition. */
   readonly after?: RegExp
   readonly problem: RegExp
 }
@@ -35,19 +35,20 @@ export const expectedFailures: readonly ExpectedFailure[] = [
   {
     name: 'a wrong incarnation in peers.json cuts a replica off for good',
     seed: 18,
-    after: /^(flip|revert): peers\.json/m,
+    after: /^(flip|revert): peers\.json/gm,
     problem: /^does not heal: .* does not follow its leader: .*pre-candidate/,
   },
   {
     name: 'a log that was created while the clock was ahead cannot be replaced until that time',
     seed: 15,
-    after: /^clock jump/m,
+    after: /^clock jump/gm,
     problem: /^does not heal: .*; why says partition-repairing/,
   },
   {
     name: 'after a rollback the other nodes go on in the abandoned history until they hear of it',
     seed: 68,
-    after: /^rollback.*\n(slow start|.* at a file operation)|^(one-way cut|isolation).*\nrollback/m,
+    after:
+      /(^(one-way cut|isolation).*\n|(?=.*\n(slow start|.* at a file operation)))^rollback\S* \[(?<partition>\w+)\]/gm,
     problem: /acknowledged writes are missing|not linearizable|subscriber skipped/,
   },
   {
@@ -65,9 +66,14 @@ export const expectedFailures: readonly ExpectedFailure[] = [
 ]
 
 export const expectationOf = (failure: Failure): ExpectedFailure | undefined =>
-  expectedFailures.find(
-    ({ cause = /^/, after = /^/, problem }) =>
-      problem.test(failure.problem) &&
-      cause.test(failure.stepEvents.join('\n')) &&
-      after.test(failure.events.join('\n')),
-  )
+  expectedFailures.find((expected) => explains(expected, failure))
+
+function explains({ cause, after, problem }: ExpectedFailure, failure: Failure): boolean {
+  if (!problem.test(failure.problem) || cause?.test(failure.stepEvents.join('\n')) === false)
+    return false
+  if (after === undefined) return true
+  return [...failure.events.join('\n').matchAll(after)].some(({ groups }) => {
+    const partition = groups?.['partition']
+    return partition === undefined || failure.problem.startsWith(`partition ${partition}:`)
+  })
+}

@@ -6,12 +6,13 @@ import { parseArgs } from 'node:util'
 import { describeError } from '../../campaign/violation.js'
 import { crashPointPlan, procedures } from './crash-points.js'
 import type { ProcedureName } from './crash-points.js'
+import { expectedFailures } from './expected-failures.js'
 import { interruptions } from './faults/troubles.js'
 import { drawWorldPlan } from './plan.js'
 import { Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--first]] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--first] [--expected]] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
 type Job = (thread: WorldThread) => Promise<void>
@@ -20,6 +21,7 @@ const options = readOptions()
 const report = new Report()
 const jobs = (options.hasCrashPoints ? crashPointJobs() : seedJobs()).values()
 await Promise.all(Array.from({ length: options.threadCount }, work))
+for (const expected of options.expected) report.assertOccurred(expected)
 process.exitCode = report.finish({
   isCampaign: !options.hasCrashPoints && options.seeds.length >= 100,
 })
@@ -37,7 +39,8 @@ async function work(): Promise<void> {
 }
 
 function seedJobs(): Job[] {
-  return options.seeds.map((seed) => async (thread) => {
+  const seeds = new Set([...options.seeds, ...options.expected.map(({ seed }) => seed)])
+  return [...seeds].map((seed) => async (thread) => {
     const result = await thread.run(drawWorldPlan(seed))
     if (options.journalFile !== undefined) writeFileSync(options.journalFile, result.journal)
     report.add(`seed ${seed}`, `--seed ${seed}`, result)
@@ -83,7 +86,14 @@ function parseOptions() {
     to: text,
   }
   const { values } = parseArgs({
-    options: { ...counts, journal: text, procedure: text, first: flag, 'crash-points': flag },
+    options: {
+      ...counts,
+      journal: text,
+      procedure: text,
+      first: flag,
+      expected: flag,
+      'crash-points': flag,
+    },
   })
   const count = (name: keyof typeof counts, usual: number): number => {
     const value = values[name] ?? String(usual)
@@ -96,6 +106,7 @@ function parseOptions() {
   if (values.journal !== undefined && values.seed === undefined && !values['crash-points']) {
     throw new Error('--journal needs --seed')
   }
+  if (count('from', 1) > count('to', 999_999_999)) throw new Error('--from must not be above --to')
   const names = Object.keys(procedures) as ProcedureName[]
   const procedureNames = names.filter((name) => name === (values.procedure ?? name))
   if (procedureNames.length === 0) throw new Error(`--procedure must be one of ${names.join(', ')}`)
@@ -105,6 +116,7 @@ function parseOptions() {
     seeds: Array.from({ length }, (_, offset) => first + offset),
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,
+    expected: values.expected && !values['crash-points'] ? expectedFailures : [],
     stopsAtFirst: values.first,
     hasCrashPoints: values['crash-points'],
     procedureNames,

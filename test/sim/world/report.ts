@@ -1,5 +1,6 @@
 import { stepKinds } from '../../campaign/step-rules.js'
 import { expectationOf } from './expected-failures.js'
+import type { ExpectedFailure } from './expected-failures.js'
 import { troubleKinds } from './faults/troubles.js'
 import { faultRules } from './plan.js'
 import type { WorldResult } from './run-world.js'
@@ -8,9 +9,15 @@ import type { WorldResult } from './run-world.js'
 const requiredEvents = [
   ...stepKinds,
   ...Object.keys(faultRules),
-  ...troubleKinds,
-  ...['flip', 'remove:', 'revert', 'slow start', 'why', 'founding (adoption)'],
+  ...[...troubleKinds, 'flip', 'remove', 'revert', 'why'].map((kind) => `${kind}:`),
+  ...['slow start', 'founding (adoption)'],
 ]
+
+/** An event with and without its variant: `kind (variant) [partition]` is a step, and `kind: subject` anything else. */
+const namesOf = (event: string): string[] =>
+  event.includes(': ')
+    ? [event.replace(/ ?: .*/, ':')]
+    : [event.replace(/ \[.*/, ''), event.replace(/ [([].*/, '')]
 
 /** Prints each run as it ends, and the totals. */
 export class Report {
@@ -26,9 +33,7 @@ export class Report {
     const { failures, events, simulatedSeconds, traceDigest } = result
     this.#runCount += 1
     this.#simulatedSeconds += simulatedSeconds
-    for (const required of this.#missingEvents) {
-      if (events.some((event) => event.startsWith(required))) this.#missingEvents.delete(required)
-    }
+    for (const each of events.flatMap(namesOf)) this.#missingEvents.delete(each)
     for (const { name: fault } of failures.flatMap((failure) => expectationOf(failure) ?? [])) {
       this.#expected.set(fault, (this.#expected.get(fault) ?? new Set<string>()).add(name))
     }
@@ -41,6 +46,15 @@ export class Report {
     this.failedCount += 1
     console.error(`${name}: ${unexpected.problem}\n  events: ${unexpected.events.join('; ')}`)
     console.error(`  replay: npm run sim:world -- ${flags} --journal journal.txt`)
+  }
+
+  /** Fails unless the seed of an expected failure has shown it. */
+  assertOccurred({ name, seed }: ExpectedFailure): void {
+    if (this.#expected.get(name)?.has(`seed ${seed}`) === true) return
+    this.failedCount += 1
+    console.error(
+      `FAILED: seed ${seed} no longer shows that ${name}. Remove the entry if that is fixed, or give it another seed.`,
+    )
   }
 
   /** @returns the exit code. */

@@ -115,7 +115,7 @@ class Run implements SeedState {
       for (const step of this.#plan.steps) await this.#runStep(step)
     } catch (error) {
       if (error instanceof LossReported) this.note('a loss is reported')
-      else this.fail((await diagnose(this.operator, error))[0]!)
+      else for (const problem of await diagnose(this.operator, error)) this.fail(problem)
     }
     return {
       seed: this.#plan.seed,
@@ -151,7 +151,8 @@ class Run implements SeedState {
 
   async #perform({ kind, variant, trouble }: WorldStep, context: FaultContext): Promise<void> {
     const operation = async (): Promise<void> => {
-      const position = this.events.push(variant === '' ? kind : `${kind} (${variant})`) - 1
+      const name = variant === '' ? kind : `${kind} (${variant})`
+      const position = this.events.push(`${name} [${context.partition}]`) - 1
       try {
         await (isFault(kind) ? faultRules[kind].run : operations[kind])(context)
       } catch (error) {
@@ -174,8 +175,8 @@ class Run implements SeedState {
 
   fail(problem: string): void {
     this.operator.journal.write('FAILED', problem)
-    // A second failure of a step is a consequence of its first.
-    if (this.#hasStepFailed) return
+    // Putting a damaged file back need not heal what it has caused. A loss always counts.
+    if (this.#hasStepFailed && problem.startsWith('does not heal')) return
     this.#hasStepFailed = true
     this.#failures.push({
       problem,
