@@ -22,7 +22,7 @@ const perRequest = 500
 const senderCount = 8
 
 const parts: Readonly<Record<string, () => Promise<string>>> = {
-  engine: () => measure(engineAlone()),
+  engine: () => measure(engineAlone(), makeBodies()),
   log: () =>
     withNode(
       ({ partitions }) =>
@@ -51,12 +51,16 @@ for (const name of named.length > 0 ? named : Object.keys(parts)) {
   console.log(`${name}: ${await part()}`)
 }
 
-async function measure(append: Append): Promise<string> {
-  const requests = Array.from({ length: events / perRequest }, (_, request) =>
+function makeBodies(): string[] {
+  return Array.from({ length: events / perRequest }, (_, request) =>
     Array.from({ length: perRequest }, (__, line) => makeLine(request * perRequest + line)).join(
       '\n',
     ),
-  ).entries()
+  )
+}
+
+async function measure(append: Append, bodies: readonly string[]): Promise<string> {
+  const requests = bodies.entries()
   const sender = async (): Promise<void> => {
     for (const [position, lines] of requests) {
       const { accepted, late } = await append(lines, position)
@@ -92,6 +96,8 @@ function engineAlone(): Append {
 
 /** One node with strict durability. */
 async function withNode(appendTo: (services: Services) => Append): Promise<string> {
+  // This can block the thread for seconds, after which the node would close the idle connection that the first request reuses.
+  const bodies = makeBodies()
   const dataDir = await mkdtemp(path.join(tmpdir(), 'ceptra-bench-'))
   const addresses = { listen: '127.0.0.1:0', clientListen: '127.0.0.1:0' }
   const ceptra = await Ceptra.open({
@@ -102,7 +108,7 @@ async function withNode(appendTo: (services: Services) => Append): Promise<strin
   try {
     await ceptra.started()
     await new CeptraClient([ceptra.services.url]).define(bundle)
-    return await measure(appendTo(ceptra.services))
+    return await measure(appendTo(ceptra.services), bodies)
   } finally {
     await ceptra.close()
     await rm(dataDir, { recursive: true, force: true })
