@@ -26,7 +26,9 @@ async function append(services: Services, batch: EventBatch, reply: FastifyReply
   const { partitions, peers } = services
   const shares = await sharesOf(services, batch)
   const targets = shares.map(({ partition }) => partitions.get(partition))
-  const routes = targets.map(({ view }) => view.frozen?.routes[0])
+  const routes = targets.map(({ view }) =>
+    view.frozen?.routes.find((route) => !leadsHere(route, services, reply.request)),
+  )
   // Shippers follow no redirect, and repeat a request only after a 5xx status.
   const { isShipped, isConverted } = batch
   if (!isShipped && routes[0] !== undefined && routes.every((route) => route === routes[0])) {
@@ -66,6 +68,13 @@ export async function writeBatch(
     message: batch.problems.get(refusal.offset) ?? refusal.message,
   }))
   return { ...answer, refused }
+}
+
+/** A cluster that is restored from a shipment inherits the freeze of the old one, whose route is its own address. */
+function leadsHere(route: string, { node }: Services, { host }: FastifyRequest): boolean {
+  const target = new URL(route)
+  const urls = [`${target.protocol}//${host}`, ...Object.values(node.control.urls())]
+  return urls.some((url) => URL.canParse(url) && new URL(url).origin === target.origin)
 }
 
 function redirect(reply: FastifyReply, server: string, reason: string): object {

@@ -1,5 +1,6 @@
 import test from 'ava'
 import { Client } from 'clustor/client'
+import { send } from '../../http-request.js'
 import { LocalNode } from '../support/local-node.js'
 import { failures, watchBundle } from '../support/logins.js'
 import { startReceiver } from '../support/receiver.js'
@@ -128,6 +129,22 @@ test('events come in every form that CloudEvents has, and each refusal says why'
   await client.post('/admin/thaw', '')
   const thawed = await fetch(url, { method: 'POST', body: JSON.stringify(event('j')) })
   t.like(await thawed.json(), { accepted: 1 })
+})
+
+test('a frozen partition does not redirect to its own cluster', async (t) => {
+  const { services, client } = await LocalNode.start(t)
+  const host = `localhost:${new URL(services.url).port}`
+  const request = { method: 'POST', body: '{"id":"a"}', headers: { host } }
+
+  for (const route of [services.url, `http://${host}`]) {
+    await client.post('/admin/freeze', { routes: [route] })
+    t.like(await send(`${services.url}/append`, request), { status: 409, location: null })
+  }
+  await client.post('/admin/freeze', { routes: [services.url, 'https://rome.example'] })
+  t.like(await send(`${services.url}/append`, request), {
+    status: 307,
+    location: 'https://rome.example/append',
+  })
 })
 
 test('a client of the log cannot write past the routes, and an odd body changes nothing', async (t) => {
