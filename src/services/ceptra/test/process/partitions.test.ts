@@ -1,5 +1,9 @@
+import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
+import type { PartitionStatus } from 'clustor'
+import { until } from 'clustor/testing'
 import { Cluster } from '../support/cluster.js'
+import { range } from '../support/fleet.js'
 import { failures, watchBundle } from '../support/logins.js'
 import { randomNumbers } from '../support/random.js'
 import { eventually } from '../support/run.js'
@@ -97,35 +101,42 @@ test('founders with names from elsewhere enter themselves as nodes, and a later 
 
 test('a rule that works for seconds costs neither the office nor the time of another partition', async (t) => {
   const cluster = await Cluster.start(t, { env: { CEPTRA_PARTITIONS: '2' } })
-  const client = cluster.client()
-  await client.define(
-    watchBundle().replace(/when: .*/, 'when: payload.text.matches("(a|b)*a(a|b){40}$")'),
-  )
+  const client = cluster.client('n1')
+  // With one event, this takes minutes on any machine, so the test does not depend on how long its own requests take.
+  const when = 'payload.rounds.exists(n, payload.text.matches("(a|b)*a(a|b){40}$"))'
+  await client.define(watchBundle().replace(/when: .*/, `when: '${when}'`))
+  await client.state()
+  await client.append(failures(1, ['u0', 'u1']))
   const terms = async () =>
     (await client.get<{ lease_epoch: number }[]>('/routing')).map((row) => row.lease_epoch)
+  const progress = () => client.get<PartitionStatus>('/clustor/v1/partitions/p0')
   const before = await terms()
   const random = randomNumbers(3)
-
-  const text = Array.from({ length: 20_000 }, () => (random() < 0.5 ? 'a' : 'b')).join('')
-
-  // Events double until the rule takes longer than any election, however fast the machine is.
-  for (let length = 1, tookMs = 0; tookMs < 2_000; length *= 2) {
-    const slow = Array.from({ length }, (_, at) =>
-      JSON.stringify({ id: `${length}-${at}`, partitionkey: 'u0', text }),
-    )
-    const startedAtMs = performance.now()
-    let otherCount = 0
-    let isDone = false as boolean
-    const batches = Array.from({ length: Math.ceil(slow.length / 40) }, (_, at) =>
-      slow.slice(40 * at, 40 * at + 40),
-    )
-    const judged = Promise.all(batches.map((lines) => client.append(lines))).finally(
-      () => (isDone = true),
-    )
-    for (; !isDone; otherCount++) await client.append(failures(1, ['u1']))
-    await judged
-    tookMs = performance.now() - startedAtMs
-    if (tookMs >= 2_000) t.true(otherCount > 5, `${otherCount} other requests in ${tookMs} ms`)
+  const text = Array.from({ length: 500_000 }, () => (random() < 0.5 ? 'a' : 'b')).join('')
+  const slow = {
+    id: 'slow',
+    partitionkey: 'u0',
+    text: text + 'b'.repeat(41),
+    rounds: range(0, 1_000),
   }
+  const { commitIndex: indexBefore } = await progress()
+
+  // The request fails when the nodes are killed.
+  fetch(`${cluster.url('n1')}/append`, { method: 'POST', body: JSON.stringify(slow) }).catch(
+    () => undefined,
+  )
+  await until(async () => {
+    const { commitIndex, appliedIndex } = await progress()
+    if (commitIndex <= Math.max(indexBefore, appliedIndex)) return false
+    // Longer than any election.
+    await setTimeout(2_000)
+    return (await progress()).appliedIndex === appliedIndex
+  })
+  for (let count = 0; count < 6; count++) {
+    t.like(await client.append(failures(1, ['u1'])), { accepted: 1 })
+  }
+
+  const { commitIndex, appliedIndex } = await progress()
+  t.true(appliedIndex < commitIndex, 'the rule is still at work')
   t.deepEqual(await terms(), before)
 })
