@@ -2,8 +2,8 @@
 import type { Bundle } from './bundle.js'
 import type { Rule } from './rules.js'
 
-/** Expressions whose value is the key of an event, unless `partitionkey` overrides its `source`. */
-const keyExpression = /^(partition_key|(headers|payload)\.(source|partitionkey))$/
+/** Expressions whose value is the key of an event. `source` is none: a shipper's host is its source, but not its key. */
+const keyExpression = /^(partition_key|(headers|payload)\.partitionkey)$/
 
 /** One sentence for each rule that combines events which may have different partition keys. */
 export function splitRulesOf(bundle: Bundle): string[] {

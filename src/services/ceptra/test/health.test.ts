@@ -148,6 +148,7 @@ test('rules fail when events are routed by another key than the bundle declares'
   t.like(feed(fleet, { host: 'a', v: 1, source: 'web', partitionkey: 'a' }), { isFailing: false })
   t.regex(
     feed(fleet, { host: 'a', v: 1, source: 'web' })?.lastError ?? '',
+  t.deepEqual(split(text.replace('payload.host', 'headers.source')), split(text))
     /not routed by the label host/,
   )
 })
