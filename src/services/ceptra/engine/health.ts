@@ -41,6 +41,7 @@ const [errorsMin, errorsWithin] = [3, 100]
 /** A field is lost after a gap of this length that is also so many times its longest earlier one. */
 const [gapMin, gapFactor] = [64, 4]
 const messageCharactersMax = 400
+const typePath = ['headers', 'type']
 
 /** What has become of the evaluations of a rule, or of one expression of a source. */
 export class Health {
@@ -111,7 +112,10 @@ export class Health {
 
   #explain(expression: Expression, variables: object): void {
     const paths = requiredPaths(expression)
-    const missing = paths.find((path) => valueAt(variables, path) === null)
+    const absent = paths.filter((path) => valueAt(variables, path) === null)
+    // Bundles select their events by type, and the records of shippers have none.
+    if (absent.some((path) => isSamePath(path, typePath))) return
+    const [missing] = absent
     if (missing !== undefined) {
       this.#widenGap(missing)
       return

@@ -99,6 +99,15 @@ for (const [name, rule, payloads] of optional) {
   })
 }
 
+test('events without a type are no failure of a source that selects by type', (t) => {
+  const when = `when: 'payload.name == "errors" && headers.type == "metric"'`
+  const text = bundleOf(['name: r, when: payload.v > 9']).replace('{labels:', `{${when}, labels:`)
+  const fleet = new Fleet(text)
+
+  t.like(feed(fleet, { message: 'a log line' }), { isFailing: false, failed: 0 })
+  t.regex(feed(fleet, { type: 'metric' })?.lastError ?? '', /payload.name is missing/)
+})
+
 test('the response names the rule and the cause for an event that fails', (t) => {
   const fleet = new Fleet(bundleOf(['name: large, when: payload.n > 9']))
 
@@ -139,6 +148,7 @@ test('a rule whose lanes or queries lack the partition key is split', (t) => {
   t.deepEqual(split(keyed(text)), ['rule share', 'rule silent'])
   t.deepEqual(split(text), ['rule own', 'rule share', 'rule silent'])
   t.deepEqual(split(text.replace('payload.host', 'partition_key')), ['rule share', 'rule silent'])
+  t.deepEqual(split(text.replace('payload.host', 'headers.source')), split(text))
 })
 
 test('rules fail when events are routed by another key than the bundle declares', (t) => {
@@ -148,7 +158,6 @@ test('rules fail when events are routed by another key than the bundle declares'
   t.like(feed(fleet, { host: 'a', v: 1, source: 'web', partitionkey: 'a' }), { isFailing: false })
   t.regex(
     feed(fleet, { host: 'a', v: 1, source: 'web' })?.lastError ?? '',
-  t.deepEqual(split(text.replace('payload.host', 'headers.source')), split(text))
     /not routed by the label host/,
   )
 })
