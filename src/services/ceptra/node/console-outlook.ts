@@ -4,7 +4,8 @@ import { paneOf } from '../engine/panes.js'
 import { recentPaneCount, recentPaneMs } from '../engine/recent-panes.js'
 import { searchedLanesMax } from '../explain/limits.js'
 import type { RuleStanding } from '../explain/limits.js'
-import type { BundleStatus, Queries } from '../partition/queries.js'
+import type { BundleStatus, PartitionView, Queries } from '../partition/queries.js'
+import { failingRulesOf } from '../partition/rule-log.js'
 
 type Outlook = ReturnType<Queries['outlook']>
 
@@ -38,6 +39,14 @@ export function ruleLimits(outlook: Outlook): SectionFacts {
     table: { head: ['rule', 'nearest', 'now', '#value', '#limit', '#lanes', '#fired today'], rows },
     ...(rows.length === 0 && { command: 'ceptra define examples/quakes.yaml' }),
   }
+}
+
+/** The rules that cannot be evaluated in some partition; no section if there are none. */
+export function failingRules(views: readonly PartitionView[]): SectionFacts[] {
+  const failing = new Map(views.flatMap((view) => [...failingRulesOf(view)]))
+  if (failing.size === 0) return []
+  const items = [...failing.values()].map((text) => ({ says: { text, isWrong: true } }))
+  return [{ title: 'Failing rules', items, command: 'ceptra status' }]
 }
 
 function firedCell({ bundle, rule }: RuleStanding, outlook: Outlook): string {

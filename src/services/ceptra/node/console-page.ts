@@ -8,7 +8,7 @@ import { explainDerived } from '../partition/explainer.js'
 import type { Partitions } from '../partition/partitions.js'
 import type { BundleStatus } from '../partition/queries.js'
 import { latestEvents, totalsOf } from '../partition/totals.js'
-import { figure, ruleLimits, startOfDay, watermarkOf } from './console-outlook.js'
+import { failingRules, figure, ruleLimits, startOfDay, watermarkOf } from './console-outlook.js'
 import { ConsoleReplicas } from './console-replicas.js'
 import type { Services } from './services.js'
 
@@ -52,6 +52,7 @@ export class ConsolePage {
       state: firing === 0 ? 'No alert is firing.' : `${firing} ${plural(firing, 'alert')} firing.`,
       note: judgedUntil(this.#bundles),
       broad: [
+        ...failingRules(partitions.map(({ view }) => view)),
         ...(explained ? [pictured(explained), ...evidence(explained)] : []),
         ruleLimits(outlook),
       ],

@@ -6,11 +6,13 @@ import { eventually, run } from '../support/run.js'
 
 const counted = ['sum by (host) (count_over_time(one[1m]))']
 
-test('status, why, /readyz, the metrics and the log name a failing rule', async (t) => {
+test('status, why, /readyz, the metrics, the console and the log name a failing rule', async (t) => {
   const node = await LocalNode.start(t)
   const { url } = node.services
   await node.client.define(bundleOf(['name: large, when: payload.amount > 1000']))
   const cause = 'payload.amount is missing in the last 100 events'
+  const page = async () => JSON.stringify(await node.client.get('/clustor/v1/pages/ceptra'))
+  t.notRegex(await page(), /Failing rules/)
 
   await node.client.append(
     range(0, 100).map((id) => JSON.stringify({ id: `e${id}`, amount_cents: 500_000 })),
@@ -36,6 +38,7 @@ test('status, why, /readyz, the metrics and the log name a failing rule', async 
     await (await fetch(`${url}/metrics`)).text(),
     /^ceptra_rule_failing\{.*rule="large".*\} 1$/m,
   )
+  t.regex(await page(), new RegExp(`Failing rules.*rule large of echo is failing: ${cause}`))
 })
 
 test('define warns of a rule that partitions would split, or refuses it, and ?key= keeps its lanes whole', async (t) => {
