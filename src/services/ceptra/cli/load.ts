@@ -5,6 +5,7 @@ import { messageOf } from '../errors.js'
 import { RequestError } from '../http-request.js'
 import type { MappingOptions } from '../ingest/mapping.js'
 import type { Bundle } from '../language/bundle.js'
+import type { Rule } from '../language/rules.js'
 import { counted, describeEvent, note } from './describe.js'
 import type { EventLine } from './event-file.js'
 import { addEventFileFlags, EventFile } from './event-file.js'
@@ -32,8 +33,9 @@ export function loadCommand(): Command {
 async function load(name: string, options: LoadOptions): Promise<void> {
   const file = findEvents(name)
   const client = clientOf(options)
+  const bundles = await activeBundles(client)
   const events = await EventFile.open(file, options, {
-    bundles: await activeBundles(client),
+    bundles,
     withoutTime: 'the time of the load is used',
     recordBytesMax: lineBytesMax,
   })
@@ -56,6 +58,10 @@ async function load(name: string, options: LoadOptions): Promise<void> {
       `${counted(late, 'event')} came when their window was over: is the file in the order of time? \`ceptra late\` lists them`,
     )
   if (shown < alerts) note(`${shown} of the alerts are shown; \`ceptra events\` lists the latest`)
+  for (const name of await heldBundles(client, bundles))
+    note(
+      `bundle ${name} waits for senders that have fallen silent, so more alerts may follow; \`ceptra events\` lists them`,
+    )
   console.log(
     `${accepted} accepted, ${counted(duplicates, 'duplicate')}, ${refused} rejected; ${counted(alerts, 'alert')}`,
   )
@@ -81,6 +87,23 @@ async function activeBundles(client: CeptraClient): Promise<Bundle[]> {
   }
   return bundles
 }
+
+/** The names of the bundles that have rules which wait for the watermark, and a sender that holds it further back than `lateness`. */
+async function heldBundles(client: CeptraClient, bundles: readonly Bundle[]): Promise<string[]> {
+  const waiting = bundles.filter(({ time, rules }) => time.wait || rules.some(waitsForWatermark))
+  if (waiting.length === 0) return []
+  // The events are stored, so a failure here must not fail the load.
+  const { partitions } = await client.state().catch(() => ({ partitions: [] }))
+  const views = partitions.flatMap((partition) => partition.bundles)
+  const isHeld = ({ name, time }: Bundle): boolean =>
+    views.some(
+      (view) => view.name === name && (view.senders?.slowest?.behindMs ?? 0) > time.latenessMs,
+    )
+  return waiting.filter(isHeld).map(({ name }) => name)
+}
+
+const waitsForWatermark = ({ forMs, absentMs, unless, sequence }: Rule): boolean =>
+  (forMs ?? absentMs ?? unless ?? sequence) !== null
 
 class Sender {
   readonly #client: CeptraClient

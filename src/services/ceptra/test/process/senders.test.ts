@@ -11,6 +11,7 @@ import { Cluster } from '../support/cluster.js'
 import { hostOf, range } from '../support/fleet.js'
 import { LocalNode } from '../support/local-node.js'
 import { blocksIn, readPage } from '../support/pages.js'
+import { at, bundleOf } from '../support/rules.js'
 import { eventually, run } from '../support/run.js'
 
 const page = readPage('docs/senders.md')
@@ -221,4 +222,18 @@ test('a date that is ordinary data does not become the time of an event', async 
     derived.map(({ time }) => Date.parse(time) >= sentAtMs),
     [true, true, true, true],
   )
+})
+
+test('load says when alerts may follow because a sender of the file holds the watermark', async (t) => {
+  const { client, services } = await LocalNode.start(t)
+  const { dataDir: cwd, url } = services
+  await client.define(bundleOf(['name: silent, absent: 1m, by: [host]'], [], '{idle: 1h}'))
+  const load = async (...beats: [host: string, second: number][]): Promise<string> => {
+    const lines = beats.map(([host, second]) => JSON.stringify(at(second, { source: host, host })))
+    await writeFile(`${cwd}/beats.ndjson`, lines.join('\n'))
+    return (await run(`ceptra load beats.ndjson --server ${url}`, { cwd })).stderr
+  }
+
+  t.notRegex(await load(['a', 0], ['b', 0]), /more alerts may follow/)
+  t.regex(await load(['b', 200], ['b', 201]), /bundle echo waits for senders .* more alerts may/)
 })
