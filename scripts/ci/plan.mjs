@@ -12,8 +12,7 @@ const cores = os.availableParallelism()
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
 /** These take minutes. They start first, so that none of them runs alone at the end of stage 3. */
-const longProcessFiles =
-  /\/(safety-lifecycle|upgrade|log-kill|runbook|guide|drills-.*|procedures|agents|partition|mcp|placement|members)\.test/
+const longProcessFiles = /\/(safety-lifecycle|upgrade|runbook|drills-.*|partition|backup)\.test/
 
 /**
  * @param {number} seed the first seed of every random campaign
@@ -24,8 +23,8 @@ export function stagesOf(seed) {
     // Each of these jobs uses all cores by itself.
     { name: 'tests and checks', jobs: checks(), atOnce: 1 },
     { name: 'simulations', jobs: simulations(seed), atOnce: cores },
-    // Process tests wait for elections and timeouts much of the time.
-    { name: 'processes', jobs: processes(seed), atOnce: cores + 1 },
+    // More at once would starve the nodes, whose elections and deadlines run in real time.
+    { name: 'processes', jobs: processes(), atOnce: cores },
     // Packing builds the checkout again, under the feet of any other job.
     { name: 'package and Node.js 24', jobs: [...tarball(), ...onNode24()], atOnce: 1 },
   ]
@@ -100,14 +99,12 @@ function fullTests(seed) {
   return { ...testJob('full-tests', files), environment }
 }
 
-/**
- * @param {number} seed
- * @returns {Job[]}
- */
-function processes(seed) {
+/** @returns {Job[]} */
+function processes() {
   const files = filesOf('process')
   const jobs = [
-    nodeJob('campaign', 'dist/test/campaign/main.js', '--seeds', 4, '--first-seed', seed),
+    // Fixed seeds, for the same reason as those of sim:world.
+    nodeJob('campaign', 'dist/test/campaign/main.js', '--seeds', 2, '--first-seed', 5_739_715),
     ...files.filter((file) => longProcessFiles.test(file)).map(processStep),
     ...files.filter((file) => !longProcessFiles.test(file)).map(processStep),
   ]

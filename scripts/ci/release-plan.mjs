@@ -21,6 +21,11 @@ const zig = { 'zig=0.15.2': 'zig' }
 
 /** @type {Record<string, Part>} */
 export const releaseParts = {
+  processes: {
+    subject:
+      'the process tests that CI has no time for; they need the programs that .ci/run installs',
+    jobs: fileJobs('processes'),
+  },
   asan: {
     subject: "the C++ tests and the log's JavaScript tests under AddressSanitizer and UBSan",
     // With clang, the C++ tests share their objects with the fuzzers.

@@ -17,8 +17,17 @@ const patternsBySet = {
   smoke: [/^test\/process\/start-and-kill\./],
   /** CI, stage 4. */
   packaging: [/^test\/packaging\//],
-  /** CI, stage 3. */
-  process: [/\/process\//],
+  /** CI, stage 3: the process tests of failover, recovery, backup and upgrade. */
+  process: [
+    /^test\/process\/(safety-.*|drills-.*|upgrade|cluster-kill|history|full-leader|storage|stop)\./,
+    /^test\/process\/(recover|repair|cli-repair|restore|survivors|replacement-under-load|tour)\./,
+    /^test\/releases\/process\//,
+    /\/craton\/test\/process\/(backup|cluster|erasure|quorum|rebuild|recovery|repair)\./,
+    /\/ceptra\/test\/process\/(failover|recovery|versions|senders|otlp|health)\./,
+    /\/caxton\/test\/process\/(partition|runbook|upgrade)\./,
+  ],
+  /** `npm run test:release`: all other process tests. */
+  processes: [/\/process\//],
   /** CI, stage 2: tests in worker threads that need external programs or much processor time. */
   slow: [
     /^test\/deploy\//,
