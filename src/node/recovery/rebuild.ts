@@ -33,12 +33,14 @@ export async function rebuildReplicas(
   const kept = chooseSource(before, source)
   const rebuilt = differingFrom(before, kept)
   for (const node of rebuilt) assertMajorityWithout(before, node)
-  for (const node of rebuilt) {
+  let after = before
+  for (const [position, node] of rebuilt.entries()) {
     await steps.lead(kept)
     await steps.call(kept, { call: 'offer-snapshot', partition })
     await steps.call(node, { call: 'rebuild', partition })
+    // A comparison goes through the log, so the next replica then knows that this one votes again.
+    after = await compareAll(steps, [kept, ...rebuilt.slice(0, position + 1)])
   }
-  const after = rebuilt.length === 0 ? before : await compareAll(steps, [kept, ...rebuilt])
   if (after.differing.length === 0) return { source: kept, rebuilt }
   const message = `${rebuilt.join(', ')} got the state of ${kept}, but ${partition} differs again on ${after.differing.join(', ')}. Deploy a deterministic state machine, or one with a stateDigest if its snapshots are not canonical, and rebuild again`
   throw new ClustorError('ERR_REPLICAS_DIFFER', message, { fields: { partition } })
@@ -110,15 +112,24 @@ export function rebuildHandlers(host: PartitionHost, signal: AbortSignal): PeerH
       const replica = await replicaOf(request)
       // The copy that is set aside then holds the diverged state itself, which a replay might not give again.
       await replica.snapshot().catch(unlessUnsupported)
+      const wasVoter = isVoter(replica)
       host.replace(replica.name)
       const isDone = (): boolean =>
         host.repairs
           .list()
           .some(({ partition, state }) => partition === replica.name && state === 'done')
       while (!isDone()) await pause(lookMs, undefined, { signal })
+      // It is filled as a learner, and promoted afterwards.
+      while (wasVoter && !isVoter(await replicaOf(request)))
+        await pause(lookMs, undefined, { signal })
       return {}
     },
   }
+}
+
+function isVoter(replica: Replica): boolean {
+  const { configuration, replica: id } = replica.status()
+  return configuration.incoming.includes(id)
 }
 
 /** A machine with files of its own may take snapshots without `restore`. Its log is then compacted, and an empty replica cannot start. */
