@@ -104,4 +104,6 @@ export interface ReplicaDisk {
   readonly isShort: boolean
   /** Sets space aside for the snapshot that lets so much log be cut. */
   reserveFor(logBytes: number): void
+  /** A snapshot has been taken and the log compacted, so the reserve may be refilled. */
+  noteCompacted(): void
 }

@@ -1,6 +1,5 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
 
 import type { Client } from '../../src/client.js'
@@ -23,15 +22,8 @@ function mount(t: ExecutionContext, directory: string): SmallDisk {
 /** Writes one row again and again; what a full disk refuses is tried again. */
 const overwrite = (mebibytes: number) => async (client: Client) => {
   const value = Buffer.alloc(128 * 1024, 1)
-  for (let written = 0; written < 8 * mebibytes;) {
-    try {
-      await client.keyValue('default').put('k0', value)
-      written += 1
-    } catch (error) {
-      if (!/ERR_DISK_FULL|ERR_TIMEOUT/.test((error as { code: string }).code)) throw error
-      await pause(100)
-    }
-  }
+  const put = () => client.keyValue('default').put('k0', value)
+  for (let written = 0; written < 8 * mebibytes; written++) await until(put, { timeoutMs: 60_000 })
 }
 
 for (const when of ['runs', 'is down']) {

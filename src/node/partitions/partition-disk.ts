@@ -12,7 +12,7 @@ const logBytesPerStep = 16 * stepBytes
 const reserveBytesMax = 32 * stepBytes
 /** What a snapshot takes beside the state, however small that is: the key-value store adds up to 1 MiB of recent changes. */
 const overheadBytes = 2 * stepBytes
-/** How long released space is left to snapshots before the reserve takes it again. */
+/** How long released space is left to a snapshot that has not ended, before the reserve takes it again. */
 const releasedMs = 60_000
 
 /** The disk under the partitions of a node, and a file of ballast on it: cutting a log takes a snapshot, and a snapshot takes space.
@@ -40,6 +40,11 @@ export class PartitionDisk implements ReplicaDisk {
     this.#reserveBytes = bytes
     // Where there is no room for more, what was written is the reserve.
     this.#growing = this.#growing.then(() => this.#growTo(bytes)).catch(() => undefined)
+  }
+
+  /** A busy log would otherwise fill the disk again while there is no reserve, and could never be compacted. */
+  noteCompacted(): void {
+    this.#growsFromMs = 0
   }
 
   /** @returns false when nothing is left of it. */

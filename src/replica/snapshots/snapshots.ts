@@ -338,6 +338,7 @@ export class Snapshots {
     try {
       await this.#take()
       await this.#cutter.cut()
+      this.#ports.disk?.noteCompacted()
       this.#lastError = null
     } catch (error) {
       const failure = asClustorError(withDiskCode(error))

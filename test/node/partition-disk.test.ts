@@ -1,0 +1,25 @@
+import { statSync } from 'node:fs'
+import test from 'ava'
+
+import type { NodeConfig } from '../../src/config/node-config.js'
+import { reserveFileIn } from '../../src/node/data-directory.js'
+import { PartitionDisk } from '../../src/node/partitions/partition-disk.js'
+import { until } from '../../src/testing.js'
+import { temporaryDirectory } from '../support/temporary-directory.js'
+
+const mebibyte = 2 ** 20
+
+test('a spent reserve is refilled as soon as the log has been compacted', async (t) => {
+  const dataDir = temporaryDirectory(t)
+  const disk = new PartitionDisk({ dataDir } as NodeConfig)
+  const reserveBytes = (): number => statSync(reserveFileIn(dataDir)).size
+  disk.reserveFor(16 * mebibyte)
+  while (await disk.spendReserve());
+
+  disk.reserveFor(16 * mebibyte)
+  t.false(await disk.spendReserve(), 'the snapshot still needs the space')
+
+  disk.noteCompacted()
+  disk.reserveFor(16 * mebibyte)
+  await until(() => reserveBytes() === 3 * mebibyte, { timeoutMs: 20_000 })
+})
