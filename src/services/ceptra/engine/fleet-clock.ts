@@ -116,7 +116,9 @@ export class FleetClock implements PipelineClock {
 
   /** Notes an event. @returns false when it is behind the watermark, and its sender cannot take the watermark back to it. */
   observe(timeMs: number, leaderMs: number, name: string): boolean {
-    const [front, timing, senders] = [this.#front, this.#timing, this.#senders]
+    const front = this.#front
+    const timing = this.#timing
+    const senders = this.#senders
     const { idleMs, lagMs } = this.#policy
     const { newest } = front
     if (timing.cutOff !== null && timeMs < Math.min(newest - lagMs, this.watermark)) {

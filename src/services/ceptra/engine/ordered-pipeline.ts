@@ -46,6 +46,8 @@ interface PipelinePorts {
 /** Within an entry, events are settled in steps of this much event time: series keep one folded window, and each step moves it. */
 const settleStepMs = 250
 
+const isFollowing = (rule: RuleRunner): boolean => rule.isIdle !== true
+
 /** A version of a bundle that has the flag `ordered`. */
 export class OrderedPipeline implements Pipeline {
   readonly bundle: Bundle
@@ -144,13 +146,7 @@ export class OrderedPipeline implements Pipeline {
     this.memory.refresh()
     this.#progress.leaderMs = time.stampMs
     this.#outages.resume(time.stampMs, this.clock.present)
-    // A line is a slice that keeps the text of its whole request alive, which is not charged.
-    let takenCount = 0
-    for (const each of events) {
-      const event = restamped(each, time)
-      before?.(event)
-      if (this.#apply(event, { isSparse: 2 * takenCount < event.offset })) takenCount++
-    }
+    this.#applyEach(events, time, before)
     this.#endArrivals()
     // Without lateness, the end of a request is the end of its last instant.
     const endsInstant = this.#fleet === null || this.bundle.time.latenessMs === 0
@@ -280,6 +276,16 @@ export class OrderedPipeline implements Pipeline {
     this.#settle(this.clock.watermark, { endsInstant: (this.#fleet && other.#fleet) === null })
   }
 
+  #applyEach(events: readonly Event[], time: EntryTime, before?: (event: Event) => void): void {
+    // A line is a slice that keeps the text of its whole request alive, which is not charged.
+    let takenCount = 0
+    for (const each of events) {
+      const event = restamped(each, time)
+      before?.(event)
+      if (this.#apply(event, { isSparse: 2 * takenCount < event.offset })) takenCount++
+    }
+  }
+
   /** @returns whether a source takes the event. */
   #apply(event: Event, { isSparse }: { isSparse: boolean }): boolean {
     const { clock } = this
@@ -344,7 +350,7 @@ export class OrderedPipeline implements Pipeline {
   #makeRoom(): void {
     const first = this.#buffer.first as Arrival
     if (this.#fleet?.isHeld === true) {
-      this.#following = this.#rules
+      this.#following = this.#rules.filter(isFollowing)
       this.#settleInstant(first, { isEarly: true })
       return
     }
@@ -388,7 +394,7 @@ export class OrderedPipeline implements Pipeline {
       for (const rule of this.#rules) rule.rewind(this.clock.reached)
       this.#isReset = false
     }
-    this.#following = this.#rules.filter((rule) => rule.isIdle !== true)
+    this.#following = this.#rules.filter(isFollowing)
     for (;;) {
       const arrival = this.#buffer.first
       const timer = this.#timers.first
@@ -416,7 +422,8 @@ export class OrderedPipeline implements Pipeline {
   #settleInstant(first: Arrival, { isEarly = false } = {}): void {
     let arrival: Arrival | undefined = first
     do {
-      if (isEarly) expireLanes(this.#rules, arrival)
+      const isTimerDue = isEarly && (this.#timers.first?.due ?? Infinity) < arrival.time
+      if (isTimerDue) expireLanes(this.#rules, arrival)
       this.#settleEvent(arrival)
       if (this.#fleet === null) return
       arrival = this.#buffer.first

@@ -49,8 +49,9 @@ export class Sampler {
   /** @returns null if no source takes the event. */
   read(event: Event): Arrival | null {
     const { judgement, clock, progress, uncounted, health, bundle } = this.#context
-    const [{ leaderMs }, { watermark }, at] = [progress, clock, event.time]
-    judgement.moment = { event, values: noValues, at, watermark, leaderMs, view: 'all' }
+    const { leaderMs } = progress
+    const { watermark } = clock
+    judgement.moment = { event, values: noValues, at: event.time, watermark, leaderMs, view: 'all' }
     const taken = this.#sources.matching()
     if (taken.length === 0) return null
     uncounted.taken(leaderMs)

@@ -58,6 +58,7 @@ export class Windows extends LaneLayout {
   readonly #offsetMs: number
   readonly #memory: Account
   readonly #dialect: Dialect
+  readonly #isFleet: boolean
   readonly #lanes = new Map<string, Lane>()
   #seriesCount = 0
   #foundFor: LabelValues | null = null
@@ -70,6 +71,7 @@ export class Windows extends LaneLayout {
     this.position = ports.position
     this.#memory = ports.memory
     this.#dialect = bundle.dialect
+    this.#isFleet = bundle.dialect.fleet === true
     this.#offsetMs = named.query.range.offsetMs
     this.bound = this.seriesLabels.reduce(
       (product, label) => product * (bundle.laneDomains.get(label) ?? Infinity),
@@ -135,7 +137,7 @@ export class Windows extends LaneLayout {
     const before = series.bytes
     const pane = paneOf(time, this.window.paneMs)
     const sample = this.#sample(values, value)
-    if (how === 'settle' && this.#dialect.fleet !== true) series.settle(pane, time, sample)
+    if (how === 'settle' && !this.#isFleet) series.settle(pane, time, sample)
     else series.settleLate(pane, time, sample)
     this.#memory.bytes += series.bytes - before
     if (lane.group !== null) for (const { tree } of lane.group.trees) tree.touch(position)

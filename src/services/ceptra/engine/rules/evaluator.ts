@@ -113,6 +113,7 @@ export class Evaluator {
   readonly #lanePositions: readonly number[]
   readonly #readsEvent: boolean
   readonly #sums: readonly Windows[]
+  readonly #isMonotonic: boolean
 
   constructor(rule: Rule, position: number, context: RuleContext) {
     const { bundle, judgement, queries } = context
@@ -126,6 +127,7 @@ export class Evaluator {
     this.#sums = read.flatMap(({ query, lanes }) =>
       query.range.fn === 'sum_over_time' ? lanes : [],
     )
+    this.#isMonotonic = rule.condition.isMonotonic
     this.#variables = variablesOf(judgement, rule.bindings)
     this.#window = ruleWindowOf(rule.queries.flatMap((at) => queries[at]?.lanes ?? []))
     this.#lanePositions = rule.by.map((label) => bundle.labels.indexOf(label))
@@ -138,8 +140,8 @@ export class Evaluator {
 
   /** Whether a true condition stays true when its windows gain samples. */
   get isMonotonic(): boolean {
-    for (const { hasNegative } of this.#sums) if (hasNegative) return false
-    return this.rule.condition.isMonotonic
+    if (!this.#isMonotonic || this.#sums.length === 0) return this.#isMonotonic
+    return !this.#sums.some(hasNegative)
   }
 
   get window(): RuleWindow {
@@ -281,6 +283,8 @@ export class Evaluator {
     return derivedId([...identity, index, offset, lane, kind, windowEnd])
   }
 }
+
+const hasNegative = (windows: Windows): boolean => windows.hasNegative
 
 /** The charge for a match that a lane keeps. */
 export const matchBytes = ({ values, data, labels, annotations, readings }: Draft): number =>

@@ -17,8 +17,8 @@ interface WatchedLane extends Watch {
 
 /** The events of one lane in one millisecond. */
 interface Instant {
-  readonly last: Arrival
-  readonly isAnnounced: boolean
+  last: Arrival
+  isAnnounced: boolean
 }
 
 /** A rule with `when`, and perhaps `hold`. It matches at each event for which the condition holds. A condition that reads only
@@ -77,10 +77,14 @@ export class MatchRule implements RuleRunner {
   arrive(arrival: Arrival): void {
     const { evaluator } = this
     if (arrival.has(evaluator.position, flag.denied)) return
-    if (this.#seesInstants && (this.#readsScrapes || !this.#mayAnnounce)) {
+    const seesInstants = this.#seesInstants
+    if (seesInstants && (this.#readsScrapes || !this.#mayAnnounce)) {
       if (this.#mayAnnounce) this.#arriving.set(this.#watchKeyOf(arrival), arrival)
     } else if (!arrival.isInOrder && this.#readsQueries) this.#arriveOutOfOrder(arrival)
-    else if (this.#holdsAtArrival(arrival)) {
+    else {
+      evaluator.atEvent(arrival, 'all')
+      // A condition that sees instants is tested again when it is settled, and its health counts it there.
+      if (seesInstants ? !evaluator.holds() : evaluator.test() !== true) return
       arrival.mark(evaluator.position, flag.matched)
       if (this.#mayAnnounce && !this.#isPremature(arrival, arrival.time)) this.#announce(arrival)
     }
@@ -178,21 +182,20 @@ export class MatchRule implements RuleRunner {
     return !(expectsDisorder || progress.sawDisorder || isSplit)
   }
 
-  /** A condition that sees instants is tested again when it is settled, and its health counts it there. */
-  #holdsAtArrival(arrival: Arrival): boolean {
-    const evaluator = this.evaluator.atEvent(arrival, 'all')
-    return this.#seesInstants ? evaluator.holds() : evaluator.test() === true
-  }
-
   #gather(arrival: Arrival): void {
     const { position, context } = this.evaluator
     const key = this.#watchKeyOf(arrival)
-    const before = this.#settling.get(key)
-    if (before !== undefined && this.#readsScrapes && isOtherHalf(before.last, arrival)) {
+    const isAnnounced = arrival.has(position, flag.announced)
+    const instant = this.#settling.get(key)
+    if (instant === undefined) {
+      this.#settling.set(key, { last: arrival, isAnnounced })
+      return
+    }
+    if (this.#readsScrapes && isOtherHalf(instant.last, arrival)) {
       context.progress.sawSplitInstant = true
     }
-    const isAnnounced = before?.isAnnounced === true || arrival.has(position, flag.announced)
-    this.#settling.set(key, { last: arrival, isAnnounced })
+    instant.last = arrival
+    instant.isAnnounced ||= isAnnounced
   }
 
   #evaluate({ last, isAnnounced }: Instant): void {
