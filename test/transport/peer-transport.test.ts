@@ -117,7 +117,8 @@ test('a cut connection is reported at once', async (t) => {
   await two.transport.close()
   await until(() => !isConnected(one))
 
-  t.deepEqual(one.unreachable, [2])
+  // There is a connection in each direction, and they may end in different turns of the event loop.
+  t.deepEqual([...new Set(one.unreachable)], [2])
   t.is(one.transport.status()[0]!.lastError!.code, 'ERR_CONNECTION_LOST')
   await closeAll(one)
 })
