@@ -35,8 +35,10 @@ const patternsBySet = {
     /^test\/raft\/(forwarded-reads|high-round-trip|lease|quiescence)\./,
     /^test\/replica\/(batch-window|chaos|replacement)\./,
     /^test\/releases\/cluster\./,
+    /^test\/sim\/run-seed\./,
     /^test\/wal\/bench-append\./,
-    /\/ceptra\/test\/(event-time|quick)\./,
+    /\/caxton\/test\/(adoption|keys)\./,
+    /\/ceptra\/test\/(event-time|quick|senders)\./,
     /\/craton\/test\/sql\//,
   ],
   /** `npm test`: all other tests in worker threads. */
