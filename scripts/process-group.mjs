@@ -1,4 +1,4 @@
-// Time limits for commands that lead a process group of their own.
+// Time limits for commands.
 
 /** The groups that are running. Ctrl-C does not reach them, so this process ends them before it exits. */
 const groups = new Set()
@@ -26,6 +26,24 @@ export function limitGroup(child, secondsMax, onLimit) {
     groups.delete(child.pid)
     if (groups.size === 0) for (const signal of signals) process.off(signal, interrupt)
   })
+}
+
+/**
+ * Kills a child that has printed nothing for a while.
+ * @param {import('node:child_process').ChildProcess} child
+ * @param {number} secondsMax
+ * @param {() => void} onLimit
+ */
+export function limitSilence(child, secondsMax, onLimit) {
+  const timer = setTimeout(() => {
+    onLimit()
+    child.kill('SIGKILL')
+    // Its own children may still hold the pipes.
+    child.stdout.destroy()
+    child.stderr.destroy()
+  }, secondsMax * 1000)
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', () => timer.refresh())
+  child.once('close', () => clearTimeout(timer))
 }
 
 function interrupt() {

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process'
 import { existsSync, readFileSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { limitGroup } from './process-group.mjs'
+import { limitGroup, limitSilence } from './process-group.mjs'
 
 /** The folder of package.json. */
 export const packageRoot = path.resolve(path.dirname(fileURLToPath(import.meta.url)), '..')
@@ -38,6 +38,7 @@ const closingLines = [
  * @property {string} [after] name of an earlier step that has to end first, when several run at once
  * @property {Record<string, string>} [environment]
  * @property {number} [secondsMax] after so long the command and its children are killed, and the step has failed
+ * @property {number} [silenceSecondsMax] the command is killed when it has printed nothing for so long
  */
 
 /** @typedef {{ passed: number, failed: number, skipped: number }} Counts */
@@ -126,7 +127,13 @@ export function withoutPassedTests(text) {
  * @param {Omit<Step, 'name'>} step
  * @returns {Promise<Ended>}
  */
-export function runCommand({ command, quiet = false, environment = {}, secondsMax }) {
+export function runCommand({
+  command,
+  quiet = false,
+  environment = {},
+  secondsMax,
+  silenceSecondsMax,
+}) {
   const [program, ...commandArguments] = command
   const binaries = path.join(packageRoot, 'node_modules', '.bin')
   const searchPath = [binaries, environment.PATH ?? process.env.PATH ?? ''].join(path.delimiter)
@@ -146,6 +153,10 @@ export function runCommand({ command, quiet = false, environment = {}, secondsMa
   if (secondsMax !== undefined && child.pid !== undefined) {
     const notice = `\nKilled at its time limit of ${Math.round(secondsMax)} s.\n`
     limitGroup(child, secondsMax, () => collect(process.stderr)(Buffer.from(notice)))
+  }
+  if (silenceSecondsMax !== undefined) {
+    const notice = `\nKilled after ${silenceSecondsMax} s without output.\n`
+    limitSilence(child, silenceSecondsMax, () => collect(process.stderr)(Buffer.from(notice)))
   }
   return new Promise((resolve) => {
     child.on('error', (error) => resolve({ exitCode: 1, text: String(error) }))

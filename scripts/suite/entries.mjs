@@ -16,6 +16,9 @@ const needsOwnWorker = [
   /\bfake-timers\b/,
 ]
 
+/** ava's own timeout never fires if it falls within a test's `t.timeout`, and cannot end a worker that is blocked in native code. */
+const silenceSecondsMax = 300
+
 /**
  * @typedef {object} FileTime
  * @property {string} file
@@ -41,10 +44,12 @@ export async function runInWorkers(files, atOnce) {
       return path.relative(packageRoot, entry)
     })
     const command = ['ava', '--concurrency', String(atOnce), ...entries]
-    const { exitCode, text } = await runCommand({ command, quiet: true })
+    const { exitCode, text } = await runCommand({ command, quiet: true, silenceSecondsMax })
     const lines = readFileSync(timesFile, 'utf8').split('\n').filter(Boolean)
     const times = lines.map((line) => JSON.parse(line))
-    return { exitCode, text: text.replaceAll(/worker\d{3} › /g, ''), times }
+    const unfinished = files.filter((file) => !times.some((time) => time.file === file))
+    const ending = unfinished.length === 0 ? '' : `\nUnfinished files: ${unfinished.join(', ')}\n`
+    return { exitCode, text: text.replaceAll(/worker\d{3} › /g, '') + ending, times }
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }

@@ -11,6 +11,9 @@ const { refs } = require(path.join(require.resolve('ava'), '../../lib/worker/sta
 const ava = refs.runnerChain
 /** Bound before any test file can replace the clock. */
 const nowMs = performance.now.bind(performance)
+const realTimeout = setTimeout
+/** How long a worker may take to close what its tests have opened. */
+const exitMsMax = 30_000
 
 /**
  * @typedef {object} Declaration a call such as `test.serial(title, body)`
@@ -50,6 +53,16 @@ export async function declareFiles(files, timesFile) {
       startMs = nowMs()
     })
   }
+  previous.then(() => realTimeout(reportLeak, exitMsMax, files).unref())
+}
+
+/**
+ * Ends a worker that something keeps alive. A test that has failed before its cleanup is the usual cause.
+ * @param {{ name: string }[]} files
+ */
+function reportLeak(files) {
+  const open = process.getActiveResourcesInfo().join(', ')
+  throw new Error(`still open after ${files.map(({ name }) => name).join(', ')}: ${open}`)
 }
 
 /**
