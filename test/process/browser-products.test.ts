@@ -13,21 +13,26 @@ import { packageRoot } from '../house/project.js'
 import { assertReadable, browserTest, go, headline } from '../support/browser.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
-const cratonAddress = `127.0.0.1:${await freePortRange(1)}`
-const caxtonPort = await freePortRange(3)
-/** The products take ranges of ports; these lie below those that the system hands out. */
+let cratonAddress = ''
+let caxtonPort = 0
 const env = {
   ...process.env,
   CRATON_SERVER_CLUSTER_ADDRESS: '127.0.0.1:0',
   CRATON_SERVER_HTTP_ADDRESS: '127.0.0.1:0',
   CRATON_TELEMETRY_METRICS_ADDRESS: '127.0.0.1:0',
-  CAXTON_SERVER: `http://127.0.0.1:${caxtonPort}`,
+  CAXTON_SERVER: '',
 }
 const around = { cwd: packageRoot, env }
 const quakes = 'data/earthquakes.ndjson'
 const migration = `CREATE TABLE mild (id text PRIMARY KEY, mag float8 CHECK (mag < 6.3));
 CREATE RULE mild AS ON INSERT TO events WHERE NEW.type = 'Quake'
   DO ALSO INSERT INTO mild VALUES (NEW.data->>'id', (NEW.data->>'mag')::float8);`
+
+test.before(async () => {
+  cratonAddress = `127.0.0.1:${await freePortRange(1)}`
+  caxtonPort = await freePortRange(3)
+  env.CAXTON_SERVER = `http://127.0.0.1:${caxtonPort}`
+})
 
 const programOf = (name: string): string => path.join(packageRoot, 'node_modules', '.bin', name)
 const run = (name: string, ...words: string[]): Promise<unknown> =>
