@@ -3,7 +3,7 @@
 import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
-import { renameWhenFree, replaceFile, syncDirectory } from '../os/replace-file.js'
+import { makeDirectories, renameWhenFree, replaceFile, syncDirectory } from '../os/replace-file.js'
 
 export interface Files {
   /** Null when there is no such file. */
@@ -29,7 +29,8 @@ export const diskFiles: Files = {
   read: (path) => unlessMissing(readFile(path), null),
   list: async (path) => (await unlessMissing(readdir(path), [])).sort(),
   async makeDirectory(path) {
-    await mkdir(path, { recursive: true, mode: 0o700 })
+    // With the option `recursive`, Node.js reports a full disk as ENOENT.
+    await mkdir(path, 0o700).catch(() => makeDirectories(path))
     await syncDirectory(dirname(path))
   },
   write: (path, bytes) => writeAndSync(path, 'w', bytes),
