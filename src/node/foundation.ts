@@ -13,6 +13,7 @@ import { prepareDataDirectory } from './data-directory.js'
 import { NodeKeys } from './keys/node-keys.js'
 import { AnchorTable } from './members/anchors.js'
 import { ClusterMembers } from './members/cluster-members.js'
+import { repairNodeFile } from './members/node-file.js'
 import type { NodeOptions } from './node-options.js'
 import { directoriesOf } from './partitions/volumes.js'
 import { assertControlOptions, readConfig } from './read-config.js'
@@ -61,8 +62,9 @@ export async function openFoundation(
   const archive = config.backupTo === null ? null : await openArchive(config.backupTo)
   const knownGates =
     machines === undefined ? [] : [...ownGates, ...(adopt ? [adoptionGate] : []), ...gates]
+  await repairNodeFile(config.dataDir, onProblem)
   const members = await ClusterMembers.open(config, knownGates)
-  const anchorTable = new AnchorTable(config.dataDir)
+  const anchorTable = new AnchorTable(config.dataDir, onProblem)
   const { tls, cluster } = config
   const credentials =
     rest.credentials?.retain() ??

@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import test from 'ava'
 
 import { asIndex, asReplica, asTerm } from '../../src/base/ids.js'
@@ -7,6 +7,8 @@ import type { AnchorRow } from '../../src/node/members/anchors.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
 import type { RecoveredEntries } from '../../src/raft/core-options.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
+
+const ignore = (): void => undefined
 
 const row = (more: Partial<AnchorRow> = {}): AnchorRow => ({
   replica: asReplica(1),
@@ -46,7 +48,7 @@ for (const { name, index, term, expected } of cases) {
 
 test('a table keeps the newest anchor of each log, over restarts too', async (t) => {
   const directory = temporaryDirectory(t)
-  const table = new AnchorTable(directory)
+  const table = new AnchorTable(directory, ignore)
   const newest = row({ index: 20 })
   const other = row({ partition: 'old' })
   table.learn([newest, other])
@@ -54,13 +56,13 @@ test('a table keeps the newest anchor of each log, over restarts too', async (t)
 
   await table.save(({ partition }) => partition !== 'old')
 
-  const again = new AnchorTable(directory)
+  const again = new AnchorTable(directory, ignore)
   t.deepEqual(again.get(newest.replica, 'orders'), newest)
   t.is(again.get(other.replica, 'old'), undefined)
 })
 
 test('pages hold every anchor once', (t) => {
-  const table = new AnchorTable(temporaryDirectory(t))
+  const table = new AnchorTable(temporaryDirectory(t), ignore)
   table.learn(['a', 'b', 'c'].map((partition) => row({ partition })))
 
   const first = table.page('', 2)
@@ -71,9 +73,18 @@ test('pages hold every anchor once', (t) => {
   t.is(second.next, null)
 })
 
-test('a file without its form is refused by name', (t) => {
+test('a corrupt file is reported by name, and ignored', async (t) => {
   const directory = temporaryDirectory(t)
-  writeFileSync(anchorsFileOf(directory), '{}')
+  const file = anchorsFileOf(directory)
+  const anchor = { incarnation: 1, epoch: 1, index: 4, term: 1 }
+  const table = new AnchorTable(directory, ignore)
+  table.learn([{ replica: asReplica(2), partition: 'a', ...anchor }])
+  await table.save(() => true)
+  writeFileSync(file, readFileSync(file, 'utf8').replace('"index":4', '"index":6'))
+  const problems: Error[] = []
 
-  t.throws(() => new AnchorTable(directory), { code: 'ERR_LOG_CORRUPT', message: /anchors\.json/ })
+  const { rows } = new AnchorTable(directory, (error) => problems.push(error)).page('', 10)
+
+  t.deepEqual(rows, [])
+  t.regex(problems.join(), /anchors\.json is corrupt/)
 })

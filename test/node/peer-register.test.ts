@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import test from 'ava'
 
 import { asIndex, asReplica, asTerm } from '../../src/base/ids.js'
+import { parseCheckedJson, toCheckedJson } from '../../src/os/checked-json.js'
 import { PeerRegister } from '../../src/node/members/peer-register.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
 import { forcedChange } from '../../src/raft/forced-configuration.js'
@@ -194,11 +195,11 @@ test('a peers.json without its form, or of a newer format, is refused by code', 
   await register.admit(two, said(1, 10))
   const text = readFileSync(file, 'utf8')
 
-  for (const broken of ['', '{}', text.slice(0, -4), text.replace('"10"', '"ten"')]) {
+  for (const broken of ['', '{}', text.slice(0, -4), text.replace('"10"', '"11"')]) {
     writeFileSync(file, broken)
     await t.throwsAsync(open(directory), { code: 'ERR_LOG_CORRUPT' })
   }
-  writeFileSync(file, text.replace('"format": 1', '"format": 2'))
+  writeFileSync(file, toCheckedJson({ ...parseCheckedJson(text), format: 2 }))
   await t.throwsAsync(open(directory), { code: 'ERR_FORMAT_NEWER' })
 })
 

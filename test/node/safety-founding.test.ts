@@ -104,10 +104,11 @@ test('without a control plane, too, a wiped first node rejoins', async (t) => {
   t.is(await back.readAt(index, (machine) => machine.keyCount, { timeoutMs: 60_000 }), 1)
 })
 
-test('a flipped bit in node.json is reported as corruption, whichever field it hits', async (t) => {
+test('a flipped bit in node.json and its copy is reported as corruption, whichever field it hits', async (t) => {
   const cluster = await OperatedCluster.found(t, ['n1'])
   await cluster.stop('n1')
   const file = join(cluster.dataDir('n1'), 'node.json')
+  const copy = join(cluster.dataDir('n1'), 'node.json.copy')
   const text = readFileSync(file, 'utf8')
 
   for (const [whole, flipped] of [
@@ -115,7 +116,7 @@ test('a flipped bit in node.json is reported as corruption, whichever field it h
     ['"format": 2', '"format": 3'],
     ['"replica": 1', '"replica": 3'],
   ] as const) {
-    writeFileSync(file, text.replace(whole, flipped))
+    for (const each of [file, copy]) writeFileSync(each, text.replace(whole, flipped))
     await t.throwsAsync(cluster.run('n1'), { code: 'ERR_LOG_CORRUPT', message: /is corrupt/ })
   }
 })

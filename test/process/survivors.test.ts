@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
@@ -143,14 +143,15 @@ test.serial(
   },
 )
 
-test.serial('a node that refuses its anchors.json leaves no listener behind', async (t) => {
+test.serial('a node that refuses its node.json leaves no listener behind', async (t) => {
   const cluster = await started(t, {}, ['n1'])
   await cluster.stop('n1')
-  const file = join(cluster.dataDir('n1'), 'anchors.json')
-  writeFileSync(file, 'damaged')
+  const files = ['node.json', 'node.json.copy'].map((name) => join(cluster.dataDir('n1'), name))
+  const text = readFileSync(files[0]!)
+  for (const file of files) writeFileSync(file, 'damaged')
   await t.throwsAsync(cluster.start('n1'), { code: 'ERR_LOG_CORRUPT' })
 
-  rmSync(file)
+  writeFileSync(files[0]!, text)
 
   await t.notThrowsAsync(cluster.start('n1'))
 })

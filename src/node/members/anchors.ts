@@ -2,10 +2,11 @@
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { readCount, readRecord, readReplica, readWord } from '../../control-plane/known-member.js'
 import type { RecoveredEntries } from '../../raft/core-options.js'
+import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
 import { replaceFile } from '../../os/replace-file.js'
 
 /** An entry that a log held, committed and durable. No log loses such an entry, so one that lacks it is an older copy. */
@@ -38,10 +39,10 @@ export class AnchorTable {
   readonly #found: ReadonlyMap<string, AnchorRow>
   #isSaved = true
 
-  /** @throws ERR_LOG_CORRUPT when the file has not its form. */
-  constructor(dataDir: string) {
+  /** @param onProblem hears of a file that cannot be read. The table then begins empty, and learns from the other nodes. */
+  constructor(dataDir: string, onProblem: (error: ClustorError) => void) {
     this.#file = anchorsFileOf(dataDir)
-    this.#rows = new Map(readFile(this.#file).map((row) => [keyOf(row), row]))
+    this.#rows = new Map(readFile(this.#file, onProblem).map((row) => [keyOf(row), row]))
     this.#found = this.#rows
   }
 
@@ -76,7 +77,7 @@ export class AnchorTable {
     this.#isSaved = true
     this.#rows = new Map([...this.#rows].filter(([, row]) => isOfUse(row)))
     const anchors = [...this.#rows.values()]
-    await replaceFile(this.#file, `${JSON.stringify({ format, anchors })}\n`)
+    await replaceFile(this.#file, toCheckedJson({ format, anchors }, 0))
   }
 }
 
@@ -117,14 +118,16 @@ function isNewer(row: Anchor, known: Anchor | undefined): boolean {
   return (differences.find((difference) => difference !== 0) ?? 0) > 0
 }
 
-function readFile(file: string): AnchorRow[] {
+function readFile(file: string, onProblem: (error: ClustorError) => void): AnchorRow[] {
   try {
-    const map = readRecord(JSON.parse(readFileSync(file, 'utf8')))
+    const map = parseCheckedJson(readFileSync(file, 'utf8'))
+    if (map['format'] !== format) throw new Error('unknown format')
     // As many as there are logs in the cluster.
-    if (map['format'] === format) return (map['anchors'] as unknown[]).map(readAnchorRow)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
+    return (map['anchors'] as unknown[]).map(readAnchorRow)
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return []
+    const message = `${file} is corrupt (${messageOf(cause)}) and is ignored; the other nodes supply its content again. Check this machine's disk`
+    onProblem(new ClustorError('ERR_LOG_CORRUPT', message, { cause, fields: { path: file } }))
+    return []
   }
-  const message = `${file} is malformed; the node can start without it, but then cannot detect that a peer was rolled back`
-  throw new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: file } })
 }

@@ -1,11 +1,14 @@
 /** `node.json` in the data directory of a node: who it is, and the members of its cluster (docs/reference/data-directory.md). */
-import { createHash, randomUUID } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
 import { replaceFile } from '../../os/replace-file.js'
+import { diskFiles } from '../../snapshot/files.js'
 import { adoptionGate } from '../../control-plane/gates.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import {
@@ -88,7 +91,10 @@ export interface NodeRecord {
 
 /** Gates are written as format 2, so that versions from before there were any refuse the file as well. */
 const formats = { withoutGates: 1, withGates: 2 }
-const pathIn = (dataDir: string): string => path.join(dataDir, 'node.json')
+/** No other node can supply this file, so it is written twice. */
+export const nodeFileNames = { copy: 'node.json.copy', original: 'node.json' }
+const pathIn = (dataDir: string): string => path.join(dataDir, nodeFileNames.original)
+const copyIn = (dataDir: string): string => path.join(dataDir, nodeFileNames.copy)
 
 /** Reads the file; null when there is none.
  *  @throws ERR_LOG_CORRUPT when it has not its form; ERR_FORMAT_NEWER; ERR_IDENTITY_MISMATCH when the directory is another node's. */
@@ -114,9 +120,45 @@ export async function writeNodeFile(dataDir: string, record: NodeRecord): Promis
   const format = hasGates ? formats.withGates : formats.withoutGates
   // It is written at every change, and with many partitions indentation would be most of it.
   const indent = (record.belonging?.partitions.length ?? 0) > 20 ? 0 : 2
-  const content = { format, ...record }
-  const text = JSON.stringify({ ...content, checksum: checksumOf(content) }, null, indent)
-  await replaceFile(pathIn(dataDir), `${text}\n`)
+  const text = toCheckedJson({ format, ...record }, indent)
+  // The copy is only a spare, and the next start writes it again: its failure must not stop a node on a full disk.
+  const copied = replaceFile(copyIn(dataDir), text).catch(() => removeCopy(dataDir))
+  await replaceFile(pathIn(dataDir), text).finally(() => copied)
+}
+
+/** Makes the file and its copy equal. The file counts unless it is corrupt, or is missing beside the logs of partitions.
+ *  @throws what the file system says. */
+export async function repairNodeFile(
+  dataDir: string,
+  onProblem: (error: ClustorError) => void,
+): Promise<void> {
+  const [file, copy] = [pathIn(dataDir), copyIn(dataDir)]
+  const [text, copyText] = await Promise.all([readIntact(file), readIntact(copy)])
+  if (text === copyText) return
+  if (text !== null) await replaceFile(copy, text).catch(() => removeCopy(dataDir))
+  else if (copyText !== null && (existsSync(file) || isInUse(dataDir))) {
+    await replaceFile(file, copyText)
+    const message = `${file} was corrupt or missing, and was restored from ${copy}. Check this machine's disk`
+    onProblem(new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: file } }))
+  }
+}
+
+/** A copy that an emptied directory has kept must not give a restored cluster its former identity. */
+const isInUse = (dataDir: string): boolean =>
+  holdsPartitions(dataDir) && !existsSync(path.join(dataDir, 'restored.json'))
+
+const removeCopy = (dataDir: string): Promise<void> =>
+  rm(copyIn(dataDir), { force: true }).catch(() => undefined)
+
+/** Null for a file that is missing or fails its checksum. */
+async function readIntact(file: string): Promise<string | null> {
+  const text = (await diskFiles.read(file))?.toString() ?? ''
+  try {
+    parseCheckedJson(text)
+    return text
+  } catch {
+    return null
+  }
 }
 
 /** The record of a directory that holds nothing yet. */
@@ -135,8 +177,7 @@ export const holdsPartitions = (dataDir: string): boolean =>
 
 function parse(file: string): NodeRecord {
   try {
-    const { checksum, ...map } = readRecord(JSON.parse(readFileSync(file, 'utf8')))
-    if (checksum !== undefined && checksum !== checksumOf(map)) throw new Error('wrong checksum')
+    const map = parseCheckedJson(readFileSync(file, 'utf8'))
     if (typeof map['format'] === 'number' && map['format'] > formats.withGates) {
       throw newer(map['format'])
     }
@@ -177,9 +218,6 @@ const readAdoption = (map: Readonly<Record<string, unknown>>): AdoptionRecord =>
   voters: readList(map['voters']).map(readReplica),
   nextReplica: readCount(map['nextReplica'], 'nextReplica'),
 })
-
-const checksumOf = (content: object): string =>
-  createHash('sha256').update(JSON.stringify(content)).digest('hex').slice(0, 16)
 
 function readLogs(value: unknown): Record<string, LogRecord> {
   const rows = Object.entries(readRecord(value)).map(([name, row]) => {

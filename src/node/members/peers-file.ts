@@ -2,9 +2,10 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
-import { ClustorError } from '../../base/errors.js'
+import { ClustorError, messageOf } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { asIndex, asReplica } from '../../base/ids.js'
+import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
 import { replaceFile } from '../../os/replace-file.js'
 
 /** The log under which a peer is known. */
@@ -34,10 +35,10 @@ export function readPeersFile(path: string): PeersFile {
   const text = readIfThere(path)
   if (text === null) return { epoch: 0, peers: new Map() }
   try {
-    return parse(JSON.parse(text) as Written)
+    return parse(parseCheckedJson(text) as unknown as Written)
   } catch (cause) {
     if (cause instanceof ClustorError) throw cause
-    throw new ClustorError('ERR_LOG_CORRUPT', `${path} is malformed`, {
+    throw new ClustorError('ERR_LOG_CORRUPT', `${path} is corrupt (${messageOf(cause)})`, {
       cause,
       fields: { path },
     })
@@ -56,7 +57,7 @@ export async function writePeersFile(path: string, { epoch, peers }: PeersFile):
     },
   ])
   const written = { format, epoch: String(epoch), peers: Object.fromEntries(table) as unknown }
-  await replaceFile(path, `${JSON.stringify(written, null, 2)}\n`)
+  await replaceFile(path, toCheckedJson(written))
 }
 
 /** As written, unchecked. */

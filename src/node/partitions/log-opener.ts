@@ -1,6 +1,7 @@
 /** Opens the log of a replica, and refuses one that must not take part in its partition
  *  (docs/explanation/replica-loss.md, "A missing or stale log"). */
 import { ClustorError } from '../../base/errors.js'
+import type { ErrorCode } from '../../base/errors.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import { PeerRegister } from '../members/peer-register.js'
 import type { PartitionIdentity } from './create-replica.js'
@@ -86,12 +87,21 @@ export class LogOpener {
         mustExist: this.#hasHadLog(identity, toOpen),
       })
     } catch (error) {
+      if (this.#isMisread(identity, error)) throw corrupt(error)
       // A program that opens a partition itself deletes it by removing its directory on every node.
       const mayBeDeleted = isMissingLog(error) && created === 0 && !isInternal(name)
       if (!mayBeDeleted || !(await this.#ports.isAbsentEverywhere(name, toOpen.signal))) throw error
       await this.#ports.logs.noteReleased(name, created, 0)
       return await this.#openStorage(identity, { ...toOpen, mustExist: false })
     }
+  }
+
+  /** `node.json` has a checksum. It says that this node has opened the log before, and that this version knows all open gates.
+   *  So a file that names another owner or a newer format is damaged. */
+  #isMisread({ name, created }: PartitionIdentity, error: unknown): error is ClustorError {
+    const { logs, members } = this.#ports
+    const isOwn = members.hasControl && logs.get(name, created) !== undefined
+    return isOwn && error instanceof ClustorError && misreadings.includes(error.code)
   }
 
   /** `node.json` knows, unless it is an old copy or from an older version: then `_control` or the peers' anchors may. */
@@ -119,6 +129,14 @@ export class LogOpener {
     })
   }
 }
+
+const misreadings: readonly ErrorCode[] = ['ERR_IDENTITY_MISMATCH', 'ERR_FORMAT_NEWER']
+
+const corrupt = (cause: ClustorError): ClustorError =>
+  new ClustorError('ERR_LOG_CORRUPT', `a file contradicts node.json: ${cause.message}`, {
+    cause,
+    fields: cause.fields,
+  })
 
 const abandoned = (partition: string, epochNow: number): ClustorError =>
   new ClustorError(

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
 import { asIndex } from '../../base/ids.js'
+import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Files } from '../../snapshot/files.js'
 
@@ -65,7 +66,7 @@ export const endReplacement = (directory: string): Promise<void> =>
   diskFiles.remove(join(directory, fileName))
 
 const write = (files: Files, directory: string, replaced: ReplacedLog): Promise<void> =>
-  files.replace(join(directory, fileName), `${JSON.stringify({ format, ...replaced }, null, 2)}\n`)
+  files.replace(join(directory, fileName), toCheckedJson({ format, ...replaced }))
 
 function parse(bytes: Buffer, path: string): ReplacedLog {
   const found = parseJson(bytes)
@@ -83,7 +84,7 @@ function parse(bytes: Buffer, path: string): ReplacedLog {
 
 function parseJson(bytes: Buffer): Partial<ReplacedLog & { readonly format: number }> {
   try {
-    return (JSON.parse(bytes.toString()) as object | null) ?? {}
+    return parseCheckedJson(bytes.toString())
   } catch {
     return {}
   }

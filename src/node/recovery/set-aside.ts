@@ -5,6 +5,7 @@ import path from 'node:path'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { diskFiles } from '../../snapshot/files.js'
+import { nodeFileNames } from '../members/node-file.js'
 
 /** Puts the partitions of a node that is not running aside, and who it was, so that it joins its cluster anew. Nothing is removed.
  *  @returns the directory in which everything is, `damaged-<ms>`. */
@@ -14,7 +15,7 @@ export async function setAside(dataDir: string): Promise<string> {
   const names = await readdir(dataDir)
   const logs = names.filter((name) => existsSync(path.join(dataDir, name, 'identity.json')))
   // Who it was goes last: after a crash in between it is still known that these files are nobody's any more.
-  for (const name of [...logs, 'restored.json', 'node.json']) {
+  for (const name of [...logs, 'restored.json', nodeFileNames.copy, nodeFileNames.original]) {
     if (names.includes(name)) await diskFiles.move(path.join(dataDir, name), path.join(aside, name))
   }
   return aside

@@ -1,0 +1,20 @@
+/** JSON files with a checksum (docs/reference/data-directory.md). Versions that do not know the field ignore it. */
+import { createHash } from 'node:crypto'
+
+/** The text of a file with these fields and their checksum. */
+export function toCheckedJson(content: object, indent = 2): string {
+  return `${JSON.stringify({ ...content, checksum: checksumOf(content) }, null, indent)}\n`
+}
+
+/** The fields of a file, without the checksum. A file of an older version has none, and is taken as it is.
+ *  @throws Error if the text is not a JSON object, or does not match its checksum. */
+export function parseCheckedJson(text: string): Readonly<Record<string, unknown>> {
+  const value: unknown = JSON.parse(text)
+  if (typeof value !== 'object' || value === null) throw new Error('not a JSON object')
+  const { checksum, ...content } = value as Record<string, unknown>
+  if (checksum !== undefined && checksum !== checksumOf(content)) throw new Error('wrong checksum')
+  return content
+}
+
+const checksumOf = (content: object): string =>
+  createHash('sha256').update(JSON.stringify(content)).digest('hex').slice(0, 16)
