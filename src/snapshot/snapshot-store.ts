@@ -106,6 +106,20 @@ export class SnapshotStore {
     return isDeepStrictEqual(found, this.#current)
   }
 
+  /** Makes sure that the snapshot that counts reaches the first entry of the log. It does unless `current.json` is missing or
+   *  outdated, and then the oldest snapshot that fits takes its place. Needs the partition's lock.
+   *  @returns false if none fits. @throws as `find`. */
+  async cover(log: { readonly firstIndex: number; readonly lastIndex: number }): Promise<boolean> {
+    const reaches = (index: number): boolean => index + 1 >= log.firstIndex
+    if (reaches(this.#newest?.index ?? 0)) return true
+    const name = (await this.names()).find((each) => reaches(snapshotIndexOf(each)))
+    if (name === undefined || snapshotIndexOf(name) > log.lastIndex) return false
+    const snapshot = await this.find(name)
+    await snapshot.verify()
+    await this.#flip(this.#current.log, snapshot)
+    return true
+  }
+
   /** Removes what a crash left behind and what nobody needs any more. Needs the partition's lock; nothing may be under way. */
   async sweep(): Promise<void> {
     const { files } = this.#options
@@ -343,6 +357,9 @@ export class SnapshotStore {
     }
   }
 }
+
+/** The last entry that the snapshot of this name covers. */
+export const snapshotIndexOf = (name: string): number => Number.parseInt(name, 10)
 
 const overtaken = ({ index }: StoredSnapshot): ClustorError =>
   new ClustorError('ERR_ABORTED', `a newer snapshot than that of entry ${index} was installed`)

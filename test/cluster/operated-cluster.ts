@@ -143,6 +143,17 @@ export class OperatedCluster extends TestCluster {
     })
   }
 
+  /** Takes a snapshot on every running node, and waits until its log has been compacted. */
+  async compact(partition: string): Promise<void> {
+    for (const name of this.running) {
+      const replica = this.node(name).partition(partition)!
+      await replica.read(() => null, { forward: true })
+      const { firstIndex } = replica.status()
+      await replica.snapshot()
+      await until(async () => (await replica.compact()).firstIndex > firstIndex)
+    }
+  }
+
   /** A linearizable count. */
   count(partition: string, through = this.running, timeoutMs = 30_000): Promise<number> {
     return this.ask(through, (client) => client.keyValue(partition).count({}, { timeoutMs }))

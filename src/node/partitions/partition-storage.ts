@@ -10,7 +10,7 @@ import type { RestoredSnapshot } from '../../replica/replica-start.js'
 import type { FreeSome } from '../../snapshot/disk-error.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { Files } from '../../snapshot/files.js'
-import { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import { snapshotIndexOf, SnapshotStore } from '../../snapshot/snapshot-store.js'
 import { currentLogDirectory } from '../../wal/current-log.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { LogIdentity, OpenLogOptions } from '../../wal/log-settings.js'
@@ -104,7 +104,8 @@ export async function openStorage(
   try {
     // The lock is held from here on. Whoever held it before may have changed what counts.
     if (await snapshots.isCurrent()) {
-      await snapshots.sweep()
+      // Nothing is removed unless the files that count are a complete state.
+      if (await snapshots.cover(log.recovered.entries)) await snapshots.sweep()
       await snapshots.forgetOldTransfer(log.recovered.entries.lastIndex)
       const begin: BeginLog = (at, hardState) => beginLog(openLog, snapshots, { at, hardState })
       const Log = answerBeforeSync ? EarlyLog : RenewableLog
@@ -178,12 +179,12 @@ async function beginLog(
 }
 
 /** An empty log in the place of a lost one would forget votes and entries. */
-async function assertLogThere(
-  { newest, logDirectory }: SnapshotStore,
-  { hasLog }: StorageHost,
-): Promise<void> {
-  if (newest === null || (await hasLog(logDirectory))) return
-  const message = `${logDirectory} is missing, and with it the log after the snapshot of entry ${newest.index}`
+async function assertLogThere(snapshots: SnapshotStore, { hasLog }: StorageHost): Promise<void> {
+  const { logDirectory } = snapshots
+  if (await hasLog(logDirectory)) return
+  const name = (await snapshots.names()).at(-1)
+  if (name === undefined) return
+  const message = `${logDirectory} is missing, and with it the log after the snapshot of entry ${snapshotIndexOf(name)}`
   throw new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: logDirectory } })
 }
 
