@@ -187,3 +187,22 @@ test('a segment that is deleted under a running node is fetched again', async (t
   await cluster.stop('n1')
   t.is(await cluster.count('default'), 50)
 })
+
+test('a follower that is put back to a copy of seconds ago is replaced', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  await cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n1' })
+  await cluster.stop('n3')
+  const putBack = cluster.keepCopy('n3')
+  // With this option a node tells no anchors, as if it had been killed before it could.
+  await cluster.run('n3', undefined, { answerBeforeSync: true })
+  const index = await cluster.fill('default')
+  await until(() => cluster.node('n3').partition('default')?.status().commitIndex === index)
+  await cluster.stop('n3')
+
+  putBack()
+  await cluster.run('n3')
+
+  await until(() => cluster.setAsideOn('n3').includes('default'))
+  await cluster.untilVoters('default', 3)
+  t.regex(cluster.node('n3').repairs.list()[0]?.damage ?? '', /its leader knows that it held/)
+})

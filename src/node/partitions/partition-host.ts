@@ -23,7 +23,7 @@ import type { PartitionIdentity, PartitionParts } from './create-replica.js'
 import type { PartitionHostPorts } from './host-ports.js'
 import { internalService } from './internal-service.js'
 import { machineDirectory } from '../data-directory.js'
-import { isDamage, isReplaceable, LogRepairs } from '../recovery/log-repairs.js'
+import { asRollback, isDamage, isReplaceable, LogRepairs } from '../recovery/log-repairs.js'
 import { isFinal } from '../recovery/set-aside.js'
 import { KnownLogs } from './known-logs.js'
 import { LogOpener } from './log-opener.js'
@@ -378,7 +378,9 @@ export class PartitionHost {
     this.#ports.onProblem(stopped(name, error))
     const open = this.#open.get(name)
     if (open === undefined || this.#isClosed) return
-    if (isDamage(error) && this.repairs.isPossible) this.#reopen(name, open)
+    const stale = asRollback(error)
+    if (stale !== null && this.#needsNewCopy(stale)) this.#reopen(name, open, stale)
+    else if (isDamage(error) && this.repairs.isPossible) this.#reopen(name, open)
   }
 
   async #openAndStart<Machine extends StateMachine>(

@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { ClustorError } from '../../base/errors.js'
 import type { ErrorCode } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
+import { InvariantError } from '../../base/invariant.js'
 import type { Partition } from '../../replica/replica.js'
 import type { KnownLogs } from '../partitions/known-logs.js'
 import { writeCopyOrigin } from './copy-origin.js'
@@ -78,6 +79,15 @@ const damages: readonly ErrorCode[] = [
 /** Whether an error says that what was durable is damaged. */
 export const isDamage = (error: unknown): error is ClustorError =>
   error instanceof ClustorError && damages.includes(error.code)
+
+/** A leader reports as committed only what a follower has acknowledged. So a log that ends before that is an older copy.
+ *  @returns null if a replica has stopped for another reason. */
+export function asRollback({ cause }: ClustorError): ClustorError | null {
+  if (!(cause instanceof InvariantError) || cause.invariant !== 'R5') return null
+  const { index, lastIndex } = cause.values
+  const message = `its leader knows that it held entry ${String(index)}, and its log ends with ${String(lastIndex)}: the data directory was restored from an older copy`
+  return new ClustorError('ERR_LOG_ROLLED_BACK', message, { cause, fields: { index, lastIndex } })
+}
 
 /** Whether the other voters that are connected are a majority, which it takes to let go of a replica. */
 export function isReplaceable(
