@@ -40,21 +40,32 @@ export function addRecover(program: Command, context: CommandContext): void {
     .command('set-aside')
     .description("move a stopped node's data into a subdirectory, so that it joins as a new node")
     .argument('<dir>', 'the data directory of the node')
-  addLogFlags(settingAside, '').action((path: string, flags: LogFlags) =>
+    .option('--yes', 'skip the confirmation if the node holds the only copy of a partition')
+  addLogFlags(settingAside, '').action((path: string, flags: ForceFlags) =>
     setAside(path, flags, context),
   )
 }
 
 async function setAside(
   dataDir: string,
-  flags: LogFlags,
-  { output }: CommandContext,
+  flags: ForceFlags,
+  { output, signal }: CommandContext,
 ): Promise<void> {
   if (!existsSync(join(dataDir, 'node.json'))) {
     const message = `${dataDir} has no node.json: name the data directory of a node. Nothing was changed.`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: dataDir } })
   }
-  for (const each of await inspectAll([dataDir], flags)) if (each.locked) throw locked(each)
+  const logs = await inspectAll([dataDir], flags)
+  for (const each of logs) if (each.locked) throw locked(each)
+  const { onlyCopies } = await import('../../node/recovery/survivor.js')
+  const atRisk = onlyCopies(dataDir)
+  if (atRisk.length > 0) {
+    output.note(
+      `${dataDir} holds the only copy of ${atRisk.join(', ')}, which will be unavailable. To keep it in service, start the node and use clustor partitions move first.`,
+    )
+    const terminal = { input: process.stdin, output: process.stderr, signal }
+    if (!flags.yes) await confirm(logs[0]?.cluster ?? '', terminal)
+  }
   const directory = await (await loadEngine()).setAside(dataDir)
   if (flags.json) output.json({ directory })
   else output.line(`moved the old data to ${directory}; start the node to let it join again`)

@@ -76,6 +76,17 @@ export function missingPartitions(
     }))
 }
 
+/** The partitions of which a stopped node holds the only replica, as far as its `node.json` tells. */
+export function onlyCopies(dataDir: string): string[] {
+  const { partitions = [], members = [], replica } = belongingIn(dataDir) ?? {}
+  return partitions
+    .filter(({ name }) => existsSync(join(dataDir, name, 'identity.json')))
+    .filter(({ replicas, holders }) =>
+      replicas === null ? members.length === 1 : holders.replicas.join() === String(replica),
+    )
+    .map(({ name }) => name)
+}
+
 /** A corrupt `node.json` must not stand in the way of recovering the logs beside it. */
 function belongingIn(dataDir: string): Belonging | null {
   try {

@@ -82,7 +82,8 @@ export async function setOnlyCopyAside(step: FaultContext): Promise<void> {
   await operator.evacuate(node, partition)
   operator.expectEmptyTrash(node)
   await nodes.stop(node)
-  const output = await succeed(nodes, 'recover', 'set-aside', nodes.dataDir(node), '--json')
+  const words = ['recover', 'set-aside', nodes.dataDir(node), '--json', '--yes']
+  const output = await succeed(nodes, ...words)
   const copy = path.join((JSON.parse(output) as { directory: string }).directory, partition)
   nodes.launch(node)
   await eventually(`${node} has joined again`, () => nodes.replicas(node))
