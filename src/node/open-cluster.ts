@@ -36,6 +36,8 @@ export interface ClusterPorts extends Foundation, PeerNetwork {
   readonly calls: PeerCalls
   /** What every node says of itself. */
   readonly facts: () => Promise<ClusterFacts>
+  /** Called once, when the node is ready. */
+  readonly onStarted: () => void
 }
 
 export interface ClusterParts {

@@ -18,6 +18,7 @@ import { assertServes, isPartOfLeaving } from './members/phase.js'
 import type { NodeOptions } from './node-options.js'
 import type { NodeStatus } from './node-status.js'
 import { Administration } from './observe/administration.js'
+import { CatchUp } from './observe/catch-up.js'
 import { standingOf } from './observe/standing.js'
 import { openCluster } from './open-cluster.js'
 import type { ClusterParts } from './open-cluster.js'
@@ -89,13 +90,30 @@ export class NodeParts {
     this.forwarder = forwarder
     this.host = this.#openHost(network, events)
     const common = { ...base, ...network, host: this.host, transport, forwarder, events, calls }
-    this.cluster = openCluster({ ...common, facts: () => this.administration.watch.facts(0) })
+    const catchUp = new CatchUp({
+      host: this.host,
+      wanted: (status) => this.cluster.membership.control?.placement.expected(status) ?? null,
+    })
+    this.cluster = openCluster({
+      ...common,
+      facts: () => this.administration.watch.facts(0),
+      // Without a control plane, a program opens its partitions whenever it likes.
+      onStarted: () => {
+        if (members.hasControl) catchUp.started()
+      },
+    })
     this.typed = new TypedPartitions({ ...common, ...this.cluster })
     this.opener = new PartitionOpener(config, this.host, this.cluster.membership, onProblem)
-    this.administration = this.#openAdministration(network)
+    this.administration = this.#openAdministration(network, catchUp)
     calls.add({ ...this.typed.peerHandlers(), facts: () => this.administration.watch.answer() })
-    events.on('opened', ({ name }) => this.typed.opened(name))
-    events.on('closed', (name) => this.administration.writes.forget(name))
+    events.on('opened', (replica) => {
+      this.typed.opened(replica.name)
+      catchUp.opened(replica)
+    })
+    events.on('closed', (name) => {
+      this.administration.writes.forget(name)
+      catchUp.forget(name)
+    })
   }
 
   async listen({
@@ -197,7 +215,7 @@ export class NodeParts {
     })
   }
 
-  #openAdministration({ call }: PeerNetwork): Administration {
+  #openAdministration({ call }: PeerNetwork, catchUp: CatchUp): Administration {
     const { config, members, keys, logger } = this.base
     const { membership, operations, overrides, comparisons, copies, signal } = this.cluster
     return new Administration({
@@ -215,6 +233,7 @@ export class NodeParts {
       standing: () => ({
         ...standingOf(membership, members),
         keptCopies: signal.aborted ? [] : copies.kept(),
+        catchingUp: catchUp.facts(),
         keyProblem: keys.problem,
         overrides: overrides.inForce,
         divergences: comparisons.divergences(),

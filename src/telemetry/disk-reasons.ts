@@ -30,6 +30,16 @@ export const diskReasons = {
         ? `The node cannot make room by itself, because its snapshot failed too. Enlarge the disk or free some space, but delete nothing in the data directory; writes resume automatically. Then \`clustor snapshot create --partition ${shellWord(partition)}\` compacts the log.`
         : null,
   }),
+  'transfer-failed': row({
+    rank: 'fault',
+    meaning: 'A replica needs a snapshot from its leader, and the disk fails to store it.',
+    check: 'disks',
+    errors: [],
+    find: inPartitions(({ transferError = null }) => transferError),
+    sentence: ({ partition, value }, node) =>
+      `The disk of ${node} fails to store a snapshot of ${partition}, so its replica cannot catch up: ${value}`,
+    help: "Free some space or repair that machine's disk; the transfer resumes automatically. `clustor status --partition PARTITION` shows its progress.",
+  }),
   'disk-stalled': row({
     rank: 'fault',
     meaning: 'A sync has not completed within `syncStallMs`.',

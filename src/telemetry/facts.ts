@@ -110,6 +110,8 @@ export interface CopyFacts {
 export interface StandingFacts extends CopyFacts {
   /** Why it has not opened its partitions yet; null once it has. */
   readonly startWaitsFor: string | null
+  /** Replicas with which it has started, and that have not caught up since. */
+  readonly catchingUp?: readonly CatchUpFacts[]
   readonly state: 'active' | 'drained' | 'leaving'
   /** Another node has shown that the cluster no longer lists this one. */
   readonly isRemoved?: boolean
@@ -132,6 +134,12 @@ export interface StandingFacts extends CopyFacts {
     readonly missing: readonly string[]
   }[]
   readonly proofs: readonly ProofFacts[]
+}
+
+export interface CatchUpFacts {
+  readonly partition: string
+  /** What the replica lacks. */
+  readonly lag: string
 }
 
 export interface DivergenceFacts {
@@ -179,6 +187,8 @@ export interface PartitionFacts {
   readonly unapplied: number
   /** Why the last snapshot failed. */
   readonly snapshotError: string | null
+  /** Why the disk here does not take the snapshot that the replica needs. */
+  readonly transferError?: string | null
   /** Why somebody has paused its snapshots. */
   readonly snapshotsPaused: string | null
   /** On a leader: the fence epoch with which it is frozen, and why its members are not as wanted. */

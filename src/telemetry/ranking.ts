@@ -80,13 +80,18 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'partition-stopped': (cause, other) => other.subject === cause.subject && slowsDown(cause, other),
   'partition-repairing': (cause, other) =>
     (onSameNode(cause, other) && isOneOf(other, unopened)) ||
-    (other.subject === cause.subject && isOneOf(other, leaderless, 'replica-behind')),
+    (other.subject === cause.subject &&
+      isOneOf(other, leaderless, 'replica-behind', 'catching-up')),
   'certificate-ends': (cause, other) =>
     cause.rank === 'fault' &&
     (repeats(cause, other) || cutOff(cause, other) || other.evidence?.['check'] === 'expired'),
   'disk-full': (cause, other) =>
     diskTrouble(cause, other) ||
-    (onSameNode(cause, other) && isOneOf(other, 'disk-space', 'snapshot-failed')),
+    (onSameNode(cause, other) &&
+      isOneOf(other, 'disk-space', 'snapshot-failed', 'transfer-failed')),
+  'transfer-failed': (cause, other) =>
+    other.subject === cause.subject &&
+    (slowsDown(cause, other) || (onSameNode(cause, other) && isOneOf(other, 'catching-up'))),
   'disk-stalled': diskTrouble,
   'disk-slow': diskTrouble,
   'quorum-lost': (cause, other) =>

@@ -77,6 +77,19 @@ export const reasonTable = {
         ? null
         : `Delete nothing. If you moved or replaced the directory, put it back and restart the node. If the partition has other replicas, start their nodes; if too few are intact, \`clustor why\` names the copy to continue from. Otherwise stop the node and continue from an old or salvaged copy with \`${forceCommand(site, partition)}\`, or restore a backup: \`--as replace\`, or \`--as clone\` for \`_control\`.`,
   }),
+  'catching-up': row({
+    rank: 'note',
+    canWait: true,
+    meaning:
+      'A replica has not caught up since the node started, or does not vote yet. The node is not ready until it does.',
+    check: 'partitions',
+    errors: [],
+    find: ({ catchingUp = [] }) =>
+      catchingUp.map((evidence) => ({ subject: evidence.partition, evidence })),
+    sentence: ({ partition, lag }, node) =>
+      `The replica of ${partition} on ${node} has not caught up since the start: ${lag}`,
+    help: 'Do not stop another node or replace its disk until `clustor wait --ready` succeeds on this one.',
+  }),
   'apply-failed': row({
     rank: 'data',
     meaning: 'A replica has stopped because its state machine threw an error.',

@@ -68,6 +68,14 @@ const refused = { partition: 'orders', count: 7, waitingEntries: 2_000, entriesP
 /** For every reason what brings it about, and what is said then. */
 const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   starting: [{ startWaitsFor: 'it waits' }, 'n1 has not started: it waits.'],
+  'catching-up': [
+    { catchingUp: [{ partition: 'orders', lag: 'it does not vote yet' }] },
+    'The replica of orders on n1 has not caught up since the start: it does not vote yet.',
+  ],
+  'transfer-failed': [
+    orders({ transferError: 'EIO' }),
+    'The disk of n1 fails to store a snapshot of orders, so its replica cannot catch up: EIO.',
+  ],
   'node-removed': [
     { isRemoved: true, ...orders({ leader: null }) },
     'n1 was removed from the cluster, and the other nodes reject it.',

@@ -72,6 +72,16 @@ export class PlacementSource implements StewardSource {
     return wantedMembers(state, known, status.configuration.incoming, this.#ports.votersMax?.())
   }
 
+  /** As `wanted`, for a replica on any node. Until this node's copy of `_control` lists the replica, it is taken to be a voter. */
+  expected({ partition, replica, configuration }: PartitionStatus): WantedMembers {
+    const state = this.#ports.state()
+    if (state?.nodes.some((node) => node.replica === replica) !== true) {
+      return { voters: [replica], learners: [] }
+    }
+    const known = partitionIn(state, partition)
+    return wantedMembers(state, known, configuration.incoming, this.#ports.votersMax?.())
+  }
+
   /** Every voter is noted as a holder first. Else a second move, which wants it no more, would have its keeper drop a copy that the
    *  partition counts on. */
   async beforePromotion(status: PartitionStatus): Promise<void> {

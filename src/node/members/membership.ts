@@ -21,6 +21,8 @@ export interface MembershipPorts
   readonly anchors: AnchorExchange
   /** Aborts `signal`. */
   readonly end: () => void
+  /** Called once, when the node is ready. */
+  readonly onStarted: () => void
 }
 
 const retryMs = 1_000
@@ -132,7 +134,10 @@ export class Membership {
 
   #followStart(): void {
     this.ready().then(
-      () => (this.#startWaitsFor = null),
+      () => {
+        this.#startWaitsFor = null
+        this.#ports.onStarted()
+      },
       (error: unknown) => {
         this.#startWaitsFor = asClustorError(error).message
         // The keeper tries again what it could not open.

@@ -77,6 +77,7 @@ function partitionFacts(
     snapshotsPaused: snapshots?.pausedFor ?? null,
     backupError: snapshots?.backup?.lastError ?? null,
     snapshotError: snapshots?.lastError ?? null,
+    transferError: snapshots?.incoming?.isDiskError === true ? snapshots.incoming.lastError : null,
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Facts } from '../../telemetry/facts.js'
+import type { Facts, PartitionFacts } from '../../telemetry/facts.js'
 import type { Health } from '../../telemetry/health.js'
 import { explain, reasonTable } from '../../telemetry/reasons.js'
 import type { CheckName } from '../../telemetry/reason-row.js'
@@ -15,14 +15,18 @@ export function checkHealth(check: CheckName, facts: Facts): Health {
   }
 }
 
-/** A node stays in service while at least half of its partitions serve, not counting those that are being created, and until its
+/** Once its replicas have caught up, a node stays in service while at least half of its partitions serve, not counting those that are being created, and until its
  *  certificate has expired. A full disk affects all partitions, whichever has noticed it first. */
 function stillTakesTraffic(check: CheckName, facts: Facts, count: number): boolean {
   if (check === 'certificate') return (facts.certificateMs ?? 0) > 0
-  const { partitions, opening, startWaitsFor } = facts
+  const { partitions, opening, startWaitsFor, catchingUp = [] } = facts
   if (check === 'lifecycle' || startWaitsFor !== null || partitions.length === 0) return false
-  if (check === 'disks' && partitions.some(({ diskFull }) => diskFull !== null)) return false
+  if (check === 'partitions' && catchingUp.length > 0) return false
+  if (check === 'disks' && partitions.some(hasFailingDisk)) return false
   const stoppedCount = partitions.filter(({ stopped }) => stopped !== null).length
   const leaderlessCount = check === 'partitions' ? count - opening.length : 0
   return stoppedCount + leaderlessCount <= partitions.length / 2
 }
+
+const hasFailingDisk = ({ diskFull, transferError = null }: PartitionFacts): boolean =>
+  diskFull !== null || transferError !== null

@@ -32,6 +32,8 @@ export interface TransferStatus {
   readonly totalBytes: number
   /** Why it pauses; null while chunks come. */
   readonly lastError: string | null
+  /** Present if that error is one of this node's disk. */
+  readonly isDiskError?: true
 }
 
 /** Chunks under way: enough to fill a long link, few enough that a broken one costs little. */
@@ -53,6 +55,7 @@ export class Installation {
   #running = false
   #nextTryMs = 0
   #lastError: ClustorError | null = null
+  #isDiskError = false
   #closed = false
 
   constructor(store: SnapshotStore, ports: InstallationPorts) {
@@ -78,7 +81,9 @@ export class Installation {
     const from = this.#from ?? this.#offer.from
     const { bytes, totalBytes } = this.#incoming?.progress ?? { bytes: 0, totalBytes: 0 }
     const index = this.#incoming?.snapshot.index ?? snapshot.index
-    return { index, from, bytes, totalBytes, lastError: this.#lastError?.message ?? null }
+    const lastError = this.#lastError?.message ?? null
+    const isDiskError = lastError !== null && this.#isDiskError
+    return { index, from, bytes, totalBytes, lastError, ...(isDiskError && { isDiskError }) }
   }
 
   /** Begins, or goes on after a failure. Call it on every tick. */
@@ -109,7 +114,9 @@ export class Installation {
       const received = await this.#receive(offer)
       await this.#handOver(received)
     } catch (error) {
-      this.#lastError = asClustorError(withDiskCode(error))
+      const coded = withDiskCode(error)
+      this.#isDiskError = coded !== error
+      this.#lastError = asClustorError(coded)
       const { code } = this.#lastError
       // Nobody has the rest: the leader's newest one is asked for, also after a restart.
       if (code === 'ERR_SNAPSHOT_UNAVAILABLE') {

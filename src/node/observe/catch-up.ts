@@ -1,0 +1,111 @@
+/** Whether the replicas with which a node has started have caught up, so that the next node may be stopped (docs/management.md, "Readiness"). */
+import { setTimeout as pause } from 'node:timers/promises'
+
+import type { WantedMembers } from '../../control-plane/membership-plan.js'
+import type { PartitionStatus } from '../../replica/partition-status.js'
+import type { Partition } from '../../replica/replica.js'
+import type { CatchUpFacts } from '../../telemetry/facts.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+
+export interface CatchUpPorts {
+  readonly host: Pick<PartitionHost, 'get' | 'opening' | 'repairs'>
+  /** Null without a control plane. */
+  readonly wanted: (status: PartitionStatus) => WantedMembers | null
+}
+
+interface Progress {
+  /** Its log was empty when it was opened. */
+  isEmptied: boolean
+  /** It has applied what its leader had committed at some time after the start. */
+  hasEntries: boolean
+}
+
+const retryMs = 100
+
+/** A partition counts until it has caught up once. Those that are placed on the node later do not count. */
+export class CatchUp {
+  readonly #ports: CatchUpPorts
+  readonly #waiting = new Map<string, Progress>()
+  #isStarting = true
+
+  constructor(ports: CatchUpPorts) {
+    this.#ports = ports
+  }
+
+  /** To be called for each replica that opens. */
+  opened(replica: Partition): void {
+    if (!this.#isStarting && !this.#waiting.has(replica.name)) return
+    const { lastIndex, abstains } = replica.status()
+    const progress = { isEmptied: lastIndex === 0 || abstains, hasEntries: false }
+    this.#waiting.set(replica.name, progress)
+    // It fails only when the replica closes.
+    this.#follow(replica, progress).catch(() => undefined)
+  }
+
+  /** The node has opened its partitions, except those that wait for a repair. */
+  started(): void {
+    for (const name of this.#ports.host.opening()) {
+      this.#waiting.set(name, { isEmptied: true, hasEntries: false })
+    }
+    this.#isStarting = false
+  }
+
+  forget(name: string): void {
+    this.#waiting.delete(name)
+  }
+
+  /** The replicas that keep the node from being ready. */
+  facts(): CatchUpFacts[] {
+    const { host } = this.#ports
+    if (this.#waiting.size === 0) return []
+    const repaired = new Set(host.repairs.list().map(({ partition }) => partition))
+    return [...this.#waiting].flatMap(([partition, progress]) => {
+      const status = host.get(partition)?.status()
+      if (status === undefined) {
+        return repaired.has(partition) ? { partition, lag: 'it is waiting for a new copy' } : []
+      }
+      // Other reasons cover an intact replica that cannot catch up, and a new partition that has yet to elect a leader.
+      const isCutOff = status.leader === null || status.role === 'stopped'
+      const isIntact = !progress.isEmptied || (isVoter(status) && !status.abstains)
+      const lag = isCutOff && isIntact ? null : this.#lagOf(status, progress)
+      return lag === null ? [] : { partition, lag }
+    })
+  }
+
+  async #follow(replica: Partition, progress: Progress): Promise<void> {
+    while (this.#waiting.get(replica.name) === progress) {
+      const status = replica.status()
+      if (status.role === 'stopped') return
+      if (status.leader !== null && !progress.hasEntries) {
+        progress.hasEntries = await reachesLeader(replica)
+      } else if (this.#lagOf(status, progress) === null) this.forget(replica.name)
+      else await replica.nextChange()
+    }
+  }
+
+  /** What a replica lacks; null when it has caught up. */
+  #lagOf(status: PartitionStatus, { isEmptied, hasEntries }: Progress): string | null {
+    const { replica, configuration, snapshots, abstains } = status
+    const wanted = this.#ports.wanted(status)
+    const isWanted = (id: typeof replica): boolean =>
+      wanted === null || wanted.voters.includes(id) || wanted.learners.includes(id)
+    if (!isWanted(replica)) return null
+    if ((snapshots?.incoming ?? null) !== null) return 'it is receiving a snapshot'
+    if (!hasEntries || abstains) return 'it lacks committed entries'
+    if (wanted?.voters.includes(replica) !== true) return null
+    if (!isVoter(status)) return 'it does not vote yet'
+    // The lost replica that this one replaces raises the majority for as long as it counts.
+    const isSettled = configuration.outgoing.length === 0 && configuration.incoming.every(isWanted)
+    return isEmptied && !isSettled ? 'the replica that it replaces is still a voter' : null
+  }
+}
+
+const isVoter = ({ replica, configuration }: PartitionStatus): boolean =>
+  configuration.incoming.includes(replica)
+
+/** A heartbeat reports only as much as the follower holds. A linearizable read asks the leader for its commit index, and waits for it. */
+function reachesLeader(replica: Partition): Promise<boolean> {
+  return replica
+    .read(() => true, { anywhere: true, readGate: 'quorum' })
+    .catch(() => pause(retryMs, false, { ref: false }))
+}
