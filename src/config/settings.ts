@@ -28,7 +28,7 @@ export function readName(setting: string, value: unknown, source: string): strin
 }
 
 /** What a node keeps in its data directory beside the directories of partitions. */
-const ownFiles = /^(trash$|damaged-|node\.json|anchors\.json|audit\.log|admin\.sock)/
+const ownFiles = /^(trash$|damaged-|node\.(copy\.)?json|anchors\.json|audit\.log|admin\.sock)/
 
 /** The name of a partition, which is that of its directory, too. */
 export function readPartitionName(value: unknown, source: string): string {

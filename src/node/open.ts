@@ -92,15 +92,13 @@ export class NodeParts {
     const common = { ...base, ...network, host: this.host, transport, forwarder, events, calls }
     const catchUp = new CatchUp({
       host: this.host,
+      hasControl: () => members.hasControl,
       wanted: (status) => this.cluster.membership.control?.placement.expected(status) ?? null,
     })
     this.cluster = openCluster({
       ...common,
       facts: () => this.administration.watch.facts(0),
-      // Without a control plane, a program opens its partitions whenever it likes.
-      onStarted: () => {
-        if (members.hasControl) catchUp.started()
-      },
+      onStarted: () => catchUp.started(),
     })
     this.typed = new TypedPartitions({ ...common, ...this.cluster })
     this.opener = new PartitionOpener(config, this.host, this.cluster.membership, onProblem)

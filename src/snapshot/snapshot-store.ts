@@ -107,17 +107,25 @@ export class SnapshotStore {
   }
 
   /** Makes sure that the snapshot that counts reaches the first entry of the log. It does unless `current.json` is missing or
-   *  outdated, and then the oldest snapshot that fits takes its place. Needs the partition's lock.
-   *  @returns false if none fits. @throws as `find`. */
+   *  outdated, and then the oldest intact snapshot that fits takes its place. Needs the partition's lock.
+   *  @returns false if none fits. */
   async cover(log: { readonly firstIndex: number; readonly lastIndex: number }): Promise<boolean> {
     const reaches = (index: number): boolean => index + 1 >= log.firstIndex
     if (reaches(this.#newest?.index ?? 0)) return true
-    const name = (await this.names()).find((each) => reaches(snapshotIndexOf(each)))
-    if (name === undefined || snapshotIndexOf(name) > log.lastIndex) return false
+    for (const name of await this.names()) {
+      if (!reaches(snapshotIndexOf(name)) || snapshotIndexOf(name) > log.lastIndex) continue
+      const snapshot = await this.#verified(name).catch(() => null)
+      if (snapshot === null) continue
+      await this.#flip(this.#current.log, snapshot)
+      return true
+    }
+    return false
+  }
+
+  async #verified(name: string): Promise<StoredSnapshot> {
     const snapshot = await this.find(name)
     await snapshot.verify()
-    await this.#flip(this.#current.log, snapshot)
-    return true
+    return snapshot
   }
 
   /** Removes what a crash left behind and what nobody needs any more. Needs the partition's lock; nothing may be under way. */

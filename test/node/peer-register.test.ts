@@ -203,6 +203,18 @@ test('a peers.json without its form, or of a newer format, is refused by code', 
   await t.throwsAsync(open(directory), { code: 'ERR_FORMAT_NEWER' })
 })
 
+test('a peers.json of an older version gets a checksum when it is opened', async (t) => {
+  const directory = temporaryDirectory(t)
+  const file = join(directory, 'peers.json')
+  await (await open(directory)).admit(two, said(1, 10))
+  const text = readFileSync(file, 'utf8')
+  writeFileSync(file, JSON.stringify(parseCheckedJson(text)))
+
+  await open(directory)
+
+  t.is(readFileSync(file, 'utf8'), text)
+})
+
 test('behind a cut a peer that was removed may still come back with a newer log, once', async (t) => {
   const directory = temporaryDirectory(t)
   const register = await open(directory)

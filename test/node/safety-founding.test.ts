@@ -108,7 +108,7 @@ test('a flipped bit in node.json and its copy is reported as corruption, whichev
   const cluster = await OperatedCluster.found(t, ['n1'])
   await cluster.stop('n1')
   const file = join(cluster.dataDir('n1'), 'node.json')
-  const copy = join(cluster.dataDir('n1'), 'node.json.copy')
+  const copy = join(cluster.dataDir('n1'), 'node.copy.json')
   const text = readFileSync(file, 'utf8')
 
   for (const [whole, flipped] of [

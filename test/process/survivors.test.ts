@@ -146,7 +146,7 @@ test.serial(
 test.serial('a node that refuses its node.json leaves no listener behind', async (t) => {
   const cluster = await started(t, {}, ['n1'])
   await cluster.stop('n1')
-  const files = ['node.json', 'node.json.copy'].map((name) => join(cluster.dataDir('n1'), name))
+  const files = ['node.json', 'node.copy.json'].map((name) => join(cluster.dataDir('n1'), name))
   const text = readFileSync(files[0]!)
   for (const file of files) writeFileSync(file, 'damaged')
   await t.throwsAsync(cluster.start('n1'), { code: 'ERR_LOG_CORRUPT' })

@@ -61,7 +61,7 @@ async function setAside(
   const atRisk = onlyCopies(dataDir)
   if (atRisk.length > 0) {
     output.note(
-      `${dataDir} holds the only copy of ${atRisk.join(', ')}, which will be unavailable. To keep it in service, start the node and use clustor partitions move first.`,
+      `${dataDir} holds the only copy of ${atRisk.join(', ')}, which will be unavailable. To keep it in service, start the node and give the partition a replica on another node first.`,
     )
     const terminal = { input: process.stdin, output: process.stderr, signal }
     if (!flags.yes) await confirm(logs[0]?.cluster ?? '', terminal)

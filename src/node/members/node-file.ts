@@ -1,14 +1,13 @@
 /** `node.json` in the data directory of a node: who it is, and the members of its cluster (docs/reference/data-directory.md). */
 import { randomUUID } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { rm } from 'node:fs/promises'
+import { readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { parseCheckedJson, toCheckedJson } from '../../os/checked-json.js'
 import { replaceFile } from '../../os/replace-file.js'
-import { diskFiles } from '../../snapshot/files.js'
 import { adoptionGate } from '../../control-plane/gates.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import {
@@ -92,7 +91,7 @@ export interface NodeRecord {
 /** Gates are written as format 2, so that versions from before there were any refuse the file as well. */
 const formats = { withoutGates: 1, withGates: 2 }
 /** No other node can supply this file, so it is written twice. */
-export const nodeFileNames = { copy: 'node.json.copy', original: 'node.json' }
+export const nodeFileNames = { copy: 'node.copy.json', original: 'node.json' }
 const pathIn = (dataDir: string): string => path.join(dataDir, nodeFileNames.original)
 const copyIn = (dataDir: string): string => path.join(dataDir, nodeFileNames.copy)
 
@@ -133,7 +132,11 @@ export async function repairNodeFile(
   onProblem: (error: ClustorError) => void,
 ): Promise<void> {
   const [file, copy] = [pathIn(dataDir), copyIn(dataDir)]
-  const [text, copyText] = await Promise.all([readIntact(file), readIntact(copy)])
+  // The file may be newer than its copy, so an error that can pass, such as a wrong permission, must not replace it.
+  const [text, copyText] = await Promise.all([
+    readIntact(file, ['ENOENT', 'EIO']),
+    readIntact(copy).catch(() => null),
+  ])
   if (text === copyText) return
   if (text !== null) await replaceFile(copy, text).catch(() => removeCopy(dataDir))
   else if (copyText !== null && (existsSync(file) || isInUse(dataDir))) {
@@ -150,14 +153,16 @@ const isInUse = (dataDir: string): boolean =>
 const removeCopy = (dataDir: string): Promise<void> =>
   rm(copyIn(dataDir), { force: true }).catch(() => undefined)
 
-/** Null for a file that is missing or fails its checksum. */
-async function readIntact(file: string): Promise<string | null> {
-  const text = (await diskFiles.read(file))?.toString() ?? ''
+/** Null for a file that fails its checksum, or that cannot be read with one of these errors. */
+async function readIntact(file: string, errors: readonly string[] = []): Promise<string | null> {
   try {
+    const text = await readFile(file, 'utf8')
     parseCheckedJson(text)
     return text
-  } catch {
-    return null
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    if (code === undefined || errors.includes(code)) return null
+    throw error
   }
 }
 

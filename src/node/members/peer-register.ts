@@ -6,7 +6,7 @@ import type { MembershipConfiguration } from '../../raft/membership.js'
 import type { ChannelGreeting, PeerAdmission } from '../../transport/peer/transport.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
 import { firstEpoch, newestForcedOf } from './log-epoch.js'
-import { peersFileOf, readPeersFile, writePeersFile } from './peers-file.js'
+import { lacksChecksum, peersFileOf, readPeersFile, writePeersFile } from './peers-file.js'
 import type { KnownPeer } from './peers-file.js'
 
 /** How to open a register. */
@@ -61,6 +61,10 @@ export class PeerRegister implements PeerAdmission {
     if (epochOfRelease > register.#knownEpoch) {
       register.#learn()
       await register.save()
+    } else if (lacksChecksum(register.#file)) {
+      // It can wait for the next start if the disk is full.
+      const known = { epoch: register.#knownEpoch, peers: register.#peers }
+      await writePeersFile(register.#file, known).catch(() => undefined)
     }
     return register
   }

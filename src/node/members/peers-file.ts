@@ -45,6 +45,10 @@ export function readPeersFile(path: string): PeersFile {
   }
 }
 
+/** Whether there is a file that an older version has written without a checksum. */
+export const lacksChecksum = (path: string): boolean =>
+  readIfThere(path)?.includes('"checksum"') === false
+
 /** Replaces the file, durably. @throws what the file system says. */
 export async function writePeersFile(path: string, { epoch, peers }: PeersFile): Promise<void> {
   const rows = [...peers].sort(([a], [b]) => a - b)

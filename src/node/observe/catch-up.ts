@@ -9,6 +9,7 @@ import type { PartitionHost } from '../partitions/partition-host.js'
 
 export interface CatchUpPorts {
   readonly host: Pick<PartitionHost, 'get' | 'opening' | 'repairs'>
+  readonly hasControl: () => boolean
   /** Null without a control plane. */
   readonly wanted: (status: PartitionStatus) => WantedMembers | null
 }
@@ -21,6 +22,8 @@ interface Progress {
 }
 
 const retryMs = 100
+const firstTimeoutMs = 10_000
+const timeoutMsMax = 3_600_000
 
 /** A partition counts until it has caught up once. Those that are placed on the node later do not count. */
 export class CatchUp {
@@ -34,7 +37,9 @@ export class CatchUp {
 
   /** To be called for each replica that opens. */
   opened(replica: Partition): void {
-    if (!this.#isStarting && !this.#waiting.has(replica.name)) return
+    // Without a control plane, a program opens its partitions whenever it likes.
+    const isAtStart = this.#isStarting || !this.#ports.hasControl()
+    if (!isAtStart && !this.#waiting.has(replica.name)) return
     const { lastIndex, abstains } = replica.status()
     const progress = { isEmptied: lastIndex === 0 || abstains, hasEntries: false }
     this.#waiting.set(replica.name, progress)
@@ -73,11 +78,14 @@ export class CatchUp {
   }
 
   async #follow(replica: Partition, progress: Progress): Promise<void> {
+    let timeoutMs = firstTimeoutMs
     while (this.#waiting.get(replica.name) === progress) {
       const status = replica.status()
       if (status.role === 'stopped') return
       if (status.leader !== null && !progress.hasEntries) {
-        progress.hasEntries = await reachesLeader(replica)
+        progress.hasEntries = await reachesLeader(replica, timeoutMs)
+        // Each attempt aims at a newer index, which a replica far behind a busy leader needs longer to reach.
+        timeoutMs = Math.min(2 * timeoutMs, timeoutMsMax)
       } else if (this.#lagOf(status, progress) === null) this.forget(replica.name)
       else await replica.nextChange()
     }
@@ -104,8 +112,8 @@ const isVoter = ({ replica, configuration }: PartitionStatus): boolean =>
   configuration.incoming.includes(replica)
 
 /** A heartbeat reports only as much as the follower holds. A linearizable read asks the leader for its commit index, and waits for it. */
-function reachesLeader(replica: Partition): Promise<boolean> {
+function reachesLeader(replica: Partition, timeoutMs: number): Promise<boolean> {
   return replica
-    .read(() => true, { anywhere: true, readGate: 'quorum' })
+    .read(() => true, { anywhere: true, readGate: 'quorum', timeoutMs })
     .catch(() => pause(retryMs, false, { ref: false }))
 }

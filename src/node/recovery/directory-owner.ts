@@ -39,7 +39,8 @@ async function foreignEntries(directory: string): Promise<readonly string[]> {
   for (const name of await readdir(directory)) {
     const path = join(directory, name)
     // An earlier run may have been killed before it handed these over.
-    const isOwn = isPartition(path) || /^(damaged-\d+|restored\.json|node\.json)$/.test(name)
+    const isOwn =
+      isPartition(path) || /^(damaged-\d+|restored\.json|node\.(copy\.)?json)$/.test(name)
     if (!isOwn && (await lstat(path)).uid === 0) foreign.push(name)
   }
   return foreign

@@ -18,6 +18,7 @@ export interface RebuildSteps {
 }
 
 const lookMs = 100
+const promotionMsMax = 10_000
 const comparisonsMax = 5
 
 /** Rebuilds one replica at a time, so that the partition keeps its majority.
@@ -119,8 +120,9 @@ export function rebuildHandlers(host: PartitionHost, signal: AbortSignal): PeerH
           .list()
           .some(({ partition, state }) => partition === replica.name && state === 'done')
       while (!isDone()) await pause(lookMs, undefined, { signal })
-      // It is filled as a learner, and promoted afterwards.
-      while (wasVoter && !isVoter(await replicaOf(request)))
+      // It is filled as a learner, and promoted afterwards, unless a spare node has taken its vote.
+      const endMs = performance.now() + promotionMsMax
+      while (wasVoter && !isVoter(await replicaOf(request)) && performance.now() < endMs)
         await pause(lookMs, undefined, { signal })
       return {}
     },

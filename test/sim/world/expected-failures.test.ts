@@ -15,7 +15,7 @@ test('a loss after a rollback is expected only in its partition, and only if a n
   t.false(isExpected(lost('stock'), 'rollback [stock]', 'pause [stock]', 'slow start'))
 })
 
-test('no damaged file excuses a loss, unless the operator forced a recovery', (t) => {
+test('no damaged file excuses a loss', (t) => {
   for (const file of ['node.json', 'peers.json', 'current.json', 'segment-N.log']) {
     for (const damage of ['flip', 'remove', 'revert']) {
       t.false(isExpected(lost('default'), `${damage}: ${file}`), `${damage} ${file}`)

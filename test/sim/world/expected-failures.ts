@@ -14,31 +14,6 @@ export interface ExpectedFailure {
 
 export const expectedFailures: readonly ExpectedFailure[] = [
   {
-    name: 'a wrong epoch in one peers.json closes the intact replicas, and the remedy loses writes',
-    seed: 153,
-    cause: /^flip: peers\.json[^]*^why: majority-damaged/m,
-    problem: /acknowledged writes are missing|not linearizable|subscriber skipped/,
-  },
-  {
-    name: 'a start without current.json deletes the snapshots of an only copy',
-    seed: 369,
-    cause: /^remove: current\.json of an only copy/m,
-    problem: /^does not heal/,
-  },
-  {
-    name: 'one damaged metadata file keeps a node from starting',
-    seed: 8,
-    cause: /^(flip|remove|revert): .*\.json/m,
-    problem:
-      /^does not heal: n\d+ exited with 1: .*\((ERR_FORMAT_NEWER|ERR_LOG_CORRUPT|ERR_IDENTITY_MISMATCH)\); why/,
-  },
-  {
-    name: 'a wrong incarnation in peers.json cuts a replica off for good',
-    seed: 18,
-    after: /^(flip|revert): peers\.json/gm,
-    problem: /^does not heal: .* does not follow its leader: .*pre-candidate/,
-  },
-  {
     name: 'a log that was created while the clock was ahead cannot be replaced until that time',
     seed: 15,
     after: /^clock jump/gm,
@@ -50,12 +25,6 @@ export const expectedFailures: readonly ExpectedFailure[] = [
     after:
       /(^(one-way cut|isolation).*\n|(?=.*\n(slow start|.* at a file operation)))^rollback\S* \[(?<partition>\w+)\]/gm,
     problem: /acknowledged writes are missing|not linearizable|subscriber skipped/,
-  },
-  {
-    name: 'a recent volume copy stops a replica for good, although its leader proves it stale',
-    seed: 49,
-    cause: /^volume-copy \(recent\)/m,
-    problem: /^does not heal: .*ERR_INVARIANT/,
   },
   {
     name: 'writes that an undetectable volume copy has lost are not reported',
