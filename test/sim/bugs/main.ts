@@ -9,6 +9,7 @@ import { parseArgs } from 'node:util'
 import { PlantedBuild } from './planted-build.js'
 import { logBugs, plantedBugs } from './planted.js'
 import { nodeBugs } from './planted-in-node.js'
+import type { NodeBug } from './planted-in-node.js'
 import type { LogBug, PlantedBug } from './planted.js'
 
 /** The first seed of a run that failed, and what its checker said. */
@@ -34,14 +35,18 @@ const replicas =
     ...flags,
   ]
 
-const world: Simulator = (firstSeed, seedCount) => [
-  'test/sim/world/main.js',
-  '--first-seed',
-  firstSeed,
-  '--seeds',
-  seedCount,
-  '--first',
-]
+const world =
+  (step: string): Simulator =>
+  (firstSeed, seedCount) => [
+    'test/sim/world/main.js',
+    '--first-seed',
+    firstSeed,
+    '--seeds',
+    seedCount,
+    '--step',
+    step,
+    '--first',
+  ]
 
 const build = fileURLToPath(new URL('../../../', import.meta.url))
 const seedsFile = path.join(build, '../test/sim/bugs/seeds.json')
@@ -67,10 +72,10 @@ try {
   copy.remove()
 }
 
-function isFound(bug: PlantedBug | LogBug): boolean {
+function isFound(bug: PlantedBug | LogBug | NodeBug): boolean {
   // For bugs that are not in the log a model of it does, and does it faster.
   const disk = 'logBug' in bug ? 'real' : 'memory'
-  const simulator = nodeBugs.some((each) => each === bug) ? world : replicas('--disk', disk)
+  const simulator = 'step' in bug ? world(bug.step) : replicas('--disk', disk)
   const finding =
     'logBug' in bug
       ? search(bug.name, build, replicas('--disk', disk, '--log-bug', bug.logBug))

@@ -1,9 +1,16 @@
+import type { WorldStep } from '../world/plan.js'
 import type { PlantedBug } from './planted.js'
 
 /** Bugs of `src/node` and of the fence, which only `npm run sim:world` runs. */
-export const nodeBugs: readonly PlantedBug[] = [
+export interface NodeBug extends PlantedBug {
+  /** The kind of step that can show it. Seeds are slow, so only those with such a step are searched. */
+  readonly step: WorldStep['kind']
+}
+
+export const nodeBugs: readonly NodeBug[] = [
   {
     name: 'an empty log votes in place of a lost one',
+    step: 'unseen-loss',
     file: 'node/partitions/log-opener.js',
     text: 'mustExist: this.#hasHadLog(identity, toOpen),',
     replacement: 'mustExist: false,',
@@ -13,18 +20,25 @@ export const nodeBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a log is not checked against its anchor',
+    step: 'volume-copy',
     file: 'node/partitions/log-opener.js',
     text: 'assertNewest({ partition, incarnation, epoch, entries });',
     replacement: '',
+    // A leader's heartbeat would show the old copy too.
+    also: [
+      { file: 'node/partitions/partition-host.js', text: 'asRollback(error)', replacement: 'null' },
+    ],
   },
   {
     name: 'the last copy of a partition is deleted',
+    step: 'only-copy-aside',
     file: 'node/recovery/copy-guard.js',
     text: 'async whyNeeded(copy) {',
     replacement: 'async whyNeeded(copy) { return null;',
   },
   {
     name: 'a node with an empty disk founds its cluster a second time',
+    step: 'lose-disk',
     file: 'node/members/founding.js',
     text: 'if (first !== undefined) {',
     // It still joins a cluster that was founded with its own directory.
@@ -33,18 +47,21 @@ export const nodeBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a learner is promoted before _control knows it as a holder',
+    step: 'hasty-moves',
     file: 'node/members/membership-steward.js',
     text: 'await this.#ports.source().beforePromotion?.(status);',
     replacement: '',
   },
   {
     name: 'a copy is dropped before the others have stored that its removal is committed',
+    step: 'hasty-moves',
     file: 'node/members/membership-steward.js',
     text: 'partition.closeSession(asIndex(0))',
     replacement: 'Promise.resolve()',
   },
   {
     name: 'a frozen partition takes writes',
+    step: 'freeze',
     file: 'apply/fence.js',
     text: 'if (!isFrozen)',
     replacement: 'if (true)',

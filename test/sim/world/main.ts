@@ -3,16 +3,17 @@ import { writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 
+import { stepKinds } from '../../campaign/step-rules.js'
 import { describeError } from '../../campaign/violation.js'
 import { crashPointPlan, procedures } from './crash-points.js'
 import type { ProcedureName } from './crash-points.js'
 import { expectedFailures } from './expected-failures.js'
 import { interruptions } from './faults/troubles.js'
-import { drawWorldPlan } from './plan.js'
+import { drawWorldPlan, faultRules } from './plan.js'
 import { Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--first] [--expected]] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--first] [--expected]] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
 type Job = (thread: WorldThread) => Promise<void>
@@ -22,9 +23,7 @@ const report = new Report()
 const jobs = (options.hasCrashPoints ? crashPointJobs() : seedJobs()).values()
 await Promise.all(Array.from({ length: options.threadCount }, work))
 for (const expected of options.expected) report.assertOccurred(expected)
-process.exitCode = report.finish({
-  isCampaign: !options.hasCrashPoints && options.seeds.length >= 100,
-})
+process.exitCode = report.finish(options)
 
 async function work(): Promise<void> {
   let thread: WorldThread | undefined
@@ -90,6 +89,7 @@ function parseOptions() {
       ...counts,
       journal: text,
       procedure: text,
+      step: text,
       first: flag,
       expected: flag,
       'crash-points': flag,
@@ -112,8 +112,16 @@ function parseOptions() {
   if (procedureNames.length === 0) throw new Error(`--procedure must be one of ${names.join(', ')}`)
   const first = count('seed', count('first-seed', 1))
   const length = values.seed === undefined ? count('seeds', 10) : 1
+  const { step } = values
+  const kinds: readonly string[] = [...stepKinds, ...Object.keys(faultRules)]
+  if (step !== undefined && !kinds.includes(step)) {
+    throw new Error(`--step must be one of ${kinds.join(', ')}`)
+  }
+  const hasStep = (seed: number): boolean =>
+    step === undefined || drawWorldPlan(seed).steps.some(({ kind }) => kind === step)
   return {
-    seeds: Array.from({ length }, (_, offset) => first + offset),
+    seeds: Array.from({ length }, (_, offset) => first + offset).filter(hasStep),
+    isCampaign: !values['crash-points'] && step === undefined && length >= 100,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,
     expected: values.expected && !values['crash-points'] ? expectedFailures : [],
