@@ -21,7 +21,7 @@ export const expectedFailures: readonly ExpectedFailure[] = [
   },
   {
     name: 'after a rollback the other nodes go on in the abandoned history until they hear of it',
-    seed: 68,
+    seed: 682,
     after:
       /(^(one-way cut|isolation).*\n|(?=.*\n(slow start|.* at a file operation)))^rollback\S* \[(?<partition>\w+)\]/gm,
     problem: /acknowledged writes are missing|not linearizable|subscriber skipped/,
