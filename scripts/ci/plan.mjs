@@ -11,8 +11,12 @@ import { cachedCompiler } from './jobs.mjs'
 const cores = os.availableParallelism()
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
+/** @param {string} file */
+const isOfNode = (file) => file.startsWith('test/node/')
+
 /** These take minutes. They start first, so that none of them runs alone at the end of stage 3. */
-const longProcessFiles = /\/(safety-lifecycle|upgrade|runbook|drills-.*|partition|backup)\.test/
+const longProcessFiles =
+  /\/(safety-lifecycle|upgrade|runbook|drills-.*|partition|backup|placement|procedures|caxton|ceptra|craton)\.test/
 
 /**
  * @param {number} seed the first seed of every random campaign
@@ -23,8 +27,8 @@ export function stagesOf(seed) {
     // Each of these jobs uses all cores by itself.
     { name: 'tests and checks', jobs: checks(), atOnce: 1 },
     { name: 'simulations', jobs: simulations(seed), atOnce: cores },
-    // More at once would starve the nodes, whose elections and deadlines run in real time.
-    { name: 'processes', jobs: processes(), atOnce: cores },
+    // These wait for much of their time. Still more at once would starve the nodes, whose elections run in real time.
+    { name: 'processes', jobs: processes(), atOnce: cores + 1 },
     // Packing builds the checkout again, under the feet of any other job.
     { name: 'package and Node.js 24', jobs: [...tarball(), ...onNode24()], atOnce: 1 },
   ]
@@ -62,7 +66,11 @@ function simulations(seed) {
       1,
     ),
     nodeJob('sim', 'dist/test/sim/main.js', '--seeds', 100, '--seed', seed),
-    testJob('slow-tests', filesOf('slow')),
+    testJob('node-safety', filesOf('slow').filter(isOfNode)),
+    testJob(
+      'slow-tests',
+      filesOf('slow').filter((file) => !isOfNode(file)),
+    ),
     fullTests(seed),
     {
       ...testJob('sim:delivery', [deliveryTest]),

@@ -22,8 +22,7 @@ const zig = { 'zig=0.15.2': 'zig' }
 /** @type {Record<string, Part>} */
 export const releaseParts = {
   processes: {
-    subject:
-      'the process tests that CI has no time for; they need the programs that .ci/run installs',
+    subject: 'the costly process tests of features; they need the programs that .ci/run installs',
     jobs: fileJobs('processes'),
   },
   asan: {

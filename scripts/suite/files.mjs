@@ -17,17 +17,18 @@ const patternsBySet = {
   smoke: [/^test\/process\/start-and-kill\./],
   /** CI, stage 4. */
   packaging: [/^test\/packaging\//],
-  /** CI, stage 3: the process tests of failover, recovery, backup and upgrade. */
-  process: [
-    /^test\/process\/(safety-.*|drills-.*|upgrade|cluster-kill|history|full-leader|storage|stop)\./,
-    /^test\/process\/(recover|repair|cli-repair|restore|survivors|replacement-under-load|tour)\./,
-    /^test\/releases\/process\//,
-    /\/craton\/test\/process\/(backup|cluster|erasure|quorum|rebuild|recovery|repair)\./,
-    /\/ceptra\/test\/process\/(failover|recovery|versions|senders|otlp|health)\./,
-    /\/caxton\/test\/process\/(partition|runbook|upgrade)\./,
+  /** `npm run test:release`: tests of features that take more than 15 CPU seconds each, and half an hour together. */
+  processes: [
+    /^test\/process\/(admin-tables|browser-.*|cli-(bench.*|cluster|encryption)|dev-by-hand|gate)\./,
+    /^test\/process\/(input-commands|members|readme|seed-commands)\./,
+    /\/craton\/test\/process\/(flood|follow|foreign|guide|monitoring|outside-services)\./,
+    /\/craton\/test\/process\/(refusals|sessions|sql|start|tables)\./,
+    /\/ceptra\/test\/process\/(boot|five-minutes|flood|partitions|runbook|settings|sinks)\./,
+    /\/caxton\/test\/process\/(agents|controls|five-minutes|flood|foreign-modules|libraries)\./,
+    /\/caxton\/test\/process\/(mcp|remote|security)\./,
   ],
-  /** `npm run test:release`: all other process tests. */
-  processes: [/\/process\//],
+  /** CI, stage 3: all other process tests. */
+  process: [/\/process\//],
   /** CI, stage 2: tests in worker threads that need external programs or much processor time. */
   slow: [
     /^test\/deploy\//,
