@@ -237,6 +237,7 @@ export class NodeParts {
         divergences: comparisons.divergences(),
         isControlExpired: overrides.isInFallback,
       }),
+      settle: () => catchUp.settle(),
       isInsecure: config.insecure && config.tls === null,
       options: config.options,
       logger,

@@ -65,6 +65,8 @@ export interface NodeView extends Pick<
   readonly logger: Logger | undefined
   status(): NodeStatus
   standing(): StandingFacts
+  /** See CatchUp.settle. */
+  settle(): Promise<void>
   partition(name: string): Partition | undefined
   /** Why the members of a partition that this node leads are not as wanted yet; null when they are. */
   whyNotSettled(partition: string): string | null
@@ -139,7 +141,10 @@ export class Administration {
       mayUse: (gate) => view.mayUse(gate),
     })
     for (const check of checkNames) {
-      this.health.add(check, () => checkHealth(check, this.#facts()))
+      this.health.add(check, async () => {
+        if (check === 'partitions') await view.settle()
+        return checkHealth(check, this.#facts())
+      })
     }
     this.#addReasons()
     this.operations.add('clustor', () => {

@@ -1,5 +1,5 @@
 /** Whether the replicas with which a node has started have caught up, so that the next node may be stopped (docs/management.md, "Readiness"). */
-import { setTimeout as pause } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
@@ -19,9 +19,12 @@ interface Progress {
   isEmptied: boolean
   /** It has applied what its leader had committed at some time after the start. */
   hasEntries: boolean
+  /** The read that is finding that out. */
+  read?: Promise<boolean> | undefined
 }
 
 const retryMs = 100
+const settleMs = 250
 const firstTimeoutMs = 10_000
 const timeoutMsMax = 3_600_000
 
@@ -55,6 +58,14 @@ export class CatchUp {
     this.#isStarting = false
   }
 
+  /** Gives replicas that have just met their leader a moment: one that lacks nothing needs a round trip to find that out. */
+  async settle(): Promise<void> {
+    const reads = [...this.#waiting.values()].flatMap(({ read }) => read ?? [])
+    if (reads.length === 0) return
+    await Promise.race([Promise.all(reads), pause(settleMs)])
+    await nextTurn()
+  }
+
   forget(name: string): void {
     this.#waiting.delete(name)
   }
@@ -83,7 +94,9 @@ export class CatchUp {
       const status = replica.status()
       if (status.role === 'stopped') return
       if (status.leader !== null && !progress.hasEntries) {
-        progress.hasEntries = await reachesLeader(replica, timeoutMs)
+        progress.read = reachesLeader(replica, timeoutMs)
+        progress.hasEntries = await progress.read
+        progress.read = undefined
         // Each attempt aims at a newer index, which a replica far behind a busy leader needs longer to reach.
         timeoutMs = Math.min(2 * timeoutMs, timeoutMsMax)
       } else if (this.#lagOf(status, progress) === null) this.forget(replica.name)
