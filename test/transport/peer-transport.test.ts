@@ -117,8 +117,7 @@ test('a cut connection is reported at once', async (t) => {
   await two.transport.close()
   await until(() => !isConnected(one))
 
-  // There is a connection in each direction, and they may end in different turns of the event loop.
-  t.deepEqual([...new Set(one.unreachable)], [2])
+  t.deepEqual([...new Set(one.unreachable)], [2], 'once for each of the two connections, at most')
   t.is(one.transport.status()[0]!.lastError!.code, 'ERR_CONNECTION_LOST')
   await closeAll(one)
 })
