@@ -58,6 +58,7 @@ export {
   inspectSurvivor,
   missingPartitions,
   mostAdvancedFirst,
+  onlyCopies,
   type Survivor,
 } from './node/recovery/survivor.js'
 export type {

@@ -57,8 +57,8 @@ async function setAside(
   }
   const logs = await inspectAll([dataDir], flags)
   for (const each of logs) if (each.locked) throw locked(each)
-  const { onlyCopies } = await import('../../node/recovery/survivor.js')
-  const atRisk = onlyCopies(dataDir)
+  const engine = await loadEngine()
+  const atRisk = engine.onlyCopies(dataDir)
   if (atRisk.length > 0) {
     output.note(
       `${dataDir} holds the only copy of ${atRisk.join(', ')}, which will be unavailable. To keep it in service, start the node and give the partition a replica on another node first.`,
@@ -66,7 +66,7 @@ async function setAside(
     const terminal = { input: process.stdin, output: process.stderr, signal }
     if (!flags.yes) await confirm(logs[0]?.cluster ?? '', terminal)
   }
-  const directory = await (await loadEngine()).setAside(dataDir)
+  const directory = await engine.setAside(dataDir)
   if (flags.json) output.json({ directory })
   else output.line(`moved the old data to ${directory}; start the node to let it join again`)
 }
