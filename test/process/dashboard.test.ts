@@ -22,8 +22,9 @@ toolTest('prometheus', 'every query of the dashboard has data from a live cluste
   await untilIs(readyNodes, 3)
 
   await clustor(['put', 'greeting', 'hello', ...flags])
-  await clustor(['put', 'refused', 'x'.repeat(100_000), ...flags])
   await clustor(['snapshot', 'create', ...flags])
+  await clustor(['partitions', 'freeze', 'default', ...flags])
+  t.regex((await clustor(['put', 'refused', 'hello', ...flags])).stderr, /ERR_FROZEN/)
 
   for (const query of queries) {
     const hasData = async (): Promise<boolean> => (await valuesOf(query)).some(Number.isFinite)
@@ -45,10 +46,7 @@ toolTest('prometheus', 'every query of the dashboard has data from a live cluste
 
 /** The nodes have certificates, and a place for backups that cannot be written. */
 async function startNodes(t: ExecutionContext, admins: readonly string[]): Promise<StartedNodes> {
-  const nodes = await StartedNodes.create(t, [
-    '--proposal-bytes-max=64KiB',
-    '--backup-to=/dev/null/backups',
-  ])
+  const nodes = await StartedNodes.create(t, ['--backup-to=/dev/null/backups'])
   const at = (name: string): string => path.join(nodes.directory, name)
   const issue = (who: string): Promise<unknown> =>
     clustor(['security', 'issue', '--ca', at('ca'), '--as', who, '--out', at(who)])
