@@ -1,10 +1,9 @@
 // Packs the package, weighs its binaries, and lets publint and attw judge the tarball that a user would get.
 
-import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
-import { packInto } from './pack.mjs'
+import { packForThisMachine } from './pack.mjs'
 import { prebuildsOf, tooLarge } from './prebuilds.mjs'
 import { packageRoot, runSteps } from './steps.mjs'
 
@@ -23,12 +22,8 @@ function weigh() {
 async function check() {
   const folder = mkdtempSync(path.join(os.tmpdir(), 'clustor-pack-'))
   try {
-    // In place of `prepack`, which would also compile for every other processor that has a compiler here.
-    for (const script of ['build', 'build:prebuilds']) {
-      execFileSync('npm', ['run', '--silent', script], { cwd: packageRoot, stdio: 'inherit' })
-    }
     await runSteps(
-      checksOf(packInto(folder, ['--ignore-scripts'])).map((step) => ({
+      checksOf(packForThisMachine(folder)).map((step) => ({
         ...step,
         quiet: true,
         single: true,

@@ -1,4 +1,4 @@
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { packageRoot } from './steps.mjs'
@@ -20,4 +20,16 @@ export function packInto(folder, flags = []) {
     throw new Error(`npm pack ended with ${String(run.status)}\n${run.stdout}${run.stderr}`)
   }
   return path.join(folder, name)
+}
+
+/**
+ * The same without `prepack`, which would also compile for every other processor that has a compiler here.
+ * @param {string} folder
+ * @returns {string} the path of the tarball
+ */
+export function packForThisMachine(folder) {
+  for (const script of ['build', 'build:prebuilds']) {
+    execFileSync('npm', ['run', '--silent', script], { cwd: packageRoot, stdio: 'inherit' })
+  }
+  return packInto(folder, ['--ignore-scripts'])
 }

@@ -34,6 +34,10 @@ const builds = {
   binaries: {
     name: 'build the release binaries',
     command: ['node', 'scripts/build-prebuilds.mjs', '--all'],
+  },
+  binary: {
+    name: 'build the release binary of this machine',
+    command: ['node', 'scripts/build-prebuilds.mjs'],
     environment: cachedCompiler,
   },
   release: { name: 'build the previous release', command: ['node', 'scripts/build-release.mjs'] },

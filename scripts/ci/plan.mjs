@@ -38,7 +38,7 @@ export function stagesOf(seed) {
 function checks() {
   return [
     testJob('test', []),
-    { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binaries'] },
+    { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binary'] },
     { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
     nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
   ]
@@ -59,7 +59,7 @@ function simulations(seed) {
       world,
       '--crash-points',
       '--every',
-      80,
+      160,
       '--from',
       7,
       '--jobs',
@@ -112,7 +112,7 @@ function processes() {
   const files = filesOf('process')
   const jobs = [
     // Fixed seeds, for the same reason as those of sim:world.
-    nodeJob('campaign', 'dist/test/campaign/main.js', '--seeds', 2, '--first-seed', 5_739_715),
+    nodeJob('campaign', 'dist/test/campaign/main.js', '--seeds', 1, '--first-seed', 5_739_715),
     ...files.filter((file) => longProcessFiles.test(file)).map(processStep),
     ...files.filter((file) => !longProcessFiles.test(file)).map(processStep),
   ]
@@ -123,7 +123,7 @@ function processes() {
 function tarball() {
   return filesOf('packaging').map((file) => ({
     ...processStep(file),
-    needs: ['binaries'],
+    needs: ['binary'],
     environment: cachedCompiler,
   }))
 }

@@ -71,8 +71,9 @@ export const releaseParts = {
     debian: arm,
   },
   arm: {
-    subject: 'the checksum instructions of ARMv8, in an emulator',
-    jobs: [script('test:arm')],
+    subject:
+      'the tarball with the binary for ARM, and the checksum instructions of ARMv8 in an emulator',
+    jobs: [...fileJobs('packaging'), script('test:arm')],
     debian: ['cmake', ...arm],
   },
   musl: {

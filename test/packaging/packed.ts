@@ -6,7 +6,7 @@ import type { ExecutionContext } from 'ava'
 import { importScript, packageRoot } from '../house/project.js'
 
 interface Pack {
-  readonly packInto: (folder: string) => string
+  readonly packForThisMachine: (folder: string) => string
 }
 
 interface RunResult {
@@ -32,8 +32,8 @@ export function awkwardFolder(): string {
 
 /** Packs the checkout as npm would publish it. */
 export async function packedTarball(folder: string): Promise<string> {
-  const { packInto } = (await importScript('pack.mjs')) as Pack
-  return packInto(folder)
+  const { packForThisMachine } = (await importScript('pack.mjs')) as Pack
+  return packForThisMachine(folder)
 }
 
 /** An empty project in `parent`, with nothing installed yet; `node` is the program that it runs under this name. */

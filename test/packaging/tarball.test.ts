@@ -3,8 +3,6 @@ import { cpSync, existsSync, readdirSync, rmSync, symlinkSync, writeFileSync } f
 import path from 'node:path'
 import anyTest, { type TestFn } from 'ava'
 import { importScript, packageRoot } from '../house/project.js'
-import { findProgram } from '../support/find-program.js'
-import { testNeeding } from '../support/needs.js'
 import { type Consumer, type Installed, installTarball, typescriptCompiler } from './packed.js'
 
 interface Elf {
@@ -144,15 +142,6 @@ test('prebuilt binaries ask for no newer C and C++ libraries than Node.js itself
 test('the package brings the binary of this processor', (t) => {
   t.true(packedArches(t.context.consumer).includes(process.arch))
 })
-
-testNeeding<Installed>(
-  'aarch64-linux-gnu-g++',
-  findProgram('aarch64-linux-gnu-g++') !== null,
-  'the package brings the binary of ARM',
-  (t) => {
-    t.true(packedArches(t.context.consumer).includes('arm64'))
-  },
-)
 
 test('no packed binary has more than 600 KiB', (t) => {
   const { status, stdout, stderr } = runNode('scripts/check-package.mjs', '--sizes')
