@@ -160,6 +160,7 @@ StatusOr<LogOptions> ToLogOptions(Napi::Object object) {
   options.identity.cluster = TextProperty(object, "cluster");
   options.identity.partition = TextProperty(object, "partition");
   options.identity.replica = NumberProperty(object, "replica", 0);
+  options.identity.incarnation = NumberProperty(object, "incarnation", 0);
   const std::string durability = TextProperty(object, "durability");
   if (durability != "strict" && durability != "group") {
     return Status(StatusCode::kInvalidArgument, "durability must be strict or group");

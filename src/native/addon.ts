@@ -34,6 +34,8 @@ export interface NativeLogOptions {
   readonly cluster: string
   readonly partition: string
   readonly replica: number
+  /** 0: any; a new log gets the time. */
+  readonly incarnation?: number
   readonly durability: 'strict' | 'group'
   readonly segmentBytes: number
   /** 0: every segment has its full size. */

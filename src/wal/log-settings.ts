@@ -1,4 +1,5 @@
 import { ClustorError } from '../base/errors.js'
+import { invalidArgument, isPosition } from '../base/values.js'
 import { aliasLayer } from '../config/config-layers.js'
 import type { OptionsOf, RetiredOptions } from '../config/options.js'
 import { resolveGroup, retiredWarnings } from '../config/resolve.js'
@@ -30,6 +31,8 @@ export interface OpenLogOptions extends LogOptions {
   readonly walDirectory?: string | undefined
   /** The index of the first entry, when the log is made: behind a snapshot. Default 1. */
   readonly startIndex?: number | undefined
+  /** Tells this log from earlier ones of its replica. A new log gets it, and an existing one must have it. Default: the time of creation. */
+  readonly incarnation?: number | undefined
   /** Default: cluster `local`, partition `log`, replica 1. */
   readonly identity?: LogIdentity | undefined
   /** Encrypts and seals new segments under the active epochs, and opens those that are encrypted. */
@@ -68,6 +71,8 @@ export interface LogSettings extends OptionsOf<'log'> {
   readonly keys: KeyRing | undefined
   readonly anchor: NativeAnchor | null
   readonly startIndex: number
+  /** 0 if none is given. */
+  readonly incarnation: number
   readonly callbacks: LogCallbacks
 }
 
@@ -84,7 +89,7 @@ const segmentBytesFirst = 256 * 1024
  *  @throws ERR_INVALID_ARGUMENT naming the option and its bounds. */
 export function readLogSettings(options: OpenLogOptions, source: string): LogSettings {
   const { directory, walDirectory: given, identity = localIdentity, ...rest } = options
-  const { keys, anchor: givenAnchor, startIndex = 1, ...others } = rest
+  const { keys, anchor: givenAnchor, startIndex = 1, incarnation = 0, ...others } = rest
   const { onProgress, onStall, onQuarantine, ...values } = others
   const callbacks = { onProgress, onStall, onQuarantine }
   if (keys !== undefined && !(keys instanceof KeyRing)) {
@@ -97,13 +102,24 @@ export function readLogSettings(options: OpenLogOptions, source: string): LogSet
   if (!Number.isSafeInteger(startIndex) || startIndex < 1) {
     throw new ClustorError('ERR_INVALID_ARGUMENT', `startIndex in ${source} must be at least 1`)
   }
+  if (!isPosition(incarnation)) throw invalidArgument('incarnation', incarnation, 'a whole number')
   const anchor = givenAnchor === undefined ? null : checkedAnchor(givenAnchor, source)
   const walDirectory = given ?? currentLogDirectory(directory)
   for (const warning of retiredWarnings({ source, values })) {
     process.emitWarning(warning, 'DeprecationWarning')
   }
   const resolved = resolveGroup(['log'], [aliasLayer(process.env), { source, values }])
-  return { ...resolved, directory, walDirectory, identity, keys, anchor, startIndex, callbacks }
+  return {
+    ...resolved,
+    directory,
+    walDirectory,
+    identity,
+    keys,
+    anchor,
+    startIndex,
+    incarnation,
+    callbacks,
+  }
 }
 
 /** The most frame bytes that one write may have: it must fit into an empty segment. */
@@ -139,6 +155,7 @@ function toNativeOptions(settings: LogSettings, details: OpenDetails): NativeLog
     cluster,
     partition,
     replica,
+    incarnation: settings.incarnation,
     durability: settings.durability,
     segmentBytes: settings.segmentBytes,
     segmentBytesFirst: settings.startSmall ? segmentBytesFirst : 0,
