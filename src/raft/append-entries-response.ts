@@ -1,3 +1,4 @@
+import { invariant } from '../base/invariant.js'
 import type { AppendEntriesResponse } from './messages.js'
 import type { Progress } from './progress.js'
 import { broadcastAppend, maybeCommit, sendAppend, sendPending } from './replication.js'
@@ -31,6 +32,9 @@ function retreat(state: CoreState, progress: Progress, response: AppendEntriesRe
 }
 
 function advance(state: CoreState, progress: Progress, index: number): void {
+  // A follower answers a late append with its commit index, and every leader holds what is committed (Raft §5.4.3).
+  const { lastIndex } = state.log
+  if (index > lastIndex) invariant(false, 'R6', { conflictIndex: index, lastIndex })
   const moved = progress.acknowledgeMatch(index)
   // A probe that is answered ends the probing, even if it told nothing that was not known.
   const answersProbe = progress.state === 'probe' && progress.matchIndex === index

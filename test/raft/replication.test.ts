@@ -144,6 +144,14 @@ test('R05: a leader that claims a commit beyond the log stops the replica', (t) 
   t.throws(() => replica.step(heartbeat({ term: 1, commitIndex: 2 })), { message: /R5/ })
 })
 
+test('R05: a follower that has committed beyond the log of its leader stops that leader', (t) => {
+  const leader = cluster(3).elect(1).replica(1)
+
+  t.throws(() => leader.step(appendResponse({ from: 2, to: 1, term: 1, index: 5 })), {
+    message: /R6/,
+  })
+})
+
 test('a conflicting suffix is replaced, on disk too', (t) => {
   const replica = follower([1, 2, 2, 2])
 
