@@ -88,7 +88,9 @@ export const rooms = {
   client: {
     pure: false,
     imports: ['base', 'config', 'flow', 'os', 'security', 'transport', 'key-value', 'machine'],
-    importsTypes: ['control-plane', 'node'],
+    importsTypes: ['control-plane'],
+    // Only types: what a node says of itself.
+    importsFiles: ['src/replica/node-status.ts'],
     packages: ['msgpackr'],
   },
   node: {
@@ -151,12 +153,24 @@ export const rooms = {
  * @type {Record<string, Record<string, string[]>>}
  */
 export const folders = {
+  'src/node': layered([
+    ...['common', 'keys', 'proofs', 'members', 'replicas', 'partitions', 'recovery', 'control'],
+    ...['observe', 'serve', 'machines', 'thread', '.'],
+  ]),
   'src/transport': {
     wire: [],
     '.': ['wire'],
     peer: ['.', 'wire'],
     server: ['.', 'wire'],
   },
+}
+
+/**
+ * @param {string[]} names the lowest first
+ * @returns {Record<string, string[]>} each may import those before it
+ */
+function layered(names) {
+  return Object.fromEntries(names.map((name, position) => [name, names.slice(0, position)]))
 }
 
 /** The public entry points: they export and do nothing else, so they may import every room but the command. */

@@ -26,7 +26,7 @@ export { defineMachine } from './machine/definition.js'
 export type { Commands, MachineDefinition, MachineOptions, Queries } from './machine/definition.js'
 export type { CommandContext } from './machine/command-context.js'
 export type { CommandOptions, MachineHandle, MachineQueryOptions } from './machine/handle.js'
-export type { PlainNodeStatus, PlainPartitionStatus } from './node/node-status.js'
+export type { PlainNodeStatus, PlainPartitionStatus } from './replica/node-status.js'
 export type { Proposed } from './client/proposal.js'
 export type {
   AdministrationOptions,

@@ -50,17 +50,16 @@ export type { NodeProgram, NodeRun, RunNodeOptions, StopMode } from './node/run-
 export type { MemberAddresses, NodeOptions, ThreadNodeOptions } from './node/node-options.js'
 export type { ThreadNode } from './node/thread/thread-node.js'
 export type { ThreadPartition } from './node/thread/thread-partition.js'
-export type { DamagedFiles, LogRepair } from './node/recovery/log-repairs.js'
-export type { NodeRepairs } from './node/serve/operate-repairs.js'
-export { setAside } from './node/recovery/set-aside.js'
-export type { NodeStatus } from './node/node-status.js'
+export type { DamagedFiles, LogRepair, NodeRepairs } from './node/replicas/repairs.js'
+export { setAside } from './node/replicas/copies.js'
+export type { NodeStatus } from './replica/node-status.js'
 export {
   inspectSurvivor,
   missingPartitions,
   mostAdvancedFirst,
   onlyCopies,
   type Survivor,
-} from './node/recovery/survivor.js'
+} from './node/replicas/survivor.js'
 export type {
   MembershipChange,
   MembershipConfiguration,

@@ -18,7 +18,7 @@ import { checkedCode } from '../machine/definition.js'
 import { typedKind } from '../machine/entries.js'
 import { createHandle, untilActive } from '../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineHandle } from '../machine/handle.js'
-import type { PlainNodeStatus, PlainPartitionStatus } from '../node/node-status.js'
+import type { PlainNodeStatus, PlainPartitionStatus } from '../replica/node-status.js'
 import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
 import { followIdentity } from '../security/credentials.js'
 import {

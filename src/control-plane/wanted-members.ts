@@ -7,6 +7,12 @@ export const votersMax = 5
 /** Choosing few voters for `_control` must not leave data on fewer disks than survive the loss of one. */
 const dataVotersMin = 3
 
+/** Whether a node is to hold a partition: it is wanted there, or still belongs to it. */
+export const isHeldBy = (
+  { replicas, members, holders }: ControlPartition,
+  { node, replica }: { readonly node: string; readonly replica: ReplicaId },
+): boolean => replicas === null || members.includes(node) || holders.replicas.includes(replica)
+
 /** Who is to belong to a partition. One that is placed belongs to its nodes, and all of them vote. Of the others every node holds a
  *  copy, and at most five vote: who votes already goes on, unless it is drained and another one can take its place. Voters
  *  that somebody chose come before all others.

@@ -7,17 +7,16 @@ import { openArchive } from '../snapshot/backup/archive.js'
 import type { Archive } from '../snapshot/backup/archive.js'
 import { LeveledLogger } from '../telemetry/log-level.js'
 import { problemTeller } from '../telemetry/logger.js'
-import type { KeyRing } from '../wal/key-ring.js'
 import type { Machines } from './control/keeper.js'
-import { prepareDataDirectory } from './data-directory.js'
+import { TaskGroup } from './common/task-group.js'
+import { prepareDataDirectory } from './common/data-directory.js'
 import { NodeKeys } from './keys/node-keys.js'
 import { AnchorTable } from './members/anchors.js'
 import { ClusterMembers } from './members/cluster-members.js'
 import { repairNodeFile } from './members/node-file.js'
 import type { NodeOptions } from './node-options.js'
-import { directoriesOf } from './partitions/volumes.js'
+import { directoriesOf } from './common/volumes.js'
 import { assertControlOptions, readConfig } from './read-config.js'
-import { LeftBehind } from './recovery/set-aside.js'
 import { assertProtected } from './serve/protection.js'
 
 export interface Foundation {
@@ -31,17 +30,22 @@ export interface Foundation {
   /** Absent: a cluster without a control plane. */
   readonly machines: Machines | undefined
   readonly votersMax: number | undefined
-  /** Hears that the data of this node count no more, and that the others go on without it. */
-  readonly leftBehind: LeftBehind
-  readonly replacesStaleLogs: () => boolean
+  /** Resolves with the first reason that `leaveCluster` was given. */
+  readonly leftBehind: Promise<ClustorError>
+  /** The data of this node no longer count, and the others go on without it. */
+  readonly leaveCluster: (reason: ClustorError) => void
+  /** What the node gives up when a log is out of date. */
+  readonly staleScope: () => 'replica' | 'node'
+  readonly tasks: TaskGroup
+  /** Aborted when the node closes or halts. */
+  readonly signal: AbortSignal
   readonly logger: LeveledLogger | undefined
   readonly onProblem: (error: ClustorError) => void
 }
 
-/** @param install gives new keys to the open partitions. @throws as Node.open. */
+/** @throws as Node.open. */
 export async function openFoundation(
   options: Omit<NodeOptions, 'admin' | 'registry'>,
-  install: (ring: KeyRing) => Promise<void>,
 ): Promise<Foundation> {
   const {
     logger: ownLogger,
@@ -55,7 +59,7 @@ export async function openFoundation(
   const logger = ownLogger && new LeveledLogger(ownLogger)
   const onProblem = problemTeller(tell, logger)
   const config = readConfig(rest)
-  const keys = new NodeKeys({ config, given, install })
+  const keys = new NodeKeys({ config, given })
   assertControlOptions(options, config)
   assertProtected(config)
   for (const directory of directoriesOf(config)) await prepareDataDirectory(directory)
@@ -70,20 +74,12 @@ export async function openFoundation(
     rest.credentials?.retain() ??
     (tls ? await Credentials.open(tls, cluster, onProblem) : undefined)
   credentials?.obey(members.rules)
+  const tasks = new TaskGroup()
+  let leaveCluster: Foundation['leaveCluster'] = () => undefined
+  const leftBehind = new Promise<ClustorError>((resolve) => (leaveCluster = resolve))
   return {
-    ...{
-      config,
-      keys,
-      members,
-      anchorTable,
-      credentials,
-      archive,
-      machines,
-      votersMax,
-      logger,
-      onProblem,
-    },
-    leftBehind: new LeftBehind(),
-    replacesStaleLogs: () => members.hasControl && !rejoinWhenStale,
+    ...{ config, keys, members, anchorTable, credentials, archive, machines, votersMax },
+    ...{ logger, onProblem, leftBehind, leaveCluster, tasks, signal: tasks.signal },
+    staleScope: () => (members.hasControl && !rejoinWhenStale ? 'replica' : 'node'),
   }
 }

@@ -23,9 +23,9 @@ import type { NodeOptions, ThreadNodeOptions } from './node-options.js'
 import { ThreadNode } from './thread/thread-node.js'
 import { handOver } from './partitions/hand-over.js'
 import type { ReplicateOptions } from './machines/typed-partitions.js'
-import type { Retain } from './option-groups.js'
-import type { NodeRepairs } from './serve/operate-repairs.js'
-import type { NodeStatus } from './node-status.js'
+import type { Retain } from './common/option-groups.js'
+import type { NodeRepairs } from './replicas/repairs.js'
+import type { NodeStatus } from '../replica/node-status.js'
 import { openParts } from './open.js'
 import type { NodeParts } from './open.js'
 
@@ -135,7 +135,7 @@ export class Node {
   /** Resolves with the reason when the node must join its cluster again: close it, put its data aside (`setAside`), and open it again.
    *  With `machines` that is so only if a forced recovery has lost the record of its joining; a lost or stale log is replaced on its own. */
   whenLeftBehind(): Promise<ClustorError> {
-    return this.#parts.base.leftBehind.seen
+    return this.#parts.base.leftBehind
   }
 
   /** What of this node's data was damaged and comes back from the others, or was put aside for it (docs/explanation/replica-loss.md). */
@@ -166,13 +166,13 @@ export class Node {
 
   /** Whether every node of the cluster knows a gate, its own or one of option `gates`, and `clustor upgrade finalize` was said since. */
   usesGate(gate: string): boolean {
-    return this.#parts.cluster.membership.control?.state.gates.includes(gate) ?? false
+    return this.#parts.authority.state.gates.includes(gate)
   }
 
   /** Resolves when the node has found its cluster and, with `machines`, has opened every partition that it is to hold.
    *  @throws what a partition could not be opened with; ERR_CLOSED when the node closes. */
   ready(): Promise<void> {
-    return this.#parts.cluster.membership.ready()
+    return this.#parts.cluster.reconciler.ready()
   }
 
   /** Takes other keys for all partitions, those opened later included: the next write of each begins a segment under the

@@ -1,12 +1,18 @@
-/** Builds the parts of a node in dependency order, and closes them in the order that keeps acknowledged writes safe. */
+/** Starts a node: reads its disk, listens for peers, finds its cluster, builds the parts that serve, and listens for clients.
+ *  Closes them in the order that keeps acknowledged writes safe. */
 import { EventEmitter } from 'node:events'
 
-import { emptyControlState } from '../control-plane/control-state.js'
+import type { ReplicaId } from '../base/ids.js'
+import type { ClusterFacts } from '../console/facts.js'
 import type { Partition } from '../replica/replica.js'
 import { CallGuard } from '../security/call-guard.js'
 import type { TcpPeerTransport } from '../transport/peer/peer-transport.js'
+import { Authority } from './control/authority.js'
 import { ControlFeeds } from './control/control-feeds.js'
-import { Forwarder } from './forwarder.js'
+import { Membership } from './control/membership.js'
+import { AnchorExchange } from './members/anchor-exchange.js'
+import { WriteTelemetry } from './observe/write-telemetry.js'
+import { Forwarder } from './serve/forwarder.js'
 import { openFoundation } from './foundation.js'
 import type { Foundation } from './foundation.js'
 import { TypedPartitions } from './machines/typed-partitions.js'
@@ -16,7 +22,7 @@ import { connectPeers } from './members/peer-network.js'
 import type { PeerNetwork } from './members/peer-network.js'
 import { assertServes, isPartOfLeaving } from './members/phase.js'
 import type { NodeOptions } from './node-options.js'
-import type { NodeStatus } from './node-status.js'
+import type { NodeStatus } from '../replica/node-status.js'
 import { Administration } from './observe/administration.js'
 import { CatchUp } from './observe/catch-up.js'
 import { standingOf } from './observe/standing.js'
@@ -25,31 +31,29 @@ import type { ClusterParts } from './open-cluster.js'
 import type { PartitionEvents } from './partitions/host-ports.js'
 import { PartitionHost } from './partitions/partition-host.js'
 import { PartitionOpener } from './partitions/partition-opener.js'
-import { directoriesOf } from './partitions/volumes.js'
-import { PeerCalls } from './peer-calls.js'
+import { directoriesOf } from './common/volumes.js'
+import { PeerCalls } from './common/peer-calls.js'
 import { ClientListeners } from './serve/client-listeners.js'
 import { listenForPeers } from './serve/listen-for-peers.js'
 import { nodeService } from './serve/node-service.js'
-import type { NodeRepairs } from './serve/operate-repairs.js'
+import type { NodeRepairs } from './replicas/repairs.js'
 
 /** Opens a node's parts and its listeners. @throws as Node.open. */
 export async function openParts({ admin, registry, ...options }: NodeOptions): Promise<NodeParts> {
-  // Keys change and peers call only in later turns of the event loop, when `parts` exists.
-  const base = await openFoundation(options, (ring) => parts.host.rotateKeys(ring))
-  const { config, members, credentials, leftBehind, onProblem } = base
+  const base = await openFoundation(options)
+  const { config, members, credentials, onProblem } = base
   const calls = new PeerCalls(({ clusterId }) => {
     if (areOtherClusters(clusterId, members.clusterId))
       throw otherCluster(config, 'the calling node')
   })
+  // Peers call only in later turns of the event loop, when `parts` exists.
   const transport = await listenForPeers(config, members, {
     onCall: (request) => calls.answer(request),
     onPull: (request) => parts.host.serveSnapshot(request),
-    introduce: () => parts.cluster.membership.contact.introduce(),
-    onHello: (hello) => parts.cluster.membership.contact.greet(hello),
+    introduce: () => parts.membership.contact.introduce(),
+    onHello: (hello) => parts.membership.contact.greet(hello),
     onProblem: (error) => {
-      const wasReplaced = (name: string): boolean => parts.host.repairs.wasReplaced(name)
-      if (!base.replacesStaleLogs()) leftBehind.note(error, members.self, wasReplaced)
-      if (!isPartOfLeaving(parts.cluster.membership.phase, error)) onProblem(error)
+      if (!isPartOfLeaving(parts.membership.phase, error)) onProblem(error)
     },
     credentials,
   })
@@ -67,6 +71,8 @@ export async function openParts({ admin, registry, ...options }: NodeOptions): P
 export class NodeParts {
   readonly base: Foundation
   readonly transport: TcpPeerTransport
+  readonly authority: Authority
+  readonly membership: Membership
   readonly guard: CallGuard
   readonly forwarder: Forwarder
   readonly host: PartitionHost
@@ -74,43 +80,66 @@ export class NodeParts {
   readonly typed: TypedPartitions
   readonly opener: PartitionOpener
   readonly administration: Administration
+  readonly #anchors: AnchorExchange
   #clients: ClientListeners | null = null
+  /** Begins when the node closes or halts. */
+  #stopped: Promise<unknown> = Promise.resolve()
 
   constructor(base: Foundation, transport: TcpPeerTransport, calls: PeerCalls) {
-    const { config, members, onProblem } = base
-    const network = connectPeers(config.cluster, { ...base, transport })
+    const { config, members, keys, tasks, logger, onProblem } = base
+    const network = connectPeers(config.cluster, { ...base, transport, calls })
     const events: PartitionEvents = new EventEmitter()
+    const authority = new Authority(members)
+    const ports = { ...base, ...network, transport, calls, events, authority }
     this.base = base
     this.transport = transport
+    this.authority = authority
+
+    const anchors = (this.#anchors = new AnchorExchange(ports))
+    const membership = (this.membership = new Membership({ ...ports, anchors }))
     this.guard = CallGuard.of(config, onProblem, {
       knowsRules: () => members.knowsRules,
-      assertServes: (call) => assertServes(config.nodeId, this.cluster.membership.phase, call),
+      assertServes: (call) => assertServes(config.nodeId, membership.phase, call),
     })
-    const forwarder = new Forwarder({ ...base, ownAddress: () => this.#clientAddress })
-    this.forwarder = forwarder
-    this.host = this.#openHost(network, events)
-    const common = { ...base, ...network, host: this.host, transport, forwarder, events, calls }
-    const catchUp = new CatchUp({
-      host: this.host,
-      hasControl: () => members.hasControl,
-      wanted: (status) => this.cluster.membership.control?.placement.expected(status) ?? null,
+
+    const forwarder = (this.forwarder = new Forwarder({
+      ...base,
+      ownAddress: () => this.#clientAddress,
+    }))
+    const nameOf = (replica: ReplicaId): string | null => members.addressOf(replica)?.node ?? null
+    const writes = new WriteTelemetry({
+      node: config.nodeId,
+      slowMs: config.options.slowMs,
+      logger,
+      nameOf,
     })
-    this.cluster = openCluster({
-      ...common,
-      facts: () => this.administration.watch.facts(0),
-      onStarted: () => catchUp.started(),
-    })
-    this.typed = new TypedPartitions({ ...common, ...this.cluster })
-    this.opener = new PartitionOpener(config, this.host, this.cluster.membership, onProblem)
-    this.administration = this.#openAdministration(network, catchUp)
-    calls.add({ ...this.typed.peerHandlers(), facts: () => this.administration.watch.answer() })
-    events.on('opened', (replica) => {
-      this.typed.opened(replica.name)
-      catchUp.opened(replica)
-    })
-    events.on('closed', (name) => {
-      this.administration.writes.forget(name)
-      catchUp.forget(name)
+    const host = (this.host = new PartitionHost({
+      ...ports,
+      ...{ forwarder, found: membership.found, halt: membership.halt },
+      keys: keys.ringOf(members.rules.keyEpoch),
+      mayUse: (gate) => authority.mayUse(gate),
+      peersWithout: (gate) => membership.contact.peersWithout(gate),
+      observerOf: (name) => writes.observerOf(name),
+      // A proven read waits for `_control`, which is itself a partition of this host.
+      readGateOf: (name) => this.cluster.reconciler.control?.proofs.gateOf(name),
+    }))
+    keys.start(tasks, (ring) => host.rotateKeys(ring))
+    anchors.start(() => host.anchors())
+    this.opener = new PartitionOpener(base, host, membership)
+
+    const facts = (): Promise<ClusterFacts> => this.administration.watch.facts(0)
+    const cluster = (this.cluster = openCluster({ ...ports, membership, host, facts }))
+    this.typed = new TypedPartitions({ ...ports, ...cluster, host, forwarder })
+    const catchUp = new CatchUp({ host, members, events, reconciler: cluster.reconciler })
+    this.administration = this.#openAdministration(network, catchUp, writes)
+
+    for (const part of [membership.contact, anchors, this.typed]) calls.add(part.peerHandlers())
+    calls.add({ facts: () => this.administration.watch.answer() })
+    events.on('opened', ({ name }) => this.typed.opened(name))
+    events.on('closed', (name) => writes.forget(name))
+    tasks.signal.addEventListener('abort', () => {
+      this.#stopped = Promise.all([host.closeAll(), cluster.reconciler.close()])
+      if (membership.halted !== null) this.#stopped.catch(onProblem)
     })
   }
 
@@ -119,15 +148,15 @@ export class NodeParts {
     registry,
   }: { [Name in 'admin' | 'registry']: NodeOptions[Name] }): Promise<void> {
     const { config, members, credentials, onProblem } = this.base
-    const { host: partitions, administration, guard, repairs } = this
-    const { membership, operations: cluster } = this.cluster
+    const { administration, membership, repairs } = this
+    const { operations: cluster } = this.cluster
     const node = {
       nodeId: config.nodeId,
       repairs,
       cluster,
       status: (): NodeStatus => this.status(),
     }
-    const service = nodeService(node, config, { partitions, administration, membership, guard })
+    const service = nodeService(node, config, this)
     this.#clients = await ClientListeners.open(config, service, credentials, onProblem)
     members.noteListening({ listen: this.transport.address, clientListen: this.#clientAddress })
     await administration.open(admin, registry, credentials)
@@ -137,7 +166,7 @@ export class NodeParts {
   get repairs(): NodeRepairs {
     const { host, cluster } = this
     return {
-      list: () => host.repairs.list(),
+      list: () => host.repairs(),
       damagedFiles: () => cluster.copies.damagedFiles(),
       forget: () => cluster.copies.forget(),
       replace: (name) => host.replace(name),
@@ -145,8 +174,13 @@ export class NodeParts {
   }
 
   get feeds(): ControlFeeds {
-    const { control } = this.cluster.membership
-    return new ControlFeeds({ control, members: this.base.members, host: this.host })
+    const { authority, host, base, cluster } = this
+    return new ControlFeeds({
+      control: cluster.reconciler.control,
+      authority,
+      members: base.members,
+      host,
+    })
   }
 
   partition(name: string): Partition | undefined {
@@ -168,13 +202,13 @@ export class NodeParts {
   }
 
   async close(): Promise<void> {
-    const { keys, credentials, members } = this.base
+    const { keys, credentials, members, tasks } = this.base
     this.typed.close()
-    const closed = Promise.all([this.forwarder.close(), this.host.closeAll()])
-    await this.cluster.membership.close()
-    await closed
+    const forwarded = this.forwarder.close()
+    tasks.close()
+    await Promise.all([forwarded, this.#stopped])
     // Tells the others how far the logs came.
-    await this.cluster.anchors.close()
+    await this.#anchors.close()
     await keys.close()
     credentials?.close()
     await Promise.all([this.#clients?.close(), this.transport.close(), this.administration.close()])
@@ -186,36 +220,13 @@ export class NodeParts {
     return this.#clients?.address ?? this.base.config.clientListen
   }
 
-  /** Without a control plane there is nobody who could say that all know a gate. */
-  #mayUse(gate: string): boolean {
-    return this.cluster.membership.control?.gates.includes(gate) ?? true
-  }
-
-  /** The host exists first; it consults its guards only when it opens or runs a partition. */
-  #openHost({ isConnected }: PeerNetwork, events: PartitionEvents): PartitionHost {
-    const { base, transport, forwarder } = this
-    const { keys, members, anchorTable } = base
-    return new PartitionHost({
-      ...base,
-      ...{ transport, forwarder, events, isConnected },
-      keys: keys.start(members.rules.keyEpoch),
-      hasControl: () => members.hasControl,
-      isAnchored: (name, created) => anchorTable.get(members.self, name)?.created === created,
-      found: () => this.cluster.membership.found,
-      halt: (reason) => this.cluster.membership.halt(reason),
-      mayUse: (gate) => this.#mayUse(gate),
-      peersWithout: (gate) => this.cluster.membership.contact.peersWithout(gate),
-      readGateOf: (name) => this.cluster.membership.control?.proofs.gateOf(name),
-      isAbsentEverywhere: (name, signal) => this.cluster.census.isAbsentEverywhere(name, signal),
-      assertNewest: (log) => this.cluster.staleLogs.assertNewest(log),
-      release: (log, options) => this.cluster.staleLogs.release(log, options),
-      observerOf: (name) => this.administration.writes.observerOf(name),
-    })
-  }
-
-  #openAdministration({ call }: PeerNetwork, catchUp: CatchUp): Administration {
-    const { config, members, keys, logger } = this.base
-    const { membership, operations, overrides, comparisons, copies, signal } = this.cluster
+  #openAdministration(
+    { call }: PeerNetwork,
+    catchUp: CatchUp,
+    writes: WriteTelemetry,
+  ): Administration {
+    const { config, members, keys, tasks } = this.base
+    const { reconciler, operations, overrides, comparisons, copies } = this.cluster
     return new Administration({
       cluster: config.cluster,
       node: config.nodeId,
@@ -223,14 +234,17 @@ export class NodeParts {
       keysFile: config.keysFile,
       directories: directoriesOf(config),
       members,
-      wanted: () => membership.control?.state ?? emptyControlState,
-      whyNotSettled: (partition) => membership.whyNotSettled(partition),
+      writes,
+      wanted: () => this.authority.state,
+      whyNotSettled: (partition) => reconciler.whyNotSettled(partition),
       call: (address, request) => call(address, request),
       channel: (name, listener) => this.transport.datagrams.open(name, listener),
-      mayUse: (gate) => this.#mayUse(gate),
+      mayUse: (gate) => this.authority.mayUse(gate),
       standing: () => ({
-        ...standingOf(membership, members),
-        keptCopies: signal.aborted ? [] : copies.kept(),
+        ...standingOf(this.membership, this.authority, reconciler, members),
+        keptCopies: tasks.signal.aborted ? [] : copies.kept(),
+        failedReplicas: this.host.failures(),
+        failingTasks: tasks.failing(),
         catchingUp: catchUp.facts(),
         keyProblem: keys.problem,
         overrides: overrides.inForce,
@@ -240,7 +254,6 @@ export class NodeParts {
       settle: () => catchUp.settle(),
       isInsecure: config.insecure && config.tls === null,
       options: config.options,
-      logger,
       status: () => this.status(),
       partition: (name) => this.partition(name),
       administration: () => operations,
@@ -249,6 +262,7 @@ export class NodeParts {
       guard: this.guard,
       opening: () => this.opener.opening(),
       repairs: () => this.repairs,
+      findingOf: (name) => this.host.pendingRepair(name)?.finding,
       syncTimes: () => this.host.syncTimes(),
     })
   }

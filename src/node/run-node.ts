@@ -2,7 +2,7 @@
 import { ClustorError } from '../base/errors.js'
 import { clearLastError, writeLastError } from './last-error.js'
 import type { Node } from './node.js'
-import { setAside } from './recovery/set-aside.js'
+import { setAside } from './replicas/copies.js'
 
 /** `drain` transfers the node's leaderships before it closes; `halt` is for a cluster that stops as a whole. */
 export type StopMode = 'drain' | 'halt'

@@ -50,6 +50,8 @@ export interface PartitionStatus {
   readonly durableIndex: LogIndex
   readonly firstIndex: LogIndex
   readonly lastIndex: LogIndex
+  /** The term of that entry; absent before the replica runs. */
+  readonly lastTerm?: Term
   /** The newest entry that is committed, and durable here: a log of this replica without it is an old copy. */
   readonly anchor: { readonly index: LogIndex; readonly term: Term }
   /** Those of both halves of a joint configuration. */
@@ -134,6 +136,7 @@ export function buildStatus(parts: StatusParts): PartitionStatus {
     durableIndex: log.durableIndex,
     firstIndex: log.firstIndex,
     lastIndex: log.lastIndex,
+    lastTerm: core.lastTerm,
     anchor: core.anchor,
     voters: bothHalves(core.voters),
     configuration: core.configuration,

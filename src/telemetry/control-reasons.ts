@@ -43,13 +43,17 @@ export const controlReasons = {
   }),
   'history-lost': row({
     rank: 'data',
-    meaning: 'A partition has lost an entry for which `_control` holds a durability proof.',
+    meaning:
+      'A partition has lost an entry that one of its replicas has committed, or for which `_control` holds a durability proof.',
     check: null,
     errors: [],
-    find: ({ proofs }) =>
-      proofs
-        .filter(({ loss }) => loss !== null)
-        .map((evidence) => ({ subject: evidence.partition, evidence })),
+    find: ({ proofs, failedReplicas = [] }) =>
+      [
+        ...proofs.filter(({ loss }) => loss !== null),
+        ...failedReplicas.flatMap(({ partition, error, isLoss }) =>
+          isLoss ? { partition, loss: `partition ${partition} has stopped, because ${error}` } : [],
+        ),
+      ].map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ loss }, node) => `${node} has detected lost acknowledged writes: ${loss}`,
     help: 'Stop the nodes, delete nothing, and find the newest copy by running `clustor recover compare DATA_DIR` on each. Force the recovery from that copy (docs/specification.md, "Lost quorum"), or restore a backup.',
   }),

@@ -98,6 +98,7 @@ export interface IntactCopyFacts {
 export interface CopyFacts {
   /** Why the node has stopped all its partitions, with the remedy. */
   readonly halted?: string | null
+  readonly failedReplicas?: readonly FailedReplicaFacts[]
   /** Copies that were set aside or trashed, and may be the last ones. */
   readonly keptCopies?: readonly {
     readonly partition: string
@@ -112,6 +113,7 @@ export interface StandingFacts extends CopyFacts {
   readonly startWaitsFor: string | null
   /** Replicas with which it has started, and that have not caught up since. */
   readonly catchingUp?: readonly CatchUpFacts[]
+  readonly failingTasks?: readonly FailingTaskFacts[]
   readonly state: 'active' | 'drained' | 'leaving'
   /** Another node has shown that the cluster no longer lists this one. */
   readonly isRemoved?: boolean
@@ -134,6 +136,21 @@ export interface StandingFacts extends CopyFacts {
     readonly missing: readonly string[]
   }[]
   readonly proofs: readonly ProofFacts[]
+}
+
+/** A replica that could not be opened again, or that has stopped because its partition has lost entries. */
+export interface FailedReplicaFacts {
+  readonly partition: string
+  readonly error: string
+  readonly isLoss: boolean
+}
+
+export interface FailingTaskFacts {
+  /** Completes "the node cannot …". */
+  readonly task: string
+  /** How many times in a row it has failed, and the last error. */
+  readonly count: number
+  readonly error: string
 }
 
 export interface CatchUpFacts {

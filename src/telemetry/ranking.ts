@@ -74,6 +74,8 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'majority-damaged': ({ subject }, other) =>
     isOneOf(other, unopened) ||
     (other.subject === subject && isOneOf(other, leaderless, 'partition-repairing')),
+  'history-lost': (cause, other) =>
+    other.subject === cause.subject && isOneOf(other, 'partition-stopped', lagging),
   'apply-failed': (cause, other) =>
     other.subject === cause.subject &&
     isOneOf(other, cause.code, leaderless, lagging, 'state-machine-behind'),
@@ -88,7 +90,7 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
   'disk-full': (cause, other) =>
     diskTrouble(cause, other) ||
     (onSameNode(cause, other) &&
-      isOneOf(other, 'disk-space', 'snapshot-failed', 'transfer-failed')),
+      isOneOf(other, 'disk-space', 'snapshot-failed', 'transfer-failed', 'task-failing')),
   'transfer-failed': (cause, other) =>
     other.subject === cause.subject &&
     (slowsDown(cause, other) || (onSameNode(cause, other) && isOneOf(other, 'catching-up'))),

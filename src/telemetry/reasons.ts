@@ -75,7 +75,7 @@ export const reasonTable = {
     helpOf: ({ obstacle, partition }, { site }) =>
       obstacle === null
         ? null
-        : `Delete nothing. If you moved or replaced the directory, put it back and restart the node. If the partition has other replicas, start their nodes; if too few are intact, \`clustor why\` names the copy to continue from. Otherwise stop the node and continue from an old or salvaged copy with \`${forceCommand(site, partition)}\`, or restore a backup: \`--as replace\`, or \`--as clone\` for \`_control\`.`,
+        : `Delete nothing. If a rollback was interrupted, repeat it. If you moved or replaced the directory, put it back and restart the node. If the partition has other replicas, start their nodes; if too few are intact, \`clustor why\` names the copy to continue from. Otherwise stop the node and continue from an old or salvaged copy with \`${forceCommand(site, partition)}\`, or restore a backup: \`--as replace\`, or \`--as clone\` for \`_control\`.`,
   }),
   'catching-up': row({
     rank: 'note',
@@ -106,7 +106,14 @@ export const reasonTable = {
     meaning: 'A replica has stopped because its log failed.',
     check: 'disks',
     errors: ['ERR_LOG_POISONED'],
-    find: inPartitions(({ stopped, isApplyFault }) => (isApplyFault === true ? null : stopped)),
+    find: (facts) => [
+      ...inPartitions(({ stopped, isApplyFault }) => (isApplyFault === true ? null : stopped))(
+        facts,
+      ),
+      ...(facts.failedReplicas ?? []).flatMap(({ partition, error: value, isLoss }) =>
+        when(!isLoss, partition, { partition, value }),
+      ),
+    ],
     sentence: ({ partition, value }, node) => `${partition} stopped on ${node}: ${value}`,
     help: `Fix the cause, check the log with \`clustor log verify DATA_DIR/PARTITION\`, ${keepLog}`,
     helpOf: ({ partition }, { node, site }) =>
@@ -224,6 +231,18 @@ export const reasonTable = {
     find: inPartitions(({ backupError }) => backupError),
     sentence: ({ partition, value }, node) => `${node} cannot back up ${partition}: ${value}`,
     help: 'Fix the cause, then retry with `clustor backup create --partition PARTITION`. The leader repairs a gap by itself; find out what deleted the objects.',
+  }),
+  'task-failing': row({
+    canWait: true,
+    meaning:
+      'A background task of the node has failed at least three times in a row, for at least 10 s.',
+    check: null,
+    errors: [],
+    find: ({ failingTasks = [], node }) =>
+      failingTasks.map((evidence) => ({ subject: node, evidence })),
+    sentence: ({ task, count, error }, node) =>
+      `${node} cannot ${task} (${count} attempts): ${error}`,
+    help: 'Fix the cause; the task is retried automatically. `clustor why NODE` shows whether it has recovered.',
   }),
   'event-loop-lag': row({
     meaning: 'The event loop lagged by more than 250 ms within the last minute.',

@@ -1,6 +1,6 @@
 import test from 'ava'
 import type { NodeFacts } from '../../src/console/facts.js'
-import { DiskSpace } from '../../src/node/observe/disk-space.js'
+import { DiskSpace } from '../../src/node/common/disk-space.js'
 import { ClusterWatch } from '../../src/node/observe/cluster-watch.js'
 import type { ClusterWatchPorts } from '../../src/node/observe/cluster-watch.js'
 import type { Reason } from '../../src/telemetry/explanations.js'

@@ -5,7 +5,7 @@ import test from 'ava'
 import { firstPartition } from '../../src/control-plane/apply-partition.js'
 import { KeyValueMachine } from '../../src/key-value/machine.js'
 import { Keeper } from '../../src/node/control/keeper.js'
-import { Trash } from '../../src/node/control/trash.js'
+import { Trash } from '../../src/node/replicas/copies.js'
 import type { HeldPartitions } from '../../src/node/members/node-file.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 
@@ -38,7 +38,6 @@ class Directory {
       trash: {
         put: (creation) => step(() => trash.put(creation)),
         restore: (creation) => step(() => trash.restore(creation)),
-        empty: () => trash.empty(Date.now(), () => Promise.resolve(true)),
       },
       held: () => this.#held,
       hold: (held) => step(() => (this.#held = held)),
@@ -99,7 +98,7 @@ for (const [at, name] of steps.entries()) {
     const keeper = directory.keeper((step) => step === at)
     await t.throwsAsync(keep(keeper, 3), { code: 'ERR_IO' })
 
-    keeper.tidy()
+    keeper.retry()
     await keeper.settled()
 
     t.deepEqual([directory.begun, directory.mistaken], [[2, 3], []])

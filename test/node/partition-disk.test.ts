@@ -2,8 +2,8 @@ import { statSync } from 'node:fs'
 import test from 'ava'
 
 import type { NodeConfig } from '../../src/config/node-config.js'
-import { reserveFileIn } from '../../src/node/data-directory.js'
-import { PartitionDisk } from '../../src/node/partitions/partition-disk.js'
+import { reserveFileIn } from '../../src/node/common/data-directory.js'
+import { PartitionDisk } from '../../src/node/replicas/partition-disk.js'
 import { until } from '../../src/testing.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 

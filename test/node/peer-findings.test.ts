@@ -41,3 +41,16 @@ test('of several intact copies, only the most advanced one is recommended', (t) 
   t.like(majorityDamageOf(five, [...corrupt, n5(9)]), { alsoIntact: ['n5'], unheard: [] })
   t.like(majorityDamageOf(five, corrupt), { alsoIntact: [], unheard: ['n5'] })
 })
+
+test('no copy is recommended while a more complete one is known', (t) => {
+  const five = { ...own, lastTerm: 2, voters: ['n1', 'n2', 'n3', 'n4', 'n5'] }
+  const corrupt = ['n2', 'n3', 'n4'].map((node) => peer(node, damaged))
+  const isRecommended = (state: Partial<PeerState>): boolean =>
+    majorityDamageOf(five, [...corrupt, peer('n5', state)]) !== null
+
+  // A commit index is only a lower bound after a restart.
+  t.false(isRecommended({ intact: [{ ...five, commitIndex: 1, lastIndex: 10 }] }))
+  t.false(isRecommended({ intact: [{ ...five, lastTerm: 3, lastIndex: 8 }] }))
+  t.false(isRecommended({ ...damaged, closed: [{ ...five, lastIndex: 10 }] }))
+  t.true(isRecommended({ ...damaged, closed: [{ ...five, lastTerm: 1, lastIndex: 10 }] }))
+})

@@ -6,8 +6,8 @@ import { asIndex } from '../../src/base/ids.js'
 import { readAnyNodeFile, writeNodeFile } from '../../src/node/members/node-file.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
 import { forceRecovery } from '../../src/node/recovery/force-recovery.js'
-import { replaceLog } from '../../src/node/recovery/replaced-log.js'
-import { inspectSurvivor, mostAdvancedFirst } from '../../src/node/recovery/survivor.js'
+import { replaceLog } from '../../src/node/replicas/copies.js'
+import { inspectSurvivor, mostAdvancedFirst } from '../../src/node/replicas/survivor.js'
 import { until } from '../../src/testing.js'
 import {
   LoopbackCluster,

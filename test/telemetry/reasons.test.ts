@@ -262,6 +262,10 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     'No snapshot of orders could be taken on n1, so its log keeps growing: no space.',
   ],
   'backup-failed': [orders({ backupError: 'no bucket' }), 'n1 cannot back up orders: no bucket.'],
+  'task-failing': [
+    { failingTasks: [{ task: 'empty the trash', count: 4, error: 'EACCES' }] },
+    'n1 cannot empty the trash (4 attempts): EACCES.',
+  ],
   'event-loop-lag': [
     { eventLoopLagMs: 300 },
     'The event loop of n1 lagged by up to 300 ms within the last minute.',

@@ -20,7 +20,7 @@ import { readBelonging } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { until } from './partition-operations.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
 
 export interface AdoptionPorts {
   readonly config: NodeConfig

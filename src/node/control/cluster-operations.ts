@@ -11,7 +11,6 @@ import type {
   UpgradeReport,
 } from '../../control-plane/administration.js'
 import type { Comparison } from '../../control-plane/comparison.js'
-import { gateClosedText } from '../../control-plane/gates.js'
 import type { ControlNode } from '../../control-plane/control-state.js'
 import { readList } from '../../control-plane/known-member.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
@@ -19,7 +18,7 @@ import type { Override, OverrideChange, OverrideScope } from '../../control-plan
 import { certificateName, readSerial } from '../../security/certificate.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { readWhereabouts } from '../members/cluster-search.js'
-import { isInternal } from '../partitions/partition-settings.js'
+import { isInternal } from '../common/partition-settings.js'
 import { rebuildReplicas } from '../recovery/rebuild.js'
 import { readNewOverride, readOverrideScope } from './override-requests.js'
 import { longTimeoutMs, PartitionOperations, until } from './partition-operations.js'
@@ -163,7 +162,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     partition,
     timeoutMs = longTimeoutMs,
   }: Parameters<ClusterAdministration['compareReplicas']>[0]): Promise<Comparison> {
-    const { leaderCalls, control } = this.#ports
+    const { leaderCalls, authority } = this.#ports
     await this.assertExists(partition)
     if (isInternal(partition)) {
       throw new ClustorError(
@@ -171,9 +170,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
         `the replicas of ${partition} are not compared`,
       )
     }
-    if (control()?.gates.includes('comparisons') === false) {
-      throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('comparisons'))
-    }
+    authority.assertMayUse('comparisons')
     // Digests may take minutes, but a missing leader is reported soon.
     await leaderCalls.run(partition, { call: 'confirm' }, Math.min(timeoutMs, leaderTimeoutMs))
     const answer = await leaderCalls.run(partition, { call: 'compare' }, timeoutMs)
@@ -228,7 +225,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   }
 
   roles(): Promise<RoleTable> {
-    return Promise.resolve(this.#ports.control()?.state.roles ?? {})
+    return Promise.resolve(this.#ports.authority.state.roles)
   }
 
   async setRole({
@@ -267,7 +264,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
 
   async clearOverride(request: OverrideRequest): Promise<void> {
     const scope = readOverrideScope(request)
-    const hasLedger = this.#ports.control()?.gates.includes('overrides') === true
+    const hasLedger = this.#ports.authority.gates.includes('overrides')
     if (!hasLedger && (await this.#endOnNode(scope, request))) return
     await this.#changeOverrides({ what: 'clear', scope }, request)
   }
@@ -287,9 +284,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   async #changeOverrides(change: OverrideChange, options: AdministrationOptions): Promise<void> {
     const control = this.control()
     // A leader of an older version would not know the change.
-    if (control.state.version > 0 && !control.gates.includes('overrides')) {
-      throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('overrides'))
-    }
+    if (control.state.version > 0) this.#ports.authority.assertMayUse('overrides')
     await control.decide({ kind: 'overrides', change }, options)
     await control.hearsAll()
     this.#ports.overrides.refresh()
@@ -298,7 +293,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   /** Who belongs to the cluster. A node that leaves stops hearing from `_control`, so it asks those that stay. */
   async #memberLists(): Promise<readonly (readonly KnownMember[])[]> {
     const { members, call, signal } = this.#ports
-    const { state, isLeaving } = this.control()
+    const { state, isLeaving } = this.#ports.authority
     if (signal.aborted)
       throw new ClustorError('ERR_CLOSED', 'the node was closed', { outcome: 'unknown' })
     if (!isLeaving) return [state.nodes]
@@ -314,9 +309,11 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   }
 
   #nodes(): readonly ControlNode[] {
-    const { control, members } = this.#ports
-    const state = control()?.state
-    if (state !== undefined && state.version > 0) return state.nodes
+    const {
+      authority: { state },
+      members,
+    } = this.#ports
+    if (state.version > 0) return state.nodes
     return (members.belonging?.members ?? []).map((each) => ({ ...each, state: 'active' }))
   }
 

@@ -1,4 +1,3 @@
-import { ClustorError } from '../../base/errors.js'
 import { feedsOf, judgeBarrier } from '../../control-plane/apply-feeds.js'
 import { readFeedChange } from '../../control-plane/feeds.js'
 import type {
@@ -11,10 +10,10 @@ import type {
   Warmup,
   WarmupRecord,
 } from '../../control-plane/feeds.js'
-import { gateClosedText } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
+import type { Authority } from './authority.js'
 import { noControl } from './no-control.js'
 import type { ControlPlane } from './control-plane.js'
 
@@ -22,6 +21,7 @@ import type { ControlPlane } from './control-plane.js'
 interface ControlFeedsPorts {
   /** Null without `machines`. */
   readonly control: ControlPlane | null
+  readonly authority: Authority
   readonly members: ClusterMembers
   readonly host: PartitionHost
 }
@@ -38,7 +38,7 @@ export class ControlFeeds implements FeedViews {
   }
 
   get hasBegun(): boolean {
-    return (this.#ports.control?.state.version ?? 0) > 0
+    return this.#ports.authority.state.version > 0
   }
 
   routing(): readonly Routing[] {
@@ -52,8 +52,13 @@ export class ControlFeeds implements FeedViews {
   }
 
   features(): ReturnType<FeedViews['features']> {
-    const { gates } = this.#control
-    return this.#ports.members.knownGates.map((gate) => ({ gate, isEnabled: gates.includes(gate) }))
+    const {
+      control,
+      authority: { gates },
+      members,
+    } = this.#ports
+    if (control === null) throw noControl(members)
+    return members.knownGates.map((gate) => ({ gate, isEnabled: gates.includes(gate) }))
   }
 
   warmups(): readonly WarmupRecord[] {
@@ -127,9 +132,7 @@ export class ControlFeeds implements FeedViews {
   async #change(change: FeedChange): Promise<void> {
     const control = this.#control
     // A leader of an older version would not know the change.
-    if (this.hasBegun && !control.gates.includes('feeds')) {
-      throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('feeds'))
-    }
+    if (this.hasBegun) this.#ports.authority.assertMayUse('feeds')
     await control.decideRepeatably({ kind: 'feeds', change: readFeedChange(change) })
     await control.hearsAll()
   }

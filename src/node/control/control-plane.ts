@@ -10,7 +10,6 @@ import { fateOf } from '../../control-plane/control-epochs.js'
 import { emptyControlState } from '../../control-plane/control-state.js'
 import type {
   ClusterRules,
-  ControlNode,
   ControlPartition,
   ControlResult,
   ControlState,
@@ -18,7 +17,7 @@ import type {
 import { assertGatesKnown } from '../../control-plane/gates.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import { readMember, readWords } from '../../control-plane/known-member.js'
-import { membersOf } from '../../control-plane/wanted-members.js'
+import { isHeldBy } from '../../control-plane/wanted-members.js'
 import { memberIds } from '../../raft/membership.js'
 import { asClustorError } from '../../replica/stop-errors.js'
 import { withDiskCode } from '../../snapshot/disk-error.js'
@@ -27,20 +26,21 @@ import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { assertNameIsFree } from '../members/admission.js'
 import type { AdmissionPorts } from '../members/admission.js'
 import { announcement, epochBeginning, founding, identification } from './control-chores.js'
-import { ControlMachine, encodeControlCommand } from './control-machine.js'
-import { isHeldBy, partitionIn, PlacementSource } from './placement-source.js'
+import type { Authority } from './authority.js'
+import { encodeControlCommand } from './control-machine.js'
+import type { ControlMachine } from './control-machine.js'
+import { partitionIn, PlacementSource } from './placement-source.js'
 import { Keeper } from './keeper.js'
 import type { Machines } from './keeper.js'
-import { Trash } from './trash.js'
+import { Trash } from '../replicas/copies.js'
+import type { UnusedCopies } from '../replicas/unused-copies.js'
 import type { LeaderCalls } from './leader-calls.js'
 import { firstEpoch } from '../members/log-epoch.js'
-import type { MembershipSource } from '../members/membership-source.js'
-import { readBelonging } from '../members/node-file.js'
-import type { Belonging } from '../members/node-file.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import type { Partition } from '../../replica/replica.js'
 import { ProofCoordinator } from '../proofs/proof-coordinator.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
+import type { TaskGroup } from '../common/task-group.js'
 
 /** The partition that holds what applies to the whole cluster. */
 export const controlPartition = '_control'
@@ -49,15 +49,15 @@ export const controlPartition = '_control'
 export interface ControlPlanePorts extends AdmissionPorts {
   readonly config: NodeConfig
   readonly host: PartitionHost
+  readonly tasks: TaskGroup
   readonly machines: Machines
   readonly votersMax: number | undefined
   readonly leaderCalls: LeaderCalls
-  /** Removes what is expired and redundant. */
-  readonly emptyTrash: () => Promise<void>
+  readonly authority: Authority
+  readonly copies: Pick<UnusedCopies, 'emptyTrash'>
   readonly logger: Logger | undefined
   /** Roles and revoked certificates apply here from now on. */
   readonly obey: (rules: ClusterRules) => void
-  readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
 }
 
 /** How a decision is asked for. */
@@ -72,38 +72,36 @@ const tidyMs = 30_000
 const writeAgainMs = 3_000
 /** Only a cluster that is just being founded is looked at. */
 const readyLookMs = 10
-const enterTimeoutMs = 5_000
+const choreTimeoutMs = 5_000
 /** A decision takes an election at most, however long the work behind it may take. */
 const decideMsMax = 10_000
 
-/** A node's copy of `_control`, its way to decide something there, and what follows from it here. */
-export class ControlPlane implements MembershipSource {
+/** Runs a node's replica of `_control`, decides there, and carries out what follows from it here. */
+export class ControlPlane {
   readonly proofs: ProofCoordinator
   readonly placement = new PlacementSource({
-    state: () => this.currentState,
+    state: () => this.#ports.authority.currentState,
     epochOf: (name) => this.#ports.host.historyOf(name)?.epoch,
     partition: (name) => this.#ports.host.get(name),
-    decide: (change) => this.decide(change, { timeoutMs: enterTimeoutMs }),
+    decide: (change) => this.decide(change, { timeoutMs: choreTimeoutMs }),
     votersMax: () => this.#ports.votersMax,
   })
   readonly #ports: ControlPlanePorts
-  #machine: ControlMachine
   readonly #keeper: Keeper
-  #timers: readonly NodeJS.Timeout[] = []
-  #isTending = false
   /** What `_control` said last is written down, and then the keeper hears of it. */
   #following: Promise<void> = Promise.resolve()
   /** Until the logs found at the start are open, it is not known which of them were recovered while the node was stopped. */
   #firstOpened: Promise<void> = Promise.resolve()
-  #followAgainMs = Infinity
-  #isLeaving = false
-  #emptying: Promise<void> | null = null
+  /** Why `node.json` lacks what `_control` said last. */
+  #followError: ClustorError | null = null
+  #wasLeaving = false
+  #emptying = Promise.resolve()
 
   constructor(ports: ControlPlanePorts) {
     const { members, config, host, machines, onProblem } = ports
     this.#ports = ports
-    this.#machine = this.#newMachine()
     this.proofs = new ProofCoordinator({
+      tasks: ports.tasks,
       options: config.options,
       proofs: () => host.ofUser().flatMap(({ name }) => host.proofOf(name) ?? []),
       proofOf: (name) => host.proofOf(name),
@@ -115,17 +113,12 @@ export class ControlPlane implements MembershipSource {
       },
       onProblem,
     })
-    const trash = new Trash(config.dataDir, () => members.self)
     this.#keeper = new Keeper({
-      trash: {
-        put: (each) => trash.put(each),
-        restore: (each) => trash.restore(each),
-        empty: () => this.#tidy(),
-      },
+      trash: new Trash(config.dataDir, () => members.self),
       machines,
       held: () => members.held,
       hold: (held) => Promise.all([host.logs.save(), members.hold(held)]).then(() => undefined),
-      isOpen: (name) => host.get(name) !== undefined || host.opening().includes(name),
+      isOpen: (name) => host.has(name),
       open: ({ name, created, founders, holders }, stateMachine) => {
         const origin = { created, founders, hasChanged: holders.index > 0 }
         return unlessRepairing((repairing) =>
@@ -137,42 +130,27 @@ export class ControlPlane implements MembershipSource {
     })
   }
 
-  /** What this node has heard of, at once and possibly old. */
+  /** See Authority.state. */
   get state(): ControlState {
-    return this.#machine.state
-  }
-
-  /** The same; null while a restarted node replays its log. */
-  get currentState(): ControlState | null {
-    return this.#isCurrent() ? this.state : null
-  }
-
-  /** The gates in use. While a restarted node replays its log, that is what it knew before. */
-  get gates(): readonly string[] {
-    return this.#isCurrent() ? this.state.gates : (this.#ports.members.belonging?.gates ?? [])
-  }
-
-  /** Whether this node is leaving the cluster, or has left it: its copy of `_control` ends before it could tell which. */
-  get isLeaving(): boolean {
-    return this.#isLeaving
+    return this.#ports.authority.state
   }
 
   /** Takes part in `_control`, and opens what it wanted last: for that a restarted node needs nobody. */
   async start(): Promise<void> {
-    const { members, host } = this.#ports
+    const { members, host, tasks, authority } = this.#ports
     this.#keeper.want(this.#heldHere(members.belonging ?? emptyControlState))
     // A failure is reported by the keeper.
     this.#firstOpened = this.#keeper.settled().catch(() => undefined)
-    // One that is opened again begins with an empty state.
-    const stateMachine = (): ControlMachine => (this.#machine = this.#newMachine())
+    const stateMachine = (): ControlMachine => authority.newMachine(() => this.#follow())
     const founders = members.belonging?.adoption?.voters
     await unlessRepairing((repairing) =>
       host.open(controlPartition, { stateMachine, repairing, ...(founders && { founders }) }),
     )
-    this.#timers = [
-      setInterval(() => this.#tend(), tendMs).unref(),
-      setInterval(() => this.#keeper.tidy(), tidyMs).unref(),
-    ]
+    tasks.every('report the holders of partitions', tendMs, () => this.placement.tellHolders())
+    tasks.every('update the control plane', tendMs, () => this.#tend())
+    tasks.every('write node.json', writeAgainMs, () => this.#followAgain())
+    tasks.every('open its partitions', tidyMs, () => this.#keeper.retry())
+    tasks.every('empty the trash', tidyMs, () => (this.#emptying = this.#tidy()))
   }
 
   /** Opens the partitions of a cluster that has yet to adopt `_control`. */
@@ -190,10 +168,8 @@ export class ControlPlane implements MembershipSource {
   }
 
   async close(): Promise<void> {
-    this.proofs.close()
-    for (const timer of this.#timers) clearInterval(timer)
     await this.#keeper.close()
-    await this.#emptying
+    await Promise.allSettled([this.#emptying])
   }
 
   /** Changes what the cluster is to be, from whichever node, exactly once.
@@ -224,63 +200,18 @@ export class ControlPlane implements MembershipSource {
     await this.#ports.leaderCalls.run(controlPartition, request)
   }
 
-  /** Asks the members, one after the other, until one has let this node in. */
-  async enter(cluster: Belonging, found: readonly string[]): Promise<Belonging> {
-    const { members, call, signal, onProblem } = this.#ports
-    const gates = members.knownGates
-    const request = { call: 'join', member: { ...members.own, replica: 1 }, gates }
-    const others = cluster.members.filter(({ node }) => node !== members.own.node)
-    const addresses = new Set([...found, ...others.map(({ listen }) => listen)])
-    for (;;) {
-      for (const listen of addresses) {
-        try {
-          return readBelonging(await call(listen, request, enterTimeoutMs))
-        } catch (error) {
-          const isPassing = error instanceof ClustorError && error.retryable
-          if (!isPassing) onProblem(error as ClustorError)
-        }
-      }
-      await pause(tendMs, undefined, { signal })
-    }
-  }
-
   peerHandlers(): PeerHandlers {
     return {
       join: (request) => this.#letIn(readMember(request['member']), readWords(request, 'gates')),
     }
   }
 
-  /** What `_control` says of a partition. */
-  partition(name: string): ControlPartition | undefined {
-    return partitionIn(this.state, name)
-  }
-
-  /** The nodes that belong to a partition, or are to: one of them knows its leader. */
-  holdersOf(name: string): readonly ControlNode[] {
-    const partition = this.partition(name)
-    if (partition === undefined) return []
-    const { holders } = partition
-    const wanted = membersOf(this.state, partition)
-    return this.state.nodes.filter(
-      (node) => holders.replicas.includes(node.replica) || wanted.includes(node),
-    )
-  }
-
   /** Whether everything that was decided before is known here: the leader, who decides, may be another node. */
   async hearsAll(): Promise<boolean> {
     const partition = this.#ports.host.get(controlPartition)
-    const options = { anywhere: true, timeoutMs: enterTimeoutMs }
+    const options = { anywhere: true, timeoutMs: choreTimeoutMs }
     // Without a leader nobody can tell; whoever waits asks again.
     return partition?.read(() => true, options).catch(() => false) ?? false
-  }
-
-  /** Whether a partition is where it is wanted, and nowhere else. */
-  isSettled(name: string): boolean {
-    const partition = this.partition(name)
-    if (partition === undefined) return true
-    const wanted = membersOf(this.state, partition).map(({ replica }) => replica)
-    const { replicas } = partition.holders
-    return wanted.length === replicas.length && wanted.every((id) => replicas.includes(id))
   }
 
   /** @throws ERR_INVALID_ARGUMENT when no node of this program runs such a machine. */
@@ -289,24 +220,6 @@ export class ControlPlane implements MembershipSource {
     if (known.includes(name)) return
     const message = `there is no state machine ${name}; the nodes have ${known.join(', ')}`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { machine: name } })
-  }
-
-  opened(): Promise<void> {
-    return Promise.resolve()
-  }
-
-  applied(): void {
-    // `_control` says who belongs to what.
-  }
-
-  restored(): Promise<void> {
-    return Promise.resolve()
-  }
-
-  #newMachine(): ControlMachine {
-    return new ControlMachine(() => {
-      this.#follow()
-    }, this.#ports.members.knownGates)
   }
 
   async #letIn(member: KnownMember, gates: readonly string[]): Promise<ControlMap> {
@@ -323,18 +236,12 @@ export class ControlPlane implements MembershipSource {
     return { ...base, replica, members: [...others, { ...member, replica }] }
   }
 
-  /** A copy that replays its log is older than what this node has seen before. */
-  #isCurrent(): boolean {
-    const { version } = this.state
-    return version > 0 && version >= this.#ports.members.version
-  }
-
   #follow(): void {
-    const { members, onProblem } = this.#ports
-    if (!this.#isCurrent()) return
-    this.#followAgainMs = Infinity
-    this.#ports.obey(this.state)
-    const { state } = this
+    const { members, authority, config, logger, obey, onProblem } = this.#ports
+    const state = authority.currentState
+    if (state === null) return
+    this.#followError = null
+    obey(state)
     this.#following = this.#firstOpened
       .then(() => members.follow(state))
       .then(
@@ -343,32 +250,29 @@ export class ControlPlane implements MembershipSource {
           if (members.knowsRules) this.#keeper.want(this.#heldHere(state))
         },
         (error: unknown) => {
-          this.#followAgainMs = performance.now() + writeAgainMs
-          onProblem(asClustorError(withDiskCode(error)))
+          this.#followError = asClustorError(withDiskCode(error))
+          onProblem(this.#followError)
         },
       )
-    const own = this.state.nodes.find(({ replica }) => replica === members.self)
-    if (own === undefined) return
-    if (own.state === 'leaving' && !this.#isLeaving) this.#ports.logger?.info({}, leaves(own.node))
-    this.#isLeaving = own.state === 'leaving'
+    if (authority.isLeaving && !this.#wasLeaving) logger?.info({}, leaves(config.nodeId))
+    this.#wasLeaving = authority.isLeaving
   }
 
-  /** What follows by itself, one thing at a time. What fails is looked at again. */
-  #tend(): void {
-    this.placement.tellHolders()
-    if (performance.now() > this.#followAgainMs) this.#follow()
-    if (this.#isTending) return
+  async #followAgain(): Promise<void> {
+    if (this.#followError === null) return
+    this.#follow()
+    await this.#following
+    const error = this.#followError as ClustorError | null
+    if (error !== null) throw error
+  }
+
+  /** What follows by itself, one thing at a time. */
+  async #tend(): Promise<void> {
     const isLeader = this.#ports.host.get(controlPartition)?.status().role === 'leader'
     const ofLeader = isLeader ? this.#choreOfLeader() : null
-    const change =
-      ofLeader ?? (this.#isCurrent() ? announcement(this.state, this.#ports.members) : null)
-    if (change === null) return
-    this.#isTending = true
-    this.decide(change, { timeoutMs: enterTimeoutMs })
-      .catch(() => undefined)
-      .finally(() => {
-        this.#isTending = false
-      })
+    const state = this.#ports.authority.currentState
+    const change = ofLeader ?? (state && announcement(state, this.#ports.members))
+    if (change !== null) await this.decide(change, { timeoutMs: choreTimeoutMs })
   }
 
   /** What must be decided before anything else: the founding, or the epoch after a forced recovery. */
@@ -389,19 +293,16 @@ export class ControlPlane implements MembershipSource {
 
   /** Deletes expired copies, and forgets the logs of partitions that can no longer be undeleted. */
   async #tidy(): Promise<void> {
-    const { host, emptyTrash } = this.#ports
-    const state = this.currentState
+    const { host, authority, copies } = this.#ports
+    const state = authority.currentState
     if (state === null) return
-    // A leader that does not answer must not hold up the keeper.
-    this.#emptying ??= emptyTrash()
-      .catch((error: unknown) => this.#ports.onProblem(asClustorError(withDiskCode(error))))
-      .finally(() => (this.#emptying = null))
     const mayReturn = (name: string, created: number): boolean =>
       created === 0 ||
       partitionIn(state, name)?.created === created ||
       state.deleted.some((each) => each.created === created) ||
       fateOf(state, { name, created }) === 'unknown'
     await host.logs.prune((name, created) => !mayReturn(name, created))
+    await copies.emptyTrash()
   }
 
   /** A node that leaves is gone when it belongs to no partition any more. */

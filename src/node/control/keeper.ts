@@ -2,14 +2,14 @@ import type { MachineFactory } from '../../apply/state-machine.js'
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
 import type { HeldPartitions } from '../members/node-file.js'
-import type { Creation, Trash } from './trash.js'
+import type { Creation, Trash } from '../replicas/copies.js'
 
 /** The machines that a node can run, by kind. */
 export type Machines = Readonly<Record<string, MachineFactory>>
 
 /** What a keeper needs from its node. */
 export interface KeeperPorts {
-  readonly trash: Pick<Trash, 'put' | 'restore'> & { readonly empty: () => Promise<void> }
+  readonly trash: Pick<Trash, 'put' | 'restore'>
   readonly machines: Machines
   /** Which creation of each partition the directories here belong to, durably. */
   readonly held: () => HeldPartitions
@@ -48,13 +48,10 @@ export class Keeper {
     this.#work = this.#work.then(() => this.#keep())
   }
 
-  /** To be called now and then: tries again what the disk has refused, and empties the trash. */
-  tidy(): void {
+  /** To be called now and then: tries again what the disk has refused. */
+  retry(): void {
     const codes = [...this.#failures.values()].map(({ code }) => code)
     if (codes.includes('ERR_IO') || codes.includes('ERR_DISK_FULL')) this.want(this.#wanted)
-    const { trash, onProblem } = this.#ports
-    const tell = (cause: unknown): void => onProblem(failed('the trash', cause))
-    this.#work = this.#work.then(() => trash.empty().catch(tell))
   }
 
   /** Resolves when everything is as wanted. @throws why a partition could not be opened. */

@@ -4,9 +4,10 @@ import { ClustorError } from '../../base/errors.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
-import type { ReleaseOptions } from '../recovery/log-repairs.js'
 import type { Partition } from '../../replica/replica.js'
-import type { LeaderCallName, PeerHandlers } from '../peer-calls.js'
+import type { LeaderCallName, PeerCalls } from '../common/peer-calls.js'
+import type { PartitionHost } from '../partitions/partition-host.js'
+import type { Authority } from './authority.js'
 
 /** Answers a call at the leader of its partition. */
 export type LeaderHandler = (partition: Partition, request: ControlMap) => Promise<ControlMap>
@@ -14,20 +15,16 @@ export type LeaderHandler = (partition: Partition, request: ControlMap) => Promi
 /** What calls to leaders need from their node. */
 export interface LeaderCallPorts {
   readonly members: ClusterMembers
-  readonly partition: (name: string) => Partition | undefined
-  /** Where the nodes listen that may know the leader of a partition that this one does not hold. */
-  readonly holdersOf: (name: string) => readonly string[]
+  readonly host: Pick<PartitionHost, 'get'>
+  readonly authority: Authority
+  readonly calls: PeerCalls
   readonly call: (address: string, request: ControlMap, timeoutMs: number) => Promise<ControlMap>
-  readonly handlers: Readonly<Record<LeaderCallName, LeaderHandler>>
 }
 
 const defaultTimeoutMs = 10_000
 /** Time for an election, once the nodes are back. */
 const retryAfterMs = 1_000
 const tryAgainMs = 50
-const askAllAgainMs = 250
-/** A leader that has lost its majority answers nothing. */
-const elsewhereTimeoutMs = 3_000
 
 /** Finds the leader of a partition and lets it answer, from whichever node. */
 export class LeaderCalls {
@@ -53,59 +50,31 @@ export class LeaderCalls {
     }
   }
 
-  /** Asks all other nodes, again and again, until the leader among them has answered: for a partition that this node does not
-   *  run. @throws the reason of the signal. */
-  async runElsewhere(
-    partition: string,
-    request: ControlMap,
-    { signal, onWait }: ReleaseOptions,
-  ): Promise<ControlMap> {
-    for (;;) {
-      let why = `no leader of ${partition} responds; a majority of the members must be running, not counting this node`
-      for (const { address } of this.#ports.members.peers) {
-        try {
-          return await this.#ports.call(address, { ...request, partition }, elsewhereTimeoutMs)
-        } catch (error) {
-          signal.throwIfAborted()
-          if (error instanceof ClustorError && error.effect === 'later') why = error.message
-        }
+  /** Answers these calls from now on: here if this node leads, and otherwise by saying that another one does. */
+  serve(handlers: Readonly<Record<LeaderCallName, LeaderHandler>>): void {
+    for (const [call, handle] of Object.entries(handlers)) {
+      const answer = (request: ControlMap): Promise<ControlMap> => {
+        const name = String(request['partition'])
+        const partition = this.#ports.host.get(name)
+        if (partition?.status().role === 'leader') return handle(partition, request)
+        return Promise.reject(new ClustorError('ERR_NOT_LEADER', `another node leads ${name}`))
       }
-      onWait(why)
-      await pause(askAllAgainMs, undefined, { signal }).catch(() => undefined)
-      signal.throwIfAborted()
+      this.#ports.calls.add({ [call]: answer })
     }
   }
 
-  peerHandlers(): PeerHandlers {
-    const names = Object.keys(this.#ports.handlers) as LeaderCallName[]
-    return Object.fromEntries(
-      names.map((name) => [name, (request: ControlMap) => this.#answer(request)]),
-    )
-  }
-
-  /** Answers here, or says that another node leads. */
-  #answer(request: ControlMap): Promise<ControlMap> {
-    const handler = this.#ports.handlers[request['call'] as LeaderCallName] as
-      LeaderHandler | undefined
-    if (handler === undefined) return Promise.reject(noHandler(request))
-    const name = String(request['partition'])
-    const partition = this.#ports.partition(name)
-    if (partition?.status().role === 'leader') return handler(partition, request)
-    return Promise.reject(new ClustorError('ERR_NOT_LEADER', `another node leads ${name}`))
-  }
-
   async #runOnce(name: string, request: ControlMap, timeoutMs: number): Promise<ControlMap> {
-    const { members, partition } = this.#ports
-    const status = partition(name)?.status()
+    const { members, host, calls } = this.#ports
+    const status = host.get(name)?.status()
     const wanted = { ...request, partition: name }
-    if (status?.role === 'leader') return this.#answer(wanted)
+    if (status?.role === 'leader') return calls.answer(wanted)
     const leader = members.peers.find(({ node }) => node === status?.leader)
     if (leader !== undefined) return this.#callLeader(leader, wanted, timeoutMs)
     return this.#askHolders(name, wanted, timeoutMs)
   }
 
   #unanswered(partition: string, timeoutMs: number, cause: ClustorError): ClustorError {
-    const ageMs = Math.round(this.#ports.partition(partition)?.status().leaderlessMs ?? 0)
+    const ageMs = Math.round(this.#ports.host.get(partition)?.status().leaderlessMs ?? 0)
     const message = `no leader of ${partition} has answered within ${timeoutMs} ms: ${cause.message}; a majority of its nodes must be running; clustor why shows which are down`
     const fields = { partition, ageMs, retryAfterMs }
     return new ClustorError('ERR_CONTROL_UNAVAILABLE', message, {
@@ -135,7 +104,9 @@ export class LeaderCalls {
   /** One of them leads, or the next round finds one that does. */
   async #askHolders(name: string, request: ControlMap, timeoutMs: number): Promise<ControlMap> {
     let last = new ClustorError('ERR_NOT_LEADER', `no leader is known for ${name}`)
-    for (const address of this.#ports.holdersOf(name)) {
+    const holders = this.#ports.authority.holdersOf(name).map(({ node }) => node)
+    for (const { node, address } of this.#ports.members.peers) {
+      if (!holders.includes(node)) continue
       try {
         return await this.#ports.call(address, request, timeoutMs)
       } catch (error) {
@@ -149,6 +120,3 @@ export class LeaderCalls {
 
 const isPassing = (error: unknown): error is ClustorError =>
   error instanceof ClustorError && error.retryable
-
-const noHandler = ({ call }: ControlMap): ClustorError =>
-  new ClustorError('ERR_PROTOCOL', `no leader answers ${String(call)}`)

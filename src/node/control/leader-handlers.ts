@@ -13,7 +13,7 @@ import type { Partition } from '../../replica/replica.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { LeaderHandler } from './leader-calls.js'
 import { leaderView } from '../members/membership-steward.js'
-import type { LeaderCallName } from '../peer-calls.js'
+import type { LeaderCallName } from '../common/peer-calls.js'
 
 type History = Pick<PartitionHistory, 'created' | 'epoch'>
 

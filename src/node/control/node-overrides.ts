@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 
 import { ClustorError } from '../../base/errors.js'
+import { singleFlight } from '../../base/single-flight.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { isRisky, readOverrideName } from '../../config/overridable.js'
 import type { OverrideName, OverrideValue } from '../../config/overridable.js'
@@ -18,8 +19,10 @@ import type { LeveledLogger } from '../../telemetry/log-level.js'
 import { readText } from '../../transport/wire/control-codec.js'
 import type { PartitionEvents } from '../partitions/host-ports.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
-import { isInternal } from '../partitions/partition-settings.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import { isInternal } from '../common/partition-settings.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
+import type { TaskGroup } from '../common/task-group.js'
+import type { Authority } from './authority.js'
 import { controlPartition } from './control-plane.js'
 import type { ControlPlane } from './control-plane.js'
 
@@ -27,10 +30,10 @@ export interface NodeOverridesPorts {
   readonly config: NodeConfig
   readonly host: PartitionHost
   readonly events: PartitionEvents
+  readonly authority: Authority
   readonly control: () => ControlPlane | null
   readonly logger: LeveledLogger | undefined
-  /** Ends with the node. */
-  readonly signal: AbortSignal
+  readonly tasks: TaskGroup
 }
 
 /** A change that is in force here, and that `_control` does not have yet. */
@@ -50,7 +53,8 @@ export class NodeOverrides {
   readonly #configured: Tuning
   readonly #tunings = new WeakMap<Replica, Tuning>()
   #unrecorded: readonly Unrecorded[] = []
-  #recording: Promise<void> | null = null
+  /** Brings `_control` up to date with this node. */
+  readonly #record = singleFlight(() => this.#recordAll())
   #inForce: readonly Override[] = []
   #isInFallback = false
   /** A restarted node cannot tell the age of its copy of `_control` until it has heard from a leader. */
@@ -65,14 +69,9 @@ export class NodeOverrides {
       ...{ snapshotsPausedFor: null, isLeaseSuspended: false },
     }
     ports.events.on('opened', (partition) => this.#tune(partition as Replica))
-    const timer = setInterval(() => {
-      this.refresh()
-      this.#startRecording()
-    }, refreshMs).unref()
-    ports.signal.addEventListener('abort', () => {
-      clearInterval(timer)
-      ports.logger?.override(null)
-    })
+    ports.tasks.every('apply overrides', refreshMs, () => this.refresh())
+    ports.tasks.every('record overrides', refreshMs, this.#record)
+    ports.tasks.signal.addEventListener('abort', () => ports.logger?.override(null))
   }
 
   /** Whether this node's copy of `_control` has expired. */
@@ -88,7 +87,7 @@ export class NodeOverrides {
   /** Those of all nodes that have not ended. */
   list(): readonly Override[] {
     const nowMs = Date.now()
-    const recorded = this.#ports.control()?.currentState?.overrides ?? []
+    const recorded = this.#ports.authority.currentState?.overrides ?? []
     return this.#unrecorded
       .reduce((ledger, { change, atMs }) => changeOverrides(ledger, change, atMs), recorded)
       .filter((each) => !hasExpired(each, nowMs) && !this.#isOfEarlierProcess(each))
@@ -131,9 +130,9 @@ export class NodeOverrides {
     this.#unrecorded = [...others, { scope, change, atMs: Date.now() }]
     this.refresh()
     if (this.#controlStatus()?.leader === null) return
-    await this.#recording
-    this.#startRecording()
-    await this.#recording
+    // The first run may have begun before this change. After a failure the task tries again.
+    await Promise.allSettled([this.#record()])
+    if (this.#unrecorded.length > 0) await Promise.allSettled([this.#record()])
   }
 
   peerHandlers(): PeerHandlers {
@@ -189,16 +188,13 @@ export class NodeOverrides {
     return node === this.#ports.config.nodeId && process !== this.#process
   }
 
-  /** Brings `_control` up to date with this node. After a failure the next refresh tries again. */
-  #startRecording(): void {
-    this.#recording ??= this.#recordAll()
-      .catch(() => undefined)
-      .finally(() => (this.#recording = null))
-  }
-
   async #recordAll(): Promise<void> {
     const control = this.#ports.control()
-    if (control?.currentState?.gates.includes('overrides') !== true) return
+    if (
+      control === null ||
+      this.#ports.authority.currentState?.gates.includes('overrides') !== true
+    )
+      return
     for (const each of this.#unrecorded) {
       await decide(control, each.change)
       if (await control.hearsAll())

@@ -3,7 +3,7 @@ import { ClustorError } from '../../base/errors.js'
 import { readOverrideName, readOverrideValue } from '../../config/overridable.js'
 import type { ClusterAdministration, OverrideRequest } from '../../control-plane/administration.js'
 import type { OverrideChange, OverrideScope } from '../../control-plane/overrides.js'
-import { isInternal } from '../partitions/partition-settings.js'
+import { isInternal } from '../common/partition-settings.js'
 
 const forMsMax = 30 * 24 * 60 * 60_000
 const reasonLengthMax = 500

@@ -13,8 +13,10 @@ import type { ControlPartition } from '../../control-plane/control-state.js'
 import { gateClosedText } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
-import type { ClusterKeys } from '../keys/cluster-keys.js'
+import type { ClusterKeys } from './cluster-keys.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
+import type { PeerNetwork } from '../members/peer-network.js'
+import type { Authority } from './authority.js'
 import type { ControlPlane } from './control-plane.js'
 import type { CopyCensus } from './copy-census.js'
 import type { LeaderCalls } from './leader-calls.js'
@@ -30,6 +32,7 @@ export interface ClusterOperationsPorts {
   readonly members: ClusterMembers
   /** Null while the cluster has no `_control`. */
   readonly control: () => ControlPlane | null
+  readonly authority: Authority
   readonly leaderCalls: LeaderCalls
   readonly host: PartitionHost
   readonly views: PlacementViews
@@ -41,12 +44,7 @@ export interface ClusterOperationsPorts {
   readonly overrides: NodeOverrides
   readonly isConnected: (replica: ReplicaId) => boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
-  /** Calls a peer, or this node itself. */
-  readonly callReplica: (
-    id: ReplicaId,
-    request: ControlMap,
-    timeoutMs: number,
-  ) => Promise<ControlMap>
+  readonly callReplica: PeerNetwork['callReplica']
   /** Ends with the node. */
   readonly signal: AbortSignal
 }
@@ -73,12 +71,11 @@ export class PartitionOperations {
   }
 
   async partitions(): Promise<readonly PartitionRow[]> {
-    const { host, views } = this.#ports
-    const control = this.#ports.control()
+    const { host, views, authority } = this.#ports
     const led = await views.leaders()
-    const rows = (control?.state.partitions ?? []).map((each): PartitionRow => {
+    const rows = authority.state.partitions.map((each): PartitionRow => {
       const { leader = null, voters, waitsFor = null, frozen = null } = led.get(each.name) ?? {}
-      const nodes = membersOf(control?.state ?? { nodes: [] }, each).map(({ node }) => node)
+      const nodes = membersOf(authority.state, each).map(({ node }) => node)
       const { name: partition, machine, routingEpoch } = each
       const seen = { leader, voters: voters ?? each.holders.replicas.length, waitsFor, frozen }
       return { partition, machine, nodes, routingEpoch, ...seen }
@@ -110,7 +107,7 @@ export class PartitionOperations {
     await control.decide({ kind: 'create-partition', name, machine, ...wanted }, options)
     await this.#untilLed(name, options)
     // `_control` takes the creation of an existing partition for a repetition.
-    const found = control.partition(name)?.replicas
+    const found = this.#ports.authority.partition(name)?.replicas
     if (replicas === undefined || found === undefined || found === wanted.replicas) return
     const message = `partition ${name} already exists with ${found === 1 ? '1 replica' : `${found ?? 'all'} replicas`}, not ${wanted.replicas ?? 'all'}; the number cannot be changed`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
@@ -127,14 +124,14 @@ export class PartitionOperations {
     // `_control` takes a move from a node without a copy for a repetition, which a mistyped name is not.
     if (
       this.#ports.members.named(from).length === 0 &&
-      control.partition(name)?.members.includes(from) !== true
+      this.#ports.authority.partition(name)?.members.includes(from) !== true
     ) {
       const message = `partition ${name} stays where it is: the cluster has no node ${from}`
       throw new ClustorError('ERR_PLACEMENT_REFUSED', message)
     }
     await control.decide({ kind: 'move-partition', name, from, to }, { ...options, timeoutMs })
     await until(
-      async () => (await control.hearsAll()) && control.isSettled(name),
+      async () => (await control.hearsAll()) && this.#ports.authority.isSettled(name),
       timeoutMs,
       async () => {
         const why = (await this.#ports.views.leaders()).get(name)?.waitsFor ?? 'its leader'
@@ -160,7 +157,7 @@ export class PartitionOperations {
   async undeletePartition({ partition: name, ...options }: Named): Promise<void> {
     const control = this.control()
     await control.hearsAll()
-    const present = control.partition(name)
+    const present = this.#ports.authority.partition(name)
     if (present !== undefined && control.state.deleted.some((each) => each.name === name)) {
       const message = `another partition is called ${name} by now, so the deleted one cannot come back; its files are in trash/ on its nodes for a day`
       throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { partition: name } })
@@ -183,12 +180,12 @@ export class PartitionOperations {
     const { host } = this.#ports
     const control = this.#ports.control()
     const isKnown = (): boolean =>
-      (host.get(name) ?? control?.partition(name)) !== undefined || host.opening().includes(name)
+      host.has(name) || this.#ports.authority.partition(name) !== undefined
     // It may have been created through another node a moment ago.
     if (!isKnown()) await control?.hearsAll()
     // Before the cluster is founded, a partition that the program has opened has no replica yet.
     if (isKnown() || (control === null && this.#ports.members.belonging === null)) return
-    const all = [...(control?.state.partitions ?? []), ...host.ofUser()]
+    const all = [...this.#ports.authority.state.partitions, ...host.ofUser()]
     const known = [...new Set(all.map((each) => each.name))]
     const others = known.length > namesMax ? `${known.length} others` : known.join(', ') || 'none'
     const message = `there is no partition ${name}; there are ${others}`
@@ -227,14 +224,14 @@ export class PartitionOperations {
   async #untilLed(name: string, { timeoutMs }: AdministrationOptions): Promise<void> {
     const { leaderCalls, host, members } = this.#ports
     const control = this.control()
-    if (control.partition(name) === undefined) await control.hearsAll()
-    if (control.holdersOf(name).some(({ replica }) => replica === members.self)) {
+    if (this.#ports.authority.partition(name) === undefined) await control.hearsAll()
+    if (this.#ports.authority.holdersOf(name).some(({ replica }) => replica === members.self)) {
       const missing = (): string =>
         host.get(name) === undefined ? `is not open on ${members.own.node}` : 'has no leader'
       await until(
         // One that was deleted a moment ago may still be open under the name.
         () =>
-          members.held[name] === control.partition(name)?.created &&
+          members.held[name] === this.#ports.authority.partition(name)?.created &&
           (host.get(name)?.status().leader ?? null) !== null,
         timeoutMs ?? ledTimeoutMs,
         () => `partition ${name} exists, but ${missing()}`,

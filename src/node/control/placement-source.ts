@@ -12,12 +12,6 @@ import type { Partition } from '../../replica/replica.js'
 import { storeCommitIndex } from '../members/membership-steward.js'
 import type { StewardSource } from '../members/membership-source.js'
 
-/** Whether a node is to hold a partition: it is wanted there, or still belongs to it. */
-export const isHeldBy = (
-  { replicas, members, holders }: ControlPartition,
-  { node, replica }: { readonly node: string; readonly replica: ReplicaId },
-): boolean => replicas === null || members.includes(node) || holders.replicas.includes(replica)
-
 /** As many as a command takes. */
 const notesMax = 200
 
@@ -38,7 +32,6 @@ export class PlacementSource implements StewardSource {
   readonly #ports: PlacementSourcePorts
   /** What `_control` does not know yet. */
   readonly #notes = new Map<string, HoldersNote>()
-  #isTelling = false
   /** Counts what concerns all partitions: other nodes, and news that may have got lost. */
   #revision = 0
   #nodes: ControlState['nodes'] | undefined
@@ -91,22 +84,28 @@ export class PlacementSource implements StewardSource {
     await this.#ports.decide({ kind: 'note-holders', partitions: [await this.#secure(note)] })
   }
 
+  voterCountOf(partition: ControlPartition): number {
+    const state = this.#ports.state() ?? { nodes: [] }
+    return wantedMembers(state, partition, [], this.#ports.votersMax?.()).voters.length
+  }
+
   idle(): readonly ReplicaId[] {
     const nodes = this.#ports.state()?.nodes ?? []
     return nodes.filter(({ state }) => state !== 'active').map(({ replica }) => replica)
   }
 
-  /** To be called now and then. */
-  tellHolders(): void {
-    if (this.#isTelling || this.#notes.size === 0) return
-    const partitions = [...this.#notes.values()].slice(0, notesMax)
-    for (const { name } of partitions) this.#notes.delete(name)
-    this.#isTelling = true
-    const end = (): void => {
-      this.#isTelling = false
+  /** To be called now and then, one call at a time. */
+  async tellHolders(): Promise<void> {
+    const notes = [...this.#notes.values()].slice(0, notesMax)
+    if (notes.length === 0) return
+    for (const { name } of notes) this.#notes.delete(name)
+    try {
+      const secured = await Promise.allSettled(notes.map((note) => this.#secure(note)))
+      const partitions = secured.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
+      if (partitions.length > 0) await this.#ports.decide({ kind: 'note-holders', partitions })
+    } finally {
       this.#revision += 1
     }
-    this.#tell(partitions).then(end, end)
   }
 
   /** Null for a partition that is not placed, and when `_control` has heard something newer. */
@@ -118,12 +117,6 @@ export class PlacementSource implements StewardSource {
     const position = epoch === undefined ? { index } : { index, epoch }
     if (!isLater(position, known.holders)) return null
     return { name, created: known.created, replicas: memberIds(configuration), ...position }
-  }
-
-  async #tell(notes: readonly HoldersNote[]): Promise<void> {
-    const secured = await Promise.allSettled(notes.map((note) => this.#secure(note)))
-    const partitions = secured.flatMap((each) => (each.status === 'fulfilled' ? each.value : []))
-    if (partitions.length > 0) await this.#ports.decide({ kind: 'note-holders', partitions })
   }
 
   /** Whoever is missing from a note drops its copy, so the others must know of its removal after a restart, too. */

@@ -3,9 +3,9 @@ import { readList, readRecord, readWord, readCount } from '../../control-plane/k
 import type { NodeView } from '../../control-plane/placement.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
-import { DiskSpace } from '../observe/disk-space.js'
+import { DiskSpace } from '../common/disk-space.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
 
 /** A partition as its leader tells it. */
 export interface LedPartition {

@@ -10,6 +10,7 @@ import { votersMax } from '../../control-plane/wanted-members.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { controlPartition } from './control-plane.js'
 import type { ControlPlane } from './control-plane.js'
+import { partitionIn } from './placement-source.js'
 import { longTimeoutMs, until } from './partition-operations.js'
 
 /** What a succession needs from its node. */
@@ -52,7 +53,7 @@ export async function prepareSuccessor(
   }
   for (const name of [controlPartition, ...taken.map((each) => each.name)]) {
     const isDone = async (): Promise<boolean> => {
-      const isDeleted = name !== controlPartition && control.partition(name) === undefined
+      const isDeleted = name !== controlPartition && partitionIn(control.state, name) === undefined
       if (isDeleted || (await hasCaughtUp(name, successor, ports))) return true
       await assertRunning(node, to, ports, leftMs())
       return false
@@ -90,7 +91,7 @@ async function hasCaughtUp(
   if (own === undefined) return false
   // Where the successor is to vote, its promotion shows that it has the log. Of a partition on every node it may stay a learner.
   const mayLearn =
-    (control.partition(partition)?.replicas ?? null) === null && rows.length > votersMax
+    (partitionIn(control.state, partition)?.replicas ?? null) === null && rows.length > votersMax
   if (own.role === 'learner' && !mayLearn) return own.lagEntries === 0
   return own.lagEntries === 0 || (own.isActive && own.lagEntries <= lagEntriesMax)
 }

@@ -11,6 +11,7 @@ import { newestOf, planUpgrade } from '../../control-plane/upgrade-plan.js'
 import type { UpgradeNode, UpgradePartition } from '../../control-plane/upgrade-plan.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
+import type { Authority } from './authority.js'
 import type { ControlPlane } from './control-plane.js'
 import type { LeaderCalls } from './leader-calls.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
@@ -18,8 +19,7 @@ import type { PartitionHost } from '../partitions/partition-host.js'
 /** What upgrades need from their node. */
 export interface UpgradePorts {
   readonly members: ClusterMembers
-  /** Null while the cluster has no `_control`. */
-  readonly control: () => ControlPlane | null
+  readonly authority: Authority
   readonly leaderCalls: LeaderCalls
   readonly host: PartitionHost
   readonly isConnected: (replica: ReplicaId) => boolean
@@ -52,7 +52,7 @@ export class Upgrades {
       nodes,
       partitions,
       to: to ?? newestOf([...versions, ...known]) ?? '',
-      openGates: this.#ports.control()?.gates ?? [],
+      openGates: this.#ports.authority.gates,
     })
   }
 
@@ -95,8 +95,8 @@ export class Upgrades {
   }
 
   async #partitions(): Promise<UpgradePartition[]> {
-    const { host, control } = this.#ports
-    const all = [...host.all(), ...(control()?.state.partitions ?? [])]
+    const { host, authority } = this.#ports
+    const all = [...host.all(), ...authority.state.partitions]
     const names = [...new Set(all.map(({ name }) => name))]
     const found: UpgradePartition[] = []
     for (let at = 0; at < names.length; at += askedMax) {

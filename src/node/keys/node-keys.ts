@@ -6,14 +6,13 @@ import { asClustorError } from '../../transport/wire/control-codec.js'
 import { keyEpochsOf } from '../../wal/key-epochs.js'
 import type { KeyEpochs } from '../../wal/key-epochs.js'
 import { KeyRing } from '../../wal/key-ring.js'
+import type { TaskGroup } from '../common/task-group.js'
 
 /** What the keys of a node need from it. */
 export interface NodeKeysPorts {
   readonly config: NodeConfig
   /** The program's own ring; absent: that of `keysFile`, if there is one. */
   readonly given: KeyRing | undefined
-  /** Gives a ring to all logs. */
-  readonly install: (ring: KeyRing) => Promise<void>
 }
 
 const lookAgainMs = 10_000
@@ -27,10 +26,10 @@ export class NodeKeys {
   #ring: KeyRing | undefined
   /** What the logs got last; null before anything was given to open logs. */
   #installed: KeyEpochs | null = null
+  #giveToLogs: ((ring: KeyRing) => Promise<void>) | undefined
   #epoch = 0
   #problem: string | null = null
   #changing: Promise<unknown> = Promise.resolve()
-  #timer: NodeJS.Timeout | undefined
 
   /** @throws as KeyRing.fromFile. */
   constructor(ports: NodeKeysPorts) {
@@ -46,12 +45,17 @@ export class NodeKeys {
   }
 
   /** The ring that logs are opened with. @param epoch of the cluster when the node ran last; 0 for none. */
-  start(epoch = 0): KeyRing | undefined {
-    this.#timer = setInterval(() => {
-      if (this.#problem !== null) this.#changing = this.#load()
-    }, lookAgainMs).unref()
+  ringOf(epoch = 0): KeyRing | undefined {
     if (epoch > 0) this.#ring = this.#ring?.withActive(both(epoch))
     return this.#ring
+  }
+
+  /** @param giveToLogs is called with every later ring. */
+  start(tasks: TaskGroup, giveToLogs: (ring: KeyRing) => Promise<void>): void {
+    this.#giveToLogs = giveToLogs
+    tasks.every('read its key file', lookAgainMs, () => {
+      if (this.#problem !== null) this.#changing = this.#load()
+    })
   }
 
   /** `_control` names an epoch. */
@@ -89,7 +93,6 @@ export class NodeKeys {
   }
 
   async close(): Promise<void> {
-    clearInterval(this.#timer)
     await this.#changing
     for (const ring of this.#read) ring.dispose()
   }
@@ -119,7 +122,7 @@ export class NodeKeys {
 
   async #install(ring: KeyRing): Promise<void> {
     const epochs = await keyEpochsOf(ring)
-    await this.#ports.install(ring)
+    await this.#giveToLogs?.(ring)
     this.#ring = ring
     this.#installed = epochs
   }

@@ -17,10 +17,12 @@ import type { Replica } from '../../replica/replica.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerStatus } from '../../transport/peer/transport.js'
 import type { Machines } from '../control/keeper.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
+import type { TaskGroup } from '../common/task-group.js'
 
 /** What activations need from their node. */
 export interface ActivationPorts {
+  readonly tasks: TaskGroup
   readonly machines: Machines | undefined
   readonly replica: (partition: string) => Replica | undefined
   /** Its name in `machines`; undefined for a partition that the program has opened itself. */
@@ -48,7 +50,7 @@ export class Activations {
   readonly #tracked = new Set<Tracked>()
   /** By replica and kind; valid while the connection lasts. */
   readonly #offers = new Map<string, { readonly connects: number; readonly offer: Offer }>()
-  #timer: NodeJS.Timeout | undefined
+  #isLooking = false
 
   constructor(ports: ActivationPorts) {
     this.#ports = ports
@@ -57,7 +59,9 @@ export class Activations {
   opened(replica: Replica): void {
     if (typedMachineOf(replica) === undefined) return
     this.#tracked.add({ replica, settledAt: '', notBeforeMs: 0 })
-    this.#timer ??= setInterval(() => this.#look(), lookMs).unref()
+    if (!this.#isLooking)
+      this.#ports.tasks.every('activate machine versions', lookMs, () => this.#look())
+    this.#isLooking = true
   }
 
   peerHandlers(): PeerHandlers {
@@ -93,11 +97,6 @@ export class Activations {
       return false
     }
     return others.every((id, at) => answers[at] !== null || this.#peer(id)?.state !== 'connected')
-  }
-
-  close(): void {
-    clearInterval(this.#timer)
-    this.#tracked.clear()
   }
 
   #look(): void {

@@ -14,11 +14,13 @@ import type { Replica } from '../../replica/replica.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { PeerTransport } from '../../transport/peer/transport.js'
 import type { Machines } from '../control/keeper.js'
-import type { Forwarder } from '../forwarder.js'
-import type { Membership } from '../members/membership.js'
+import type { Forwarder } from '../serve/forwarder.js'
+import type { Authority } from '../control/authority.js'
+import type { Reconciler } from '../control/reconciler.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import { Activations } from './activations.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
+import type { TaskGroup } from '../common/task-group.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import type { PeerNetwork } from '../members/peer-network.js'
 
@@ -32,9 +34,11 @@ export interface ReplicateOptions extends CallOptions {
 
 /** What typed partitions need from their node. */
 export interface TypedPartitionPorts {
+  readonly tasks: TaskGroup
   readonly machines: Machines | undefined
   readonly host: PartitionHost
-  readonly membership: Membership
+  readonly authority: Authority
+  readonly reconciler: Pick<Reconciler, 'ready'>
   readonly operations: Pick<ClusterAdministration, 'createPartition'>
   readonly call: PeerNetwork['call']
   readonly transport: PeerTransport
@@ -56,13 +60,13 @@ export class TypedPartitions {
   readonly #closing = new AbortController()
 
   constructor(ports: TypedPartitionPorts) {
-    const { membership, transport, forwarder } = ports
+    const { authority, transport, forwarder } = ports
     this.#ports = ports
     setMaxListeners(0, this.#closing.signal)
     this.#activations = new Activations({
       ...ports,
       replica: (name) => this.#replica(name),
-      kindOf: (name) => membership.control?.partition(name)?.machine,
+      kindOf: (name) => authority.partition(name)?.machine,
       peers: () => transport.status(),
       accessTo: (name) => machineAccessOf(forwarder.client, name),
     })
@@ -98,7 +102,6 @@ export class TypedPartitions {
 
   close(): void {
     this.#closing.abort(new ClustorError('ERR_CLOSED', 'the node was closed'))
-    this.#activations.close()
   }
 
   #kindsOf(definition: unknown, wanted: string | undefined): readonly string[] {
@@ -112,9 +115,9 @@ export class TypedPartitions {
 
   /** @returns whether the partition accepts commands. */
   async #open(name: string, kinds: readonly string[], replicas?: number): Promise<boolean> {
-    const { membership, operations, forwarder } = this.#ports
-    await membership.ready()
-    const known = membership.control?.partition(name)?.machine
+    const { authority, reconciler, operations, forwarder } = this.#ports
+    await reconciler.ready()
+    const known = authority.partition(name)?.machine
     if (known === undefined) {
       const request = { partition: name, machine: kinds[0] ?? '' }
       await operations.createPartition({

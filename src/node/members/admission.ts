@@ -1,9 +1,7 @@
-import { randomInt } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import { asReplica } from '../../base/ids.js'
 import type { KnownMember } from '../../control-plane/known-member.js'
 import { readMember, readWord } from '../../control-plane/known-member.js'
 import type { WantedMembers } from '../../control-plane/membership-plan.js'
@@ -12,46 +10,30 @@ import type { MembershipChange, MembershipConfiguration } from '../../raft/membe
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterMembers } from './cluster-members.js'
 import { readWhereabouts } from './cluster-search.js'
-import type { MembershipSource, StewardSource } from './membership-source.js'
-import type { Belonging } from './node-file.js'
+import { tryCall } from './enter-cluster.js'
+import type { EntryPorts } from './enter-cluster.js'
+import type { StewardSource } from './membership-source.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
 
 /** What admission needs from its node. */
-export interface AdmissionPorts {
-  readonly members: ClusterMembers
+export interface AdmissionPorts extends EntryPorts {
   readonly partitions: () => Iterable<Partition>
   readonly isConnected: (replica: ReplicaId) => boolean
-  readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
-  /** Ends with the node. */
-  readonly signal: AbortSignal
-  readonly onProblem: (error: ClustorError) => void
 }
 
 const askAgainMs = 250
 
 /** How nodes come into a cluster without a control plane: they ask the leader of each partition, and their addresses travel with
  *  the change that adds them. */
-export class Admission implements MembershipSource, StewardSource {
+export class Admission implements StewardSource {
   readonly #ports: AdmissionPorts
   /** Who has asked to belong to a partition that this node leads. */
   readonly #admitted = new Map<string, Set<ReplicaId>>()
 
   constructor(ports: AdmissionPorts) {
     this.#ports = ports
-  }
-
-  /** Nobody gives ids out in a cluster without a control plane; by chance no two are equal. */
-  async enter(cluster: Belonging): Promise<Belonging> {
-    const { members } = this.#ports
-    const own = { ...members.own, replica: asReplica(randomInt(2 ** 20, 2 ** 32)) }
-    const others = cluster.members.filter(({ node }) => node !== own.node)
-    const introductions = others.map(({ listen }) =>
-      this.#request(listen, { call: 'introduce', member: own }),
-    )
-    await Promise.all(introductions)
-    return { ...cluster, replica: own.replica, members: [...cluster.members, own] }
   }
 
   /** Asks the leader of a partition to be taken in, until this node is a voter of it. Founders are voters from the beginning, unless
@@ -61,7 +43,7 @@ export class Admission implements MembershipSource, StewardSource {
     if (!members.mayEnter && !partition.status().abstains) return
     while (!signal.aborted && !members.hasControl && !isVoter(partition.status())) {
       const request = { call: 'admit', partition: partition.name, member: { ...members.own } }
-      await Promise.all(members.peers.map(({ address }) => this.#request(address, request)))
+      await Promise.all(members.peers.map(({ address }) => tryCall(this.#ports, address, request)))
       await pause(askAgainMs, undefined, { signal })
     }
   }
@@ -124,15 +106,6 @@ export class Admission implements MembershipSource, StewardSource {
         for (const member of known) if (!isKnown(member.replica)) await members.learn(member)
       }
       await pause(askAgainMs, undefined, { signal })
-    }
-  }
-
-  async #request(address: string, request: ControlMap): Promise<void> {
-    try {
-      await this.#ports.call(address, request)
-    } catch (error) {
-      const isPassing = error instanceof ClustorError && error.retryable
-      if (!isPassing && error instanceof ClustorError) this.#ports.onProblem(error)
     }
   }
 

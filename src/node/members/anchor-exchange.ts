@@ -4,30 +4,22 @@ import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import { readList } from '../../control-plane/known-member.js'
-import type { RecoveredEntries } from '../../raft/core-options.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
-import { holdsAnchor, readAnchorRow } from './anchors.js'
-import type { Anchor, AnchorRow, AnchorTable } from './anchors.js'
+import { readAnchorRow } from './anchors.js'
+import type { AnchorRow, AnchorTable } from './anchors.js'
 import type { ClusterMembers } from './cluster-members.js'
 import { holdsPartitions } from './node-file.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
+import type { TaskGroup } from '../common/task-group.js'
 
 /** What the exchange needs from its node. */
 export interface AnchorExchangePorts {
   readonly config: NodeConfig
   readonly members: ClusterMembers
-  /** Of the logs that are open here. */
-  readonly anchors: () => readonly AnchorRow[]
+  readonly anchorTable: AnchorTable
   readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
-  /** Ends with the node. */
-  readonly signal: AbortSignal
+  readonly tasks: TaskGroup
   readonly onProblem: (error: ClustorError) => void
-}
-
-/** A log as it was found on disk. */
-export interface FoundLog extends Pick<Anchor, 'incarnation' | 'epoch'> {
-  readonly partition: string
-  readonly entries: RecoveredEntries
 }
 
 /** A copy that is younger is not told from the newest log. */
@@ -42,23 +34,25 @@ const pageRows = 150
 export class AnchorExchange {
   readonly #ports: AnchorExchangePorts
   readonly #table: AnchorTable
-  readonly #timer: NodeJS.Timeout
   /** What each of the others has heard, row by row. */
   readonly #told = new Map<ReplicaId, ReadonlySet<string>>()
+  #own = (): readonly AnchorRow[] => []
   #saving: Promise<void> = Promise.resolve()
 
-  constructor(ports: AnchorExchangePorts, table: AnchorTable) {
+  constructor(ports: AnchorExchangePorts) {
     this.#ports = ports
-    this.#table = table
-    this.#timer = setInterval(() => {
-      this.#tell().catch(ports.onProblem)
-    }, tellMs)
-    this.#timer.unref()
+    this.#table = ports.anchorTable
+  }
+
+  /** @param own gives the anchors of the logs that are open here. */
+  start(own: () => readonly AnchorRow[]): void {
+    this.#own = own
+    this.#ports.tasks.every('exchange anchors', tellMs, () => this.#tell())
   }
 
   /** Resolves when all members have told what they know, or after anchorWaitMs: what only a dead node knows nobody can tell. */
   async ask(): Promise<void> {
-    const { config, members, signal } = this.#ports
+    const { config, members, tasks } = this.#ports
     if (!holdsPartitions(config.dataDir)) return
     const endMs = performance.now() + config.options.anchorWaitMs
     const silent = new Set(members.peers.map(({ address }) => address))
@@ -68,31 +62,8 @@ export class AnchorExchange {
       })
       await Promise.all(asked)
       if (silent.size === 0 || performance.now() >= endMs) return
-      await pause(askAgainMs, undefined, { signal })
+      await pause(askAgainMs, undefined, { signal: tasks.signal })
     }
-  }
-
-  /** @throws ERR_LOG_ROLLED_BACK when others know that the log held more. */
-  assertNewest({ partition, incarnation, epoch, entries }: FoundLog): void {
-    const { members, config } = this.#ports
-    const anchor = this.#table.get(members.self, partition)
-    // Another log, or another epoch, is a matter of the peer register.
-    const isSame = anchor?.incarnation === incarnation && anchor.epoch === epoch
-    if (!isSame || holdsAnchor(entries, anchor)) return
-    const { index, term } = anchor
-    // If the directory's own file knows better too, only this partition was put back.
-    const own = this.#table.found(members.self, partition)
-    const isWholeDirectory = own === undefined || holdsAnchor(entries, own)
-    const message = `partition ${partition} of ${config.nodeId} once held entry ${index} of term ${term}, and its log ends with ${entries.lastIndex}: the data directory was restored from an older copy, and the replica's later votes and acknowledgements are lost`
-    throw new ClustorError('ERR_LOG_ROLLED_BACK', message, {
-      fields: {
-        replica: members.self,
-        partition,
-        index,
-        lastIndex: entries.lastIndex,
-        isWholeDirectory,
-      },
-    })
   }
 
   peerHandlers(): PeerHandlers {
@@ -108,7 +79,6 @@ export class AnchorExchange {
 
   /** Tells the others where the logs end, which are closed by now. */
   async close(): Promise<void> {
-    clearInterval(this.#timer)
     await this.#tell(farewellTimeoutMs)
     await this.#saving
   }
@@ -129,9 +99,9 @@ export class AnchorExchange {
   }
 
   async #tell(timeoutMs?: number): Promise<void> {
-    const { config, members, anchors, call } = this.#ports
+    const { config, members, call } = this.#ports
     // Entries that were answered before their sync may be missing after a crash of the honest log.
-    const rows = config.options.answerBeforeSync ? [] : anchors().filter(({ index }) => index > 0)
+    const rows = config.options.answerBeforeSync ? [] : this.#own().filter(({ index }) => index > 0)
     if (members.peers.length === 0) return
     this.#table.learn(rows)
     const byText = new Map(rows.map((row) => [JSON.stringify(row), row]))

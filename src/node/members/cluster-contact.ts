@@ -10,11 +10,11 @@ import type { ClusterSearchPorts } from './cluster-search.js'
 import { FormerCluster } from './former-cluster.js'
 import { PeerDiscovery } from './peer-discovery.js'
 import type { PeerDiscoveryPorts } from './peer-discovery.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
 
 /** What the contact needs from its node. */
 export interface ClusterContactPorts
-  extends Omit<ClusterSearchPorts, 'former'>, PeerDiscoveryPorts {
+  extends Omit<ClusterSearchPorts, 'former'>, Omit<PeerDiscoveryPorts, 'call'> {
   /** Stops the node's partitions until it is restarted. */
   readonly halt: (reason: ClustorError) => void
 }
@@ -108,8 +108,7 @@ export class ClusterContact {
     const peers = [...(config.join ?? []), ...members.peers.map(({ address }) => address)]
     // A full disk must not keep the node from starting; the next write of `node.json` repeats this one.
     await members.advertiseTo(peers).catch(() => undefined)
-    // It ends with the node.
-    this.#discovery.run().catch(() => undefined)
+    this.#discovery.start()
   }
 
   async #contest(reason: ClustorError): Promise<void> {

@@ -5,24 +5,17 @@ import type { NodeConfig } from '../../config/node-config.js'
 import { readList, readWord, readWords } from '../../control-plane/known-member.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { clusterIdOf } from './cluster-id.js'
-import type { ClusterMembers } from './cluster-members.js'
+import { enterCluster } from './enter-cluster.js'
+import type { EntryPorts } from './enter-cluster.js'
 import type { FormerCluster } from './former-cluster.js'
 import type { Whereabouts } from './founding.js'
 import { readBelonging } from './node-file.js'
-import type { Belonging } from './node-file.js'
 import { whereToBelong } from './where-to-belong.js'
 
 /** What a search needs from its node. */
-export interface ClusterSearchPorts {
+export interface ClusterSearchPorts extends EntryPorts {
   readonly config: NodeConfig
-  readonly members: ClusterMembers
-  readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   readonly former: Pick<FormerCluster, 'listen'>
-  /** Gets this node into a cluster that exists. */
-  readonly enter: (cluster: Belonging, found: readonly string[]) => Promise<Belonging>
-  /** Ends with the node. */
-  readonly signal: AbortSignal
-  readonly onProblem: (error: ClustorError) => void
 }
 
 /** How a node with an empty directory finds its cluster (docs/guide/members.md). */
@@ -33,8 +26,8 @@ export class ClusterSearch {
 
   /** Whether the configuration lets this node found a cluster without asking anybody. */
   readonly foundsAlone: boolean
-  /** The former cluster has dialled: this node founds none. */
   readonly #rounds = new EventEmitter().setMaxListeners(0)
+  /** The former cluster has dialled: this node founds none. */
   readonly #claimed = new AbortController()
 
   constructor(ports: ClusterSearchPorts) {
@@ -49,7 +42,7 @@ export class ClusterSearch {
   /** Resolves when the node knows where it belongs, and that is on its disk.
    *  @throws (rejects) when the node closes. */
   async run(): Promise<void> {
-    const { members, config, signal, enter, onProblem } = this.#ports
+    const { members, config, signal, onProblem } = this.#ports
     if (members.belonging !== null) return
     const { hasControl } = this.whereabouts()
     const isClaimed = this.foundsAlone && (await this.#isClaimed())
@@ -71,7 +64,7 @@ export class ClusterSearch {
     const { kind, belonging } = step
     const getsId = kind === 'found' && (!hasControl || belonging.gates.includes('cluster-id'))
     const known = getsId ? { ...belonging, clusterId: clusterIdOf(belonging.members) } : belonging
-    await members.belongTo(kind === 'join' ? await enter(known, found) : known)
+    await members.belongTo(kind === 'join' ? await enterCluster(this.#ports, known, found) : known)
   }
 
   /** Resolves when a node that could have founded a cluster alone has found that it belongs to one. */

@@ -1,7 +1,5 @@
 /** Finds members and addresses without `_control`, whose leader a node may be unable to reach until it knows them
  *  (docs/reference/peer-protocol.md, "Finding peers"). Being a peer gives no vote: only a partition's configuration does. */
-import { setTimeout as pause } from 'node:timers/promises'
-
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
@@ -9,6 +7,7 @@ import { readCount, readList, readRecord, readReplica } from '../../control-plan
 import type { KnownMember } from '../../control-plane/known-member.js'
 import { readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { TaskGroup } from '../common/task-group.js'
 import type { ClusterMembers } from './cluster-members.js'
 import { readWhereabouts } from './cluster-search.js'
 import { areOtherClusters } from './cluster-id.js'
@@ -25,9 +24,8 @@ export interface PeerDiscoveryPorts {
   readonly isConnected: (replica: ReplicaId) => boolean
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   /** The cluster has no record of this node's joining. */
-  readonly onForgotten: (reason: ClustorError) => void
-  /** Ends with the node. */
-  readonly signal: AbortSignal
+  readonly leaveCluster: (reason: ClustorError) => void
+  readonly tasks: TaskGroup
   readonly onProblem: (error: ClustorError) => void
 }
 
@@ -83,11 +81,11 @@ export class PeerDiscovery {
     return { version: members.version, nextReplica: nextReplica(), addresses: [...own, ...others] }
   }
 
-  /** Runs until the node closes. @throws (rejects) then. */
-  async run(): Promise<never> {
-    const { members, isConnected, signal } = this.#ports
-    for (let pauseMs = lookMs, dueMs = 0; ;) {
-      await pause(lookMs, undefined, { signal, ref: false })
+  /** Looks for missing members from now on, less often the longer they stay away. */
+  start(): void {
+    const { members, isConnected, tasks } = this.#ports
+    let [pauseMs, dueMs] = [lookMs, 0]
+    tasks.every('find the other members', lookMs, async () => {
       const isComplete = members.peers.every(({ replica }) => isConnected(replica))
       if (isComplete && this.#strangers.size === 0) [pauseMs, dueMs] = [lookMs, 0]
       else if (performance.now() >= dueMs) {
@@ -95,7 +93,7 @@ export class PeerDiscovery {
         pauseMs = Math.min(pauseMsMax, pauseMs * 2)
         dueMs = performance.now() + pauseMs
       }
-    }
+    })
   }
 
   async #round(): Promise<void> {
@@ -138,7 +136,7 @@ export class PeerDiscovery {
   }
 
   #compare({ members: listed }: Belonging, answer: ControlMap): void {
-    const { members, onForgotten } = this.#ports
+    const { members, leaveCluster } = this.#ports
     const version = readCount(answer['version'] ?? 0, 'version')
     if (version <= members.version) return
     const { own } = members
@@ -150,7 +148,7 @@ export class PeerDiscovery {
     }
     // A node that was removed has an id that was given out and that nobody else has. One that is joining may be ahead of the peer.
     const isUnissued = own.replica >= Number(answer['nextReplica'] ?? Infinity)
-    if (members.version > 0 && (holder !== undefined || isUnissued)) onForgotten(forgotten(own))
+    if (members.version > 0 && (holder !== undefined || isUnissued)) leaveCluster(forgotten(own))
     else if (members.version > 0 && own.replica < Number(answer['nextReplica'] ?? 0))
       this.#removedInVersion = version
   }

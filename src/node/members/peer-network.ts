@@ -1,14 +1,22 @@
+import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { systemTimers } from '../../os/timers.js'
 import type { Credentials } from '../../security/credentials.js'
 import { callPeer } from '../../transport/peer/peer-call.js'
 import type { TcpPeerTransport } from '../../transport/peer/peer-transport.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { PeerCalls } from '../common/peer-calls.js'
 import type { ClusterMembers } from './cluster-members.js'
 
 /** The way to the other nodes. */
 export interface PeerNetwork {
   readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
+  /** Calls a connected peer, or this node itself. */
+  readonly callReplica: (
+    id: ReplicaId,
+    request: ControlMap,
+    timeoutMs: number,
+  ) => Promise<ControlMap>
   readonly isConnected: (replica: ReplicaId) => boolean
 }
 
@@ -21,17 +29,19 @@ export function connectPeers(
     members,
     transport,
     credentials,
+    calls,
   }: {
     readonly members: ClusterMembers
     readonly transport: TcpPeerTransport
     readonly credentials: Credentials | undefined
+    readonly calls: PeerCalls
   },
 ): PeerNetwork {
   members.onChange(() => {
     if (transport.replica !== members.self) transport.identify(members.self)
     transport.setPeers(members.peers)
   })
-  return {
+  const network: PeerNetwork = {
     call: (address, request, timeoutMs = callTimeoutMs) => {
       const { clusterId } = members
       const options = {
@@ -42,7 +52,14 @@ export function connectPeers(
       }
       return callPeer(address, clusterId === null ? request : { ...request, clusterId }, options)
     },
+    callReplica: async (id, request, timeoutMs) => {
+      if (id === members.self) return calls.answer(request)
+      const peer = members.peers.find(({ replica }) => replica === id)
+      if (peer && network.isConnected(id)) return network.call(peer.address, request, timeoutMs)
+      throw new ClustorError('ERR_UNAVAILABLE', `${peer?.node ?? `replica ${id}`} is unreachable`)
+    },
     isConnected: (replica) =>
       transport.status().some((peer) => peer.replica === replica && peer.state === 'connected'),
   }
+  return network
 }

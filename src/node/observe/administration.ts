@@ -13,7 +13,6 @@ import type { TimeCount } from '../../native/log-stats.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import type { FeedViews } from '../../control-plane/feeds.js'
 import type { Partition } from '../../replica/replica.js'
-import type { Logger } from '../../telemetry/logger.js'
 import type { Samples } from '../../telemetry/metrics.js'
 import { Explanations } from '../../telemetry/explanations.js'
 import type { Reason } from '../../telemetry/explanations.js'
@@ -31,22 +30,23 @@ import { certificateFactsOf } from './certificate-facts.js'
 import { ClusterWatch } from './cluster-watch.js'
 import type { ClusterWatchPorts } from './cluster-watch.js'
 import { diagnose } from './diagnostics.js'
-import { DiskSpace } from './disk-space.js'
+import { DiskSpace } from '../common/disk-space.js'
 import { EventLoopLag } from './event-loop-lag.js'
 import { factsOf } from './facts.js'
-import type { NodeRepairs } from '../serve/operate-repairs.js'
+import type { Finding } from '../replicas/findings.js'
+import type { NodeRepairs } from '../replicas/repairs.js'
 import { replicaOperations } from '../partitions/client-service.js'
 import { BusiestPartitions, nodeSamples } from './node-metrics.js'
 import { findUnsafeMounts } from './mounts.js'
 import { partitionMoves } from './partition-moves.js'
 import { PeerChecks } from './peer-checks.js'
 import { partitionWork } from './partition-work.js'
-import { plainPeers, plainStatus } from '../node-status.js'
-import type { NodeStatus } from '../node-status.js'
+import { plainPeers, plainStatus } from '../../replica/node-status.js'
+import type { NodeStatus } from '../../replica/node-status.js'
 import { checkHealth } from './readiness.js'
 import { RecentSyncs } from './recent-syncs.js'
 import { ReplacedReplicas } from './replaced-replicas.js'
-import { WriteTelemetry } from './write-telemetry.js'
+import type { WriteTelemetry } from './write-telemetry.js'
 
 /** What the node shows of itself. */
 export interface NodeView extends Pick<
@@ -62,7 +62,7 @@ export interface NodeView extends Pick<
   /** Whether it listens beyond this machine without certificates. */
   readonly isInsecure: boolean
   readonly options: Options
-  readonly logger: Logger | undefined
+  readonly writes: WriteTelemetry
   status(): NodeStatus
   standing(): StandingFacts
   /** See CatchUp.settle. */
@@ -79,6 +79,8 @@ export interface NodeView extends Pick<
   opening(): readonly string[]
   /** Partitions whose data come back from the others. */
   repairs(): NodeRepairs
+  /** What was found in a replica that is waiting for its new copy, or being refilled. */
+  findingOf(partition: string): Finding | null | undefined
   /** How long the syncs of each open log took. */
   syncTimes(): Iterable<readonly TimeCount[]>
 }
@@ -95,7 +97,6 @@ export class Administration {
   readonly why = new Explanations()
   readonly operations = new RunningWork()
   readonly pages = new ConsolePages()
-  readonly writes: WriteTelemetry
   readonly watch: ClusterWatch
   readonly #view: NodeView
   readonly #busiest: BusiestPartitions
@@ -113,25 +114,19 @@ export class Administration {
 
   constructor(view: NodeView) {
     this.#view = view
-    const { node, options, logger } = view
+    const { node, options } = view
     const nameOf = (replica: ReplicaId): string | null =>
       view.members.addressOf(replica)?.node ?? null
     this.#disk = new DiskSpace(...view.directories)
     this.#unsafeMounts = findUnsafeMounts(view.directories)
     this.#busiest = new BusiestPartitions(options.metricsPartitionsMax)
-    this.writes = new WriteTelemetry({
-      node,
-      slowMs: options.slowMs,
-      logger,
-      nameOf,
-    })
     this.watch = new ClusterWatch({
       cluster: view.cluster,
       node,
       disk: this.#disk,
       knownGates: view.members.knownGates,
       partitions: () => this.#status().partitions,
-      recentOf: (partition) => this.writes.recentOf(partition),
+      recentOf: (partition) => this.#view.writes.recentOf(partition),
       reasons: () => this.why.reasons(),
       work: () => this.operations.list(),
       wanted: () => view.wanted(),
@@ -273,8 +268,8 @@ export class Administration {
       ...standing,
       readGate: this.#view.options.readGate,
       unsafeMounts: this.#unsafeMounts,
-      slowWrites: this.writes.slowWrites(slowWritesMs),
-      refusedWrites: this.writes.refusedWrites(slowWritesMs),
+      slowWrites: this.#view.writes.slowWrites(slowWritesMs),
+      refusedWrites: this.#view.writes.refusedWrites(slowWritesMs),
       controlAgeMs: this.#controlAgeMs(),
       riskyOptions: riskyOptions.filter((name) => this.#view.options[name]),
       eventLoopLagMs: this.#eventLoop.lagMs,
@@ -308,7 +303,7 @@ export class Administration {
       syncTimes: this.#view.syncTimes(),
       shown: this.#busiest.of(status.partitions),
     })
-    return { ...gauges, ...this.writes.samples() }
+    return { ...gauges, ...this.#view.writes.samples() }
   }
 
   #subject(registry: MetricsRegistry): AdminSubject {

@@ -1,17 +1,19 @@
 /** Whether the replicas with which a node has started have caught up, so that the next node may be stopped (docs/management.md, "Readiness"). */
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 
-import type { WantedMembers } from '../../control-plane/membership-plan.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Partition } from '../../replica/replica.js'
 import type { CatchUpFacts } from '../../telemetry/facts.js'
+import type { Reconciler } from '../control/reconciler.js'
+import type { ClusterMembers } from '../members/cluster-members.js'
+import type { PartitionEvents } from '../partitions/host-ports.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 
 export interface CatchUpPorts {
   readonly host: Pick<PartitionHost, 'get' | 'opening' | 'repairs'>
-  readonly hasControl: () => boolean
-  /** Null without a control plane. */
-  readonly wanted: (status: PartitionStatus) => WantedMembers | null
+  readonly members: Pick<ClusterMembers, 'hasControl'>
+  readonly events: PartitionEvents
+  readonly reconciler: Pick<Reconciler, 'expected'>
 }
 
 interface Progress {
@@ -36,12 +38,14 @@ export class CatchUp {
 
   constructor(ports: CatchUpPorts) {
     this.#ports = ports
+    ports.events.on('opened', (replica) => this.#opened(replica))
+    ports.events.on('started', () => this.#started())
+    ports.events.on('closed', (name) => this.#waiting.delete(name))
   }
 
-  /** To be called for each replica that opens. */
-  opened(replica: Partition): void {
+  #opened(replica: Partition): void {
     // Without a control plane, a program opens its partitions whenever it likes.
-    const isAtStart = this.#isStarting || !this.#ports.hasControl()
+    const isAtStart = this.#isStarting || !this.#ports.members.hasControl
     if (!isAtStart && !this.#waiting.has(replica.name)) return
     const { lastIndex, abstains } = replica.status()
     const progress = { isEmptied: lastIndex === 0 || abstains, hasEntries: false }
@@ -50,8 +54,7 @@ export class CatchUp {
     this.#follow(replica, progress).catch(() => undefined)
   }
 
-  /** The node has opened its partitions, except those that wait for a repair. */
-  started(): void {
+  #started(): void {
     for (const name of this.#ports.host.opening()) {
       this.#waiting.set(name, { isEmptied: true, hasEntries: false })
     }
@@ -66,15 +69,11 @@ export class CatchUp {
     await nextTurn()
   }
 
-  forget(name: string): void {
-    this.#waiting.delete(name)
-  }
-
   /** The replicas that keep the node from being ready. */
   facts(): CatchUpFacts[] {
     const { host } = this.#ports
     if (this.#waiting.size === 0) return []
-    const repaired = new Set(host.repairs.list().map(({ partition }) => partition))
+    const repaired = new Set(host.repairs().map(({ partition }) => partition))
     return [...this.#waiting].flatMap(([partition, progress]) => {
       const status = host.get(partition)?.status()
       if (status === undefined) {
@@ -99,7 +98,7 @@ export class CatchUp {
         progress.read = undefined
         // Each attempt aims at a newer index, which a replica far behind a busy leader needs longer to reach.
         timeoutMs = Math.min(2 * timeoutMs, timeoutMsMax)
-      } else if (this.#lagOf(status, progress) === null) this.forget(replica.name)
+      } else if (this.#lagOf(status, progress) === null) this.#waiting.delete(replica.name)
       else await replica.nextChange()
     }
   }
@@ -107,7 +106,7 @@ export class CatchUp {
   /** What a replica lacks; null when it has caught up. */
   #lagOf(status: PartitionStatus, { isEmptied, hasEntries }: Progress): string | null {
     const { replica, configuration, snapshots, abstains } = status
-    const wanted = this.#ports.wanted(status)
+    const wanted = this.#ports.reconciler.expected(status)
     const isWanted = (id: typeof replica): boolean =>
       wanted === null || wanted.voters.includes(id) || wanted.learners.includes(id)
     if (!isWanted(replica)) return null

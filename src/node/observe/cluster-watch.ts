@@ -15,8 +15,8 @@ import type { Report } from './node-report.js'
 import { ReportExchange } from './report-exchange.js'
 import type { ReportPorts, ReportingPeer } from './report-exchange.js'
 import { StageHistory } from './stage-history.js'
-import { freeShareOf } from './disk-space.js'
-import type { DiskSpace } from './disk-space.js'
+import { freeShareOf } from '../common/disk-space.js'
+import type { DiskSpace } from '../common/disk-space.js'
 
 /** What the watch of a cluster needs from the node that it runs in. */
 export interface ClusterWatchPorts extends ReportPorts {

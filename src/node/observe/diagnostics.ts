@@ -5,8 +5,8 @@ import type { Reason } from '../../telemetry/explanations.js'
 import type { HealthReport } from '../../telemetry/health.js'
 import { packageVersion } from '../../telemetry/package-version.js'
 import type { MetricsRegistry } from '../../telemetry/registry.js'
-import type { NodeStatus } from '../node-status.js'
-import { plainNodeStatus } from '../node-status.js'
+import type { NodeStatus } from '../../replica/node-status.js'
+import { plainNodeStatus } from '../../replica/node-status.js'
 
 /** What a node knows of itself. */
 export interface DiagnosticPorts {

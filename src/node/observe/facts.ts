@@ -1,6 +1,6 @@
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Facts, LagFacts, LostQuorumFacts, PartitionFacts } from '../../telemetry/facts.js'
-import type { NodeStatus } from '../node-status.js'
+import type { NodeStatus } from '../../replica/node-status.js'
 
 /** Entries that a replica may lack before it is worth a word: less than a second of a busy partition. */
 const behindEntriesMin = 10_000

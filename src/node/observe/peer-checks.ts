@@ -1,14 +1,15 @@
 /** Asks the other nodes for their clocks and for their replicas of leaderless partitions, when somebody asks why.
  *
- *  On the datagram channel `_checks`, as JSON: the question `{ id, partitions }`, and the answer `{ id, nowMs, damaged, intact }`. */
+ *  On the datagram channel `_checks`, as JSON: the question `{ id, partitions }`, and the answer `{ id, nowMs, damaged, intact, closed }`. */
 import path from 'node:path'
 
 import type { ReplicaId } from '../../base/ids.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Facts, IntactCopyFacts } from '../../telemetry/facts.js'
 import type { NodeChannel } from '../../transport/peer/datagrams.js'
+import type { Finding } from '../replicas/findings.js'
 import { clockSkewOf, majorityDamageOf } from './peer-findings.js'
-import type { LeaderlessReplica, LogEnd, PeerState } from './peer-findings.js'
+import type { CopyEnd, LeaderlessReplica, PeerState } from './peer-findings.js'
 import type { ReportPorts } from './report-exchange.js'
 
 export interface PeerCheckPorts extends Pick<ReportPorts, 'channel' | 'mayUse'> {
@@ -19,7 +20,8 @@ export interface PeerCheckPorts extends Pick<ReportPorts, 'channel' | 'mayUse'> 
     addressOf(replica: ReplicaId): { readonly node: string } | null | undefined
   }
   partition(name: string): { status(): PartitionStatus } | undefined
-  repairs(): { list(): readonly { readonly partition: string; readonly state: string }[] }
+  /** Undefined unless the replica is being repaired; null if the cause is not known. */
+  findingOf(partition: string): Finding | null | undefined
 }
 
 type PeerFacts = Pick<Facts, 'clockSkew' | 'intactCopies'>
@@ -29,7 +31,7 @@ interface Question {
   readonly partitions: readonly string[]
 }
 
-interface Answer extends Pick<PeerState, 'damaged' | 'intact'> {
+interface Answer extends Pick<PeerState, 'damaged' | 'intact' | 'closed'> {
   readonly id: number
   readonly nowMs: number
 }
@@ -113,20 +115,24 @@ export class PeerChecks {
         resolve(state)
       }
       const deadline = setTimeout(end, patienceMs, null)
-      this.#waiting.set(id, ({ nowMs, damaged, intact }) => {
+      this.#waiting.set(id, ({ nowMs, damaged, intact, closed }) => {
         const errorMs = (performance.now() - sentMs) / 2
-        end({ node, aheadMs: nowMs + errorMs - Date.now(), errorMs, damaged, intact })
+        end({ node, aheadMs: nowMs + errorMs - Date.now(), errorMs, damaged, intact, closed })
       })
     })
   }
 
   #answerTo({ id, partitions }: Question): Answer {
-    const repairs = this.#ports.repairs().list()
-    const damaged = partitions.filter((name) =>
-      repairs.some(({ partition, state }) => partition === name && state !== 'done'),
+    const findings = partitions.map((name) => [name, this.#ports.findingOf(name)] as const)
+    // A replica that has left its epoch proves that the asking one is outdated, not that it is the best.
+    const damaged = findings.flatMap(([name, found]) =>
+      found === undefined || found?.log === 'abandoned' ? [] : name,
+    )
+    const closed = findings.flatMap(([partition, found]) =>
+      found?.end === undefined ? [] : { partition, ...found.end },
     )
     const intact = partitions.flatMap((name) => this.#intact(name) ?? []).map(endOf)
-    return { id, nowMs: Date.now(), damaged, intact }
+    return { id, nowMs: Date.now(), damaged, intact, closed }
   }
 
   #send(node: string, message: Question | Answer): boolean {
@@ -134,8 +140,9 @@ export class PeerChecks {
   }
 }
 
-const endOf = ({ partition, commitIndex, lastIndex }: PartitionStatus): LogEnd => ({
+const endOf = ({ partition, commitIndex, lastIndex, lastTerm }: PartitionStatus): CopyEnd => ({
   partition,
   commitIndex,
   lastIndex,
+  lastTerm,
 })

@@ -1,11 +1,9 @@
 /** What follows from comparing a node with the others. Pure. */
 import type { ClockSkewFacts, IntactCopyFacts } from '../../telemetry/facts.js'
+import type { LogEnd } from '../replicas/findings.js'
 
-/** The end of an intact log. */
-export interface LogEnd {
+export interface CopyEnd extends LogEnd {
   readonly partition: string
-  readonly commitIndex: number
-  readonly lastIndex: number
 }
 
 /** What another node has answered. */
@@ -16,7 +14,9 @@ export interface PeerState {
   readonly errorMs: number
   /** Of the partitions that were asked for: those whose replica is corrupt there, and the others that it holds. */
   readonly damaged: readonly string[]
-  readonly intact: readonly LogEnd[]
+  readonly intact: readonly CopyEnd[]
+  /** Logs that await their replacement but can be read. Absent from an older version. */
+  readonly closed?: readonly CopyEnd[] | undefined
 }
 
 /** Synchronized clocks differ by milliseconds, and backups are uploaded seconds apart. */
@@ -34,13 +34,13 @@ export function clockSkewOf(peers: readonly PeerState[]): ClockSkewFacts | null 
 }
 
 /** An intact replica on this node whose partition has no leader. */
-export interface LeaderlessReplica extends LogEnd {
+export interface LeaderlessReplica extends CopyEnd {
   readonly node: string
   /** The names of the nodes that vote. */
   readonly voters: readonly string[]
 }
 
-/** Null unless corrupt replicas leave the partition without a majority, and this node has its most advanced intact copy. */
+/** Null unless corrupt replicas leave the partition without a majority, and no known copy is more advanced than this node's. */
 export function majorityDamageOf(
   own: LeaderlessReplica,
   peers: readonly PeerState[],
@@ -53,12 +53,14 @@ export function majorityDamageOf(
   const copies = peers.flatMap(({ node, intact }) =>
     intact.filter((end) => end.partition === partition).map((end) => ({ ...end, node })),
   )
+  const closed = peers
+    .flatMap((peer) => peer.closed ?? [])
+    .filter((end) => end.partition === partition)
   // The name breaks a tie, so that only one node is recommended.
-  const [best] = [own, ...copies].sort(
-    (a, b) =>
-      b.commitIndex - a.commitIndex || b.lastIndex - a.lastIndex || (a.node < b.node ? -1 : 1),
-  )
-  if (best !== own) return null
+  const isBest =
+    closed.every((end) => lead(end, own) <= 0) &&
+    copies.every((end) => (lead(end, own) || (end.node < own.node ? 1 : -1)) < 0)
+  if (!isBest) return null
   const heard = [own.node, ...peers.map(({ node }) => node)]
   return {
     damaged: damaged.sort(),
@@ -66,3 +68,8 @@ export function majorityDamageOf(
     unheard: voters.filter((node) => !heard.includes(node)),
   }
 }
+
+/** Positive if the first log is the more advanced one, in the order of `clustor recover compare`. */
+const lead = (a: LogEnd, b: LogEnd): number =>
+  (a.lastTerm === undefined || b.lastTerm === undefined ? 0 : a.lastTerm - b.lastTerm) ||
+  a.lastIndex - b.lastIndex

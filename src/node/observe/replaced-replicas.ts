@@ -4,7 +4,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { singleFlight } from '../../base/single-flight.js'
 import { diskFiles } from '../../snapshot/files.js'
 import type { ReplacedFacts } from '../../telemetry/facts.js'
-import type { LogRepair } from '../recovery/log-repairs.js'
+import { listAside } from '../replicas/copies.js'
+import type { LogRepair } from '../replicas/repairs.js'
 
 /** Well below the second after which a node that does not report counts as silent. */
 const waitMsMax = 250
@@ -27,13 +28,12 @@ export class ReplacedReplicas {
   }
 
   readonly #look = singleFlight(async (): Promise<void> => {
-    const names = (await diskFiles.list(this.#dataDir)).filter((name) => /^damaged-\d+$/.test(name))
-    this.#found = (await Promise.all(names.map((name) => this.#replicasIn(name)))).flat()
+    const found = (await listAside(this.#dataDir)).map((aside) => this.#replicasIn(aside))
+    this.#found = (await Promise.all(found)).flat()
   })
 
-  async #replicasIn(name: string): Promise<ReplacedFacts[]> {
-    const aside = path.join(this.#dataDir, name)
-    const atMs = Number(name.slice('damaged-'.length))
+  async #replicasIn(aside: string): Promise<ReplacedFacts[]> {
+    const atMs = Number(path.basename(aside).split('-')[1])
     const corrupt = this.#repairs().filter(
       (each) => each.isCorrupt === true && each.sinceMs <= atMs,
     )

@@ -1,30 +1,28 @@
 import { feedsOf, judgeBarrier } from '../../control-plane/apply-feeds.js'
 import type { StandingFacts } from '../../telemetry/facts.js'
-import type { ControlPlane } from '../control/control-plane.js'
+import type { Authority } from '../control/authority.js'
+import type { Membership } from '../control/membership.js'
+import type { Reconciler } from '../control/reconciler.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
-import type { Membership } from '../members/membership.js'
 
 /** How this node stands in its cluster. */
 export function standingOf(
-  { control, progress, contact }: Membership,
-  members: ClusterMembers,
+  { halted, contact }: Membership,
+  authority: Authority,
+  { control, startWaitsFor }: Reconciler,
+  { self, knownGates, version, awaitsAdoption }: ClusterMembers,
 ): Omit<StandingFacts, 'keyProblem'> {
-  const { self, knownGates, version, awaitsAdoption } = members
+  const { state } = authority
   return {
-    ...progress,
-    state: control?.state.nodes.find(({ replica }) => replica === self)?.state ?? 'active',
+    halted: halted?.message ?? null,
+    startWaitsFor,
+    state: state.nodes.find(({ replica }) => replica === self)?.state ?? 'active',
     isRemoved: contact.isRemoved,
-    closedGates:
-      version === 0 ? [] : knownGates.filter((gate) => control?.gates.includes(gate) === false),
+    closedGates: version === 0 ? [] : knownGates.filter((gate) => !authority.mayUse(gate)),
     awaitsAdoption,
-    barriers: barriersOf(control),
+    barriers: feedsOf(state)
+      .barriers.map((barrier) => judgeBarrier(state, barrier, Date.now()))
+      .filter((barrier) => barrier.state === 'Pending' || barrier.state === 'Expired'),
     proofs: control?.proofs.facts() ?? [],
   }
 }
-
-const barriersOf = (control: ControlPlane | null): StandingFacts['barriers'] =>
-  control === null
-    ? []
-    : feedsOf(control.state)
-        .barriers.map((barrier) => judgeBarrier(control.state, barrier, Date.now()))
-        .filter(({ state }) => state === 'Pending' || state === 'Expired')

@@ -1,7 +1,7 @@
 /** Connects the log and state machine of a partition to the rest of the node. */
 import { randomBytes } from 'node:crypto'
 
-import type { StateMachine, StateRoom } from '../../apply/state-machine.js'
+import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex, ReplicaId } from '../../base/ids.js'
 import { SeededRandom } from '../../base/random.js'
@@ -15,19 +15,20 @@ import { formatIdentity, sessionOwnerOf } from '../../security/identity.js'
 import { PartitionBackup } from '../../snapshot/backup/partition-backup.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import type { PeerRegister } from '../members/peer-register.js'
-import { retainOptions } from '../option-groups.js'
-import type { Retain } from '../option-groups.js'
+import { retainOptions } from '../common/option-groups.js'
+import type { Retain } from '../common/option-groups.js'
 import type { PartitionHostPorts } from './host-ports.js'
-import { isInternal, partitionSettings } from './partition-settings.js'
-import type { PartitionStorage } from './partition-storage.js'
+import { isInternal, partitionSettings } from '../common/partition-settings.js'
+import type { PartitionStorage } from '../replicas/partition-storage.js'
+import type { StateBudget } from './state-budget.js'
 
-export interface PartitionIdentity {
+interface PartitionIdentity {
   readonly name: string
   readonly created: number
   readonly founders: readonly ReplicaId[]
 }
 
-export interface PartitionParts<Machine extends StateMachine> {
+interface PartitionParts<Machine extends StateMachine> {
   readonly retain: Retain | undefined
   readonly stored: PartitionStorage & {
     readonly restored: RestoredSnapshot | undefined
@@ -35,22 +36,22 @@ export interface PartitionParts<Machine extends StateMachine> {
   }
   readonly register: PeerRegister
   readonly machine: Machine
+  readonly onStopped: (error: ClustorError) => void
 }
 
 /** What the replicas of a node share. */
 export interface ReplicaHost {
   readonly ports: PartitionHostPorts
-  readonly stateRoom: StateRoom
+  readonly stateBudget: StateBudget
   readonly disk: ReplicaDisk
   readonly ticks: TickDriver
   readonly keys: () => KeyRing | undefined
-  readonly onStopped: (error: ClustorError) => void
 }
 
 /** Makes the replica, which takes part in its partition from then on. */
 export function createReplica<Machine extends StateMachine>(
   { name, created, founders }: PartitionIdentity,
-  { stored, register, machine, retain }: PartitionParts<Machine>,
+  { stored, register, machine, retain, onStopped }: PartitionParts<Machine>,
   host: ReplicaHost,
 ): Replica<Machine> {
   const { config, members, transport, events, observerOf } = host.ports
@@ -63,7 +64,7 @@ export function createReplica<Machine extends StateMachine>(
   if (start !== undefined) membershipRestored(start.configuration, start.index)
   return new Replica({
     name,
-    stateRoom: host.stateRoom,
+    stateRoom: host.stateBudget,
     id: members.self,
     voters: founders,
     history: () => ({ clusterId: members.clusterId, created, epoch: register.epoch }),
@@ -104,7 +105,7 @@ export function createReplica<Machine extends StateMachine>(
       register.noteMembership(configuration, index)
       events.emit('membershipApplied', change)
     },
-    onStopped: host.onStopped,
+    onStopped,
   })
 }
 

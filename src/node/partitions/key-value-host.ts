@@ -29,12 +29,8 @@ export function attachKeyValue(
 }
 
 /** An earlier release would skip a transaction that the others apply. Without a control plane each peer must have announced the gate. */
-function gateRefusal({
-  hasControl,
-  mayUse,
-  peersWithout,
-}: PartitionHostPorts): ClustorError | null {
-  if (hasControl()) {
+function gateRefusal({ members, mayUse, peersWithout }: PartitionHostPorts): ClustorError | null {
+  if (members.hasControl) {
     if (mayUse('transactions')) return null
     return new ClustorError('ERR_GATE_CLOSED', gateClosedText('transactions'))
   }

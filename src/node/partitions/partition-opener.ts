@@ -7,11 +7,13 @@ import { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { Partition } from '../../replica/replica.js'
 import { asClustorError } from '../../transport/wire/control-codec.js'
-import { machineDirectory } from '../data-directory.js'
+import { machineDirectory } from '../common/data-directory.js'
 import type { ClusterContact } from '../members/cluster-contact.js'
 import type { Phase } from '../members/phase.js'
-import type { OpenPartitionOptions, PartitionHost } from './partition-host.js'
+import type { PartitionHostPorts } from './host-ports.js'
+import type { PartitionHost } from './partition-host.js'
 import { PendingPartition } from './pending-partition.js'
+import type { OpenPartitionOptions } from './running-partition.js'
 
 /** What the opener needs to know of the node's place in its cluster. */
 export interface ClusterSearchState {
@@ -19,8 +21,6 @@ export interface ClusterSearchState {
   readonly found: Promise<void>
   readonly contact: Pick<ClusterContact, 'nextWait'>
   readonly phase: Phase
-  /** Null without a control plane. */
-  readonly control: object | null
 }
 
 interface Waiting {
@@ -45,18 +45,17 @@ export class PartitionOpener {
   #isSearching: boolean
 
   constructor(
-    config: NodeConfig,
+    { config, members, onProblem }: Pick<PartitionHostPorts, 'config' | 'members' | 'onProblem'>,
     host: PartitionHost,
     search: ClusterSearchState,
-    onProblem: (error: ClustorError) => void,
   ) {
-    const { found, phase, control } = search
+    const { found, phase } = search
     this.#search = search
     this.#config = config
     this.#host = host
     this.#onProblem = onProblem
     const needsFounders = config.members.length > 1 && config.join === null
-    this.#isSearching = needsFounders && phase === 'outside' && control === null
+    this.#isSearching = needsFounders && phase === 'outside' && !members.hasControl
     const ended = (): void => {
       this.#isSearching = false
     }
@@ -72,7 +71,7 @@ export class PartitionOpener {
       throw new ClustorError('ERR_INVALID_ARGUMENT', `partition ${name} is open already`)
     }
     if (!this.#isSearching) {
-      return this.#host.isMissing(name)
+      return this.#host.hasLostDirectory(name)
         ? this.#openMissing(name, options)
         : this.#host.open(name, options)
     }

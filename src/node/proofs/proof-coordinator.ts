@@ -7,10 +7,12 @@ import type { ReadGate } from '../../replica/read-gate.js'
 import type { ProofFacts } from '../../telemetry/facts.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import { asClustorError } from '../../transport/wire/control-codec.js'
+import type { TaskGroup } from '../common/task-group.js'
 import type { PartitionProof } from './partition-proof.js'
 
 /** What the coordinator needs from its node. */
 export interface ProofPorts {
+  readonly tasks: TaskGroup
   readonly options: Pick<Options, 'readGate' | 'proofMs' | 'requestTimeoutMs' | 'answerBeforeSync'>
   /** Of the partitions that are open here, without `_control`. */
   readonly proofs: () => readonly PartitionProof[]
@@ -32,15 +34,12 @@ const missedProofsMax = 5
  *  (docs/explanation/proofs.md). One round is under way at a time, and all who come meanwhile share the next. */
 export class ProofCoordinator {
   readonly #ports: ProofPorts
-  readonly #timer: NodeJS.Timeout
   readonly #wanted = new Set<PartitionProof>()
   #running: Promise<void> = Promise.resolve()
 
   constructor(ports: ProofPorts) {
     this.#ports = ports
-    this.#timer = setInterval(() => {
-      this.#proveLed().catch(ports.onProblem)
-    }, ports.options.proofMs).unref()
+    ports.tasks.every('store durability proofs', ports.options.proofMs, () => this.#proveLed())
   }
 
   /** Undefined when reads wait for no proof. */
@@ -69,10 +68,6 @@ export class ProofCoordinator {
       pendingEntries: proof.pendingEntries,
       loss: proof.loss?.message ?? null,
     }))
-  }
-
-  close(): void {
-    clearInterval(this.#timer)
   }
 
   #stateOf({ failure, loss, provenIndex, pendingEntries }: PartitionProof): ProofFacts['state'] {

@@ -12,7 +12,9 @@ import { readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
+import type { TaskGroup } from '../common/task-group.js'
+import type { PeerNetwork } from '../members/peer-network.js'
 
 export interface ComparisonPorts {
   readonly config: NodeConfig
@@ -20,15 +22,9 @@ export interface ComparisonPorts {
   readonly members: ClusterMembers
   /** Whether the gate `comparisons` is open. */
   readonly isInUse: () => boolean
-  /** Calls a peer, or this node itself. */
-  readonly callReplica: (
-    id: ReplicaId,
-    request: ControlMap,
-    timeoutMs: number,
-  ) => Promise<ControlMap>
+  readonly callReplica: PeerNetwork['callReplica']
+  readonly tasks: TaskGroup
   readonly onProblem: (error: ClustorError) => void
-  /** Ends with the node. */
-  readonly signal: AbortSignal
 }
 
 /** What this node knows of the comparisons of one partition. */
@@ -56,17 +52,13 @@ export class Comparisons {
   /** By replica, so that a partition that is deleted or rebuilt here starts afresh. */
   readonly #known = new WeakMap<Replica, Known>()
   readonly #running = new Map<string, Promise<unknown>>()
-  #looking: Promise<void> | null = null
 
   constructor(ports: ComparisonPorts) {
     const { compareIntervalMs } = ports.config.options
     this.#ports = ports
     if (compareIntervalMs === 0) return
     const lookMs = Math.min(lookMsMax, compareIntervalMs)
-    const timer = setInterval(() => {
-      this.#looking ??= this.#compareDue().finally(() => (this.#looking = null))
-    }, lookMs).unref()
-    ports.signal.addEventListener('abort', () => clearInterval(timer))
+    ports.tasks.every('compare replicas', lookMs, () => this.#compareDue())
   }
 
   /** The newest comparison of each partition whose replicas are known to differ. */
@@ -160,10 +152,10 @@ export class Comparisons {
 
   /** One partition at a time, so that a node with thousands of them is not busy with all at once. */
   async #compareDue(): Promise<void> {
-    const { host, isInUse, signal } = this.#ports
+    const { host, isInUse, tasks } = this.#ports
     if (!isInUse()) return
     for (const replica of host.ofUser() as Replica[]) {
-      if (signal.aborted || !this.#isDue(replica)) continue
+      if (tasks.signal.aborted || !this.#isDue(replica)) continue
       await this.compare(replica.name).catch(() => {
         // Whatever keeps the mark from being committed has a reason of its own.
         const { index = 0, divergence = null } = this.#known.get(replica) ?? {}

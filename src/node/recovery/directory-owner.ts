@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { lchown, lstat, readdir, realpath, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 
-import { withVolumes } from '../partitions/volumes.js'
+import { withVolumes } from '../common/volumes.js'
 
 interface Owner {
   readonly uid: number

@@ -3,10 +3,10 @@ import { readdir } from 'node:fs/promises'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
-import { isInternal } from '../partitions/partition-settings.js'
+import { isInternal } from '../common/partition-settings.js'
 import { forceRecovery } from './force-recovery.js'
 import type { ForcedRecovery, ForceOptions } from './force-recovery.js'
-import { inspectSurvivor } from './survivor.js'
+import { inspectSurvivor } from '../replicas/survivor.js'
 
 /** Makes a closed node the only voter of every partition that it holds. `_control` comes last, so a node that crashes midway still
  *  has no control plane leader; calling it again completes the recovery.

@@ -12,9 +12,9 @@ import { persist } from '../../wal/replica-log.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { newestForcedOf } from '../members/log-epoch.js'
 import { withDirectoryOwner } from './directory-owner.js'
-import { endReplacement } from './replaced-log.js'
-import { inspectSurvivor, lastTermOf } from './survivor.js'
-import type { Survivor } from './survivor.js'
+import { endReplacement } from '../replicas/copies.js'
+import { inspectSurvivor, lastTermOf } from '../replicas/survivor.js'
+import type { Survivor } from '../replicas/survivor.js'
 
 /** What forcing made of a survivor. */
 export interface ForcedRecovery {

@@ -7,7 +7,7 @@ import type { Replica } from '../../replica/replica.js'
 import { readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
 
 /** The steps of a rebuild, which other nodes carry out. */
 export interface RebuildSteps {
@@ -115,10 +115,7 @@ export function rebuildHandlers(host: PartitionHost, signal: AbortSignal): PeerH
       await replica.snapshot().catch(unlessUnsupported)
       const wasVoter = isVoter(replica)
       host.replace(replica.name)
-      const isDone = (): boolean =>
-        host.repairs
-          .list()
-          .some(({ partition, state }) => partition === replica.name && state === 'done')
+      const isDone = (): boolean => host.lifecycleOf(replica.name)?.repair?.row.state === 'done'
       while (!isDone()) await pause(lookMs, undefined, { signal })
       // It is filled as a learner, and promoted afterwards, unless a spare node has taken its vote.
       const endMs = performance.now() + promotionMsMax

@@ -4,17 +4,17 @@ import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
-import { diskFiles } from '../../snapshot/files.js'
+import { isHeldBy } from '../../control-plane/wanted-members.js'
 import { verifyDirectory } from '../../wal/inspect.js'
-import { isHeldBy } from '../control/placement-source.js'
-import { writeCopyOrigin } from './copy-origin.js'
+import { swapIn } from '../replicas/copies.js'
+import { noteOrigin } from '../replicas/copy-origin.js'
 import { forceRecovery } from './force-recovery.js'
 import { readAnyNodeFile } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
 import { restoreTo, staging } from './restore-backup.js'
 import type { RestoredPartition, RestoreSource } from './restore-backup.js'
-import { inspectSurvivor } from './survivor.js'
-import type { Survivor } from './survivor.js'
+import { inspectSurvivor } from '../replicas/survivor.js'
+import type { Survivor } from '../replicas/survivor.js'
 
 /** What to restore, and into which node. */
 export interface ReplaceOptions extends RestoreSource {
@@ -56,15 +56,9 @@ export async function replaceFromBackup(options: ReplaceOptions): Promise<Replac
     for (const other of others) {
       if (!other.isRecovered) await forceRecovery(other.directory, { keys })
     }
-    const aside = path.join(to, `damaged-${Date.now()}`)
-    await diskFiles.makeDirectory(aside)
-    if (existsSync(directory)) {
-      const clusterId = record?.belonging?.clusterId ?? null
-      await writeCopyOrigin(directory, { clusterId, created: record?.held[partition] ?? 0 })
-      await diskFiles.move(directory, path.join(aside, partition))
-    }
-    await diskFiles.move(staged, directory)
-    return { ...restored, directory, aside }
+    const clusterId = record?.belonging?.clusterId ?? null
+    await noteOrigin(to, partition, { clusterId, created: record?.held[partition] ?? 0 })
+    return { ...restored, directory, aside: await swapIn(to, partition, staged) }
   })
 }
 

@@ -4,7 +4,7 @@ import type { Credentials } from '../../security/credentials.js'
 import type { ClientService } from '../../transport/wire/client-service.js'
 import { ClientServer } from '../../transport/server/client-server.js'
 import { listenLocally } from './local-listener.js'
-import { groupOptions } from '../option-groups.js'
+import { groupOptions } from '../common/option-groups.js'
 
 /** The ways by which clients reach a node: the network's, and that of its own machine. */
 export class ClientListeners {

@@ -9,7 +9,7 @@ import { TcpPeerTransport } from '../../transport/peer/peer-transport.js'
 import type { PeerTransportOptions } from '../../transport/peer/peer-transport.js'
 import { toEntryRange } from '../../wal/recovered.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
-import { groupOptions } from '../option-groups.js'
+import { groupOptions } from '../common/option-groups.js'
 
 /** Listens for the other nodes, and dials them. @throws ERR_IO when the address cannot be had. */
 export function listenForPeers(

@@ -4,9 +4,10 @@ import { proposalLimitBytes } from '../../replica/settings.js'
 import type { CallGuard } from '../../security/call-guard.js'
 import type { ClientService } from '../../transport/wire/client-service.js'
 import type { Administration } from '../observe/administration.js'
-import type { Membership } from '../members/membership.js'
-import type { NodeStatus } from '../node-status.js'
-import { plainNodeStatus } from '../node-status.js'
+import type { Authority } from '../control/authority.js'
+import type { Membership } from '../control/membership.js'
+import type { NodeStatus } from '../../replica/node-status.js'
+import { plainNodeStatus } from '../../replica/node-status.js'
 import { operate } from './operate.js'
 import { operateRepairs } from './operate-repairs.js'
 import type { RepairedNode } from './operate-repairs.js'
@@ -18,34 +19,31 @@ interface ServedNode extends RepairedNode {
 }
 
 interface ServiceParts {
-  readonly partitions: PartitionHost
+  readonly host: PartitionHost
+  readonly authority: Authority
   readonly administration: Administration
   readonly guard: CallGuard
   /** Knows where partitions are that this node does not hold. */
-  readonly membership: Pick<
-    Membership,
-    'clientAddressOf' | 'routingEpochOf' | 'clusterId' | 'control'
-  >
+  readonly membership: Pick<Membership, 'clientAddressOf' | 'clusterId'>
 }
 
 /** A node as remote clients see it. */
 export const nodeService = (
   node: ServedNode,
   { cluster, nodeId, clientListen, options }: NodeConfig,
-  { partitions, administration, guard, membership }: ServiceParts,
+  { host, authority, administration, guard, membership }: ServiceParts,
 ): ClientService => ({
   cluster,
   clusterId: () => membership.clusterId,
   isDeleted: (name, { created }) => {
-    const { control } = membership
     // While `_control` is replayed it may not have reached the creation yet.
-    if (control === null || created === 0 || control.state.version < created) return false
-    return control.partition(name)?.created !== created
+    if (created === 0 || authority.state.version < created) return false
+    return authority.partition(name)?.created !== created
   },
   node: nodeId,
   proposalBytesMax: proposalLimitBytes(options),
-  partition: (name) => partitions.serviceOf(name),
-  routingEpochOf: (name) => membership.routingEpochOf(name),
+  partition: (name) => host.serviceOf(name),
+  routingEpochOf: (name) => authority.partition(name)?.routingEpoch ?? null,
   holderOf: (name) => membership.clientAddressOf(name),
   status: () => ({ ...plainNodeStatus(node.status()), reasons: administration.reasons() }),
   guard,

@@ -2,20 +2,7 @@
 import type { CallGuard } from '../../security/call-guard.js'
 import type { Caller } from '../../security/identity.js'
 import type { Operation } from '../../transport/wire/client-service.js'
-import type { LogRepair } from '../recovery/log-repairs.js'
-import type { DamagedFiles } from '../recovery/unused-copies.js'
-
-/** What a node does about damaged data of its own. */
-export interface NodeRepairs {
-  /** Since the node was opened. */
-  list(): readonly LogRepair[]
-  /** What was put aside. */
-  damagedFiles(): Promise<readonly DamagedFiles[]>
-  /** Removes what of it is redundant or abandoned. @throws ERR_BUSY if a copy had to stay. */
-  forget(): Promise<readonly DamagedFiles[]>
-  /** Replaces what the node holds of a partition by a copy from the others; that has begun when it returns. @throws ERR_NOT_FOUND */
-  replace(partition: string): void
-}
+import type { NodeRepairs } from '../replicas/repairs.js'
 
 /** A node that heals itself. */
 export interface RepairedNode {

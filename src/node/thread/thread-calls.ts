@@ -100,8 +100,8 @@ export class ThreadCalls {
 
 function startWorker(data: object): Worker {
   const script =
-    fileBesideBundle('dist/src/node/thread/thread-main.js') ??
-    new URL('thread-main.js', import.meta.url)
+    fileBesideBundle('dist/src/node/thread-main.js') ??
+    new URL('../thread-main.js', import.meta.url)
   try {
     return new Worker(script, {
       workerData: data,

@@ -12,7 +12,7 @@ import { Session } from '../../replica/session.js'
 import type { Compaction, SnapshotStatus } from '../../replica/snapshots/snapshots.js'
 import type { Change } from '../../replica/subscription.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
-import type { plainStatus } from '../node-status.js'
+import type { plainStatus } from '../../replica/node-status.js'
 import type { ThreadCalls } from './thread-calls.js'
 
 /** The names of a machine's methods. */

@@ -11,8 +11,8 @@ export const nodeBugs: readonly NodeBug[] = [
   {
     name: 'an empty log votes in place of a lost one',
     step: 'unseen-loss',
-    file: 'node/partitions/log-opener.js',
-    text: 'mustExist: this.#hasHadLog(identity, toOpen),',
+    file: 'node/replicas/evidence.js',
+    text: 'mustExist: !mayCreate,',
     replacement: 'mustExist: false,',
     also: ['this.#assertSameLog(replica, greeting);', 'this.#assertKnown(replica, known);'].map(
       (text) => ({ file: 'node/members/peer-register.js', text, replacement: '' }),
@@ -21,18 +21,18 @@ export const nodeBugs: readonly NodeBug[] = [
   {
     name: 'a log is not checked against its anchor',
     step: 'volume-copy',
-    file: 'node/partitions/log-opener.js',
-    text: 'assertNewest({ partition, incarnation, epoch, entries });',
-    replacement: '',
+    file: 'node/replicas/evidence.js',
+    text: '!isSame || holdsAnchor(entries, anchor)',
+    replacement: 'true',
     // A leader's heartbeat would show the old copy too.
     also: [
-      { file: 'node/partitions/partition-host.js', text: 'asRollback(error)', replacement: 'null' },
+      { file: 'node/replicas/findings.js', text: "cause.invariant === 'R5'", replacement: 'false' },
     ],
   },
   {
     name: 'the last copy of a partition is deleted',
     step: 'only-copy-aside',
-    file: 'node/recovery/copy-guard.js',
+    file: 'node/replicas/copy-guard.js',
     text: 'async whyNeeded(copy) {',
     replacement: 'async whyNeeded(copy) { return null;',
   },

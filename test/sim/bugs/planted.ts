@@ -375,7 +375,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'a log begins anew before the snapshot in front of it counts',
-    file: 'node/partitions/partition-storage.js',
+    file: 'node/replicas/partition-storage.js',
     text: 'await snapshots.install();',
     replacement: 'void snapshots.install();',
   },

@@ -1,5 +1,5 @@
-import { openStorage } from '../../../src/node/partitions/partition-storage.js'
-import type { PartitionStorage } from '../../../src/node/partitions/partition-storage.js'
+import { openStorage } from '../../../src/node/replicas/partition-storage.js'
+import type { PartitionStorage } from '../../../src/node/replicas/partition-storage.js'
 import type { OpenLogOptions } from '../../../src/wal/log-settings.js'
 import { openReplicaLog } from '../../../src/wal/native-replica-log.js'
 import type { ReplicaLog } from '../../../src/wal/replica-log.js'

@@ -3,9 +3,9 @@ import { open } from 'node:fs/promises'
 
 import type { NodeConfig } from '../../config/node-config.js'
 import type { ReplicaDisk } from '../../replica/replica-options.js'
-import { reserveFileIn, shrinkReserve } from '../data-directory.js'
-import { DiskSpace } from '../observe/disk-space.js'
-import { directoriesOf } from './volumes.js'
+import { reserveFileIn, shrinkReserve } from '../common/data-directory.js'
+import { DiskSpace } from '../common/disk-space.js'
+import { directoriesOf } from '../common/volumes.js'
 
 const stepBytes = 2 ** 20
 const logBytesPerStep = 16 * stepBytes

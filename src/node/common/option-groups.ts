@@ -1,6 +1,6 @@
-import type { OptionGroup, Options } from '../config/options.js'
-import { optionTable } from '../config/options.js'
-import { readOption } from '../config/resolve.js'
+import type { OptionGroup, Options } from '../../config/options.js'
+import { optionTable } from '../../config/options.js'
+import { readOption } from '../../config/resolve.js'
 
 /** The options of one group. */
 export function groupOptions(options: Options, group: OptionGroup): Partial<Options> {

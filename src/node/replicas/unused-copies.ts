@@ -3,17 +3,12 @@ import { join } from 'node:path'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
 import { diskFiles } from '../../snapshot/files.js'
-import { Trash } from '../control/trash.js'
-import { directoryBytes } from '../observe/directory-bytes.js'
-import { removeWithVolumes, withVolumes } from '../partitions/volumes.js'
+import { directoryBytes } from '../common/directory-bytes.js'
+import { withVolumes } from '../common/volumes.js'
+import { listAside, removeCopies, Trash } from './copies.js'
 import type { CopyGuard } from './copy-guard.js'
 import { readCopyOrigin } from './copy-origin.js'
-
-/** What a repair or a rollback has set aside. */
-export interface DamagedFiles {
-  readonly directory: string
-  readonly bytes: number
-}
+import type { DamagedFiles } from './repairs.js'
 
 /** A copy that may be the last one of some writes. */
 export interface KeptCopy {
@@ -60,7 +55,7 @@ export class UnusedCopies {
 
   /** What stands in `damaged-<ms>/`. */
   async damagedFiles(): Promise<readonly DamagedFiles[]> {
-    const found = (await this.#damagedDirectories()).map(async (directory) => {
+    const found = (await listAside(this.#ports.dataDir)).map(async (directory) => {
       const sizes = await Promise.all((await withVolumes(directory)).map(directoryBytes))
       return { directory, bytes: sizes.reduce((sum, bytes) => sum + bytes) }
     })
@@ -72,7 +67,7 @@ export class UnusedCopies {
     const found = await this.damagedFiles()
     const needed = await Promise.all(found.map(({ directory }) => this.#neededIn(directory)))
     const removed = found.filter((_, at) => needed[at]?.length === 0)
-    for (const { directory } of removed) await removeWithVolumes(directory)
+    for (const { directory } of removed) await removeCopies(directory)
     this.#kept = this.#kept.filter(
       (each) => !removed.some(({ directory }) => each.directory.startsWith(directory)),
     )
@@ -93,7 +88,7 @@ export class UnusedCopies {
   async #evaluate(): Promise<void> {
     const { dataDir, guard, isRepairing } = this.#ports
     const nowMs = performance.now()
-    const due = (await this.#damagedDirectories()).filter(
+    const due = (await listAside(this.#ports.dataDir)).filter(
       (each) => (this.#redundantUntilMs.get(each) ?? 0) <= nowMs,
     )
     const damaged = due.map(async (directory) => {
@@ -123,12 +118,6 @@ export class UnusedCopies {
     const { guard, isRepairing } = this.#ports
     if (isRepairing(partition)) return `partition ${partition} is still being repaired`
     return await guard.whyNeeded({ partition, directory, ...readCopyOrigin(directory) })
-  }
-
-  async #damagedDirectories(): Promise<readonly string[]> {
-    const { dataDir } = this.#ports
-    const names = (await diskFiles.list(dataDir)).filter((name) => /^damaged-\d+$/.test(name))
-    return names.map((name) => join(dataDir, name))
   }
 }
 

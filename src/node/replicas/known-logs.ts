@@ -45,7 +45,8 @@ export class KnownLogs {
   }
 
   /** The partition has gone on in a later epoch, so a log of an earlier one must not open again. */
-  noteEpoch(name: string, created: number, epochMin: number): Promise<void> {
+  noteEpoch(name: string, created: number, epoch: number): Promise<void> {
+    const epochMin = Math.max(epoch, this.get(name, created)?.epochMin ?? 0)
     return this.#put({ ...this.#logs, [name]: { created, epochMin } })
   }
 

@@ -1,9 +1,9 @@
 import { rm, stat, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
-import { ClustorError } from '../base/errors.js'
-import { makingRoom } from '../snapshot/disk-error.js'
-import { makeDirectories } from '../os/replace-file.js'
+import { ClustorError } from '../../base/errors.js'
+import { makingRoom } from '../../snapshot/disk-error.js'
+import { makeDirectories } from '../../os/replace-file.js'
 
 /** Makes a node's directory if it is missing, for its owner alone, and proves that it can be written, before anything depends on it.
  *  @throws ERR_NOT_WRITABLE with path, errno and syscall. */

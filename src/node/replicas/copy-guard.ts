@@ -8,15 +8,9 @@ import type { KeyRing } from '../../wal/key-ring.js'
 import { areOtherClusters } from '../members/cluster-id.js'
 import { firstEpoch } from '../members/log-epoch.js'
 import { peersFileOf, readPeersFile } from '../members/peers-file.js'
-import { isInternal } from '../partitions/partition-settings.js'
-import type { CopyOrigin } from './copy-origin.js'
+import { isInternal } from '../common/partition-settings.js'
+import type { UnusedCopy } from './copy-origin.js'
 import { inspectSurvivor } from './survivor.js'
-
-/** The files of a partition that no replica uses. */
-export interface UnusedCopy extends CopyOrigin {
-  readonly partition: string
-  readonly directory: string
-}
 
 /** What the guard needs from its node. */
 export interface CopyGuardPorts {

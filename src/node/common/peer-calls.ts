@@ -1,6 +1,6 @@
 /** The calls that one node makes to another, and who answers them here (docs/reference/peer-protocol.md). */
-import { ClustorError } from '../base/errors.js'
-import type { ControlMap } from '../transport/wire/control-codec.js'
+import { ClustorError } from '../../base/errors.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
 
 /** Answered only by the leader of the partition that the request names. */
 export type LeaderCallName =

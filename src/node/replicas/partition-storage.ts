@@ -20,9 +20,9 @@ import { RenewableLog } from '../../wal/renewable-log.js'
 import type { BeginLog } from '../../wal/renewable-log.js'
 import { persist } from '../../wal/replica-log.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
-import { groupOptions } from '../option-groups.js'
-import { placeOnVolumes } from './volumes.js'
-import type { Volumes } from './volumes.js'
+import { groupOptions } from '../common/option-groups.js'
+import { placeOnVolumes } from '../common/volumes.js'
+import type { Volumes } from '../common/volumes.js'
 
 /** What a partition has on disk: its log, open, and its snapshots. */
 export interface PartitionStorage {
@@ -99,7 +99,7 @@ export async function openStorage(
   })
   await assertLogThere(snapshots, host)
   if (mustExist === true && !(await host.hasLog(snapshots.logDirectory)))
-    throw missingLog(snapshots.logDirectory)
+    throw new MissingLogError(snapshots.logDirectory)
   const log = await openLog({ walDirectory: snapshots.logDirectory })
   try {
     // The lock is held from here on. Whoever held it before may have changed what counts.
@@ -188,13 +188,10 @@ async function assertLogThere(snapshots: SnapshotStore, { hasLog }: StorageHost)
   throw new ClustorError('ERR_LOG_CORRUPT', message, { fields: { path: logDirectory } })
 }
 
-const missingLog = (path: string): ClustorError =>
-  new ClustorError(
-    'ERR_REPLICA_REPLACED',
-    `the log that this node had in ${path} is missing, and with it the replica's votes and entries`,
-    { fields: { path, isMissing: true } },
-  )
-
-/** Whether opening failed because of `mustExist`. */
-export const isMissingLog = (error: unknown): error is ClustorError =>
-  error instanceof ClustorError && error.fields['isMissing'] === true
+/** Opening failed because of `mustExist`. */
+export class MissingLogError extends ClustorError {
+  constructor(path: string) {
+    const message = `the log that this node had in ${path} is missing, and with it the replica's votes and entries`
+    super('ERR_REPLICA_REPLACED', message, { fields: { path, isMissing: true } })
+  }
+}

@@ -2,18 +2,19 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
 import type { ClusterAdministration, KeyRow } from '../../control-plane/administration.js'
-import { gateClosedText } from '../../control-plane/gates.js'
 import { epochToActivate, keyObstacles } from '../../control-plane/key-plan.js'
 import { asClustorError } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
-import type { ControlPlane } from '../control/control-plane.js'
+import type { Authority } from './authority.js'
+import type { ControlPlane } from './control-plane.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
-import type { NodeKeys } from './node-keys.js'
-import type { PeerHandlers } from '../peer-calls.js'
+import type { NodeKeys } from '../keys/node-keys.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
 
 /** What the keys of a cluster need from the node that is asked. */
 export interface ClusterKeysPorts {
   readonly members: ClusterMembers
+  readonly authority: Authority
   readonly keys: NodeKeys
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   /** Ends with the node. */
@@ -44,8 +45,7 @@ export class ClusterKeys {
       idempotencyKey,
     }: Parameters<ClusterAdministration['activateKeys']>[0] = {},
   ): Promise<number> {
-    if (!control.gates.includes('key-epochs'))
-      throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('key-epochs'))
+    this.#ports.authority.assertMayUse('key-epochs')
     const endMs = performance.now() + timeoutMs
     const epoch = epochToActivate(await this.rows(), asked)
     const obstacles = await this.#waitOut(endMs, async () =>

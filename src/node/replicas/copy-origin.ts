@@ -1,5 +1,5 @@
 /** `origin.json` in a copy that was set aside: which history of which partition it belongs to (docs/reference/data-directory.md). */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, basename } from 'node:path'
 
 import { readCount, readRecord, readWord } from '../../control-plane/known-member.js'
@@ -12,9 +12,22 @@ export interface CopyOrigin {
   readonly created: number | null
 }
 
-/** To be called before the files of a partition's directory are set aside. */
-export const writeCopyOrigin = (directory: string, origin: CopyOrigin): Promise<void> =>
-  diskFiles.replace(join(directory, 'origin.json'), `${JSON.stringify({ format: 1, ...origin })}\n`)
+/** The files of a partition that no replica uses. */
+export interface UnusedCopy extends CopyOrigin {
+  readonly partition: string
+  readonly directory: string
+}
+
+/** To be called before the files of a partition are set aside. */
+export async function noteOrigin(
+  dataDir: string,
+  partition: string,
+  origin: CopyOrigin,
+): Promise<void> {
+  if (!existsSync(join(dataDir, partition, 'identity.json'))) return
+  const text = `${JSON.stringify({ format: 1, ...origin })}\n`
+  await diskFiles.replace(join(dataDir, partition, 'origin.json'), text)
+}
 
 /** A whole node that was set aside has its `node.json` beside the copies; one copy from an older version has nothing.
  *  @throws when the file that tells is there and cannot be read. */

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 
 import type { LogIndex, ReplicaId, Term } from '../../base/ids.js'
 import { asReplica, asTerm } from '../../base/ids.js'
+import type { Gate } from '../../control-plane/gates.js'
 import type { RecoveredEntries } from '../../raft/core-options.js'
 import { readCurrent } from '../../snapshot/current-file.js'
 import { diskFiles } from '../../snapshot/files.js'
@@ -86,6 +87,10 @@ export function onlyCopies(dataDir: string): string[] {
     )
     .map(({ name }) => name)
 }
+
+/** Whether the cluster of a data directory has opened a gate, as far as its `node.json` tells. */
+export const usesGate = (dataDir: string, gate: Gate): boolean =>
+  belongingIn(dataDir)?.gates.includes(gate) === true
 
 /** A corrupt `node.json` must not stand in the way of recovering the logs beside it. */
 function belongingIn(dataDir: string): Belonging | null {

@@ -1,19 +1,19 @@
 /** The thread of a node that has one of its own: it opens the node, and answers what the program asks. */
 import { parentPort, workerData } from 'node:worker_threads'
 
-import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
-import { ClustorError } from '../../base/errors.js'
-import type { LogIndex, ReplicaId } from '../../base/ids.js'
-import { callsOf } from '../../key-value/client.js'
-import type { MembershipChange } from '../../raft/membership.js'
-import type { Replica, SubscribeOptions } from '../../replica/replica.js'
-import type { CallOptions } from '../../transport/wire/call-options.js'
-import { Node } from '../node.js'
-import type { NodeOptions } from '../node-options.js'
-import { plainNodeStatus, plainStatus } from '../node-status.js'
-import { ThreadMachines } from './thread-machines.js'
-import { Outbox, packed, plainError } from './thread-messages.js'
-import type { Reply, Request } from './thread-messages.js'
+import type { MachineFactory, StateMachine } from '../apply/state-machine.js'
+import { ClustorError } from '../base/errors.js'
+import type { LogIndex, ReplicaId } from '../base/ids.js'
+import { callsOf } from '../key-value/client.js'
+import type { MembershipChange } from '../raft/membership.js'
+import type { Replica, SubscribeOptions } from '../replica/replica.js'
+import type { CallOptions } from '../transport/wire/call-options.js'
+import { Node } from './node.js'
+import type { NodeOptions } from './node-options.js'
+import { plainNodeStatus, plainStatus } from '../replica/node-status.js'
+import { ThreadMachines } from './thread/thread-machines.js'
+import { Outbox, packed, plainError } from './thread/thread-messages.js'
+import type { Reply, Request } from './thread/thread-messages.js'
 
 type Call = Extract<Request, { readonly kind: 'call' }>
 

@@ -1,7 +1,7 @@
 import type { ReplicaId } from '../base/ids.js'
 import type { ClustorError } from '../base/errors.js'
 import type { PeerStatus } from '../transport/peer/transport.js'
-import type { PartitionStatus } from '../replica/partition-status.js'
+import type { PartitionStatus } from './partition-status.js'
 
 /** A node, for people and metrics. */
 export interface NodeStatus {

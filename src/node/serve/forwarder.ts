@@ -1,11 +1,11 @@
-import { clientOfNode } from '../client/client.js'
-import type { Client } from '../client/client.js'
-import { ClustorError } from '../base/errors.js'
-import type { NodeConfig } from '../config/node-config.js'
-import type { Credentials } from '../security/credentials.js'
-import { formatSocketFile } from '../transport/sockets.js'
-import type { ClusterMembers } from './members/cluster-members.js'
-import { localSocketOf } from './serve/local-listener.js'
+import { clientOfNode } from '../../client/client.js'
+import type { Client } from '../../client/client.js'
+import { ClustorError } from '../../base/errors.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import type { Credentials } from '../../security/credentials.js'
+import { formatSocketFile } from '../../transport/sockets.js'
+import type { ClusterMembers } from '../members/cluster-members.js'
+import { localSocketOf } from './local-listener.js'
 
 /** What the forwarder needs from its node. */
 export interface ForwarderPorts {

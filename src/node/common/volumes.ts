@@ -66,11 +66,6 @@ export async function withVolumes(directory: string): Promise<readonly string[]>
   return [...places.filter((place) => /-[0-9a-f]{12}$/.test(place)), directory]
 }
 
-/** Removes the directory of a partition, or one with several of them; what names the other volumes goes last. */
-export async function removeWithVolumes(directory: string): Promise<void> {
-  for (const each of await withVolumes(directory)) await diskFiles.remove(each)
-}
-
 /** The volume may be mounted elsewhere by now. */
 function findOn(volume: string, recorded: string, { setting }: Kind): string {
   const path = join(volume, basename(recorded))

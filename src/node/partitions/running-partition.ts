@@ -1,0 +1,99 @@
+/** Starts and stops the state machine and the replica on an open log. */
+import path from 'node:path'
+
+import type { MachineFactory, StateMachine } from '../../apply/state-machine.js'
+import type { ClustorError } from '../../base/errors.js'
+import type { LogIndex } from '../../base/ids.js'
+import type { Replica } from '../../replica/replica.js'
+import type { ReplicaLog } from '../../wal/replica-log.js'
+import { machineDirectory } from '../common/data-directory.js'
+import type { Retain } from '../common/option-groups.js'
+import type { PeerRegister } from '../members/peer-register.js'
+import { PartitionProof } from '../proofs/partition-proof.js'
+import { foundersOf } from '../replicas/evidence.js'
+import type { OpenLog, ReplicaSpec } from '../replicas/evidence.js'
+import { restoreNewest } from '../replicas/partition-storage.js'
+import { ReplicaService } from './client-service.js'
+import { closeMachine, trackClose } from './close-machine.js'
+import { createReplica } from './create-replica.js'
+import type { ReplicaHost } from './create-replica.js'
+import { attachKeyValue } from './key-value-host.js'
+
+/** How to open a partition. */
+export interface OpenPartitionOptions<Machine extends StateMachine> extends Partial<
+  Omit<ReplicaSpec, 'name'>
+> {
+  readonly stateMachine: MachineFactory<Machine>
+  /** What stays of its log although snapshots cover it; by default what the options retainLogMs and retainLogBytes say. */
+  readonly retain?: Retain
+  /** Called when its log is damaged: it is open once the other nodes have given back what is lost. */
+  readonly repairing?: () => void
+}
+
+export interface RunningPartition {
+  readonly created: number
+  readonly log: ReplicaLog
+  readonly machine: StateMachine
+  readonly register: PeerRegister
+  readonly replica: Replica
+  readonly service: ReplicaService
+  readonly proof: PartitionProof
+}
+
+interface Start {
+  readonly spec: ReplicaSpec
+  readonly options: OpenPartitionOptions<StateMachine>
+  readonly log: OpenLog
+  readonly votesFrom: LogIndex | undefined
+  readonly signal: AbortSignal
+  readonly onStopped: (error: ClustorError) => void
+}
+
+/** Closes the log if it fails. */
+export async function startPartition(
+  host: ReplicaHost,
+  { spec, options, log: { register, ...storage }, votesFrom, signal, onStopped }: Start,
+): Promise<RunningPartition> {
+  const { ports, stateBudget } = host
+  const [{ name, created }, { log }] = [spec, storage]
+  let machine: StateMachine | undefined
+  try {
+    const directory = await machineDirectory(path.join(ports.config.dataDir, name))
+    machine = await options.stateMachine({ partition: name, directory })
+    trackClose(machine)
+    const restored = await restoreNewest(machine, storage)
+    // A rotation passes over logs that are still being opened.
+    const keys = host.keys()
+    if (keys !== undefined && keys !== storage.keys) await log.rotateKeys(keys)
+    signal.throwIfAborted()
+    const stored = { log, snapshots: storage.snapshots, restored, abstainBefore: votesFrom }
+    const identity = { name, created, founders: foundersOf(ports.members, spec) }
+    const parts = { stored, register, machine, retain: options.retain, onStopped }
+    stateBudget.add(machine)
+    const replica = createReplica(identity, parts, host)
+    attachKeyValue(machine, replica, ports, stateBudget)
+    if (votesFrom !== undefined) register.noteRepair(() => !replica.status().abstains)
+    const [service, proof] = [
+      new ReplicaService(replica),
+      new PartitionProof(replica, created, register),
+    ]
+    return { created, log, machine, register, replica, service, proof }
+  } catch (error) {
+    if (machine !== undefined) {
+      stateBudget.remove(machine)
+      await closeMachine(name, machine, ports)
+    }
+    await log.close()
+    throw error
+  }
+}
+
+/** The register first: the log holds the lock of their directory. */
+export async function stopPartition(
+  { ports, stateBudget }: ReplicaHost,
+  { register, replica, machine }: RunningPartition,
+): Promise<void> {
+  stateBudget.remove(machine)
+  await register.close()
+  await replica.close().finally(() => closeMachine(replica.name, machine, ports, replica.idle))
+}

@@ -1,0 +1,194 @@
+/** The only code that moves or deletes the files of a partition. They go to `damaged-<ms>/` or `trash/`, and from there only with the
+ *  consent of CopyGuard. Every step is durable, and safe to repeat. */
+import { existsSync } from 'node:fs'
+import { readdir } from 'node:fs/promises'
+import path from 'node:path'
+
+import type { LogIndex } from '../../base/ids.js'
+import { deletedMs } from '../../control-plane/apply-partition.js'
+import type { ControlPartition } from '../../control-plane/control-state.js'
+import { diskFiles } from '../../snapshot/files.js'
+import type { Files } from '../../snapshot/files.js'
+import { withVolumes } from '../common/volumes.js'
+import { nodeFileNames } from '../members/node-file.js'
+import type { UnusedCopy } from './copy-origin.js'
+import {
+  isAsideName,
+  readReplacedFile,
+  replacedFileName,
+  writeReplacedFile,
+} from './replaced-file.js'
+import type { ReplacedLog } from './replaced-file.js'
+
+/** One of the partitions that have had a name. */
+export type Creation = Pick<ControlPartition, 'name' | 'created'>
+
+/** How long the files of a deleted partition are kept: a little longer than it can be brought back. */
+const trashMs = deletedMs + 60 * 60 * 1000
+
+const newAsideName = (): string => `damaged-${Date.now()}`
+
+/** The directories `damaged-<ms>/`. */
+export async function listAside(dataDir: string): Promise<string[]> {
+  return (await diskFiles.list(dataDir)).filter(isAsideName).map((name) => path.join(dataDir, name))
+}
+
+/** Removes the directory of a partition, or one with several of them; what names the other volumes goes last. */
+export async function removeCopies(directory: string): Promise<void> {
+  for (const each of await withVolumes(directory)) await diskFiles.remove(each)
+}
+
+/** Puts the partitions of a node that is not running aside, and who it was, so that it joins its cluster anew. Nothing is removed.
+ *  @returns the directory in which everything is, `damaged-<ms>`. */
+export async function setAside(dataDir: string): Promise<string> {
+  const aside = path.join(dataDir, newAsideName())
+  await diskFiles.makeDirectory(aside)
+  const names = await readdir(dataDir)
+  const logs = names.filter((name) => existsSync(path.join(dataDir, name, 'identity.json')))
+  // Who it was goes last: after a crash in between it is still known that these files are nobody's any more.
+  for (const name of [...logs, 'restored.json', nodeFileNames.copy, nodeFileNames.original]) {
+    if (names.includes(name)) await diskFiles.move(path.join(dataDir, name), path.join(aside, name))
+  }
+  return aside
+}
+
+/** Gives a closed partition the files in `staged`. @returns the directory in which its own ones are, `damaged-<ms>`. */
+export async function swapIn(dataDir: string, partition: string, staged: string): Promise<string> {
+  const [directory, aside] = [path.join(dataDir, partition), path.join(dataDir, newAsideName())]
+  await diskFiles.makeDirectory(aside)
+  if (existsSync(directory)) await diskFiles.move(directory, path.join(aside, partition))
+  await diskFiles.move(staged, directory)
+  return aside
+}
+
+/** Sets the files of a closed partition aside, so that its log begins anew.
+ *  @param votesFrom see ReplacedLog. @throws what the file system says; the next `readReplacedLog` goes on then. */
+export async function replaceLog(
+  dataDir: string,
+  partition: string,
+  votesFrom: LogIndex,
+  files: Files = diskFiles,
+): Promise<void> {
+  const directory = path.join(dataDir, partition)
+  await files.makeDirectory(directory)
+  // Without a log, the state machine's directory is that of the machine which is about to start.
+  const hasFiles = (await files.list(directory)).some(
+    (name) => name !== replacedFileName && name !== 'machine',
+  )
+  await writeReplacedFile(files, directory, { votesFrom, moving: hasFiles ? newAsideName() : null })
+  await readReplacedLog(dataDir, partition, files)
+}
+
+/** Completes a replacement that a crash has interrupted. @returns and @throws as readReplacedFile. */
+export async function readReplacedLog(
+  dataDir: string,
+  partition: string,
+  files: Files = diskFiles,
+): Promise<ReplacedLog | null> {
+  const directory = path.join(dataDir, partition)
+  const found = await readReplacedFile(files, directory)
+  if (typeof found?.moving !== 'string') return found
+  const aside = path.join(dataDir, found.moving, partition)
+  await files.makeDirectory(path.dirname(aside))
+  await files.makeDirectory(aside)
+  for (const name of await files.list(directory)) {
+    if (name !== replacedFileName)
+      await files.move(path.join(directory, name), path.join(aside, name))
+  }
+  const moved = { ...found, moving: null }
+  await writeReplacedFile(files, directory, moved)
+  return moved
+}
+
+/** Lets the replica in a directory vote with what it has: after a forced recovery nobody gives the rest back. */
+export const endReplacement = (directory: string): Promise<void> =>
+  diskFiles.remove(path.join(directory, replacedFileName))
+
+/** `trash/` in a data directory: the files of partitions that were deleted or moved away. */
+export class Trash {
+  readonly #dataDir: string
+  readonly #directory: string
+  readonly #replica: (() => number) | undefined
+
+  /** @param replica the node's id: the log of another one is never restored. */
+  constructor(dataDir: string, replica?: () => number) {
+    this.#replica = replica
+    this.#dataDir = dataDir
+    this.#directory = path.join(dataDir, 'trash')
+  }
+
+  async put({ name, created }: Creation): Promise<void> {
+    const place = path.join(this.#dataDir, name)
+    if (!existsSync(place)) return
+    await diskFiles.makeDirectory(this.#directory)
+    await diskFiles.move(place, this.#pathOf(`${Date.now()}-${created}-${name}`))
+  }
+
+  /** A partition that was deleted by mistake, or that is back on this node, goes on with the files that it had. */
+  async restore({ name, created }: Creation): Promise<void> {
+    const place = path.join(this.#dataDir, name)
+    if (existsSync(place)) return
+    const newest = await this.find({ name, created })
+    if (newest !== undefined) await diskFiles.move(newest, place)
+  }
+
+  /** The directory of the newest copy that this node could go on with. */
+  async find({ name, created }: Creation): Promise<string | undefined> {
+    const copies = (await this.#copies()).filter(
+      (each) => each.partition === name && each.created === created,
+    )
+    const newest = copies.at(-1)?.directory
+    const replica = newest === undefined ? null : await replicaOf(newest)
+    const isOfEarlierId = replica !== null && replica !== (this.#replica?.() ?? replica)
+    return isOfEarlierId ? undefined : newest
+  }
+
+  /** The copies that have waited for more than a day. */
+  async expired(nowMs: number): Promise<readonly UnusedCopy[]> {
+    return (await this.#copies()).filter(({ sinceMs }) => sinceMs < nowMs - trashMs)
+  }
+
+  /** Removes the expired copies that may go. */
+  async empty(nowMs: number, mayGo: (copy: UnusedCopy) => Promise<boolean>): Promise<void> {
+    for (const copy of await this.expired(nowMs)) {
+      if (!(await mayGo(copy))) continue
+      // Under this name, what a crash leaves half removed is never restored.
+      await diskFiles.move(
+        copy.directory,
+        this.#pathOf(`0-removed-${path.basename(copy.directory)}`),
+      )
+    }
+    for (const name of await diskFiles.list(this.#directory)) {
+      if (name.startsWith('0-removed-')) await removeCopies(this.#pathOf(name))
+    }
+  }
+
+  async #copies(): Promise<readonly (UnusedCopy & { readonly sinceMs: number })[]> {
+    return (await diskFiles.list(this.#directory)).flatMap((name) => {
+      const [, sinceMs, created, partition] = /^(\d+)-(\d+)-(.+)$/.exec(name) ?? []
+      if (partition === undefined) return []
+      const directory = this.#pathOf(name)
+      return {
+        partition,
+        directory,
+        clusterId: null,
+        created: Number(created),
+        sinceMs: Number(sinceMs),
+      }
+    })
+  }
+
+  #pathOf(name: string): string {
+    return path.join(this.#directory, name)
+  }
+}
+
+/** Null if the log does not say: opening it finds out what is wrong. */
+async function replicaOf(directory: string): Promise<number | null> {
+  try {
+    const bytes = await diskFiles.read(path.join(directory, 'identity.json'))
+    return Number((JSON.parse(String(bytes)) as { replica: string }).replica)
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,82 @@
+/** Turns the errors of a log, a replica or its peers into findings that `decide` takes. */
+import { ClustorError } from '../../base/errors.js'
+import type { ErrorCode } from '../../base/errors.js'
+import { InvariantError } from '../../base/invariant.js'
+import type { LogCondition } from './decide.js'
+import { MissingLogError } from './partition-storage.js'
+
+/** Where a readable log ends. */
+export interface LogEnd {
+  readonly commitIndex: number
+  readonly lastIndex: number
+  /** Absent from an older version. */
+  readonly lastTerm?: number | undefined
+}
+
+/** What is wrong with a log. */
+export interface Finding {
+  readonly log: Exclude<LogCondition, 'intact'>
+  readonly error: ClustorError
+  /** Only a log of at least this epoch may take its place. */
+  readonly epochMin?: number
+  /** Its successor must have at least this incarnation. */
+  readonly incarnationMin?: number
+  /** The rest of the data directory is as old as this log. */
+  readonly affectsDirectory?: boolean
+  readonly end?: LogEnd
+}
+
+const corruptions: readonly ErrorCode[] = [
+  'ERR_LOG_CORRUPT',
+  'ERR_LOG_QUARANTINED',
+  'ERR_SNAPSHOT_CORRUPT',
+  'ERR_INDEX_COMPACTED',
+]
+
+/** @param error of opening a replica, of a replica that has stopped, or a peer's refusal of it.
+ *  @returns null if it says nothing about the data, as a full disk does. */
+export function findingOf(error: unknown): Finding | null {
+  if (error instanceof MissingLogError) return { log: 'absent', error }
+  if (!(error instanceof ClustorError)) return null
+  const { code, fields, cause } = error
+  if (corruptions.includes(code)) return { log: 'corrupt', error }
+  if (code === 'ERR_EPOCH_MISMATCH')
+    return { log: 'abandoned', error, epochMin: Number(fields['epochNow'] ?? 0) }
+  if (code === 'ERR_REPLICA_REPLACED') {
+    const known = Number(fields['known'])
+    return Number(fields['incarnation']) > known
+      ? { log: 'recreated', error }
+      : { log: 'predated', error, incarnationMin: known + 1 }
+  }
+  return cause instanceof InvariantError ? findingOfInvariant(cause) : null
+}
+
+function findingOfInvariant(cause: InvariantError): Finding | null {
+  const { index, lastIndex, conflictIndex } = cause.values
+  const found = (log: Finding['log'], message: string): Finding => ({
+    log,
+    error: new ClustorError('ERR_LOG_ROLLED_BACK', message, { cause, fields: cause.values }),
+  })
+  // A leader reports as committed only what the follower has acknowledged.
+  if (cause.invariant === 'R5') {
+    return found(
+      'rolled-back',
+      `its leader knows that it held entry ${String(index)}, and its log ends with ${String(lastIndex)}: the data directory was restored from an older copy`,
+    )
+  }
+  if (cause.invariant !== 'R6') return null
+  return found(
+    'contradicted',
+    `a replica has committed entry ${String(conflictIndex)}, which its leader lacks: a replica was restored from an older copy, and has elected that leader`,
+  )
+}
+
+export const abandoned = (partition: string, epochNow: number): Finding => ({
+  log: 'abandoned',
+  epochMin: epochNow,
+  error: new ClustorError(
+    'ERR_EPOCH_MISMATCH',
+    `partition ${partition} was rolled back or recovered by force, and the log on this node is from before that`,
+    { fields: { partition, epochNow } },
+  ),
+})
