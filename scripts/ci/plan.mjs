@@ -52,8 +52,8 @@ function simulations(seed) {
   const world = 'dist/test/sim/world/main.js'
   const jobs = [
     nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js'),
-    // Fixed seeds: while test/sim/world/expected-failures.ts lists faults, new seeds would keep finding more of their kind.
-    nodeJob('sim:world', world, '--seeds', 25, '--expected', '--jobs', 1),
+    // Fixed seeds: a rare fault that a new seed finds must not fail an unrelated change.
+    nodeJob('sim:world', world, '--seeds', 25, '--jobs', 1),
     nodeJob(
       'sim:world-crash-points',
       world,

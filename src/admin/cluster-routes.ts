@@ -84,6 +84,12 @@ const rows: readonly Row[] = [
     'rebuildReplicas',
     'Rebuilds diverged replicas from the majority, or from the node `source`.',
   ],
+  [
+    'post',
+    '/v1/partitions/:partition::rollback',
+    'rollBackPartition',
+    'Rolls the partition back to `index` or `atMs` of its backup.',
+  ],
   ['get', '/v1/overrides', 'overrides', 'The overrides of run-time settings.'],
   [
     'post',

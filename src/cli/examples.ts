@@ -86,6 +86,9 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'backup restore': [
     'clustor backup restore backups --keys keys.json --to data/new --at "$BEFORE_DEPLOYMENT"',
   ],
+  'backup rollback': [
+    'clustor backup rollback --partition default --at "$BEFORE_DEPLOYMENT" --yes',
+  ],
   'log compact': ['clustor log compact'],
   'log verify': [
     'clustor log verify data/n1',

@@ -109,6 +109,12 @@ export class ClusterClient implements ClusterAdministration {
     return this.#change('revokeCertificate', request)
   }
 
+  rollBackPartition(
+    request: Request<'rollBackPartition'>,
+  ): ReturnType<ClusterAdministration['rollBackPartition']> {
+    return this.#change('rollBackPartition', request)
+  }
+
   compareReplicas(request: Request<'compareReplicas'>): Promise<Comparison> {
     return this.#change('compareReplicas', request)
   }

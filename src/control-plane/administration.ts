@@ -95,6 +95,29 @@ export interface OverrideRequest extends AdministrationOptions {
   readonly partition?: string | undefined
 }
 
+/** Which state of a partition's backup to go back to. It needs `index`, `atMs` or both. */
+export interface RollbackRequest extends AdministrationOptions {
+  readonly partition: string
+  /** The last entry that is kept. */
+  readonly index?: number | undefined
+  /** Keeps what had been uploaded by this time, in ms since 1970. With `index`, it selects the history that was current then. */
+  readonly atMs?: number | undefined
+  /** Also restores the entries of this period that the snapshot covers. */
+  readonly retainLogMs?: number | undefined
+}
+
+/** The result of a rollback. */
+export interface RolledBack {
+  /** The node that has restored the backup, and from which the others are refilled. */
+  readonly node: string
+  /** The last entry of the backup that was kept. */
+  readonly index: number
+  /** The epoch that has begun. */
+  readonly epoch: number
+  /** What was left out although it may have been expected. */
+  readonly warnings: readonly string[]
+}
+
 /** The calls. Any node takes them, and passes them on to the one that can answer.
  *  All throw ERR_CONTROL_UNAVAILABLE when nobody can decide within the time; retrying is safe. */
 export interface ClusterAdministration {
@@ -181,6 +204,9 @@ export interface ClusterAdministration {
       readonly fenceEpoch?: number | undefined
     } & AdministrationOptions,
   ): Promise<void>
+  /** Rolls a partition back to its backup at `backupTo`. Every write that is acknowledged after it has resolved is kept.
+   *  @throws ERR_BACKUP_INCOMPLETE; ERR_MEMBERSHIP_REFUSED without a majority: repeat the call if its outcome is `unknown`; ERR_GATE_CLOSED */
+  rollBackPartition(request: RollbackRequest): Promise<RolledBack>
   /** Brings a partition back that was deleted within the last day. @throws ERR_NOT_FOUND */
   undeletePartition(request: { readonly partition: string } & AdministrationOptions): Promise<void>
   /** Compares the state of a partition's replicas at one index. A replica that does not answer is listed with its problem.
@@ -244,6 +270,7 @@ export const administrationCalls = {
   thawPartition: 'admin',
   deletePartition: 'admin',
   undeletePartition: 'admin',
+  rollBackPartition: 'admin',
   compareReplicas: 'operator',
   rebuildReplicas: 'admin',
   overrides: 'observer',

@@ -1,6 +1,7 @@
 import type { AdministrationCall } from './administration.js'
 
-const isNumber = (argument: string): boolean => /Ms$|^replicas$|^fenceEpoch$|^epoch$/.test(argument)
+const isNumber = (argument: string): boolean =>
+  /Ms$|^replicas$|^fenceEpoch$|^epoch$|^index$/.test(argument)
 
 /** The arguments of each call; a question mark makes one optional. */
 const argumentTable: Readonly<Record<AdministrationCall, readonly string[]>> = {
@@ -19,6 +20,7 @@ const argumentTable: Readonly<Record<AdministrationCall, readonly string[]>> = {
   thawPartition: ['partition', 'fenceEpoch?'],
   deletePartition: ['partition'],
   undeletePartition: ['partition'],
+  rollBackPartition: ['partition', 'index?', 'atMs?', 'retainLogMs?'],
   keys: [],
   activateKeys: ['epoch?'],
   roles: [],

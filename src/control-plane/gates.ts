@@ -25,6 +25,8 @@ export const gateTable = {
     'The key-value store has transactions, leases and locks, and its snapshots hold leases and recent changes.',
   comparisons: 'Leaders write marks into their logs, at which the replicas compare their state.',
   overrides: '`_control` holds overrides of run-time settings.',
+  'fenced-histories':
+    'A running partition can be rolled back, and terms and lease ids keep growing across a rollback or a forced recovery.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

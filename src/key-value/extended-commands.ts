@@ -21,7 +21,7 @@ export const queuePrefixBytesMax = 1_000
 export const operators = ['=', '!=', '<', '>'] as const
 export type Operator = (typeof operators)[number]
 
-/** A shared lease has the index of the entry that granted it; the TTL of a single key is a lease named by that key. */
+/** A shared lease has the id that `leaseIdOf` gives; the TTL of a single key is a lease named by that key. */
 export type LeaseName = number | string
 
 export interface Comparison {

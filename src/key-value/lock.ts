@@ -1,4 +1,4 @@
-/** Locks. Each contender has a key under the lock's prefix, named by the index of the entry that created it and ending with its own
+/** Locks. Each contender has a key under the lock's prefix, named by the id of its own lease and ending with that
  *  lease. The first key holds the lock, so contenders are served in log order, and their tickets are fencing tokens. */
 import { setTimeout as pause } from 'node:timers/promises'
 

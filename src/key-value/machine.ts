@@ -86,9 +86,9 @@ export class KeyValueMachine implements StateMachine {
       store.startAt(batch[0].index)
     }
     store.changes.trim(this.#host.changeBytesMax())
-    const results = batch.map(({ index, payload }) => {
+    const results = batch.map(({ index, term, payload }) => {
       store.version = index
-      if (isExtended(payload)) return this.#applyExtended(payload)
+      if (isExtended(payload)) return this.#applyExtended(payload, term)
       const command = decodeCommand(payload)
       return encodeResult(command === null ? refused : store.run(command))
     })
@@ -177,11 +177,11 @@ export class KeyValueMachine implements StateMachine {
     if (neededBytes > 0 && neededBytes > bytesLeft) throw stateFull(this.#store.rows, bytesLeft)
   }
 
-  #applyExtended(payload: Uint8Array): Uint8Array {
+  #applyExtended(payload: Uint8Array, term: number): Uint8Array {
     const command = decodeExtendedCommand(payload)
     if (command === null) return encodeResult(refused)
     this.#store.isExtended = true
-    return encodeOutcome(runExtended(this.#store, command))
+    return encodeOutcome(runExtended(this.#store, command, term))
   }
 
   #queryExtended(query: ExtendedQuery): Uint8Array | Promise<Uint8Array> {

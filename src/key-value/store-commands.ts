@@ -1,4 +1,5 @@
 /** What transactions and lease commands do to a store. Everything here is a replicated rule. */
+import { leaseIdOf } from '../base/fencing.js'
 import { assertNever } from '../base/invariant.js'
 import { leaseKeysMax, ticketKey, transactionBytesMax } from './extended-commands.js'
 import type {
@@ -15,8 +16,8 @@ import { leaseOverheadBytes } from './leases.js'
 import { bytesOf, rowBytes } from './rows.js'
 import type { Store } from './store.js'
 
-/** Applies a command as the entry at `store.version`. */
-export function runExtended(store: Store, command: ExtendedCommand): CommandOutcome {
+/** Applies a command as the entry at `store.version`. The `version` of a grant's outcome is the id of its lease. */
+export function runExtended(store: Store, command: ExtendedCommand, term: number): CommandOutcome {
   const { leases, version } = store
   switch (command.kind) {
     case 'transaction':
@@ -30,13 +31,14 @@ export function runExtended(store: Store, command: ExtendedCommand): CommandOutc
       return { status: 'done', version, detail: lease.ttlMs }
     }
     case 'grant':
-      leases.set(version, command.ttlMs, version)
-      break
     case 'enqueue': {
-      const key = ticketKey(command.prefix, version)
-      leases.set(version, command.ttlMs, version)
-      runStep(store, { kind: 'put', key, value: command.value, ttlMs: 0, lease: version })
-      break
+      const lease = leaseIdOf(term, version)
+      leases.set(lease, command.ttlMs, version)
+      if (command.kind === 'enqueue') {
+        const key = ticketKey(command.prefix, lease)
+        runStep(store, { kind: 'put', key, value: command.value, ttlMs: 0, lease })
+      }
+      return { status: 'done', version: lease }
     }
     case 'expire':
       expire(store, command.leases)

@@ -1,5 +1,6 @@
 /** Builds the parts that act on a node's partitions for its cluster, in dependency order. */
 import type { ClusterFacts } from '../console/facts.js'
+import type { RollbackRequest } from '../control-plane/administration.js'
 import type { ClusterRules } from '../control-plane/control-state.js'
 import { readWords } from '../control-plane/known-member.js'
 import type { Replica } from '../replica/replica.js'
@@ -24,6 +25,7 @@ import type { PartitionEvents } from './partitions/host-ports.js'
 import type { PartitionHost } from './partitions/partition-host.js'
 import { Comparisons } from './recovery/comparisons.js'
 import { rebuildHandlers } from './recovery/rebuild.js'
+import { Rollbacks } from './recovery/rollback.js'
 import { CopyGuard } from './replicas/copy-guard.js'
 import { UnusedCopies } from './replicas/unused-copies.js'
 
@@ -90,6 +92,7 @@ export function openCluster(given: ClusterPorts): ClusterParts {
     keys: new ClusterKeys(ports),
     census: new CopyCensus(ports),
     overrides: new NodeOverrides({ ...ports, control }),
+    rollbacks: new Rollbacks(ports),
   }
   const upgrades = new Upgrades(ports)
   const operations = new ClusterOperations({ ...ports, ...parts, control, upgrades, adoption })
@@ -106,6 +109,9 @@ export function openCluster(given: ClusterPorts): ClusterParts {
   for (const part of [comparisons, ...Object.values(parts)]) calls.add(part.peerHandlers())
   calls.add({
     ...rebuildHandlers(host, signal),
+    'roll-back': async ({ request }) => ({
+      ...(await operations.rollBackPartition(request as RollbackRequest)),
+    }),
     'admit-gates': (request) => members.admitGates(readWords(request, 'gates')).then(() => ({})),
   })
   return { reconciler, operations, overrides: parts.overrides, comparisons, copies }

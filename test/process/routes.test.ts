@@ -38,6 +38,11 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['POST /v1/revocations', '/v1/revocations', { serial: '0A', untilMs: Date.now() + 60_000 }],
   ['POST /v1/partitions/{partition}:rebuild', '/v1/partitions/default:rebuild'],
   ['POST /v1/partitions/{partition}:repair', '/v1/partitions/default:repair'],
+  [
+    'POST /v1/partitions/{partition}:rollback',
+    '/v1/partitions/default:rollback',
+    { atMs: Date.now() + 3_600_000 },
+  ],
   ['DELETE /v1/nodes/{node}', '/v1/nodes/n3'],
 ]
 

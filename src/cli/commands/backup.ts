@@ -16,6 +16,7 @@ import { workTimeoutMs } from '../snapshot-work.js'
 import { formatTable } from '../tables.js'
 import { createAll, createOne } from './backup-create.js'
 import { addPruneFlags } from './backup-prune.js'
+import { addRollbackFlags } from './backup-rollback.js'
 
 const placeArgument = 'a directory, or s3://BUCKET/PREFIX?endpoint=URL, as in backupTo'
 
@@ -51,6 +52,10 @@ export function addBackup(program: Command, context: CommandContext): void {
   )
   addPruneFlags(addPlace(backup, 'prune', 'delete what is older than the retention'), context)
   addRestoreFlags(addPlace(backup, 'restore', 'restore a backup into a data directory'), context)
+  const rollingBack = backup
+    .command('rollback')
+    .description('roll --partition of the running cluster back to --index or --at of its backup')
+  addRollbackFlags(addTargetFlags(rollingBack), context)
 }
 
 function addRestoreFlags(command: Command, context: CommandContext): void {
@@ -59,7 +64,7 @@ function addRestoreFlags(command: Command, context: CommandContext): void {
     .addOption(
       new Option(
         '--as <how>',
-        'clone: a new cluster; replace: roll this cluster back; rejoin: seed a node that lost its disk',
+        'clone: a new cluster; replace: roll this stopped cluster back; rejoin: seed a node that lost its disk',
       )
         .choices(Object.keys(restoring))
         .default('clone'),
@@ -67,25 +72,26 @@ function addRestoreFlags(command: Command, context: CommandContext): void {
     .option('--partition <name>', 'partition to restore (default for a clone: all)')
     .option('--from-cluster <name>', 'source cluster, if the backup holds several')
     .option('--cluster <name>', 'name of the new cluster; by default the old one with -restored')
+  addTargetFlags(command)
+    .option('--skip-missing', 'for a clone: leave out the partitions that cannot be restored')
+    .option('--without-control', 'for a clone: ignore _control, and lose roles and revocations')
+    .option('--yes', 'with --as replace: skip the confirmation')
+    .action((place: string, flags: RestoreFlags) => restoring[flags.as](place, flags, context))
+}
+
+const addTargetFlags = (command: Command): Command =>
+  command
     .option('--index <index>', 'restore up to this entry', readPositive)
-    .addOption(
-      new Option(
-        '--at <time>',
-        'restore what had been uploaded by this time, such as 2026-12-17T09:30:00Z',
-      )
-        .argParser(readTime)
-        .conflicts('index'),
+    .option(
+      '--at <time>',
+      'restore what had been uploaded by this time, such as 2026-12-17T09:30:00Z',
+      readTime,
     )
     .option(
       '--retain-log <duration>',
       'also restore the entries of this period that the snapshot covers, such as 24h',
       readDuration,
     )
-    .option('--skip-missing', 'for a clone: leave out the partitions that cannot be restored')
-    .option('--without-control', 'for a clone: ignore _control, and lose roles and revocations')
-    .option('--yes', 'with --as replace: skip the confirmation')
-    .action((place: string, flags: RestoreFlags) => restoring[flags.as](place, flags, context))
-}
 
 const restoring = { clone, replace, rejoin }
 
@@ -196,8 +202,9 @@ async function replace(place: string, flags: RestoreFlags, context: CommandConte
   const { output } = context
   output.line(`restored ${partition} up to entry ${replaced.index} in ${replaced.directory}`)
   output.line(`its previous data is in ${replaced.aside}`)
+  output.line(`start this node first, then the other nodes of ${partition} one at a time`)
   output.line(
-    `start this node first, then the others without waiting; they replace their copy of ${partition}`,
+    `keep each stopped until \`clustor repair\` lists ${partition} on the one before: together they could accept writes that are then lost`,
   )
   output.line(
     `if the other nodes are permanently lost, also run: clustor recover force ${shellWord(to)}${flags.keys === undefined ? '' : ` --keys ${shellWord(flags.keys)}`}`,

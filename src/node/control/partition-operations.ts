@@ -3,10 +3,13 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { FenceChange } from '../../apply/fence.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { invalidArgument, isPosition } from '../../base/values.js'
 import { readPartitionName } from '../../config/settings.js'
 import type {
   AdministrationOptions,
   ClusterAdministration,
+  RollbackRequest,
+  RolledBack,
   PartitionRow,
 } from '../../control-plane/administration.js'
 import type { ControlPartition } from '../../control-plane/control-state.js'
@@ -14,8 +17,10 @@ import { gateClosedText } from '../../control-plane/gates.js'
 import { membersOf } from '../../control-plane/wanted-members.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterKeys } from './cluster-keys.js'
+import { isInternal } from '../common/partition-settings.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { PeerNetwork } from '../members/peer-network.js'
+import type { Rollbacks } from '../recovery/rollback.js'
 import type { Authority } from './authority.js'
 import type { ControlPlane } from './control-plane.js'
 import type { CopyCensus } from './copy-census.js'
@@ -38,6 +43,8 @@ export interface ClusterOperationsPorts {
   readonly views: PlacementViews
   readonly census: CopyCensus
   readonly upgrades: Upgrades
+  readonly rollbacks: Rollbacks
+  readonly staleScope: () => 'replica' | 'node'
   /** Null without the option `adopt`. */
   readonly adoption: { finalize(options: AdministrationOptions): Promise<readonly string[]> } | null
   readonly keys: ClusterKeys
@@ -154,6 +161,31 @@ export class PartitionOperations {
     await this.#changeFence('thaw', request)
   }
 
+  /** The node that restores the backup must hold the partition; any other passes the request on. */
+  async rollBackPartition(request: RollbackRequest): Promise<RolledBack> {
+    const { members, rollbacks, isConnected, callReplica, staleScope } = this.#ports
+    const { partition: name, timeoutMs = longTimeoutMs } = request
+    const control = this.control()
+    this.#ports.authority.assertMayUse('fenced-histories')
+    await control.hearsAll()
+    await this.assertExists(name)
+    const known = this.#ports.authority.partition(name)
+    if (known === undefined || staleScope() === 'node') throw cannotRollBack(name)
+    assertRollbackTarget(request)
+    const holders = this.#ports.authority.holdersOf(name)
+    if (holders.some(({ replica }) => replica === members.self)) {
+      const voterCount = control.placement.voterCountOf(known)
+      return rollbacks.run({ ...known, holders, voterCount }, request)
+    }
+    const holder = holders.find(({ replica }) => isConnected(replica))
+    if (holder === undefined)
+      throw new ClustorError('ERR_UNAVAILABLE', `no node of ${name} is reachable`)
+    const given = Object.entries(request).filter(([, value]) => value !== undefined)
+    const call = { call: 'roll-back', request: Object.fromEntries(given) }
+    // Another node of this cluster made it.
+    return (await callReplica(holder.replica, call, timeoutMs)) as unknown as RolledBack
+  }
+
   async undeletePartition({ partition: name, ...options }: Named): Promise<void> {
     const control = this.control()
     await control.hearsAll()
@@ -257,6 +289,25 @@ export class PartitionOperations {
     const row = { partition: name, machine: null, leader, voters: incoming.length, nodes }
     return { ...row, routingEpoch: 0, waitsFor: null, frozen: null }
   }
+}
+
+const cannotRollBack = (partition: string): ClustorError =>
+  new ClustorError(
+    'ERR_INVALID_ARGUMENT',
+    isInternal(partition)
+      ? `${partition} cannot be rolled back: it would forget nodes, partitions and revocations that exist`
+      : `${partition} cannot be rolled back while the cluster runs, because its program manages it. Use the program's own restore command, or stop the nodes and use clustor backup restore --as replace`,
+    { fields: { partition } },
+  )
+
+function assertRollbackTarget({ index, atMs, retainLogMs }: RollbackRequest): void {
+  for (const [name, value] of Object.entries({ index, atMs, retainLogMs })) {
+    if (value !== undefined && !isPosition(value))
+      throw invalidArgument(name, value, 'a whole number that is not negative')
+  }
+  if ((index ?? atMs) !== undefined) return
+  // The backup follows the log, so its end is no state to go back to.
+  throw new ClustorError('ERR_INVALID_ARGUMENT', 'a rollback needs an index or a time')
 }
 
 const isPlaced = ({ state }: ControlPlane): boolean => state.gates.includes('placement')

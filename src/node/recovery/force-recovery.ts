@@ -1,4 +1,7 @@
+import path from 'node:path'
+
 import { ClustorError } from '../../base/errors.js'
+import { firstTermOf } from '../../base/fencing.js'
 import type { LogIndex, Term } from '../../base/ids.js'
 import { asIndex, asTerm } from '../../base/ids.js'
 import { entryKinds } from '../../raft/entry-range.js'
@@ -13,7 +16,7 @@ import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { newestForcedOf } from '../members/log-epoch.js'
 import { withDirectoryOwner } from './directory-owner.js'
 import { endReplacement } from '../replicas/copies.js'
-import { inspectSurvivor, lastTermOf } from '../replicas/survivor.js'
+import { inspectSurvivor, lastTermOf, usesGate } from '../replicas/survivor.js'
 import type { Survivor } from '../replicas/survivor.js'
 
 /** What forcing made of a survivor. */
@@ -49,10 +52,13 @@ export function forceRecovery(
   directory: string,
   options: ForceOptions = {},
 ): Promise<ForcedRecovery> {
-  return withDirectoryOwner(directory, () => openAndForce(directory, options))
+  const dataDir = path.dirname(path.resolve(directory))
+  return withDirectoryOwner(directory, () => forceReplica(dataDir, directory, options))
 }
 
-async function openAndForce(
+/** The same for a directory that is yet to be moved into `dataDir`. */
+export async function forceReplica(
+  dataDir: string,
   directory: string,
   { keys, epochBefore = 0, lastIndexBefore = 0 }: ForceOptions,
 ): Promise<ForcedRecovery> {
@@ -62,7 +68,7 @@ async function openAndForce(
   const asItIs = { unsafeFileSystem: true, ledgerCodec: 'auto' } as const
   const log = await openReplicaLog({ directory, identity: found, keys, ...asItIs })
   try {
-    return await force(log, survivor, lastIndexBefore)
+    return await force(log, survivor, lastIndexBefore, usesGate(dataDir, 'fenced-histories'))
   } finally {
     await log.close()
   }
@@ -72,14 +78,16 @@ async function force(
   log: ReplicaLog,
   { directory, replica, epoch: before }: Survivor,
   lastIndexBefore: number,
+  raisesTerm: boolean,
 ): Promise<ForcedRecovery> {
   const { entries, hardState } = log.recovered
   // Looked at under the lock: nobody else has forced it meanwhile.
   const forced = await newestForcedOf(log)
   if (forced?.index === entries.lastIndex) throw recovered(directory, forced.epoch)
-  const term = asTerm(Math.max(hardState.term, lastTermOf(entries)) + 1)
   // The time, so that two survivors that are forced by mistake are not of the same epoch.
   const epoch = Math.max(before + 1, (forced?.epoch ?? 0) + 1, Date.now())
+  const next = Math.max(hardState.term, lastTermOf(entries)) + 1
+  const term = asTerm(raisesTerm ? Math.max(next, firstTermOf(epoch)) : next)
   const payload = encodeMembershipChange(forcedChange(replica, epoch))
   const skippedCount = Math.min(lastIndexBefore - entries.lastIndex, skippedIndexesMax)
   let index = entries.lastIndex

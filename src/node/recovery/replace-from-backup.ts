@@ -8,7 +8,7 @@ import { isHeldBy } from '../../control-plane/wanted-members.js'
 import { verifyDirectory } from '../../wal/inspect.js'
 import { swapIn } from '../replicas/copies.js'
 import { noteOrigin } from '../replicas/copy-origin.js'
-import { forceRecovery } from './force-recovery.js'
+import { forceRecovery, forceReplica } from './force-recovery.js'
 import { readAnyNodeFile } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
 import { restoreTo, staging } from './restore-backup.js'
@@ -52,7 +52,7 @@ export async function replaceFromBackup(options: ReplaceOptions): Promise<Replac
     const record = readAnyNodeFile(to)
     const epochBefore = Math.max(before?.epoch ?? 0, record?.logs?.[partition]?.epochMin ?? 0)
     const lastIndexBefore = Math.max(before?.lastIndex ?? 0, restored.lastIndexOfBackup)
-    await forceRecovery(staged, { keys, epochBefore, lastIndexBefore })
+    await forceReplica(to, staged, { keys, epochBefore, lastIndexBefore })
     for (const other of others) {
       if (!other.isRecovered) await forceRecovery(other.directory, { keys })
     }

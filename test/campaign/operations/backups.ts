@@ -59,7 +59,7 @@ export async function restore(step: StepContext): Promise<void> {
   await operator.grow(3)
 }
 
-/** Rolls one partition back to an index. The other partitions must lose nothing. */
+/** Rolls one partition of the stopped cluster back to an index. The other partitions must lose nothing. */
 export async function rollback(step: StepContext): Promise<void> {
   const { operator, nodes, partition } = step
   const { workload } = step.livePartition()
@@ -80,7 +80,26 @@ export async function rollback(step: StepContext): Promise<void> {
   const first = isDone || step.holders.includes(step.node) ? step.node : step.choose(step.holders)
   if (!isDone) await succeed(nodes, ...words(first))
   await nodes.start(first)
-  await Promise.all(nodes.names.filter((name) => name !== first).map((name) => nodes.start(name)))
+  for (const name of nodes.names.filter((each) => each !== first)) {
+    await nodes.start(name)
+    if (step.holders.includes(name)) await untilFenced(nodes, name, { partition, first })
+  }
+}
+
+/** The operator sees the repair of a node, or, after a restart of that node, the new epoch. */
+function untilFenced(
+  nodes: Nodes,
+  name: string,
+  { partition, first }: Record<'partition' | 'first', string>,
+): Promise<void> {
+  const epochOn = async (node: string): Promise<number | undefined> =>
+    (await nodes.replicas(node)).find((each) => each.partition === partition)?.history?.epoch
+  return eventually(`${name} has left the abandoned history of ${partition}`, async () => {
+    const endpoint = `--endpoints=${nodes.settings(name).clientListen}`
+    const { stdout } = await nodes.command('repair', endpoint, '--json')
+    if (stdout.includes(`"partition":"${partition}"`)) return
+    expect((await epochOn(name)) === ((await epochOn(first)) ?? 0), 'it has not met the new one')
+  })
 }
 
 /** @returns for each partition, an entry that its backup must reach. */

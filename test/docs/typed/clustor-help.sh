@@ -189,6 +189,7 @@ example 'backup list' prints shop
 example 'backup verify'
 example 'backup prune' prints 'would delete'
 BEFORE_DEPLOYMENT=$(date --utc +%FT%T.%3NZ) example 'backup restore' prints 'restored default'
+BEFORE_DEPLOYMENT=$(date --utc +%FT%T.%3NZ) example 'backup rollback' prints 'rolled default back'
 stop_nodes
 example 'log reencrypt'
 example 'log verify'

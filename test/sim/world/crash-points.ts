@@ -14,6 +14,7 @@ export const procedures = {
   repair: { kind: 'lose-partition', variant: 'data' },
   restore: { kind: 'restore', victim: 'newcomer' },
   rollback: { kind: 'rollback' },
+  'online-rollback': { kind: 'rollback-at' },
 } as const satisfies Record<string, Procedure>
 
 export type ProcedureName = keyof typeof procedures

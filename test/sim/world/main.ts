@@ -7,13 +7,12 @@ import { stepKinds } from '../../campaign/step-rules.js'
 import { describeError } from '../../campaign/violation.js'
 import { crashPointPlan, procedures } from './crash-points.js'
 import type { ProcedureName } from './crash-points.js'
-import { expectedFailures } from './expected-failures.js'
 import { interruptions } from './faults/troubles.js'
 import { drawWorldPlan, faultRules } from './plan.js'
 import { Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--first] [--expected]] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--first]] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
 type Job = (thread: WorldThread) => Promise<void>
@@ -22,7 +21,6 @@ const options = readOptions()
 const report = new Report()
 const jobs = (options.hasCrashPoints ? crashPointJobs() : seedJobs()).values()
 await Promise.all(Array.from({ length: options.threadCount }, work))
-for (const expected of options.expected) report.assertOccurred(expected)
 process.exitCode = report.finish(options)
 
 async function work(): Promise<void> {
@@ -38,8 +36,7 @@ async function work(): Promise<void> {
 }
 
 function seedJobs(): Job[] {
-  const seeds = new Set([...options.seeds, ...options.expected.map(({ seed }) => seed)])
-  return [...seeds].map((seed) => async (thread) => {
+  return options.seeds.map((seed) => async (thread) => {
     const result = await thread.run(drawWorldPlan(seed))
     if (options.journalFile !== undefined) writeFileSync(options.journalFile, result.journal)
     report.add(`seed ${seed}`, `--seed ${seed}`, result)
@@ -91,7 +88,6 @@ function parseOptions() {
       procedure: text,
       step: text,
       first: flag,
-      expected: flag,
       'crash-points': flag,
     },
   })
@@ -124,7 +120,6 @@ function parseOptions() {
     isCampaign: !values['crash-points'] && step === undefined && length >= 100,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,
-    expected: values.expected && !values['crash-points'] ? expectedFailures : [],
     stopsAtFirst: values.first,
     hasCrashPoints: values['crash-points'],
     procedureNames,

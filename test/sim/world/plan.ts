@@ -43,7 +43,7 @@ export const faultRules = {
   'set-aside': { run: setAside, isTroubled: true },
   'only-copy-aside': { run: setOnlyCopyAside },
   rejoin: { run: rejoin, isTroubled: true },
-  'rollback-at': { run: rollBackToTime },
+  'rollback-at': { run: rollBackToTime, isTroubled: true },
 } as const satisfies Record<string, FaultRule>
 
 export type FaultKind = keyof typeof faultRules

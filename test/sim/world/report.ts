@@ -1,6 +1,4 @@
 import { stepKinds } from '../../campaign/step-rules.js'
-import { expectationOf } from './expected-failures.js'
-import type { ExpectedFailure } from './expected-failures.js'
 import { troubleKinds } from './faults/troubles.js'
 import { faultRules } from './plan.js'
 import type { WorldResult } from './run-world.js'
@@ -25,8 +23,6 @@ export class Report {
   #runCount = 0
   #simulatedSeconds = 0
   readonly #missingEvents = new Set(requiredEvents)
-  /** The runs in which each expected failure occurred. */
-  readonly #expected = new Map<string, Set<string>>()
 
   /** @param flags those of `npm run sim:world` that repeat the run. */
   add(name: string, flags: string, result: WorldResult): void {
@@ -34,34 +30,19 @@ export class Report {
     this.#runCount += 1
     this.#simulatedSeconds += simulatedSeconds
     for (const each of events.flatMap(namesOf)) this.#missingEvents.delete(each)
-    for (const { name: fault } of failures.flatMap((failure) => expectationOf(failure) ?? [])) {
-      this.#expected.set(fault, (this.#expected.get(fault) ?? new Set<string>()).add(name))
-    }
-    const unexpected = failures.find((failure) => expectationOf(failure) === undefined)
-    const outcome = unexpected ? 'FAILED' : failures.length > 0 ? 'failed as expected' : 'passed'
+    const [failure] = failures
+    const outcome = failure === undefined ? 'passed' : 'FAILED'
     console.log(
       `${name} ${outcome}: ${simulatedSeconds.toFixed(0)} simulated seconds, trace ${traceDigest}`,
     )
-    if (unexpected === undefined) return
+    if (failure === undefined) return
     this.failedCount += 1
-    console.error(`${name}: ${unexpected.problem}\n  events: ${unexpected.events.join('; ')}`)
+    console.error(`${name}: ${failure.problem}\n  events: ${failure.events.join('; ')}`)
     console.error(`  replay: npm run sim:world -- ${flags} --journal journal.txt`)
-  }
-
-  /** Fails unless the seed of an expected failure has shown it. */
-  assertOccurred({ name, seed }: ExpectedFailure): void {
-    if (this.#expected.get(name)?.has(`seed ${seed}`) === true) return
-    this.failedCount += 1
-    console.error(
-      `FAILED: seed ${seed} no longer shows that ${name}. Remove the entry if that is fixed, or give it another seed.`,
-    )
   }
 
   /** @returns the exit code. */
   finish({ isCampaign }: { readonly isCampaign: boolean }): number {
-    for (const [fault, runs] of this.#expected) {
-      console.log(`expected failure: ${fault} (${[...runs].join(', ')})`)
-    }
     const missing = isCampaign && this.failedCount === 0 ? [...this.#missingEvents] : []
     if (missing.length > 0) console.log(`FAILED: never exercised: ${missing.join(', ')}`)
     const failedCount = this.failedCount + Math.min(1, missing.length)

@@ -2,7 +2,6 @@ import './runtime/install.js'
 
 import test from 'ava'
 
-import { expectationOf } from './expected-failures.js'
 import { drawWorldPlan } from './plan.js'
 import { runWorld } from './run-world.js'
 import type { WorldResult } from './run-world.js'
@@ -18,12 +17,7 @@ test.serial(
   async (t) => {
     const [first, other, again] = [await beginningOf(2), await beginningOf(3), await beginningOf(2)]
 
-    for (const { failures } of [first, other]) {
-      t.deepEqual(
-        failures.filter((failure) => expectationOf(failure) === undefined),
-        [],
-      )
-    }
+    t.deepEqual([...first.failures, ...other.failures], [])
     t.deepEqual(again, first)
     t.not(other.traceDigest, first.traceDigest)
   },

@@ -110,7 +110,7 @@ export async function rejoin(step: FaultContext): Promise<void> {
   })
 }
 
-/** Rolls a partition back to a point in time ("Roll the cluster back"). */
+/** Rolls a partition of the running cluster back to a point in time ("Roll a partition back"). */
 export async function rollBackToTime(step: FaultContext): Promise<void> {
   const { operator, nodes, partition } = step
   const { workload } = step.livePartition()
@@ -123,14 +123,17 @@ export async function rollBackToTime(step: FaultContext): Promise<void> {
   await sleep(100)
   await workload.write(10)
   const laterIndex = await createBackup(operator, partition)
-  await Promise.all(nodes.names.map((name) => nodes.stop(name)))
-  const first = step.choose(step.holders)
-  const flags = [`--partition=${partition}`, `--at=${at}`, `--to=${nodes.dataDir(first)}`]
-  const words = ['backup', 'restore', nodes.backupDir, '--as=replace', '--yes', '--json', ...flags]
-  const index = numberIn(await succeed(nodes, ...words), 'index')
+  // The checks must know which history a write belongs to.
+  await operator.stopClients()
+  const flags = [`--partition=${partition}`, `--at=${at}`, '--timeout=20s', '--yes', '--json']
+  const index = await eventually('the rollback succeeds', async () => {
+    const { code, stdout, stderr } = await nodes.command('backup', 'rollback', ...flags)
+    expect(code === 0, stderr)
+    return numberIn(stdout, 'index')
+  })
   if (index < keptIndex || index >= laterIndex) {
     throw new Violation(`--at restored entry ${index}, but the backup then ended at ${keptIndex}`)
   }
   workload.abandon(index, 'removed')
-  for (const name of new Set([first, ...nodes.names])) nodes.launch(name)
+  await operator.startClients()
 }

@@ -1,0 +1,202 @@
+/** Rolls a partition of a running cluster back to its backup (docs/explanation/replica-loss.md, "A rollback"). */
+import { ClustorError, messageOf } from '../../base/errors.js'
+import type { ReplicaId } from '../../base/ids.js'
+import type { NodeConfig } from '../../config/node-config.js'
+import type { RollbackRequest, RolledBack } from '../../control-plane/administration.js'
+import type { ControlNode } from '../../control-plane/control-state.js'
+import { readInteger, readText } from '../../transport/wire/control-codec.js'
+import type { ControlMap } from '../../transport/wire/control-codec.js'
+import type { PeerHandlers } from '../common/peer-calls.js'
+import type { ClusterMembers } from '../members/cluster-members.js'
+import { firstEpoch } from '../members/log-epoch.js'
+import type { PeerNetwork } from '../members/peer-network.js'
+import type { HostedReplica, PartitionHost } from '../partitions/partition-host.js'
+import { swapIn } from '../replicas/copies.js'
+import type { Creation } from '../replicas/copies.js'
+import { noteOrigin } from '../replicas/copy-origin.js'
+import { abandoned } from '../replicas/findings.js'
+import { forceReplica } from './force-recovery.js'
+import { restoreTo, staging } from './restore-backup.js'
+
+export interface RollbackPorts extends Pick<PeerNetwork, 'callReplica'> {
+  readonly config: NodeConfig
+  readonly members: ClusterMembers
+  readonly host: PartitionHost
+  /** Ends with the node. */
+  readonly signal: AbortSignal
+}
+
+/** What `_control` knows of the partition. */
+export interface RollbackPlan extends Creation {
+  readonly holders: readonly Pick<ControlNode, 'node' | 'replica'>[]
+  /** How many of them are to vote. */
+  readonly voterCount: number
+}
+
+/** What one holder answers. */
+interface Position {
+  /** That of its log, or the one that it has promised to wait for. */
+  readonly epoch: number
+  readonly lastIndex: number
+  /** Of its configuration; none while its replica does not run. */
+  readonly voterSets: readonly (readonly ReplicaId[])[]
+}
+
+interface Round {
+  readonly positions: ReadonlyMap<ReplicaId, Position>
+  /** Each holder that did not answer, and why. */
+  readonly failures: readonly string[]
+}
+
+const askTimeoutMs = 10_000
+
+export class Rollbacks {
+  readonly #ports: RollbackPorts
+  /** By partition: the rollback that runs here, or the last one if it succeeded. */
+  readonly #runs = new Map<string, { key: unknown; done: Promise<RolledBack>; isOver: boolean }>()
+
+  constructor(ports: RollbackPorts) {
+    this.#ports = ports
+  }
+
+  peerHandlers(): PeerHandlers {
+    const replicaOf = (request: ControlMap): HostedReplica =>
+      this.#replica({
+        name: readText(request, 'partition'),
+        created: readInteger(request, 'created'),
+      })
+    return {
+      epoch: (request) => Promise.resolve({ ...this.#positionOf(replicaOf(request)) }),
+      'leave-epoch': async (request) => ({
+        ...(await this.#leave(replicaOf(request), readInteger(request, 'epoch'))),
+      }),
+    }
+  }
+
+  /** To be called on a node that holds the partition, whose copy then becomes the only voter of a new epoch. */
+  run(plan: RollbackPlan, request: RollbackRequest): Promise<RolledBack> {
+    const { name } = plan
+    const key = request.idempotencyKey ?? Symbol()
+    const earlier = this.#runs.get(name)
+    if (earlier?.key === key) return earlier.done
+    if (earlier?.isOver === false) {
+      const message = `another rollback of ${name} is running on ${this.#ports.config.nodeId}`
+      throw new ClustorError('ERR_MEMBERSHIP_REFUSED', message, { fields: { partition: name } })
+    }
+    const run = { key, done: this.#rollBack(plan, request), isOver: false }
+    this.#runs.set(name, run)
+    run.done.then(
+      () => (run.isOver = true),
+      () => this.#runs.delete(name),
+    )
+    return run.done
+  }
+
+  async #rollBack(plan: RollbackPlan, request: RollbackRequest): Promise<RolledBack> {
+    const { config, members, host, signal } = this.#ports
+    const { name: partition, created } = plan
+    const { cluster, nodeId: node, dataDir, backupTo: from } = config
+    if (from === null) throw noBackup(node)
+    const before = await this.#askHolders(plan, { call: 'epoch' })
+    if (!this.#isMajority(plan, before)) throw unreachable(partition, before)
+    const epochBefore = Math.max(...[...before.positions.values()].map(({ epoch }) => epoch))
+    const { index: wanted, atMs, retainLogMs } = request
+    const { keys } = host
+    const source = { from, cluster, partition, created, index: wanted, atMs, retainLogMs, keys }
+    return await staging({ to: dataDir, partition }, async (staged) => {
+      const identity = { cluster, partition, replica: members.self }
+      const restored = await restoreTo({ ...source, signal }, staged, identity)
+      const left = await this.#askHolders(plan, { call: 'leave-epoch', epoch: epochBefore })
+      if (!this.#isMajority(plan, left)) throw interrupted(partition, left)
+      const ends = [...left.positions.values()].map(({ lastIndex }) => lastIndex)
+      const lastIndexBefore = Math.max(restored.lastIndexOfBackup, ...ends)
+      const { epoch } = await forceReplica(dataDir, staged, { keys, epochBefore, lastIndexBefore })
+      const replica = this.#replica(plan)
+      replica.restart(async () => {
+        await noteOrigin(dataDir, partition, { clusterId: members.clusterId, created })
+        await swapIn(dataDir, partition, staged)
+      })
+      await replica.opened()
+      return { node, index: restored.index, epoch, warnings: restored.warnings }
+    })
+  }
+
+  async #askHolders({ name, created, holders }: RollbackPlan, call: ControlMap): Promise<Round> {
+    const positions = new Map<ReplicaId, Position>()
+    const failures: string[] = []
+    const request = { ...call, partition: name, created }
+    const asked = holders.map(async ({ node, replica }) => {
+      try {
+        // Another node of this cluster made it.
+        const answer: unknown = await this.#ports.callReplica(replica, request, askTimeoutMs)
+        positions.set(replica, answer as Position)
+      } catch (error) {
+        failures.push(`${node}: ${messageOf(error)}`)
+      }
+    })
+    await Promise.all(asked)
+    return { positions, failures: failures.sort() }
+  }
+
+  /** The holders that did not answer must be unable to commit anything, whichever of them vote. */
+  #isMajority({ voterCount }: RollbackPlan, { positions, failures }: Round): boolean {
+    const voterSets = [...positions.values()].flatMap((position) => position.voterSets)
+    return (
+      positions.has(this.#ports.members.self) &&
+      2 * failures.length < voterCount &&
+      voterSets.every((ids) => 2 * ids.filter((id) => positions.has(id)).length > ids.length)
+    )
+  }
+
+  /** Promises never to run in that epoch again. A replica does so only once, so of two rollbacks at most one gets a majority. */
+  async #leave(replica: HostedReplica, epoch: number): Promise<Position> {
+    const { name, created } = replica.spec
+    if (this.#positionOf(replica).epoch > epoch) {
+      const message = `another rollback or a recovery of ${name} has begun meanwhile`
+      throw new ClustorError('ERR_MEMBERSHIP_REFUSED', message, { fields: { partition: name } })
+    }
+    await this.#ports.host.logs.noteEpoch(name, created, epoch + 1)
+    const [position, running] = [this.#positionOf(replica), replica.running]
+    replica.replace(abandoned(name, epoch + 1))
+    await replica.closed
+    return { ...position, lastIndex: running?.replica.status().lastIndex ?? 0 }
+  }
+
+  #positionOf({ spec: { name, created }, running }: HostedReplica): Position {
+    const { epoch = firstEpoch, epochMin = 0 } = this.#ports.host.logs.get(name, created) ?? {}
+    const { configuration, lastIndex = 0 } = running?.replica.status() ?? {}
+    const halves = configuration ? [configuration.incoming, configuration.outgoing] : []
+    return {
+      epoch: Math.max(epoch, epochMin, running?.register.epoch ?? 0),
+      lastIndex,
+      voterSets: halves.filter((ids) => ids.length > 0),
+    }
+  }
+
+  #replica({ name, created }: Creation): HostedReplica {
+    const replica = this.#ports.host.lifecycleOf(name)
+    if (replica?.spec.created === created && replica.state.kind !== 'closing') return replica
+    const message = `${this.#ports.config.nodeId} has not opened ${name}`
+    throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition: name } })
+  }
+}
+
+const noBackup = (node: string): ClustorError =>
+  new ClustorError(
+    'ERR_INVALID_ARGUMENT',
+    `${node} has no backupTo. Set it, or stop the nodes and use clustor backup restore --as replace`,
+  )
+
+const unreachable = (partition: string, { failures }: Round): ClustorError =>
+  new ClustorError(
+    'ERR_MEMBERSHIP_REFUSED',
+    `${partition} was not rolled back, because too few of its nodes answer (${failures.join('; ')}). Start them; if they are permanently lost, use clustor backup restore --as replace`,
+    { fields: { partition } },
+  )
+
+const interrupted = (partition: string, { failures }: Round): ClustorError =>
+  new ClustorError(
+    'ERR_MEMBERSHIP_REFUSED',
+    `the rollback of ${partition} is incomplete (${failures.join('; ')}). Some of its replicas have stopped, and wait until you repeat the rollback`,
+    { outcome: 'unknown', fields: { partition } },
+  )
