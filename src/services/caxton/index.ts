@@ -7,8 +7,10 @@ export type {
   FetchResult,
   Message,
   Performative,
+  RetryPolicy,
   State,
   Tool,
+  WaitOptions,
 } from './sdk/agent.js'
 export { CaxtonClient } from './sdk/client.js'
 export type { ClientOptions, RequestOptions, StreamEvent } from './sdk/client.js'

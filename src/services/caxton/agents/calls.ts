@@ -1,6 +1,7 @@
 import { weightOf } from '../base/json.js'
 import type { AgentLogs } from '../observe/agent-logs.js'
 import type { WorkerPool } from '../sandbox/pool.js'
+import { callsMax } from '../sandbox/protocol.js'
 import type { Ended, Notice, Ran } from '../sandbox/protocol.js'
 import { splitAddress } from '../state/address.js'
 import { answerBytesMax } from '../state/call-answers.js'
@@ -11,7 +12,7 @@ import type { OpenTurn, OpenStepPorts } from './open-steps.js'
 import { Previews } from './previews.js'
 
 /** What the calls of agents need of their node. */
-interface CallPorts extends OpenStepPorts {
+export interface CallPorts extends OpenStepPorts {
   readonly pool: WorkerPool
   readonly logs: AgentLogs
   readonly callers: OpenStepPorts['callers'] & {
@@ -19,10 +20,8 @@ interface CallPorts extends OpenStepPorts {
   }
 }
 
-/** With the steps that the next try of a failed turn repeats. */
-export type Served = Ended & { readonly forget?: readonly string[] }
-
-const callsMax = 1_000
+/** With the steps that the next try of a failed turn repeats, or with no next try. */
+export type Served = Ended & { readonly forget?: readonly string[]; readonly isFinal?: true }
 
 /** Whether a turn is over and has nothing to tell, as most are: it needs no `serve`. */
 export const isOver = (ran: Ran): ran is Ended =>
@@ -41,7 +40,11 @@ export class Calls {
   async serve(turn: OpenTurn, first: Ran): Promise<Served | null> {
     const begun = performance.now() - first.tookMs
     const journal = new Journal(turn.scope, turn.read)
-    const steps = new OpenSteps(turn, this.#ports, this.#previewsOf(turn))
+    const steps = new OpenSteps(
+      turn,
+      this.#ports,
+      previewsOf(this.#ports, turn.sandbox, turn.message),
+    )
     const ended = await this.#converse(turn, first, journal, steps)
     // Calls that are under way belong to the turn: otherwise nothing would bound them, or end them before a move.
     // A script is done only when it wants none of them, and one that fails on a timeout must not wait for what timed out.
@@ -69,13 +72,13 @@ export class Calls {
     let bytes = 0
     let ran: Ran | null = first
     while (ran !== null) {
-      await this.#tell(turn, ran.notices ?? [])
+      await tellNotices(this.#ports, turn, ran.notices ?? [])
       if (ran.kind !== 'waiting') return ran
       count += ran.calls.length
       bytes += weightOf(ran.calls)
-      if (count > callsMax) return failure(`it made more than ${callsMax} calls in one turn`)
+      if (count > callsMax) return tooManyCalls
       journal.note(ran)
-      if (journal.open.size === 0) return failure('it waits for something that never comes')
+      if (journal.open.size === 0) return waitsForNothing
       let next = journal.next()
       while (next === undefined) {
         if (weightOf(turn.read()) > 2 * answerBytesMax) return tooLarge
@@ -84,28 +87,41 @@ export class Calls {
       }
       bytes += next.answer.length
       if (bytes > answerBytesMax) return tooLarge
-      ran = await this.#ports.pool.answer(turn.sandbox, next.id, next.answer)
+      const at = turn.hasRealClock === true ? Date.now() : undefined
+      ran = await this.#ports.pool.answer(turn.sandbox, next.id, next.answer, at)
     }
     return null
   }
+}
 
-  #previewsOf({ sandbox, message }: OpenTurn): Previews | undefined {
-    if (message.caller === undefined) return undefined
-    const { pool, callers } = this.#ports
-    return new Previews(pool, sandbox, (notices) => callers.tell(message, notices))
-  }
+/** Present when a client waits for what the turn writes. */
+export function previewsOf(
+  { pool, callers }: CallPorts,
+  sandbox: string,
+  message: Message,
+): Previews | undefined {
+  if (message.caller === undefined) return undefined
+  return new Previews(pool, sandbox, (notices) => callers.tell(message, notices))
+}
 
-  async #tell({ agent, message }: OpenTurn, notices: readonly Notice[]): Promise<void> {
-    if (notices.length === 0) return
-    this.#ports.logs.add(
-      agent.name,
-      notices.filter((notice) => typeof notice === 'string'),
-      splitAddress(message.receiver).key,
-    )
-    await this.#ports.callers.tell(message, notices)
-  }
+export async function tellNotices(
+  { logs, callers }: CallPorts,
+  { agent, message }: Pick<OpenTurn, 'agent' | 'message'>,
+  notices: readonly Notice[],
+): Promise<void> {
+  if (notices.length === 0) return
+  logs.add(
+    agent.name,
+    notices.filter((notice) => typeof notice === 'string'),
+    splitAddress(message.receiver).key,
+  )
+  await callers.tell(message, notices)
 }
 
 const failure = (error: string): Ended => ({ kind: 'failed', error, tookMs: 0 })
 
-const tooLarge = failure(`its calls and their answers have more than ${answerBytesMax} bytes`)
+export const tooLarge = failure(
+  `its calls and their answers have more than ${answerBytesMax} bytes`,
+)
+export const tooManyCalls = failure(`it made more than ${callsMax} calls in one turn`)
+export const waitsForNothing = failure('it waits for something that never comes')

@@ -1,6 +1,15 @@
 import { createHash } from 'node:crypto'
-import { CaxtonError } from '../base/errors.js'
+import { CaxtonError, gateClosed } from '../base/errors.js'
 import { isListOf, isRecord, isText } from '../base/json.js'
+import {
+  defaultRetry,
+  isRetryOption,
+  retryOptionHelp,
+  withRetryOption,
+} from '../invocations/retries.js'
+import type { RetryOption } from '../invocations/retries.js'
+import { invocationsGate } from '../state/commands.js'
+import type { Format } from '../state/commands.js'
 import type { AgentKind, AgentPlan, Limits } from '../state/types.js'
 import { defaultConcurrency, priorities } from '../state/types.js'
 import { limitMemory } from '../sandbox/memory-limit.js'
@@ -37,6 +46,7 @@ export interface GivenAgent {
   readonly fast?: boolean
   readonly restarts?: readonly string[]
   readonly limits?: Partial<Limits>
+  readonly retry?: RetryOption
 }
 
 /** An agent that was checked, with its code. */
@@ -49,21 +59,22 @@ const namePattern = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,62}$/
 const codeBytesMax = 100 * MiB
 
 /** Checks an agent as far as that is possible without a message: it must load, and say what it can do.
- *  @param scripts `plain` while some node cannot run polyfills.
+ *  @param format the newest that all nodes can run.
  *  @throws CaxtonError ERR_INVALID_AGENT with the reason. */
 export async function checkAgent(
   pool: WorkerPool,
   given: GivenAgent,
-  scripts: 'packed' | 'plain' = 'packed',
+  { format }: { readonly format: Format } = { format: 3 },
 ): Promise<CheckedAgent> {
   checkFields(given)
+  checkGate(given, format)
   const { name, app = name, priority = 'normal', env = {}, fast = false } = given
   const source = Buffer.from(given.code ?? '', 'base64')
   if (source.length === 0) throw invalid(name, 'it has no code')
   if (source.length > codeBytesMax) throw invalid(name, `its code has ${source.length} bytes`)
   const kind = await kindOf(name, source)
   const isScript = kind === 'javascript'
-  const script = isScript && scripts === 'packed' ? await withPolyfills(source) : source
+  const script = isScript && format !== undefined ? await withPolyfills(source) : source
   const limits = {
     ...defaultLimits,
     ...(isScript && script.length >= libraryBytesMin ? libraryLimits : {}),
@@ -86,6 +97,7 @@ export async function checkAgent(
     secrets: given.secrets ?? {},
     fast,
     restarts: given.restarts ?? [],
+    ...(format === 3 ? { retry: withRetryOption(defaultRetry, given.retry) } : {}),
     ...offers,
     description: given.description ?? '',
     capabilities: given.capabilities ?? [],
@@ -133,6 +145,12 @@ const fields: Readonly<Record<keyof GivenAgent, readonly [fits: Check, expected:
   ],
   fast: [(value) => typeof value === 'boolean', 'true or false'],
   limits: [isLimits, `positive integers for ${Object.keys(defaultLimits).join(', ')}`],
+  retry: [isRetryOption, retryOptionHelp],
+}
+
+function checkGate({ name, retry }: GivenAgent, format: Format): void {
+  if (format === 3 || retry === undefined) return
+  throw gateClosed(`${name}: the setting retry needs`, invocationsGate)
 }
 
 /** What is deployed is applied by every replica, so nothing of another type may pass. */

@@ -5,7 +5,7 @@ import type { Format } from '../state/commands.js'
 import { areTimersFull } from '../state/fill.js'
 import type { Instance } from '../state/instances.js'
 import type { AgentMachine } from '../state/machine.js'
-import type { Message } from '../state/types.js'
+import type { Deployment, Message } from '../state/types.js'
 
 interface Sending {
   readonly sender: string
@@ -65,9 +65,11 @@ export function timerProblem(
 export function sandboxPlanOf(
   { codes }: AgentMachine,
   { agent, key, state }: Instance,
+  deployment: Deployment = agent,
 ): SandboxPlan {
-  const { name, app, kind, limits, env } = agent
-  const code = codes.get(agent.code)
+  const { name, app } = agent
+  const { kind, limits, env } = deployment
+  const code = codes.get(deployment.code)
   if (code === undefined) throw new Error(`the code of ${name} is not here`)
   return { name, key, app, kind, code, limits, env, state: [...state] }
 }

@@ -101,6 +101,7 @@ export class FastLane {
       sandbox: this.#sandbox,
       message,
       scope: { message: message.message_id, seed: undefined },
+      hasRealClock: this.#resident.agent.retry !== undefined,
       mayCall: () => Promise.resolve(this.#ports.mayRun()),
       read: () => answers,
       keep: (key, answer) => {

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import type { Agent } from 'undici'
+import { PermanentError } from '../invocations/retries.js'
 import type { FetchAnswer } from '../sandbox/guest/bridge.js'
 import type { Call } from '../sandbox/protocol.js'
 import type { AgentPlan } from '../state/types.js'
@@ -40,8 +41,7 @@ export async function fetchGranted(
   idempotencyKey: string,
   { timeoutMs = defaultTimeoutMs, signal, onPart, transport = networkFetch }: FetchOptions = {},
 ): Promise<unknown> {
-  const url = new URL(call.url)
-  const headers = grantedHeaders(agent, url, call.headers)
+  const { url, headers } = checkRequest(agent, call)
   if (!headers.has('idempotency-key')) headers.set('idempotency-key', idempotencyKey)
   const ended = new AbortController()
   const abort = (): void => ended.abort()
@@ -72,6 +72,22 @@ export async function fetchGranted(
   }
 }
 
+/** @throws PermanentError for a request that cannot be sent. */
+function checkRequest(
+  agent: Parameters<typeof grantedHeaders>[0],
+  { url: given, method, headers, body, base64 }: FetchCall,
+): { url: URL; headers: Headers } {
+  try {
+    const url = new URL(given)
+    const granted = grantedHeaders(agent, url, headers)
+    // It refuses an invalid method, credentials in the URL, and a body with GET.
+    new Request(url, { method, body: (body ?? base64) === undefined ? null : '' })
+    return { url, headers: granted }
+  } catch (error) {
+    throw new PermanentError((error as Error).message, { cause: error })
+  }
+}
+
 /** The headers of a request, with the agent's secrets for its host. @throws for a host that was not granted. */
 export function grantedHeaders(
   { name, hosts, secrets = {} }: Pick<AgentPlan, 'name' | 'hosts' | 'secrets'>,
@@ -80,7 +96,7 @@ export function grantedHeaders(
 ): Headers {
   const granted = grantFor(url, hosts)
   if (granted === undefined) {
-    throw new Error(
+    throw new PermanentError(
       `${name} may not reach ${url.protocol}//${url.host}: grant ${addressOf(url)} with --hosts, or \`hosts\` in app.yaml`,
     )
   }
@@ -136,7 +152,7 @@ async function readBody(
   for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {
     bytes += chunk.length
     if (bytes > bodyBytesMax)
-      throw new Error(`the answer of ${host} has more than ${bodyBytesMax} bytes`)
+      throw new PermanentError(`the answer of ${host} has more than ${bodyBytesMax} bytes`)
     chunks.push(chunk)
     listener?.({ ...head, body: decoder.decode(chunk, { stream: true }) })
   }

@@ -11,7 +11,8 @@ export interface Scope {
   readonly seed: string | undefined
 }
 
-/** Feeds one run of a turn from the journal of its message. The agent gets nothing but recorded answers, in commit order, so the
+/** For fast agents, and for those that were deployed before format 3; `invocations/` has the rules since then.
+ *  Feeds one run of a turn from the journal of its message. The agent gets nothing but recorded answers, in commit order, so the
  *  first run, a takeover, a retry and `replay` all make the same calls. */
 export class Journal {
   readonly #scope: Scope
@@ -95,6 +96,8 @@ export class Journal {
       id: undefined,
       // Scripts of earlier releases do not set it, and their journals must outlast a redeployment.
       binary: undefined,
+      retry: undefined,
+      timeoutMs: undefined,
     }
     const text = JSON.stringify([seed ?? message, request])
     const hash = createHash('sha256').update(text).digest('base64url').slice(0, 24)

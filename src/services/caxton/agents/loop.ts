@@ -1,5 +1,7 @@
 import { randomBytes } from 'node:crypto'
-import { weightOf } from '../base/json.js'
+import type { InvocationRun } from '../invocations/run.js'
+import type { DurableTurn } from '../invocations/step-runner.js'
+import { TurnLog } from '../invocations/turn-log.js'
 import type { AgentLogs } from '../observe/agent-logs.js'
 import type { Measures } from '../observe/measures.js'
 import type { WorkerPool } from '../sandbox/pool.js'
@@ -9,15 +11,18 @@ import { brokenMs } from '../state/agents.js'
 import { originEntries, originOf } from '../state/call-answers.js'
 import type { Origin } from '../state/call-answers.js'
 import type { Answer, Command, Format, Turn } from '../state/commands.js'
+import { deploymentOf } from '../state/deployments.js'
 import { firedCount, firedMax, instanceOf } from '../state/instances.js'
 import type { Instance } from '../state/instances.js'
 import type { AgentMachine } from '../state/machine.js'
 import { readyMessages } from '../state/mailbox.js'
-import type { CallAnswers, Message, Waiting } from '../state/types.js'
+import type { CallAnswers, Message, RetryPolicy, Waiting } from '../state/types.js'
 import { isOver } from './calls.js'
 import type { Calls, Served } from './calls.js'
-import { messagesOf, newSeeds, sandboxPlanOf, timerProblem } from './effects.js'
+import { newSeeds, sandboxPlanOf, timerProblem } from './effects.js'
 import type { OpenTurn } from './open-steps.js'
+import { bytesOf, policyOf, recordedOriginOf, turnOf } from './turns.js'
+import type { Stamp } from './turns.js'
 
 /** What a loop needs of its node. */
 export interface LoopPorts {
@@ -26,6 +31,7 @@ export interface LoopPorts {
   readonly measures: Measures
   readonly logs: AgentLogs
   readonly calls: Calls
+  readonly startRun: (turn: DurableTurn) => InvocationRun
   readonly machine: AgentMachine
   /** Whether this node may act for agents at all: it holds its lease, and no brake is on. */
   readonly mayAct: () => boolean
@@ -86,6 +92,8 @@ export class AgentLoop {
   #hasMore = false
   /** Of the turn that waits for its calls. */
   #interruption: AbortController | undefined
+  /** The same in format 3. */
+  #invocation: InvocationRun | undefined
   /** The timers as they were when their firing was last proposed. */
   #fired = { timers: '', at: 0 }
 
@@ -106,6 +114,7 @@ export class AgentLoop {
     this.#woken = true
     if (this.#interruption !== undefined && !this.#isCurrent(this.#find()))
       this.#interruption.abort()
+    this.#invocation?.wake()
     // In a later microtask, so that all that one batch of entries brought is seen together.
     this.#working ??= Promise.resolve().then(() => this.#work())
   }
@@ -141,6 +150,7 @@ export class AgentLoop {
   end(): void {
     this.#isEnded = true
     this.#interruption?.abort()
+    this.#invocation?.wake()
   }
 
   #find(): Instance | undefined {
@@ -233,44 +243,105 @@ export class AgentLoop {
     return now + fireAgainMs
   }
 
-  /** Sends several messages to the sandbox at a time: each way to a thread and back costs more than a turn. */
   async #turns(instance: Instance, batch: readonly Waiting[]): Promise<void> {
     this.#woken = true
     this.#hasRun = true
-    const { pool, machine, measures, logs } = this.#ports
-    const plan = pool.has(this.#address) ? null : sandboxPlanOf(machine, instance)
+    const { pool } = this.#ports
+    const first = batch[0] as Waiting
+    // A turn that has made calls comes alone, and must not meet the code or the variables of another.
+    const isResumed = first.journal !== undefined || first.deployment !== undefined
+    const mayRun = !isResumed || !pool.has(this.#address)
+    const keepsSandbox = mayRun && (await this.#runBatch(instance, batch)) && !isResumed
+    if (!keepsSandbox) pool.drop(this.#address)
+  }
+
+  /** Sends several messages to the sandbox at a time: each way to a thread and back costs more than a turn.
+   *  @returns whether the sandbox may handle further messages. */
+  async #runBatch(instance: Instance, batch: readonly Waiting[]): Promise<boolean> {
+    const { pool, machine, measures } = this.#ports
+    const first = batch[0] as Waiting
+    const deployment = deploymentOf(instance.agent, first)
+    const plan = pool.has(this.#address) ? null : sandboxPlanOf(machine, instance, deployment)
     const messages = batch.map(({ message }) => message)
     const [at, format] = [Date.now(), this.#ports.format()]
-    // A message that has a journal comes alone.
-    const recorded = originOf(batch[0]?.answers)
+    const recorded = recordedOriginOf(first)
     const clock = recorded?.at ?? at
     const seeds = recorded === undefined ? format && newSeeds(batch.length) : [recorded.seed]
+    const policy = policyOf(deployment, first)
     measures.begun(this.#name)
     const results = await pool.run(this.#address, { messages, at: clock, seeds, plan })
     for (const [position, ran] of results.entries()) {
       const message = messages[position] as Message
       const seed = seeds?.[position]
-      const ended = isOver(ran)
-        ? ran
-        : await this.#serve(instance, message, { at: clock, seed }, ran)
-      if (ended === null) {
-        await new Promise((resolve) => setTimeout(resolve, pauseMs))
-        return
-      }
-      const error = ended.kind === 'done' ? timerProblem(instance, message, ended, format) : null
-      const outcome: Served =
-        error === null ? ended : { kind: 'failed', error, tookMs: ended.tookMs }
-      this.#commit(this.#turnOf(message, outcome, { at, seed, format }))
-      measures.ended(this.#name, outcome, { isFirst: position === 0 && plan !== null })
-      if (outcome.kind === 'failed')
-        logs.add(this.#name, [`message ${message.message_id} failed: ${outcome.error}`], this.#key)
-      if (error !== null) {
-        pool.drop(this.#address)
-        return
-      }
+      const isFirst = position === 0 && plan !== null
+      // Every later run has a new sandbox, so the first must have one too: module-level variables would make them differ.
+      if (policy !== undefined && ran.kind === 'waiting' && !isFirst) return false
+      let ended: Served | null = isOver(ran) && first.journal === undefined ? ran : null
+      ended ??= await (policy === undefined
+        ? this.#serve(instance, message, { at: clock, seed }, ran)
+        : this.#invoke(instance, { message, policy, origin: { at: clock, seed } }, ran))
+      if (ended === null) return false
+      if (policy !== undefined && ended.kind === 'failed' && ended.thrown === 'FinalError')
+        ended = { ...ended, isFinal: true }
+      const stamp = { at, clock: policy === undefined ? at : clock, seed, format, isFirst }
+      if (!this.#end(instance, message, ended, stamp)) return false
+    }
+    return true
+  }
+
+  /** Proposes the turn. @returns whether its sandbox may handle the next message. */
+  #end(
+    instance: Instance,
+    message: Message,
+    ended: Served,
+    stamp: Stamp & { isFirst: boolean },
+  ): boolean {
+    const { measures, logs } = this.#ports
+    const error =
+      ended.kind === 'done' ? timerProblem(instance, message, ended, stamp.format) : null
+    const outcome: Served = error === null ? ended : { kind: 'failed', error, tookMs: ended.tookMs }
+    this.#commit(turnOf(this.#placeOfNext(), message, outcome, stamp))
+    measures.ended(this.#name, outcome, stamp)
+    if (outcome.kind === 'failed')
+      logs.add(this.#name, [`message ${message.message_id} failed: ${outcome.error}`], this.#key)
+    return error === null
+  }
+
+  /** Serves a turn of format 3. @returns null when it has not ended. */
+  async #invoke(
+    { agent }: Instance,
+    { message, policy, origin }: { message: Message; policy: RetryPolicy; origin: Origin },
+    ran: Ran,
+  ): Promise<Served | null> {
+    const [address, epoch] = [this.#address, this.#epoch]
+    const start = { kind: 'start', at: origin.at, seed: origin.seed ?? '' } as const
+    const place = {
+      address,
+      epoch,
+      start,
+      message: message.message_id,
+      sequence: this.#sequence + 1,
+    }
+    const catchUp = (): Promise<boolean> => this.#ports.confirm(this.#name, epoch)
+    this.#invocation = this.#ports.startRun({
+      agent,
+      address,
+      message,
+      policy,
+      log: new TurnLog(place, { ...this.#ports, catchUp }),
+      isOwned: () => !this.#isEnded && this.#ownsNextTurn(),
+      mayCall: () => this.#settled(),
+    })
+    try {
+      const result = await this.#invocation.serve(ran)
+      if (result === 'lost') await pause()
+      return typeof result === 'string' ? null : result
+    } finally {
+      this.#invocation = undefined
     }
   }
 
+  /** The same under the earlier rules. */
   async #serve(
     { agent }: Instance,
     message: Message,
@@ -300,7 +371,9 @@ export class AgentLoop {
       },
     }
     try {
-      return await this.#ports.calls.serve(turn, ran)
+      const served = await this.#ports.calls.serve(turn, ran)
+      if (served === null) await pause()
+      return served
     } finally {
       this.#interruption = undefined
     }
@@ -335,33 +408,15 @@ export class AgentLoop {
     return answer.kind === 'done' && answer.count === 1
   }
 
-  #turnOf(
-    message: Message,
-    ended: Served,
-    { at, seed, format }: Origin & { format: Format },
-  ): Turn {
-    const sequence = this.#sequence + 1
-    const isDone = ended.kind === 'done'
-    const sending = { sender: this.#address, turn: `${this.#run}-${sequence}`, message, at, format }
+  #placeOfNext(): Parameters<typeof turnOf>[0] {
     return {
-      kind: 'turn',
-      at,
-      format,
       agent: this.#name,
       key: this.#key,
       epoch: this.#epoch,
-      sequence,
+      sequence: this.#sequence + 1,
       run: this.#run,
       follows: this.#follows,
-      message: message.message_id,
       node: this.#ports.node,
-      tookMs: ended.tookMs,
-      state: isDone ? ended.state : [],
-      sends: isDone ? messagesOf(ended.sends, sending) : [],
-      error: isDone ? undefined : ended.error,
-      seed,
-      forget: ended.forget,
-      cancels: isDone ? ended.cancels : undefined,
     }
   }
 
@@ -404,13 +459,16 @@ export class AgentLoop {
   /** Resolves when every earlier turn is committed: only then may this one touch the world. */
   async #settled(): Promise<boolean> {
     if (this.#underWay > 0) await new Promise<void>((resume) => this.#onDrained.push(resume))
-    const { confirm, mayAct } = this.#ports
-    const isConfirmed = await confirm(this.#name, this.#epoch).catch(() => false)
-    const isNext =
-      this.#isCurrent(this.#find()) && this.#instance?.counters.sequence === this.#sequence
-    if (isConfirmed && isNext && mayAct()) return !this.#refused
+    const isConfirmed = await this.#ports.confirm(this.#name, this.#epoch).catch(() => false)
+    if (isConfirmed && this.#ownsNextTurn()) return true
     this.#refused = true
     return false
+  }
+
+  #ownsNextTurn(): boolean {
+    const instance = this.#find()
+    if (instance === undefined || this.#refused || !this.#isCurrent(instance)) return false
+    return instance.counters.sequence === this.#sequence && this.#isMine(instance)
   }
 
   #later(afterMs: number): void {
@@ -418,5 +476,4 @@ export class AgentLoop {
   }
 }
 
-const bytesOf = ({ state, sends }: Turn): number =>
-  sends.reduce((sum, { content }) => sum + weightOf(content), weightOf(state))
+const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, pauseMs))

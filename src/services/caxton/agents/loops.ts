@@ -25,6 +25,7 @@ export class AgentLoops {
       if (event.kind === 'restored') for (const loops of this.#agents.values()) loops.distrust()
       if (event.kind === 'turn') this.#applied(event.turn)
       else if (event.kind === 'mail') this.#deliver(event.agent, event.key)
+      else if (event.kind === 'invocation') this.#agents.get(event.agent)?.wake(event.key)
       else if (event.kind === 'timer') this.#agents.get(event.agent)?.watch(event.key)
       else if (event.kind === 'changed') this.#arrange(event.what === 'set')
       else if (event.kind === 'restored') this.#arrange(true)

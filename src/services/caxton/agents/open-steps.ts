@@ -5,6 +5,7 @@ import type { Question } from '../state/post.js'
 import type { Agent, CallAnswers, Message } from '../state/types.js'
 import type { Scope } from './journal.js'
 import type { Previews } from './previews.js'
+import { cycleError, questionOf } from './questions.js'
 import { errorText, performStep } from './steps.js'
 import type { StepPorts } from './steps.js'
 
@@ -22,6 +23,8 @@ export interface OpenTurn {
   readonly sandbox: string
   readonly message: Message
   readonly scope: Scope
+  /** Whether an answer moves the agent's clock to the present. Only a turn that never runs again can have that. */
+  readonly hasRealClock?: boolean
   /** Aborted when the turn cannot commit any more. */
   readonly signal?: AbortSignal
   /** Whether it may touch the world now: the node acts for the agent, and earlier turns and its own origin are committed. */
@@ -108,7 +111,7 @@ export class OpenSteps {
   }
 
   async #run(key: string, call: Call, signal: AbortSignal): Promise<boolean> {
-    const { agent, message, read, keep } = this.#turn
+    const { agent, address, message, read, keep } = this.#turn
     const isNeeded = (): boolean => !signal.aborted && read()?.[key] === undefined
     if (!isNeeded()) return true
     const answer = await (call.op === 'ask'
@@ -116,6 +119,7 @@ export class OpenSteps {
       : performStep(call, {
           ports: this.#ports,
           agent,
+          address,
           message,
           key,
           signal,
@@ -125,27 +129,15 @@ export class OpenSteps {
     return !isNeeded()
   }
 
-  /** The key is the id of the question, so that it is delivered once however often the turn runs. */
   async #ask(
-    { to, content }: Extract<Call, { op: 'ask' }>,
+    call: Extract<Call, { op: 'ask' }>,
     key: string,
     signal: AbortSignal,
   ): Promise<string> {
-    const { address, message } = this.#turn
-    const waiting = [...(message.waiting ?? []), address]
-    const cycle = errorText(`${to} waits for the answer of ${address}: they would wait for ever`)
-    if (waiting.includes(to)) return cycle
-    const question: Message = {
-      message_id: key,
-      performative: 'request',
-      sender: address,
-      receiver: to,
-      content,
-      conversation_id: message.conversation_id,
-      ask: true,
-      waiting,
-      during: message.message_id,
-    }
+    const { to } = call
+    const question = questionOf(call, { ...this.#turn, key })
+    const cycle = errorText(cycleError(question))
+    if (question.waiting?.includes(to) === true) return cycle
     const aborted = new Promise<null>((resolve) =>
       signal.addEventListener('abort', () => resolve(null)),
     )

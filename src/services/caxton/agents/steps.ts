@@ -2,7 +2,9 @@
 import { isRecord } from '../base/json.js'
 import type { Settings } from '../config/settings.js'
 import { performRemote } from '../remote/step.js'
+import type { TaskRecord } from '../remote/calls.js'
 import type { Call, CallerQuestion } from '../sandbox/protocol.js'
+import { invocationsGate } from '../state/commands.js'
 import type { Agent, Message } from '../state/types.js'
 import { grantedHeaders, networkFetch } from './fetch.js'
 import type { fetchGranted } from './fetch.js'
@@ -20,6 +22,8 @@ export interface StepPorts {
 export interface StepContext {
   readonly ports: StepPorts
   readonly agent: Agent
+  /** Of its instance. */
+  readonly address: string
   readonly message: Message
   /** The same in every try, so that the other side can recognize a repetition. */
   readonly key: string
@@ -27,6 +31,8 @@ export interface StepContext {
   readonly signal: AbortSignal
   /** Present when a client waits for what the turn writes. */
   readonly previews?: Previews | undefined
+  /** Present in format 3. */
+  readonly task?: TaskRecord
 }
 
 export type OutsideCall = Exclude<Call, { op: 'ask' }>
@@ -58,13 +64,14 @@ const steps: { readonly [Op in OutsideCall['op']]: StepKind<OutsideCall & { op: 
     },
   },
   remote: {
-    perform: (call, { ports, agent, key, signal }) =>
+    perform: (call, { ports, agent, key, signal, task }) =>
       performRemote(call, {
         transport: ports.transport ?? networkFetch,
         headersFor: (url, given) => grantedHeaders(agent, url, given),
         timeoutMs: ports.settings['node.fetch_timeout'],
         key,
         signal,
+        task,
       }),
   },
   sleep: {
@@ -77,6 +84,15 @@ const steps: { readonly [Op in OutsideCall['op']]: StepKind<OutsideCall & { op: 
         })
       }),
   },
+  signal: {
+    perform: (_call, { agent }) => {
+      const remedy =
+        agent.fast === true
+          ? 'without --fast'
+          : `again once the feature gate ${invocationsGate} is open`
+      throw new Error(`${agent.name} cannot wait for a signal; deploy it ${remedy}`)
+    },
+  },
   sample: askCaller,
   elicit: askCaller,
 }
@@ -85,10 +101,14 @@ const kindOf = ({ op }: OutsideCall): StepKind<OutsideCall> => steps[op]
 
 export const errorText = (error: string): string => JSON.stringify({ error })
 
+/** @returns a JSON value. @throws why the call failed. */
+export const perform = (call: OutsideCall, context: StepContext): Promise<unknown> =>
+  kindOf(call).perform(call, context)
+
 /** @returns the answer as the journal keeps it. */
 export async function performStep(call: OutsideCall, context: StepContext): Promise<string> {
   try {
-    return JSON.stringify({ value: await kindOf(call).perform(call, context) })
+    return JSON.stringify({ value: await perform(call, context) })
   } catch (error) {
     return errorText((error as Error).message)
   }

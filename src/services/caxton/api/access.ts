@@ -21,10 +21,11 @@ export const refusalStatuses: Readonly<Record<string, number>> = {
 
 /** The first match of `METHOD /pattern` decides; any other route needs `admin`. */
 const roles: readonly (readonly [RegExp, CallerRole])[] = [
-  [/^\w+ \/(mcp$|a2a\/|v1\/(messages$|ask$|answers\/))/, 'client'],
-  [/^GET \/v1\/(config$|agents\/:name\/keys\/)/, 'admin'],
+  [/^\w+ \/(mcp$|a2a\/|v1\/(messages$|ask$|answers\/|invocations\/signal$))/, 'client'],
+  [/^GET \/v1\/(config$|agents\/:name\/keys\/|invocations\/)/, 'admin'],
   [/^GET /, 'observer'],
   [/^POST \/v1\/cluster\/(ping|verify|rebalance|shed-load)$/, 'operator'],
+  [/^POST \/v1\/invocations\/cancel$/, 'operator'],
   [
     /^POST \/v1\/(backups|breakers\/|emergency\/|memory\/gc$|profiles$|queues\/replay$)/,
     'operator',

@@ -93,8 +93,7 @@ export async function deploy(
   given: readonly GivenAgent[],
   { takeOver = false } = {},
 ): Promise<unknown[]> {
-  const scripts = host.format === undefined ? 'plain' : 'packed'
-  const checked = await Promise.all(given.map((agent) => checkAgent(host.pool, agent, scripts)))
+  const checked = await Promise.all(given.map((agent) => checkAgent(host.pool, agent, host)))
   const plans = checked.map(({ plan }) => plan)
   if (!takeOver && host.machine.ofOtherApps(plans).length > 0) throw owned(host, plans)
   for (const agent of checked) await storeCode(host, agent)

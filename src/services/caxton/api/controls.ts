@@ -5,6 +5,7 @@ import type { QueueRow } from '../control/queues.js'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { busyInstances } from '../state/instances.js'
+import { parkedUntil } from '../state/invocations.js'
 import type { LatencySummary } from '../observe/latency.js'
 import type { Resources } from '../observe/resources.js'
 import { admittedPercentage, breakerOf, sheddingOf } from '../state/admission.js'
@@ -52,8 +53,9 @@ async function drainQueues(host: Host, timeoutMs: number): Promise<{ done: numbe
     const boxes = [...host.machine.residents.values()]
       .flatMap(busyInstances)
       .map(({ mailbox }) => mailbox)
-    // What an agent put off to a later time is no backlog.
-    return boxes.flat().filter(({ notBefore }) => notBefore <= Date.now()).length
+    // What an agent put off to a later time is no backlog, and neither is a turn that waits long.
+    return boxes.flat().filter((each) => Math.max(each.notBefore, parkedUntil(each)) <= Date.now())
+      .length
   }
   const before = waiting()
   const shedding = sheddingOf(host.machine.settings)

@@ -9,6 +9,7 @@ import { contentBytesMax } from '../state/types.js'
 import { a2aRoutes } from './a2a.js'
 import { accessOf, refusalStatuses } from './access.js'
 import { agentRoutes } from './agents.js'
+import { invocationRoutes, signalRoutes } from './invocations.js'
 import { keyRoutes } from './keys.js'
 import { backupRoutes } from './backups.js'
 import { clusterRoutes } from './cluster.js'
@@ -25,10 +26,11 @@ import { securityRoutes } from './security.js'
 const bodyLimitOf = (url: string): number =>
   /\/v1\/(agents$|replay$|peer\/)/.test(url) ? 150 * 1024 * 1024 : 2 * contentBytesMax
 
-const forClients = [messageRoutes, mcpRoutes, a2aRoutes]
+const forClients = [messageRoutes, signalRoutes, mcpRoutes, a2aRoutes]
 const forOperators = [
   agentRoutes,
   keyRoutes,
+  invocationRoutes,
   clusterRoutes,
   operationRoutes,
   controlRoutes,

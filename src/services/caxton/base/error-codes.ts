@@ -12,8 +12,10 @@ export const errorCodes = [
   'ERR_GATE_CLOSED',
   'ERR_INVALID_MESSAGE',
   'ERR_NO_ANSWER',
+  'ERR_NO_INVOCATION',
   'ERR_NO_KEY',
   'ERR_OUT_OF_ORDER',
+  'ERR_SIGNAL_CONFLICT',
   // Invalid requests
   'ERR_AGENT_OWNED',
   'ERR_BACKUP_TYPE',
@@ -24,6 +26,7 @@ export const errorCodes = [
   'ERR_PATTERN',
   'ERR_PERCENTAGE',
   'ERR_PRIORITY',
+  'ERR_STATUS',
   'ERR_STRATEGY',
   'ERR_TOO_LARGE',
   'ERR_VERSION',

@@ -21,6 +21,12 @@ export class CaxtonError extends Error {
   }
 }
 
+/** @param subject what was refused, with its verb, such as `keys need`. */
+export const gateClosed = (subject: string, gate: string): CaxtonError =>
+  new CaxtonError('ERR_GATE_CLOSED', 409, `${subject} the feature gate ${gate}`, {
+    help: 'upgrade every node, then run `caxton cluster upgrade finalize`',
+  })
+
 export const noLeader = (waitedMs: number): CaxtonError =>
   new CaxtonError(
     'ERR_NO_LEADER',

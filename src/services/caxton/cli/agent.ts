@@ -125,7 +125,9 @@ function pathOf(address: string): string {
 function steering(agent: Command): void {
   agent
     .command('suspend')
-    .description('pause an agent; its messages stay in its mailbox')
+    .description(
+      'pause an agent: its turns make no new calls, and its messages stay in its mailbox',
+    )
     .argument('[name]')
     .option('--priority <level>', 'all agents of this priority and below')
     .action(async (name: string | undefined, flags: { priority?: string }, command: Command) => {

@@ -153,7 +153,7 @@ async function ask(
 }
 
 /** What looks like a JSON object or array is sent as one. */
-async function contentOf(
+export async function contentOf(
   given: string | undefined,
   flags: Pick<SendFlags, 'file' | 'encoding'>,
 ): Promise<unknown> {

@@ -10,6 +10,7 @@ import { clusterChanges } from './cluster-change.js'
 import { clusterViews } from './cluster.js'
 import { devCommand } from './dev.js'
 import { diagnoseCommands } from './diagnose.js'
+import { invocationCommands } from './invocation.js'
 import { messageCommands } from './message.js'
 import { operateCommands } from './operate.js'
 import { securityCommands } from './security.js'
@@ -29,6 +30,7 @@ export function createProgram(): Command {
     .showHelpAfterError('(see --help)')
     .showSuggestionAfterError()
   for (const add of [devCommand, serverCommands, messageCommands, agentCommands]) add(program)
+  invocationCommands(program)
   const cluster = program.command('cluster').description('inspect and manage the nodes')
   clusterViews(cluster)
   clusterChanges(cluster)

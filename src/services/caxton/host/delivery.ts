@@ -3,6 +3,7 @@ import { Calls } from '../agents/calls.js'
 import type { fetchGranted } from '../agents/fetch.js'
 import { AgentLoops } from '../agents/loops.js'
 import type { Settings } from '../config/settings.js'
+import { InvocationRun } from '../invocations/run.js'
 import { AnswerBoard } from '../messages/answers.js'
 import type { Callers } from '../messages/callers.js'
 import type { Outbox } from '../messages/outbox.js'
@@ -80,6 +81,7 @@ export class Delivery {
     this.loops = new AgentLoops({
       ...shared,
       calls,
+      startRun: (turn) => new InvocationRun(turn, shared),
       node: peers.self,
       mayAct: () => this.#mayRun() && this.lease.held,
       confirm: (agent, epoch) =>

@@ -18,7 +18,7 @@ import { Measures } from '../observe/measures.js'
 import { ResourceMeter } from '../observe/resources.js'
 import { TraceStore } from '../observe/trace-store.js'
 import { openCredentials } from '../config/credentials.js'
-import { instancesGate } from '../state/commands.js'
+import { instancesGate, invocationsGate } from '../state/commands.js'
 import type { Format } from '../state/commands.js'
 import type { AppliedEvent } from '../state/events.js'
 import { AgentMachine } from '../state/machine.js'
@@ -139,7 +139,7 @@ export class Host {
       clientListen: 'none',
       machines: { [partitionName]: () => this.#newMachine() },
       partitions: [partitionName],
-      gates: [emergencyGate, instancesGate],
+      gates: [emergencyGate, instancesGate, invocationsGate],
       adopt: true,
       rejoinWhenStale: true,
       votersMax: everyNode,
@@ -191,15 +191,14 @@ export class Host {
 
   /** The newest format of entries that every node can apply. */
   get format(): Format {
-    if (this.#format !== undefined) return this.#format
+    if (this.#format === 3) return 3
     // Unlike `node.usesGate`, `features` holds right after a restart, while `_control` is still replayed.
-    const isOpen =
-      this.#machine?.hasSeenFormat === true ||
-      (this.node.hasControl &&
-        this.node.control
-          .features()
-          .some(({ gate, isEnabled }) => gate === instancesGate && isEnabled))
-    if (isOpen) this.#format = 2
+    const features = this.node.hasControl ? this.node.control.features() : []
+    const isOpen = (name: string): boolean =>
+      features.some(({ gate, isEnabled }) => gate === name && isEnabled)
+    const seen = this.#machine?.seenFormat
+    if (seen === 3 || (isOpen(instancesGate) && isOpen(invocationsGate))) this.#format = 3
+    else if (seen === 2 || isOpen(instancesGate)) this.#format = 2
     return this.#format
   }
 

@@ -1,6 +1,6 @@
 import { FastLane } from '../agents/fast.js'
 import type { FastPorts } from '../agents/fast.js'
-import { CaxtonError } from '../base/errors.js'
+import { CaxtonError, gateClosed } from '../base/errors.js'
 import { isCapability, splitAddress } from '../state/address.js'
 import { refusalOf } from '../state/admission.js'
 import type { Resident } from '../state/agents.js'
@@ -90,12 +90,7 @@ export class Router {
 
   #assertAddressable({ receiver }: Message): void {
     if (this.#ports.format() !== undefined || splitAddress(receiver).key === undefined) return
-    throw new CaxtonError(
-      'ERR_GATE_CLOSED',
-      409,
-      `${receiver}: keys need the feature gate ${instancesGate}`,
-      { help: 'upgrade every node, then run `caxton cluster upgrade finalize`' },
-    )
+    throw gateClosed(`${receiver}: keys need`, instancesGate)
   }
 
   #assertArrived(id: string | undefined): void {

@@ -2,6 +2,8 @@ import { shellWord } from 'clustor/service'
 import { WorkerPool } from '../sandbox/pool.js'
 import { messagesOf } from '../agents/effects.js'
 import { Journal } from '../agents/journal.js'
+import { Cursor } from '../invocations/cursor.js'
+import { indexOf } from '../state/journal.js'
 import type { Ran, SandboxPlan } from '../sandbox/protocol.js'
 import { addressOf } from '../state/address.js'
 import type { Turn } from '../state/commands.js'
@@ -126,15 +128,19 @@ async function* statesBefore(
 async function runAgain(
   pool: WorkerPool,
   plan: SandboxPlan,
-  { message, turn, answers }: TracedTurn,
+  traced: TracedTurn,
 ): Promise<Ran | null> {
-  const { at, seed } = originOf(answers) ?? turn
+  const { message, turn, answers } = traced
+  const { seed } = originOf(answers) ?? turn
+  const at = startOf(traced) ?? originOf(answers)?.at ?? turn.at
   let [ran = null]: (Ran | null)[] = await pool.run(plan.name, {
     messages: [message],
     at,
     seeds: [seed],
     plan,
   })
+  if (traced.journal !== undefined)
+    return followJournal(pool, plan.name, ran, new Cursor(at, () => traced.journal))
   const journal = new Journal({ message: message.message_id, seed }, () => answers)
   while (ran?.kind === 'waiting') {
     journal.note(ran)
@@ -148,15 +154,45 @@ async function runAgain(
   return ran
 }
 
-function compare({ turn, message }: TracedTurn, ran: Ran | null): ReplayRow {
+async function followJournal(
+  pool: WorkerPool,
+  sandbox: string,
+  first: Ran | null,
+  cursor: Cursor,
+): Promise<Ran | null> {
+  let ran = first
+  while (ran !== null && ran.kind !== 'failed') {
+    const made = ran.kind === 'waiting' ? cursor.note(ran) : null
+    const next = ran.kind === 'waiting' && made === null ? cursor.next() : undefined
+    if (next !== undefined) {
+      ran = await pool.answer(sandbox, next.id, next.answer, next.at)
+      continue
+    }
+    const divergence = made ?? cursor.missing()
+    if (divergence === null && ran.kind === 'done') break
+    const error =
+      divergence === null
+        ? `it asks something new: ${JSON.stringify([...cursor.open.values()])}`
+        : `step ${divergence.step} was ${divergence.recorded}, and is now ${divergence.now}`
+    return { kind: 'failed', error, tookMs: 0 }
+  }
+  return ran
+}
+
+/** The time from which a turn of format 3 counts. */
+const startOf = ({ journal }: TracedTurn): number | undefined => indexOf(journal).times.get(0)
+
+function compare(traced: TracedTurn, ran: Ran | null): ReplayRow {
+  const { turn, message } = traced
+  const at = startOf(traced) ?? turn.at
   const sender = addressOf(turn.agent, turn.key)
   const common = { agent: sender, message_id: message.message_id }
-  const recorded = effectsOf(turn, turn.at, message)
+  const recorded = effectsOf(turn, at, message)
   if (ran?.kind !== 'done') {
     const now = ran?.kind === 'failed' ? ran.error : 'it did not end'
     return { ...common, verdict: turn.error === now ? 'equal' : 'cannot run', recorded, now }
   }
-  const { at, format } = turn
+  const { format } = turn
   const sends = messagesOf(ran.sends, { sender, turn: '', message, at, format })
   const now = effectsOf({ state: ran.state, sends, cancels: ran.cancels }, at, message)
   return { ...common, verdict: now === recorded ? 'equal' : 'differs', recorded, now }

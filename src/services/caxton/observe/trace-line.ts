@@ -2,6 +2,7 @@ import { packMessage, packTurn, unpackMessage, unpackTurn } from '../state/codec
 import type { PackedMessage, PackedTurn } from '../state/codec.js'
 import type { StateChange } from '../state/commands.js'
 import type { AppliedEvent } from '../state/events.js'
+import type { Journal } from '../state/journal.js'
 import type { CallAnswers } from '../state/types.js'
 
 /** What the trace keeps: turns, answers to clients, and messages that nobody handled. */
@@ -14,6 +15,7 @@ type Row = [
   before: readonly StateChange[],
   answers: CallAnswers | null,
   replies: number[],
+  journal?: Journal,
 ]
 
 /** A line of the trace is JSON that ends with the index, which shows that it is whole. */
@@ -37,6 +39,7 @@ export function writeLines(events: readonly AppliedEvent[], afterIndex: number):
         event.before,
         event.answers ?? null,
         replies,
+        ...(event.journal === undefined ? ([] as const) : ([event.journal] as const)),
       ])
     } else if (event.kind === 'answered' && sends.includes(event.message)) {
       replies.push(sends.indexOf(event.message))
@@ -59,7 +62,10 @@ export function readLine(text: string): Traced[] {
   return line.rows.flatMap((row) => (Array.isArray(row) ? readRow(row, line.index) : row))
 }
 
-function readRow([packed, handled, before, answers, replies]: Row, index: number): Traced[] {
+function readRow(
+  [packed, handled, before, answers, replies, journal]: Row,
+  index: number,
+): Traced[] {
   const turn = unpackTurn(packed)
   const answered = turn.sends.filter((_, position) => replies.includes(position))
   return [
@@ -69,6 +75,7 @@ function readRow([packed, handled, before, answers, replies]: Row, index: number
       message: unpackMessage(handled),
       before,
       answers: answers ?? undefined,
+      journal,
       index,
     },
     ...answered.map((message) => ({ kind: 'answered', at: turn.at, message, index }) as const),

@@ -11,7 +11,7 @@ import {
 import type { Client } from '@a2a-js/sdk/client'
 import { A2AError } from '@a2a-js/sdk/errors'
 import { isText } from '../base/json.js'
-import type { A2aCall, A2aEndpoint, A2aOutcome, Connection } from './calls.js'
+import type { A2aCall, A2aEndpoint, A2aOutcome, Connection, TaskRecord } from './calls.js'
 import { contentOfParts, includesJson, partsOfContent } from './parts.js'
 
 const legacyCompat = { enabled: true }
@@ -51,25 +51,36 @@ async function readCard(url: string, { fetch, signal }: Connection): Promise<Age
 }
 
 /** Sends a message and follows its task until that ends or needs input. What the agent reports is an outcome, and is not tried again.
- *  @throws when the agent gave no answer. */
-export async function sendMessage(call: A2aCall, connection: Connection): Promise<A2aOutcome> {
+ *  @param task if given, the server is asked for the task's id at once, and a task that is recorded there is not started again.
+ *  @throws when the agent gave no answer, or a recorded task has not ended by the deadline. */
+export async function sendMessage(
+  call: A2aCall,
+  connection: Connection,
+  task?: TaskRecord,
+): Promise<A2aOutcome> {
   const { messageId, contextId, taskId, inputModes, outputModes } = call
   const client = await clientOf(call, connection)
   const request = SendMessageRequest.fromJSON({
     message: { messageId, contextId, taskId, role: 'ROLE_USER' },
-    configuration: { acceptedOutputModes: outputModes },
+    configuration: { acceptedOutputModes: outputModes, returnImmediately: task !== undefined },
   })
   const acceptsJson = inputModes.length === 0 || includesJson(inputModes)
   request.message?.parts.push(...partsOfContent(call.content, { acceptsJson }))
   let sent: Message | Task
   try {
-    sent = await client.sendMessage(request, { signal: connection.signal })
+    const options = { signal: connection.signal }
+    sent = await (task?.id === undefined
+      ? client.sendMessage(request, options)
+      : client.getTask({ id: task.id, tenant: '' }, options))
   } catch (error) {
     if (!isRefusal(error)) throw error
     return { content: null, failure: { error: error.message, state: 'rejected' } }
   }
   if ('messageId' in sent) return { content: contentOfParts(sent.parts, '\n') }
-  return outcomeOf(await follow(client, sent, connection))
+  if (task?.id === undefined && isRunning(sent)) await task?.record(sent.id)
+  const ended = await follow(client, sent, connection)
+  if (task !== undefined && isRunning(ended)) throw new Error(`the task ${ended.id} has not ended`)
+  return outcomeOf(ended)
 }
 
 function clientOf(endpoint: A2aEndpoint, { fetch: fetchImpl }: Connection): Promise<Client> {
@@ -88,10 +99,9 @@ function isRefusal(error: unknown): error is A2AError {
 
 /** @returns the task as it was last seen, when the deadline comes first. The message is delivered, so a failed poll does not throw. */
 async function follow(client: Client, first: Task, { signal }: Connection): Promise<Task> {
-  const running = [TaskState.TASK_STATE_SUBMITTED, TaskState.TASK_STATE_WORKING]
   let task = first
   let pauseMs = pollMsMin
-  while (running.some((state) => state === task.status?.state) && !signal.aborted) {
+  while (isRunning(task) && !signal.aborted) {
     const known = task
     task = await delay(pauseMs, undefined, { signal })
       .then(() => client.getTask({ id: known.id, tenant: '' }, { signal }))
@@ -100,6 +110,9 @@ async function follow(client: Client, first: Task, { signal }: Connection): Prom
   }
   return task
 }
+
+const isRunning = ({ status }: Task): boolean =>
+  status?.state === TaskState.TASK_STATE_SUBMITTED || status?.state === TaskState.TASK_STATE_WORKING
 
 function outcomeOf({ id, contextId, status, artifacts }: Task): A2aOutcome {
   const said = contentOfParts(status?.message?.parts ?? [], '\n')

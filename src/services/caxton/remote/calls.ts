@@ -39,6 +39,12 @@ export interface A2aOutcome {
   }
 }
 
+/** Where a step keeps the id of its remote task, so that another attempt follows that task instead of starting a second one. */
+export interface TaskRecord {
+  readonly id: string | undefined
+  readonly record: (id: string) => Promise<void>
+}
+
 /** How a client reaches its server, and for how long. */
 export interface Connection {
   readonly fetch: typeof fetch

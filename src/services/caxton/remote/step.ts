@@ -1,6 +1,7 @@
 /** Runs a proxy's call on the node, within the hosts that the agent was granted. */
 import { isListOf, isText } from '../base/json.js'
-import type { Connection, RemoteCall } from './calls.js'
+import { BusyError, PermanentError, isTransientStatus } from '../invocations/retries.js'
+import type { Connection, RemoteCall, TaskRecord } from './calls.js'
 
 interface Reach {
   readonly transport: typeof fetch
@@ -11,6 +12,7 @@ interface Reach {
   /** The same for every try of this step. */
   readonly key: string
   readonly signal: AbortSignal
+  readonly task?: TaskRecord | undefined
 }
 
 /** A result is stored in the log. */
@@ -25,20 +27,31 @@ export async function performRemote(call: RemoteCall, reach: Reach): Promise<unk
     ended.abort(new Error(`no answer within ${timeoutMs} ms (node.fetch_timeout)`))
   const timer = setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1))
   signal.addEventListener('abort', abort)
-  const connection = connectionOf(reach, ended)
+  const last: { response?: Response | undefined } = {}
+  const connection = connectionOf(reach, ended, (response) => (last.response = response))
   try {
     signal.throwIfAborted()
     return await (call.protocol === 'mcp'
       ? (await import('./mcp.js')).callTool(call, connection)
-      : (await import('./a2a.js')).sendMessage(call, connection))
+      : (await import('./a2a.js')).sendMessage(call, connection, reach.task))
   } catch (error) {
-    const { message, cause } = (connection.signal.reason ?? error) as Error
-    const detail = cause instanceof Error ? ` (${cause.message})` : ''
-    throw new Error(`${call.url}: ${message.slice(0, 500)}${detail}`, { cause: error })
+    throw failureOf(call.url, (connection.signal.reason ?? error) as Error, last.response)
   } finally {
     clearTimeout(timer)
     signal.removeEventListener('abort', abort)
   }
+}
+
+/** @param response to the last POST; none if that got no response. */
+function failureOf(url: string, error: Error, response: Response | undefined): Error {
+  const { message, cause } = error
+  const text = `${url}: ${message.slice(0, 500)}${cause instanceof Error ? ` (${cause.message})` : ''}`
+  const isRefused =
+    response !== undefined && response.status >= 300 && !isTransientStatus(response.status)
+  if (isRefused || error instanceof PermanentError || cause instanceof PermanentError)
+    return new PermanentError(text, { cause: error })
+  const retryAfter = response?.headers.get('retry-after') ?? undefined
+  return Object.assign(new BusyError(text, { cause: error }), { retryAfter })
 }
 
 /** Whether what a sandbox sent is a call. Any agent can send one, not only a proxy. */
@@ -53,7 +66,11 @@ export function isRemoteCall(call: Readonly<Record<string, unknown>>): boolean {
   )
 }
 
-function connectionOf({ transport, headersFor, key }: Reach, ended: AbortController): Connection {
+function connectionOf(
+  { transport, headersFor, key }: Reach,
+  ended: AbortController,
+  onPost: (response: Response | undefined) => void,
+): Connection {
   let posts = 0
   return {
     signal: ended.signal,
@@ -61,8 +78,10 @@ function connectionOf({ transport, headersFor, key }: Reach, ended: AbortControl
       const url = new URL(target instanceof Request ? target.url : target)
       const headers = headersFor(url, new Headers(init.headers))
       if (init.method === 'POST') headers.set('idempotency-key', `${key}-${(posts += 1)}`)
+      if (init.method === 'POST') onPost(undefined)
       // A granted host must not lead to another one.
       const response = await transport(url, { ...init, headers: [...headers], redirect: 'manual' })
+      if (init.method === 'POST') onPost(response)
       if (response.body === null) return response
       return new Response(response.body.pipeThrough(limitBytes(ended)), response)
     },
@@ -76,7 +95,7 @@ function limitBytes(call: AbortController): TransformStream<Uint8Array, Uint8Arr
     transform(chunk, stream) {
       bytes += chunk.length
       if (bytes > responseBytesMax)
-        call.abort(new Error(`its response has more than ${responseBytesMax} bytes`))
+        call.abort(new PermanentError(`its response has more than ${responseBytesMax} bytes`))
       call.signal.throwIfAborted()
       stream.enqueue(chunk)
     },

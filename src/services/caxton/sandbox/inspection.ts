@@ -121,12 +121,13 @@ const isChange = (change: unknown): boolean =>
 
 function isCall(call: unknown): boolean {
   if (!isRecord(call) || !Number.isInteger(call.id)) return false
+  if (!Number.isFinite(call.timeoutMs ?? 0)) return false
+  if (call.op === 'signal') return isId(call.name)
   if (call.op === 'remote') return isRemoteCall(call)
   if (call.op === 'sleep') return Number.isFinite(call.ms)
   if (call.op === 'ask') return isId(call.to) && call.content !== undefined
-  return (
-    call.op === 'fetch' || ((call.op === 'sample' || call.op === 'elicit') && isRecord(call.params))
-  )
+  if (call.op === 'fetch') return isText(call.url)
+  return (call.op === 'sample' || call.op === 'elicit') && isRecord(call.params)
 }
 
 function checkSends(sends: Extract<Progress, { kind: 'done' }>['sends']): void {

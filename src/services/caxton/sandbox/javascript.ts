@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { hashOf } from '../base/hash.js'
+import { addressOf } from '../state/address.js'
 import type { Limits, Offers } from '../state/types.js'
 import { snapshotBytes } from './engine-memory.js'
 import type { Snapshot } from './engine-memory.js'
@@ -34,6 +35,8 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   #services: HostServices
   #computedMs = 0
   #deadline = 0
+  /** The clock at the start of the turn. */
+  #startedAt = 0
   /** The room in its heap after its first turn. */
   #freeBytes: number | undefined
   #isSeeded = false
@@ -68,12 +71,13 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   static start(
     engines: Engines,
     { snapshot, notices }: LoadedScript,
-    { limits, env, state }: SandboxPlan,
+    { name, key, limits, env, state }: SandboxPlan,
   ): JavaScriptSandbox {
     const services = new HostServices(0, '', notices.splice(0))
     const sandbox = new JavaScriptSandbox(engines, limits, snapshot, services)
     try {
-      sandbox.#run((engine) => engine.call('start', JSON.stringify(env), JSON.stringify(state)))
+      const given = [env, state, addressOf(name, key)].map((value) => JSON.stringify(value))
+      sandbox.#run((engine) => engine.call('start', ...given))
       return sandbox
     } catch (error) {
       sandbox.dispose()
@@ -95,6 +99,7 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
 
   begin({ message, text, at, seed }: TurnInput): Progress {
     this.#computedMs = 0
+    this.#startedAt = at
     this.#isSeeded = seed !== undefined
     this.#endPreview()
     this.#services = new HostServices(at, seed ?? message.message_id, this.takeNotices())
@@ -106,11 +111,13 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
     })
   }
 
-  answer(call: number, answer: string): Progress {
+  answer(call: number, answer: string, at?: number): Progress {
+    if (at !== undefined) this.#services.now = Math.max(this.#services.now, at)
+    const elapsedMs = at === undefined ? 0 : this.#services.now - this.#startedAt
     this.#hasAnswers ||= this.#isSeeded
     if (this.#preview?.call === call) this.#endPreview()
     return this.#run((engine) => {
-      engine.call('answer', String(call), answer)
+      engine.call('answer', String(call), answer, String(elapsedMs))
       return this.#progress(settle(engine))
     })
   }

@@ -98,8 +98,8 @@ export class WorkerPool {
   }
 
   /** Goes on with a turn that waited for an answer. @returns null when its sandbox is gone. */
-  async answer(sandbox: string, call: number, answer: string): Promise<Ran | null> {
-    const [ran] = await this.#proceed({ op: 'answer', sandbox, call, answer })
+  async answer(sandbox: string, call: number, answer: string, at?: number): Promise<Ran | null> {
+    const [ran] = await this.#proceed({ op: 'answer', sandbox, call, answer, at })
     return ran ?? null
   }
 

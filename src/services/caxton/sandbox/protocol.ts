@@ -50,8 +50,21 @@ export interface Output {
 export type Call =
   | (CallerQuestion & { readonly id: number })
   | (RemoteCall & { readonly id: number; readonly op: 'remote' })
-  | { readonly id: number; readonly op: 'sleep'; readonly ms: number }
-  | { readonly id: number; readonly op: 'ask'; readonly to: string; readonly content: unknown }
+  /** `isAwaited` tells `ctx.sleep`, which can throw, from the timer of `setTimeout`. */
+  | { readonly id: number; readonly op: 'sleep'; readonly ms: number; readonly isAwaited?: true }
+  | {
+      readonly id: number
+      readonly op: 'signal'
+      readonly name: string
+      readonly timeoutMs?: number
+    }
+  | {
+      readonly id: number
+      readonly op: 'ask'
+      readonly to: string
+      readonly content: unknown
+      readonly timeoutMs?: number
+    }
   | {
       readonly id: number
       readonly op: 'fetch'
@@ -63,7 +76,11 @@ export type Call =
       readonly base64?: string
       /** Whether the agent can take a response that is not text. */
       readonly binary?: boolean
+      /** A `RetryOption`, unchecked. */
+      readonly retry?: unknown
     }
+
+export const callsMax = 1_000
 
 /** What came of a turn, or of a part of it. */
 export type Progress =
@@ -86,7 +103,13 @@ export type Progress =
 /** The same as the node hears of it. */
 export type Ran = (
   | Progress
-  | { readonly kind: 'failed'; readonly error: string; readonly notices?: readonly Notice[] }
+  | {
+      readonly kind: 'failed'
+      readonly error: string
+      readonly notices?: readonly Notice[]
+      /** The name of the error, if the script threw it. A limit or a lost worker has none. */
+      readonly thrown?: string | undefined
+    }
 ) & {
   readonly tookMs: number
 }
@@ -105,8 +128,8 @@ export interface TurnInput {
 /** One agent's code, ready to handle messages, in a worker thread. After anything throws it is not used again. */
 export interface Sandbox {
   begin(input: TurnInput): Progress
-  /** Goes on with the answer to a call: JSON text. */
-  answer(call: number, answer: string): Progress
+  /** Goes on with the answer to a call: JSON text. @param at moves the agent's clock to this time. */
+  answer(call: number, answer: string, at?: number): Progress
   /** What a turn that failed had logged. */
   takeNotices?(): Notice[]
   /** Whether the next turn should get a new instance. */
@@ -133,6 +156,7 @@ export type Task =
       readonly sandbox: string
       readonly call: number
       readonly answer: string
+      readonly at?: number | undefined
     }
   | {
       readonly op: 'preview'

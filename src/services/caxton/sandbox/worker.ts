@@ -1,6 +1,7 @@
 // A worker thread: it holds the sandboxes of some agents and runs their turns one after the other.
 import { Session } from 'node:inspector/promises'
 import { parentPort, workerData } from 'node:worker_threads'
+import { errors } from 'quickjs-emscripten-core'
 import type { Message } from '../state/types.js'
 import { Engines } from './engines.js'
 import { Inspection, checkOffers, isNotice } from './inspection.js'
@@ -137,7 +138,7 @@ function stepsOf(
   task: Extract<Task, { op: 'turns' | 'answer' }>,
   sandbox: Sandbox,
 ): (() => Progress)[] {
-  if (task.op === 'answer') return [() => sandbox.answer(task.call, task.answer)]
+  if (task.op === 'answer') return [() => sandbox.answer(task.call, task.answer, task.at)]
   return task.messages.map(
     (text, position) => () =>
       sandbox.begin({
@@ -175,7 +176,8 @@ function attempt(found: Held, step: () => Progress): { kind: string; text: strin
     const notices = (progress?.notices ?? found.sandbox.takeNotices?.() ?? []).filter(isNotice)
     // Its engine may be broken, so no snapshot must be taken of it.
     found.sandbox.dispose()
-    const failed = { kind: 'failed', error: describe(error), notices }
+    const thrown = error instanceof errors.QuickJSUnwrapError ? thrownNameOf(error) : undefined
+    const failed = { kind: 'failed', error: describe(error), notices, thrown }
     return { kind: 'failed', text: JSON.stringify(failed) }
   }
 }
@@ -184,6 +186,9 @@ function drop(name: string): void {
   held.get(name)?.sandbox.dispose()
   held.delete(name)
 }
+
+/** The guest wraps what an asynchronous handler throws, and begins the message with its name. */
+const thrownNameOf = (error: Error): string => /^\w+(?=:)/.exec(describe(error))?.[0] ?? 'Error'
 
 function describe(error: unknown): string {
   const isPlain = error instanceof Error && ['Error', 'QuickJSUnwrapError'].includes(error.name)

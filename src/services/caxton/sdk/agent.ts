@@ -1,7 +1,7 @@
 /** The types for writing an agent. Import them with `import type`: the package itself does not run in the sandbox. */
-import type { Performative } from '../state/types.js'
+import type { Performative, RetryPolicy } from '../state/types.js'
 
-export type { Performative }
+export type { Performative, RetryPolicy }
 
 /** A message as an agent or a client receives it. */
 export interface Message<Content = unknown> {
@@ -54,6 +54,13 @@ export interface FetchOptions {
   readonly headers?: Readonly<Record<string, string>>
   /** Text and bytes are sent as they are, other values as JSON. */
   readonly body?: unknown
+  /** Overrides the agent's `retry` for this request; `false` makes one attempt. The global `fetch` takes it too. */
+  readonly retry?: false | Partial<RetryPolicy>
+}
+
+export interface WaitOptions {
+  /** After this time the call throws an error named `TimeoutError`. By default it waits without limit. */
+  readonly timeoutMs?: number
 }
 
 /** A complete response. Redirects are not followed. */
@@ -74,7 +81,9 @@ export interface Context {
   readonly env: Readonly<Record<string, string | undefined>>
   /** The part of the address after the slash, if it has one. */
   readonly key: string | undefined
-  /** The turn's clock, in milliseconds since 1970. It is the same when the turn runs again. */
+  /** The id by which this turn is signalled, inspected or cancelled. */
+  readonly invocationId: string
+  /** The turn's clock, in milliseconds since 1970. It advances with each answer, and is the same when the turn runs again. */
   readonly now: number
   readonly state: State
   /** Sends a message when the turn commits, by default in the same conversation. */
@@ -90,7 +99,13 @@ export interface Context {
   /** Cancels a pending timer. */
   cancel(id: string): void
   /** Asks another agent. @returns the content of its reply. @throws if it fails, or waits for this agent. */
-  ask<Reply = unknown>(to: string, content: unknown): Promise<Reply>
+  ask<Reply = unknown>(to: string, content: unknown, options?: WaitOptions): Promise<Reply>
+  /** Waits, for days if need be. The due time outlasts crashes and deployments. */
+  sleep(ms: number): Promise<void>
+  /** Waits until this invocation has got the signal. A name is signalled once, and every wait for it returns that value. */
+  signal<Value = unknown>(name: string, options?: WaitOptions): Promise<Value>
+  /** Throw it to fail without another try. */
+  readonly FinalError: new (message?: string, options?: ErrorOptions) => Error
   /** Calls a host that the agent was granted. @throws for any other host, or if there is no response. */
   fetch(url: string | URL, options?: FetchOptions): Promise<FetchResult>
   /** Writes a line for `caxton agent logs`. */

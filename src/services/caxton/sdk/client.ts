@@ -33,6 +33,18 @@ export type StreamEvent<Reply = unknown> =
   | { readonly type: 'reset' }
   | { readonly type: 'reply'; readonly content: Reply }
 
+type Deadline = Pick<RequestOptions, 'timeoutMs' | 'signal'>
+
+/** A message, or a request about an invocation. */
+type Body =
+  | Envelope
+  | {
+      readonly id: string
+      readonly name?: string
+      readonly content?: unknown
+      readonly force?: boolean | undefined
+    }
+
 const defaultTimeoutMs = 60_000
 /** Lets the node report a timeout first, since it can tell that the message was accepted. */
 const graceMs = 2_000
@@ -107,22 +119,39 @@ export class CaxtonClient {
     }
   }
 
+  /** Gives an invocation the value that it awaits with `ctx.signal`. A repetition with the same value has no effect.
+   *  @param id `ctx.invocationId`, or `agent/key` for the current turn of that instance.
+   *  @throws ERR_NO_INVOCATION when it has ended; ERR_SIGNAL_CONFLICT when it has got another value under this name. */
+  async signal(
+    id: string,
+    name: string,
+    content: unknown = null,
+    options: Deadline = {},
+  ): Promise<void> {
+    await this.#json('/v1/invocations/signal', { id, name, content }, options)
+  }
+
+  /** Cancels an invocation; with `force` it gets no chance to compensate. Needs the role `operator`. @throws ERR_NO_INVOCATION */
+  async cancel(id: string, options: Deadline & { readonly force?: boolean } = {}): Promise<void> {
+    await this.#json('/v1/invocations/cancel', { id, force: options.force }, options)
+  }
+
   /** Closes the connections. Idle ones do not keep a process alive, so this is optional. */
   close(): void {
     this.#http.close()
   }
 
-  async #json(route: string, message: Envelope, options: RequestOptions): Promise<unknown> {
+  async #json(route: string, message: Body, options: RequestOptions): Promise<unknown> {
     let last: Row | undefined
     for await (const row of this.#rows(route, message, options)) last = row
     return last
   }
 
   /** The rows of the response, with a `reset` before those of each retry. */
-  async *#rows(route: string, message: Envelope, options: RequestOptions): AsyncGenerator<Row> {
+  async *#rows(route: string, message: Body, options: RequestOptions): AsyncGenerator<Row> {
     const { timeoutMs = defaultTimeoutMs, signal } = options
     const end = performance.now() + timeoutMs
-    const after = this.#queued.get(message.conversation_id)
+    const after = 'receiver' in message ? this.#queued.get(message.conversation_id) : undefined
     for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
       const position = this.#current
       const url = new URL(route, this.#servers[position])
@@ -185,11 +214,17 @@ function refusalOf(status: number, body: unknown): CaxtonError {
   return new CaxtonError(code as RelayedCode, status, message, { help, details: given.details })
 }
 
-function unreachable(url: URL, { message_id: id }: Envelope, cause: unknown): CaxtonError {
+function unreachable(url: URL, message: Body, cause: unknown): CaxtonError {
   const reason = reasonOf(cause)
   // Waiting does not mend a certificate.
   const status = /CERT|SSL|TLS|SIGNATURE/.test(reason) ? 0 : 503
-  return new CaxtonError('ERR_UNREACHABLE', status, `${url.origin} does not answer: ${reason}`, {
+  const text = `${url.origin} does not answer: ${reason}`
+  if (!('receiver' in message))
+    return new CaxtonError('ERR_UNREACHABLE', status, text, {
+      help: 'it is safe to repeat the request',
+    })
+  const id = message.message_id
+  return new CaxtonError('ERR_UNREACHABLE', status, text, {
     help: `the message may have been accepted; repeat it with the messageId ${id}`,
     details: { message_id: id },
   })

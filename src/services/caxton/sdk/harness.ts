@@ -17,16 +17,20 @@ export interface DeployOptions {
   readonly env?: Readonly<Record<string, string>>
 }
 
-/** Runs agents in this process, in caxton's sandbox and on its state machine. A failed turn is tried four times, as in a cluster, but
+/** Runs agents in this process, in caxton's sandbox and on its state machine. Failed calls and turns are retried as in a cluster, but
  *  without the pauses between the tries and without opening the agent's circuit breaker. Methods throw `CaxtonError`. */
 export interface Harness {
   /** Bundles and deploys a file, or a folder with app.yaml, as `caxton agent deploy` does. */
   deploy(source: string | URL, options?: DeployOptions): Promise<void>
-  /** Resolves when the message and all that it caused are handled, except timers that are not due. */
+  /** Resolves when the message and all that it caused are handled, except timers that are not due and turns that wait long. */
   send(agent: string, content: unknown, options?: SendOptions): Promise<Receipt>
   /** As `send`. @returns the content of the reply. @throws ERR_AGENT_FAILED when the turn failed. */
   ask<Reply = unknown>(agent: string, content: unknown, options?: SendOptions): Promise<Reply>
-  /** Handles the timers that would become due within this time, in their order. `ctx.now` stays the real time. */
+  /** Gives an invocation a signal, and resolves as `send`. @param id of the invocation, or `agent/key` for its current turn. */
+  signal(id: string, name: string, content?: unknown): Promise<void>
+  /** Cancels an invocation, and resolves as `send`. */
+  cancel(id: string, options?: { readonly force?: boolean }): Promise<void>
+  /** Handles the timers, long sleeps and timeouts that would become due within this time, in their order. `ctx.now` stays the real time. */
   advance(ms: number): Promise<void>
   /** Kills the node and starts another from a snapshot, also in the middle of a turn. A pending `send` or `ask` goes on there. */
   restart(): Promise<void>

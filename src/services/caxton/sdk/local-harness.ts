@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { deploy } from '../api/agents.js'
 import { CaxtonError } from '../base/errors.js'
 import { readApp } from '../cli/app-files.js'
+import { cancelInvocation, signalInvocation } from '../invocations/control.js'
 import { readMessages, readQuestion } from '../messages/intake.js'
 import { AgentLogs } from '../observe/agent-logs.js'
 import type { Router } from '../messages/router.js'
@@ -17,6 +18,7 @@ import type { Receipt, SendOptions } from './envelope.js'
 import type { DeployOptions, Harness, HarnessOptions } from './harness.js'
 import { localNodeId, startLocalNode } from './local-node.js'
 import type { LocalNode } from './local-node.js'
+import { bringForward, nextDueOf, skipPauses } from './time-travel.js'
 
 const pollMs = 2
 
@@ -54,7 +56,7 @@ export class LocalHarness implements Harness {
     const { pool, delivery } = await this.#current()
     const { proposals } = delivery
     const given = agents.map((agent) => ({ ...agent, env: { ...agent.env, ...env } }))
-    await deploy({ pool, proposals, machine: this.#machine, format: 2 }, given)
+    await deploy({ pool, proposals, machine: this.#machine, format: 3 }, given)
     const moves = this.#machine
       .agents()
       .filter(({ node }) => node === null)
@@ -76,26 +78,30 @@ export class LocalHarness implements Harness {
     return contentOfReply(structuredClone(reply)) as Reply
   }
 
+  async signal(id: string, name: string, content: unknown = null): Promise<void> {
+    await signalInvocation(await this.#cluster(), id, asJson({ name, content }) as object)
+    await this.#settle()
+  }
+
+  async cancel(id: string, options: { readonly force?: boolean } = {}): Promise<void> {
+    await cancelInvocation(await this.#cluster(), id, options)
+    await this.#settle()
+  }
+
   async advance(ms: number): Promise<void> {
     if (!(ms >= 0 && Number.isFinite(ms)))
       throw new CaxtonError('ERR_DURATION', 400, `cannot advance by ${ms} milliseconds`)
     for (let leftMs = ms; ;) {
+      await this.#settle()
       const { delivery } = await this.#current()
-      const timed = this.#instances().filter(({ timers }) => timers !== undefined)
-      const earliest = timed.reduce(
-        (least, { timers }) => Math.min(least, timers?.earliest ?? least),
-        Infinity,
-      )
+      const instances = this.#instances()
+      const earliest = instances.reduce((least, each) => Math.min(least, nextDueOf(each)), Infinity)
       const stepMs = Math.min(leftMs, Math.max(0, earliest - Date.now()))
       leftMs -= stepMs
-      for (const { timers } of timed) {
-        for (const timer of timers?.all() ?? [])
-          timers?.set({ ...timer, due: (timer.due ?? 0) - stepMs })
-      }
+      for (const instance of instances) bringForward(instance, stepMs)
       const isDue = earliest - stepMs <= Date.now()
       delivery.loops.wakeAll()
       if (!isDue) return
-      await this.#settle()
     }
   }
 
@@ -144,6 +150,7 @@ export class LocalHarness implements Harness {
         for (const event of events) {
           if (event.kind === 'turn' && event.turn.error !== undefined)
             this.#skipPauses(event.turn.agent)
+          if (event.kind === 'invocation') this.#skipPauses(event.agent)
         }
       },
     })
@@ -152,12 +159,14 @@ export class LocalHarness implements Harness {
   #skipPauses(agent: string): void {
     const resident = this.#resident(agent)
     resident.agent.brokenUntil = 0
-    for (const instance of busyInstances(resident)) {
-      // Zero would mark a timer as not tried yet.
-      instance.mailbox = instance.mailbox.map((each) =>
-        each.tries > 0 ? { ...each, notBefore: 1 } : each,
-      )
-    }
+    for (const instance of busyInstances(resident)) skipPauses(instance)
+  }
+
+  /** A message that was sent just before, and not awaited, is accepted first. */
+  async #cluster(): Promise<Parameters<typeof cancelInvocation>[0]> {
+    await delay(pollMs)
+    const { delivery } = await this.#current()
+    return { machine: this.#machine, proposals: delivery.proposals, format: 3 }
   }
 
   async #current(): Promise<LocalNode> {
@@ -180,8 +189,7 @@ export class LocalHarness implements Harness {
 
   async #settle(): Promise<void> {
     const end = performance.now() + this.#timeoutMs
-    const isBusy = ({ mailbox, timers }: Instance): boolean =>
-      mailbox.length > 0 || (timers?.earliest ?? Infinity) <= Date.now()
+    const isBusy = (instance: Instance): boolean => nextDueOf(instance) <= Date.now()
     for (;;) {
       await this.#current()
       const busy = this.#instances().find(isBusy)

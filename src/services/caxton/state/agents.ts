@@ -112,7 +112,8 @@ export function noteOutcome(resident: Resident, conversation: string, { at, erro
  *  @returns the message when it has had its last try. */
 export function postpone(instance: Instance, position: number, turn: Turn): Waiting | null {
   const waiting = instance.mailbox[position] as Waiting
-  const delayMs = retryDelaysMs[waiting.tries]
+  const isLast = turn.isFinal === true || waiting.cancelledAt !== undefined
+  const delayMs = isLast ? undefined : retryDelaysMs[waiting.tries]
   const answers =
     turn.format === undefined ? lastingAnswers(waiting) : answersWithout(waiting, turn.forget)
   if (delayMs === undefined) return { ...consume(instance, position), answers }
@@ -124,5 +125,6 @@ export function postpone(instance: Instance, position: number, turn: Turn): Wait
   }
   // A key waits for the retry of a turn that made calls, which so finds the same state and makes the same calls.
   if (instance.key !== undefined && answers !== undefined) instance.begun = turn.message
+  if (waiting.journal !== undefined) instance.begun = turn.message
   return null
 }

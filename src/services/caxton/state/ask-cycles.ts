@@ -1,12 +1,15 @@
 import { instanceAt } from './instances.js'
 import type { Instance, Residents } from './instances.js'
+import { indexOf, stepOfQuestion } from './journal.js'
 import type { Message } from './types.js'
 
 /** Whether the turn that sent a question is under way and has no answer to it. */
 export function awaitsAnswer(asker: Instance, { during, message_id: question }: Message): boolean {
   if (during === undefined || asker.begun !== during) return false
   const waiting = asker.mailbox.find(({ message }) => message.message_id === during)
-  return waiting?.answers?.[question] === undefined
+  return waiting?.journal === undefined
+    ? waiting?.answers?.[question] === undefined
+    : indexOf(waiting.journal).steps[stepOfQuestion(question)]?.answer === undefined
 }
 
 /** Whether `asked` waits for `asker`, directly or through others. The questions in a mailbox show who waits for its instance. */

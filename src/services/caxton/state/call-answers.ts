@@ -43,7 +43,7 @@ export function keepAnswer(
 ): boolean {
   const position = mailbox.findIndex((each) => each.message.message_id === message)
   const waiting = mailbox[position]
-  if (waiting === undefined) return false
+  if (waiting === undefined || waiting.journal !== undefined) return false
   const { answers = {} } = waiting
   if (key in answers) return answers[key] === value
   if (weightOf(answers) > 2 * answerBytesMax) return false

@@ -29,9 +29,9 @@ export type PackedTurn = [
   state: readonly StateChange[],
   sends: PackedMessage[],
   error: string | null,
-  format?: 2,
+  format?: 2 | 3,
   seed?: string | null,
-  rare?: Pick<Turn, 'key' | 'forget' | 'cancels'>,
+  rare?: Pick<Turn, 'key' | 'forget' | 'cancels' | 'isFinal'>,
 ]
 
 type PackedCommand =
@@ -132,7 +132,7 @@ export function unpackMessage(packed: PackedMessage): Message {
 }
 
 export function packTurn(turn: Turn): PackedTurn {
-  const { format, seed = null, key, forget, cancels } = turn
+  const { format, seed = null, key, forget, cancels, isFinal } = turn
   const packed: PackedTurn = [
     'turn',
     turn.at,
@@ -150,7 +150,8 @@ export function packTurn(turn: Turn): PackedTurn {
   ]
   if (format === undefined) return packed
   packed.push(format, seed)
-  if ((key ?? forget ?? cancels) !== undefined) packed.push({ key, forget, cancels })
+  if ((key ?? forget ?? cancels ?? isFinal) !== undefined)
+    packed.push({ key, forget, cancels, isFinal })
   return packed
 }
 
@@ -173,4 +174,5 @@ export const unpackTurn = (packed: PackedTurn): Turn => ({
   key: packed[15]?.key,
   forget: packed[15]?.forget,
   cancels: packed[15]?.cancels,
+  isFinal: packed[15]?.isFinal,
 })

@@ -1,11 +1,15 @@
-import type { AgentPlan, Message, NodeRecord, Refusal, Wanted } from './types.js'
+import type { Journal } from './journal.js'
+import type { AgentPlan, Message, NodeRecord, Parked, Refusal, Signal, Wanted } from './types.js'
 
 /** The feature gate of format 2. */
 export const instancesGate = 'caxton-instances'
+/** The feature gate of format 3. */
+export const invocationsGate = 'caxton-invocations'
 
 /** The rules under which a command is applied; entries without it keep the rules under which they were written. Format 2 has keys,
- *  ids per receiver, the table of timers, journals that outlast a failure, and refuses ask cycles and the agents of other apps. */
-export type Format = 2 | undefined
+ *  ids per receiver, the table of timers, journals that outlast a failure, and refuses ask cycles and the agents of other apps.
+ *  Format 3 has journals that only grow, signals and cancellation, and keeps the deployment of a running turn. */
+export type Format = 2 | 3 | undefined
 
 /** One key of an agent's state: its text, or null when it is removed. */
 export type StateChange = readonly [key: string, value: string | null]
@@ -36,10 +40,20 @@ export interface Turn {
   readonly error?: string | undefined
   /** Of a failed turn: the steps that leave the journal, so that the next try repeats them. */
   readonly forget?: readonly string[] | undefined
+  /** Of a failed turn: it is not tried again. */
+  readonly isFinal?: true | undefined
   /** Of its random numbers, for `replay`. */
   readonly seed?: string | undefined
   /** Timers that it cancels before it sets its own. */
   readonly cancels?: readonly string[] | undefined
+}
+
+/** A command about one invocation. */
+interface InvocationCommand {
+  readonly format: 3
+  /** Of the instance. */
+  readonly address: string
+  readonly message: string
 }
 
 /** Everything that changes the replicated state. `at` is the proposer's clock. */
@@ -70,6 +84,17 @@ export type Command =
       readonly key: string
       readonly value: string
     }
+  /** Appends to the journal of the turn with this sequence number. */
+  | (InvocationCommand & {
+      readonly kind: 'record'
+      readonly sequence: number
+      readonly epoch: number
+      readonly entries: Journal
+    })
+  | (InvocationCommand & Parked & { readonly kind: 'park'; readonly sequence: number })
+  | (InvocationCommand & { readonly kind: 'signal'; readonly signal: Signal })
+  /** With `force`, the turn gets no chance to compensate. */
+  | (InvocationCommand & { readonly kind: 'cancel'; readonly at: number; readonly force: boolean })
   /** Moves the timers of an instance that are due into its mailbox. Only format 2 makes such timers. */
   | { readonly kind: 'fire'; readonly at: number; readonly address: string }
   | {

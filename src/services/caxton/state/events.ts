@@ -1,4 +1,5 @@
 import type { StateChange, Turn } from './commands.js'
+import type { Journal } from './journal.js'
 import type { CallAnswers, Message } from './types.js'
 
 /** What an applied entry did, as the node that applied it hears of it. */
@@ -11,8 +12,13 @@ export type Happened =
       readonly before: readonly StateChange[]
       /** What the world answered in the turn, by the key of the question. */
       readonly answers: CallAnswers | undefined
+      readonly journal?: Journal | undefined
     }
-  | { readonly kind: 'mail' | 'timer'; readonly agent: string; readonly key: string | undefined }
+  | {
+      readonly kind: 'mail' | 'timer' | 'invocation'
+      readonly agent: string
+      readonly key: string | undefined
+    }
   | { readonly kind: 'answered'; readonly at: number; readonly message: Message }
   | {
       readonly kind: 'dead'

@@ -19,18 +19,20 @@ import {
   preserve,
 } from './instances.js'
 import type { Instance, Resident } from './instances.js'
+import { applyToInvocation } from './invocation-commands.js'
 import type { KnownId } from './known-ids.js'
 import { loadInstance, loadResident } from './saved.js'
 import type { SavedInstance, SavedResident } from './saved.js'
-import type { Answer, CodePart, Command, Turn } from './commands.js'
+import type { Answer, CodePart, Command, Format, Turn } from './commands.js'
 import { keepAnswer } from './call-answers.js'
 import { accepted, committed, encodeAnswers, readCommand } from './codec.js'
 import { ownPayloads, tryDecodeEntry } from './own-entries.js'
 import { Pieces } from './pieces.js'
 import { CodeStore } from './code-store.js'
 import type { Uploads } from './code-store.js'
+import { codesOf, pinRunningTurns } from './deployments.js'
 import type { AppliedEvent, Happened } from './events.js'
-import { Post } from './post.js'
+import { Post, cancelledReason } from './post.js'
 import { readAllRecords, readRecords } from './records.js'
 import type { SnapshotRecord } from './records.js'
 import { accessRulesKey, emergencyKey } from './types.js'
@@ -57,8 +59,8 @@ export class AgentMachine implements StateMachine {
   onApplied: (events: readonly AppliedEvent[]) => void = () => undefined
   /** Called in the middle of a batch, at an entry that asks every node for its digest. Not part of the state. */
   onDigest: (index: number) => void = () => undefined
-  /** Whether this node has applied an entry of format 2, which proves that the gate is open. Not part of the state. */
-  hasSeenFormat = false
+  /** The newest format that this node has applied, which proves that its gate is open. Not part of the state. */
+  seenFormat: Format
   readonly #pieces = new Pieces()
   #events: AppliedEvent[] = []
   #index = 0
@@ -189,11 +191,12 @@ export class AgentMachine implements StateMachine {
     }
     if ('agent' in record) {
       this.residents.set(record.agent.name, loadResident(record))
+      if (record.agent.retry !== undefined) this.seenFormat = 3
       return
     }
     if ('of' in record) {
       loadInstance(this.residents.get(record.of), record)
-      this.hasSeenFormat = true
+      this.seenFormat ??= 2
       return
     }
     for (const [id, node] of record.nodes) this.nodes.set(id, node)
@@ -221,7 +224,8 @@ export class AgentMachine implements StateMachine {
   }
 
   #execute(command: Command): Answer {
-    if ('format' in command && command.format !== undefined) this.hasSeenFormat = true
+    if ('format' in command && this.seenFormat !== 3)
+      this.seenFormat = command.format ?? this.seenFormat
     switch (command.kind) {
       case 'send':
         return this.#send(command)
@@ -231,6 +235,14 @@ export class AgentMachine implements StateMachine {
         return { kind: 'done', count: this.post.replay(command.messages, command) }
       case 'turn':
         return this.#turn(command)
+      case 'record':
+      case 'park':
+      case 'signal':
+      case 'cancel':
+        return {
+          kind: 'done',
+          count: applyToInvocation(this, command, (event) => this.#tell(event)),
+        }
       case 'fire':
         return { kind: 'done', count: this.#fire(command) }
       case 'digest':
@@ -318,7 +330,7 @@ export class AgentMachine implements StateMachine {
     const admitted = this.#admit(turn)
     if ('verdict' in admitted) return admitted
     const { resident, instance, position } = admitted
-    const { message, answers } = instance.mailbox[position] as Waiting
+    const { message, answers, journal } = instance.mailbox[position] as Waiting
     countTurn(resident, instance, turn)
     if (turn.format !== undefined && instance === resident)
       noteOutcome(resident, message.conversation_id, turn)
@@ -329,17 +341,26 @@ export class AgentMachine implements StateMachine {
       message,
       before: turn.state.map(([key]) => [key, instance.state.get(key) ?? null]),
       answers,
+      journal,
     })
+    // A reply moves the clock of the turn that asked, so it carries the time at which this turn ended.
+    const stamp =
+      turn.format === 3 ? { at: turn.at + Math.round(turn.tookMs), format: turn.format } : turn
 
     if (turn.error === undefined) {
       consume(instance, position)
       changeState(instance, turn.state)
       for (const id of turn.cancels ?? []) cancelTimer(instance, id)
-      for (const sent of turn.sends) this.post.deliver(sent, turn)
+      for (const sent of turn.sends) this.post.deliver(sent, stamp)
       closeIfEmpty(resident, instance)
     } else {
       const given = postpone(instance, position, turn)
-      if (given !== null) this.post.bury(given, turn.error, turn.at)
+      if (given?.cancelledAt !== undefined) {
+        this.post.discard(message, cancelledReason, stamp.at)
+        closeIfEmpty(resident, instance)
+      } else if (given !== null) {
+        this.post.bury({ ...given, address: instance.address }, turn.error, stamp.at)
+      }
     }
     return committed
   }
@@ -362,10 +383,11 @@ export class AgentMachine implements StateMachine {
     if (format !== undefined && takeOver !== true && this.ofOtherApps(agents).length > 0) return -1
     for (const plan of agents) {
       const resident = this.#toChange(plan.name)
+      if (resident !== undefined && format === 3) pinRunningTurns(resident)
       if (resident === undefined) this.residents.set(plan.name, newResident(plan, at))
       else redeploy(resident, plan, at)
     }
-    this.codes.keepOnly(new Set(this.agents().map(({ code }) => code)))
+    this.codes.keepOnly(new Set(this.agents().flatMap(codesOf)))
     return agents.length
   }
 
@@ -387,7 +409,7 @@ export class AgentMachine implements StateMachine {
       }
       count += 1
     }
-    this.codes.keepOnly(new Set(this.agents().map(({ code }) => code)))
+    this.codes.keepOnly(new Set(this.agents().flatMap(codesOf)))
     return count
   }
 

@@ -1,3 +1,4 @@
+import { parkedUntil } from './invocations.js'
 import type { Waiting } from './types.js'
 
 interface Choice {
@@ -19,10 +20,8 @@ export function readyMessages(
   if (begun !== undefined && !taken.has(begun)) {
     const waiting = mailbox.find(({ message }) => message.message_id === begun)
     if (waiting === undefined) return { ready: [], wakeAt: Infinity }
-    const isWaiting = waiting.tries > 0 && waiting.notBefore > now
-    return isWaiting
-      ? { ready: [], wakeAt: waiting.notBefore }
-      : { ready: [waiting], wakeAt: Infinity }
+    const wakeAt = Math.max(waiting.tries > 0 ? waiting.notBefore : 0, parkedUntil(waiting))
+    return wakeAt > now ? { ready: [], wakeAt } : { ready: [waiting], wakeAt: Infinity }
   }
   const ready: Waiting[] = []
   const blocked = new Set<string>()
@@ -35,7 +34,7 @@ export function readyMessages(
     if (notBefore > now) {
       wakeAt = Math.min(wakeAt, notBefore)
       if (holdsOthers(waiting)) blocked.add(message.conversation_id)
-    } else if (waiting.answers !== undefined) {
+    } else if (hasMadeCalls(waiting)) {
       // It has a clock of its own, and a batch has only one.
       return { ready: ready.length === 0 ? [waiting] : ready, wakeAt }
     } else if (ready.push(waiting) === countMax) {
@@ -44,6 +43,9 @@ export function readyMessages(
   }
   return { ready, wakeAt }
 }
+
+export const hasMadeCalls = ({ answers, journal }: Waiting): boolean =>
+  answers !== undefined || journal !== undefined
 
 /** Whether an earlier message of the same conversation must be handled before the one at this position. */
 export function isOutOfOrder(mailbox: readonly Waiting[], position: number): boolean {

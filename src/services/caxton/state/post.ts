@@ -8,10 +8,12 @@ import type { Happened } from './events.js'
 import { agentsFill, areKeysFull, areTimersFull, fillOf, mayPassOn } from './fill.js'
 import { consume, enqueue, instanceAt, instanceOf, openInstance, setTimer } from './instances.js'
 import type { Instance, Resident, Residents } from './instances.js'
+import { changeEventOf, recordReply } from './invocations.js'
+import { append } from './journal.js'
 import { KnownIds } from './known-ids.js'
 import type { KnownId } from './known-ids.js'
 import { Shelf } from './shelf.js'
-import type { CallAnswers, DeadLetter, Message, Refusal } from './types.js'
+import type { DeadLetter, History, Message, Refusal } from './types.js'
 
 /** The time and the rules of the command that is applied. */
 interface Stamp {
@@ -29,6 +31,8 @@ interface Target {
 
 /** An open question: the agent that may answer it, or that and the turn that waits. `true` lets any agent answer. */
 type Asked = true | string | { readonly of: string; readonly by: string; readonly during: string }
+
+export const cancelledReason = 'the invocation was cancelled'
 
 const knownIdsMin = 1_000_000
 const shelfBounds = { countMax: 10_000, bytesMax: 32 * 1024 * 1024 }
@@ -107,8 +111,8 @@ export class Post {
     return passes ? null : first.receiver
   }
 
-  /** @param answers what the turns of a dead letter had been answered. */
-  deliver(message: Message, { at, format }: Stamp, answers?: CallAnswers): void {
+  /** @param history of a dead letter. */
+  deliver(message: Message, { at, format }: Stamp, history?: History): void {
     if (this.#isAnswer(message)) {
       this.#answer(this.known.slotOf(message.in_reply_to ?? '', message.sender), message, at)
       return
@@ -120,9 +124,10 @@ export class Post {
       this.bury({ message }, 'agent-not-found', at)
       return
     }
-    const isDelayed = isTimer(message, format) && answers === undefined
+    const isDelayed =
+      isTimer(message, format) && (history?.answers ?? history?.journal) === undefined
     if (isDelayed) setTimer(instance, message)
-    else enqueue(instance, { message, at, tries: 0, notBefore: message.due ?? 0, answers })
+    else enqueue(instance, { message, at, tries: 0, notBefore: message.due ?? 0, ...history })
     this.#tell({
       kind: isDelayed ? 'timer' : 'mail',
       agent: instance.agent.name,
@@ -131,20 +136,28 @@ export class Post {
   }
 
   /** Keeps a message that has no effect, and tells who waits for its answer. */
-  bury(
-    { message, answers }: Pick<DeadLetter, 'message' | 'answers'>,
-    reason: string,
-    at: number,
-  ): void {
+  bury(letter: Omit<DeadLetter, 'reason' | 'at'>, reason: string, at: number): void {
+    const { message, answers, journal, signals } = letter
+    const address = journal && letter.address
+    const kept = { message, reason, at, answers, journal, signals, address }
+    this.deadLetters.put(this.#slotOf(message), kept)
+    this.discard(message, reason, at)
+  }
+
+  /** The same without a dead letter, so that no replay brings the message back. */
+  discard(message: Message, reason: string, at: number): void {
     const slot = this.#slotOf(message)
-    this.deadLetters.put(slot, { message, reason, at, answers })
     this.#tell({ kind: 'dead', at, message, reason })
     if (this.#asked.get(slot) !== undefined) this.#answer(slot, failureOf(message, reason), at)
   }
 
   /** Makes dead letters of the messages and timers of an instance that was removed. */
   buryAll(instance: Instance, at: number): void {
-    while (instance.mailbox.length > 0) this.bury(consume(instance, 0), 'agent-removed', at)
+    while (instance.mailbox.length > 0) {
+      const waiting = consume(instance, 0)
+      if (waiting.cancelledAt !== undefined) this.discard(waiting.message, cancelledReason, at)
+      else this.bury({ ...waiting, address: instance.address }, 'agent-removed', at)
+    }
     for (const message of instance.timers?.all() ?? []) this.bury({ message }, 'agent-removed', at)
   }
 
@@ -159,14 +172,18 @@ export class Post {
           (conversation === null || letter.message.conversation_id === conversation) &&
           this.#targetOf(letter.message, format) !== undefined,
       )
-    for (const [slot, { message, answers }] of letters) {
+    for (const [slot, { message, answers, journal, signals }] of letters) {
       this.deadLetters.delete(slot)
       this.answers.delete(slot)
       // It must not replace a timer that was set under its id meanwhile.
       this.deliver(
         message.timer === undefined ? message : { ...message, timer: undefined },
         which,
-        answers,
+        {
+          answers,
+          journal: journal && (append(journal, [{ kind: 'replay', at: which.at }]) ?? journal),
+          signals,
+        },
       )
     }
     return letters.length
@@ -176,6 +193,11 @@ export class Post {
   answerTo(question: Question): Message | undefined {
     const answer = this.answers.get(this.#slotOf(question))
     return answer !== undefined && this.isAnswerTo(question, answer) ? answer : undefined
+  }
+
+  /** Whether a question was delivered and has no answer yet. */
+  isOpen(question: Question): boolean {
+    return this.#asked.get(this.#slotOf(question)) !== undefined
   }
 
   /** Whether an answer with the right `in_reply_to` is not meant for the same id at another receiver. */
@@ -262,18 +284,23 @@ export class Post {
 
   #answer(slot: string, message: Message, at: number): void {
     const asked = this.#asked.get(slot)
-    if (typeof asked === 'object') {
-      // A busy cluster turns the shelf over sooner than another node takes over the turn that waits.
-      const mailbox = instanceAt(this.#residents, asked.by)?.mailbox ?? []
-      keepAnswer(mailbox, {
-        message: asked.during,
-        key: message.in_reply_to ?? '',
-        value: replyText(message),
-      })
-    }
+    if (typeof asked === 'object') this.#giveToTurn(asked.by, asked.during, message, at)
     this.#asked.delete(slot)
     this.answers.put(slot, message)
     this.#tell({ kind: 'answered', at, message })
+  }
+
+  /** A busy cluster turns the shelf over sooner than another node takes over the turn that waits. */
+  #giveToTurn(address: string, during: string, reply: Message, at: number): void {
+    if (recordReply(this.#residents, { address, message: during }, reply, at) !== undefined) {
+      this.#tell(changeEventOf({ address }))
+      return
+    }
+    keepAnswer(instanceAt(this.#residents, address)?.mailbox ?? [], {
+      message: during,
+      key: reply.in_reply_to ?? '',
+      value: replyText(reply),
+    })
   }
 
   #instanceFor(message: Message, format: Format): Instance | undefined {

@@ -3,7 +3,7 @@
 import { emptyInstance, emptyResident, enqueue } from './instances.js'
 import type { Counters, Instance, Resident } from './instances.js'
 import { Timers } from './timers.js'
-import type { Message } from './types.js'
+import type { Message, Waiting } from './types.js'
 
 type Contents = Pick<Instance, 'mailbox' | 'stateCharacters' | 'begun'> & {
   readonly state: readonly (readonly [string, string])[]
@@ -51,12 +51,29 @@ export function loadInstance(resident: Resident | undefined, saved: SavedInstanc
 }
 
 const contentsOf = ({ mailbox, stateCharacters, state, begun, timers }: Instance): Contents => ({
-  mailbox,
+  mailbox: mailbox.map(savedWaiting),
   stateCharacters,
   state: [...state],
   begun,
   timers: timers?.all(),
 })
+
+function savedWaiting(waiting: Waiting): Waiting {
+  const { message, at, tries, notBefore, answers, journal, signals } = waiting
+  const { deployment, parked, cancelledAt } = waiting
+  return {
+    message,
+    at,
+    tries,
+    notBefore,
+    answers,
+    journal,
+    signals,
+    deployment,
+    parked,
+    cancelledAt,
+  }
+}
 
 function fill(
   instance: Instance,

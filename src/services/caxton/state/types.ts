@@ -1,4 +1,5 @@
 /** What the cluster agrees on. Times are milliseconds since 1970, stamped by whoever proposes; ids are strings. */
+import type { Journal } from './journal.js'
 
 /** What a message is for: the performatives of FIPA that agents use here. */
 export const performatives = [
@@ -111,6 +112,15 @@ export interface Offers {
 
 export const priorities = { low: 1, normal: 5, high: 8, critical: 10 } as const
 
+/** How a node repeats a call that failed for a reason that may pass. */
+export interface RetryPolicy {
+  /** Including the first one. */
+  readonly attempts: number
+  /** The pause after the first attempt. It doubles with each further one. */
+  readonly delayMs: number
+  readonly delayMsMax: number
+}
+
 /** What is deployed: everything about an agent that its owner decides. */
 export interface AgentPlan extends Offers {
   readonly name: string
@@ -130,9 +140,14 @@ export interface AgentPlan extends Offers {
   readonly fast?: boolean
   /** Agents whose instances end together with this one's when a turn of it fails. */
   readonly restarts?: readonly string[]
+  /** Absent in agents that were deployed before format 3. Their turns keep the earlier rules for retries and time. */
+  readonly retry?: RetryPolicy | undefined
   readonly description: string
   readonly capabilities: readonly string[]
 }
+
+/** What a running turn keeps of its agent. Hosts and secrets are always the current ones. */
+export type Deployment = Pick<AgentPlan, 'kind' | 'code' | 'limits' | 'env' | 'retry'>
 
 /** What its owner wants of an agent. */
 export type Wanted = 'running' | 'suspended' | 'stopped'
@@ -157,6 +172,8 @@ export interface Agent extends AgentPlan {
   /** Messages that had failed when the breaker opened are not tried again before this time. */
   readonly brokenUntil: number
   readonly lastError: string | null
+  /** The replaced deployments on which turns still run, by their last epoch. */
+  readonly earlier?: Readonly<Record<number, Deployment>>
 }
 
 /** A message that waits, with the tries it has taken. */
@@ -167,18 +184,45 @@ export interface Waiting {
   /** Not to be tried again before this time. */
   readonly notBefore: number
   readonly answers?: CallAnswers | undefined
+  readonly journal?: Journal | undefined
+  readonly signals?: readonly Signal[] | undefined
+  /** Its key in `Agent.earlier`, if the agent was deployed again after the turn began. */
+  readonly deployment?: number | undefined
+  readonly parked?: Parked | undefined
+  readonly cancelledAt?: number | undefined
 }
 
-/** The journal of a message: its clock and seed, and what its calls were answered, as JSON with `value` or `error`. The keys are
+/** A value for a turn that waits for it, or will. `text` is JSON. */
+export interface Signal {
+  readonly name: string
+  readonly text: string
+  readonly at: number
+}
+
+/** A turn has given up its sandbox. */
+export interface Parked {
+  /** It has something to do as soon as `revisionOf` is another number. */
+  readonly revision: number
+  /** When the first of its sleeps, timeouts and retries is due. */
+  readonly until: number | null
+  /** The steps that it waits for. */
+  readonly steps: readonly number[]
+}
+
+/** What a dead letter keeps of its turns, for a replay. */
+export type History = Pick<Waiting, 'answers' | 'journal' | 'signals'>
+
+/** The journal of a message before format 3: its clock and seed, and what its calls were answered, as JSON with `value` or `error`. The keys are
  *  in commit order. */
 export type CallAnswers = Readonly<Record<string, string>>
 
 /** A message that nobody will handle, and why. */
-export interface DeadLetter {
+export interface DeadLetter extends History {
   readonly message: Message
   readonly reason: string
   readonly at: number
-  readonly answers?: CallAnswers | undefined
+  /** The address of the instance that has the journal; the receiver may be a capability. */
+  readonly address?: string | undefined
 }
 
 /** A node that has joined: where it answers, and whether it may have work. */

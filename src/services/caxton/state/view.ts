@@ -143,13 +143,13 @@ export class StateView {
 }
 
 function copyOf(instance: Instance | Resident): Copy {
-  const { stateCharacters, mailboxBytes, timers, mailbox } = instance
+  const { stateCharacters, mailboxBytes, timers } = instance
   const isResident = 'instances' in instance
   const saved = isResident
     ? { ...savedResident(instance), agent: { ...instance.agent } }
     : savedInstance(instance)
   return {
-    record: { ...saved, mailbox: [...mailbox] },
+    record: saved,
     isLarge: stateCharacters + mailboxBytes + (timers?.bytes ?? 0) > sliceBytes,
     instances: isResident ? [...instance.instances.values()] : [],
   }

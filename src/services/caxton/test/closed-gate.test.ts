@@ -1,13 +1,13 @@
 import test from 'ava'
 import { until } from './support/commands.js'
-import { OneNode } from './support/one-node.js'
+import { newGate, OneNode } from './support/one-node.js'
 
 test('while the gate is closed, keys and timer ids are refused, and what began then ends under its old keys', async (t) => {
   t.timeout(300_000)
   const node = new OneNode()
   await node.open()
   t.teardown(() => node.close())
-  Object.defineProperty(node.host, 'format', { value: undefined, configurable: true })
+  node.limitFormat(undefined)
   await node.deploy('other', `ctx.cancel('timer')`)
   let isDown = true
   const seen = await node.deploy(
@@ -31,9 +31,9 @@ test('while the gate is closed, keys and timer ids are refused, and what began t
     node.ask('old', 'pay', { message_id: 'pay', conversation_id: 'pay' }),
   ])
   t.regex(JSON.stringify(failures), /timer ids need the feature gate.*down/)
-  t.false(node.host.machine.hasSeenFormat)
+  t.is(node.host.machine.seenFormat, undefined)
 
-  Reflect.deleteProperty(node.host, 'format')
+  node.openGates()
   isDown = false
   await node.host.proposals.settle({
     kind: 'revive',
@@ -47,4 +47,38 @@ test('while the gate is closed, keys and timer ids are refused, and what began t
     seen,
     Array.from({ length: 5 }, () => seen[0]),
   )
+})
+
+test('an agent gets the new rules with its next deployment, and a turn in flight ends under its old ones', async (t) => {
+  t.timeout(300_000)
+  const node = new OneNode()
+  await node.open()
+  t.teardown(() => node.close())
+  node.limitFormat(2)
+  const gate = newGate()
+  const script = (version: string): string =>
+    `const start = ctx.now; const { status } = await post('/' + content)
+     return ['${version}', status, ctx.now > start]`
+  const seen = await node.deploy('old', script('old'), ({ path }, earlier) => {
+    if (path === '/held') return gate.opened.then(() => 503)
+    return earlier.some((one) => one.path === path) ? 'ok' : 503
+  })
+  await node.deploy('waits', `return ctx.signal('go').catch(({ message }) => message)`)
+  t.regex(String(await node.ask('waits')), /deploy it again once the feature gate/)
+  t.like(await node.http('/v1/invocations/cancel', { id: 'old' }), { code: 'ERR_GATE_CLOSED' })
+  await t.throwsAsync(node.deploy('eager', '', undefined, { retry: false }), {
+    message: /feature gate/,
+  })
+  const held = node.ask('old/held', 'held')
+  await until(() => seen.length === 1)
+
+  node.openGates()
+  t.deepEqual(await node.ask('old/before', 'before'), ['old', 503, false])
+  await node.deploy('old', script('new'), ({ path }, earlier) =>
+    earlier.some((one) => one.path === path) ? 'ok' : 503,
+  )
+  gate.open()
+
+  t.deepEqual(await held, ['old', 503, false])
+  t.deepEqual(await node.ask('old/after', 'after'), ['new', 200, true])
 })

@@ -34,6 +34,10 @@ test.serial('the type Context names exactly what the sandbox provides', async (t
     after: 1,
     cancel: 1,
     ask: 1,
+    sleep: 1,
+    signal: 1,
+    invocationId: 1,
+    FinalError: 1,
     fetch: 1,
     log: 1,
     write: 1,
@@ -126,6 +130,34 @@ test.serial(
     t.deepEqual(seen[2], seen[1])
   },
 )
+
+test.serial('a turn that waits is signalled, cancelled, or advanced to its timeout', async (t) => {
+  const dayMs = 86_400_000
+  let refusals = 10
+  const harness = await harnessWith(
+    t,
+    {
+      a: `const { status } = await ctx.fetch('https://bank.example/')
+        await ctx.sleep(${dayMs})
+        ctx.state.set('got', [status, await ctx.signal('go', { timeoutMs: ${dayMs} }).catch(({ name }) => name)])`,
+    },
+    { fetch: () => new Response('', { status: refusals-- > 0 ? 503 : 200 }) },
+  )
+  const keys = ['signalled', 'cancelled', 'late']
+  for (const key of keys) await harness.send('a', null, { key })
+
+  await harness.advance(1.5 * dayMs)
+  await harness.restart()
+  await harness.signal('a/signalled', 'go', 'yes')
+  await harness.cancel('a/cancelled')
+  t.deepEqual(harness.state('a', { key: 'late' }), {})
+  await harness.advance(0.5 * dayMs)
+
+  t.deepEqual(
+    keys.map((key) => harness.state('a', { key }).got),
+    ['yes', 'CancelledError', 'TimeoutError'].map((value) => [200, value]),
+  )
+})
 
 test.serial('an app is deployed from its folder', async (t) => {
   const harness = await harnessWith(t, {})

@@ -7,10 +7,12 @@ import { newGate, OneNode } from './support/one-node.js'
 import type { Seen } from './support/one-node.js'
 import { beginTurn, seed } from './support/script.js'
 
+// The rules of format 2, which an agent keeps until it is deployed again. invocations.test.ts has those of format 3.
 const node = new OneNode()
 test.before(async (t) => {
   t.timeout(300_000)
   await node.open()
+  node.limitFormat(2)
 })
 test.after.always(() => node.close())
 
@@ -218,19 +220,19 @@ test.serial(
       ctx.fetch('https://pay.test/charge', { method: 'POST', headers: { a: 'b' }, body: { order: 7 } }),
     ])`),
     }
-    const keysOf = async (scripts: 'plain' | 'packed'): Promise<string[]> => {
-      const { plan, code } = await checkAgent(pool, given, scripts)
-      const ran = await beginTurn(pool, { ...plan, code, state: [] }, { sandbox: scripts })
-      pool.drop(scripts)
+    const keysOf = async (format: 2 | undefined): Promise<string[]> => {
+      const { plan, code } = await checkAgent(pool, given, { format })
+      const ran = await beginTurn(pool, { ...plan, code, state: [] }, { sandbox: 'keys' })
+      pool.drop('keys')
       const journal = new Journal({ message: 'm1', seed }, () => undefined)
       if (ran?.kind === 'waiting') journal.note(ran)
       return [...journal.open.keys()]
     }
 
-    const before = await keysOf('plain')
+    const before = await keysOf(undefined)
 
     t.is(before.length, 2)
-    t.deepEqual(await keysOf('packed'), before)
+    t.deepEqual(await keysOf(2), before)
   },
 )
 

@@ -127,7 +127,7 @@ test('bad messages hold up no other conversation, with or without keys', async (
   )
 })
 
-test('the retry of a key finds the state of its first try', async (t) => {
+test('a key handles nothing else while one of its calls is retried', async (t) => {
   const seen = await node.deploy(
     'account',
     `${counting}; await post('/charge', String(count)); if (!(await post('/mail')).ok) throw new Error('no mail'); return count`,

@@ -36,12 +36,17 @@ export class OpenCalls {
     const listener = this.#listeners.get(id)
     if (listener === undefined) return
     this.#listeners.delete(id)
-    const { value, error } = JSON.parse(text) as { value?: unknown; error?: string }
+    const { value, error, name } = JSON.parse(text) as {
+      value?: unknown
+      error?: string
+      name?: string
+    }
     if (error === undefined) {
       listener.resolve(value)
       return
     }
     const failure = new Error(error)
+    if (name !== undefined) failure.name = name
     callErrors.add(failure)
     listener.reject(failure)
   }

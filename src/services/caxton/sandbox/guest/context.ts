@@ -30,6 +30,27 @@ const state = {
 const call = (request: object): Promise<unknown> =>
   new Promise((resolve, reject) => openCalls().start(request, { resolve, reject }))
 
+/** A wait has no effect, so one that has lost a race does not keep its turn from ending. */
+const wait = (request: object): Promise<unknown> =>
+  new Promise((resolve, reject) =>
+    openCalls().start(request, { resolve, reject, isOptional: () => true }),
+  )
+
+function milliseconds(what: string, given: unknown): number {
+  if (typeof given === 'number' && Number.isFinite(given)) return given
+  throw new TypeError(`${what} must be a number of milliseconds, and is ${String(given)}`)
+}
+
+const timeoutOf = (options: { timeoutMs?: unknown } | null): number | undefined =>
+  options?.timeoutMs === undefined ? undefined : milliseconds('timeoutMs', options.timeoutMs)
+
+/** Ends a turn without another try. */
+class FinalError extends Error {
+  override name = 'FinalError'
+}
+
+let address = ''
+
 const sentJson = (fields: object, content: unknown): string =>
   `${JSON.stringify(fields).slice(0, -1)},"content":${toJson(content)}}`
 
@@ -41,12 +62,17 @@ export const ctx = {
     const slash = receiver.startsWith('capability:') ? -1 : receiver.indexOf('/')
     return slash < 0 ? undefined : receiver.slice(slash + 1)
   },
+  get invocationId(): string {
+    return `${address}@${turn().message.message_id.replaceAll('%', '%25').replaceAll('@', '%40')}`
+  },
   get now(): number {
     return Date.now()
   },
   state,
-  send(to: unknown, content: unknown, options: object = {}): void {
-    turn().sends.push({ json: sentJson({ ...options, to: String(to) }, content) })
+  send(to: unknown, content: unknown, options: { afterMs?: unknown } | null = {}): void {
+    const { sends, elapsedMs } = turn()
+    const delay = typeof options?.afterMs === 'number' && { afterMs: options.afterMs + elapsedMs }
+    sends.push({ json: sentJson({ ...options, ...delay, to: String(to) }, content) })
   },
   reply(content: unknown, { performative }: { performative?: string } = {}): void {
     const own = turn()
@@ -62,7 +88,10 @@ export const ctx = {
     const own = turn()
     const { receiver, message_id: message } = own.message
     const timer = String(id ?? `${message}#${++own.timers}`)
-    const json = sentJson({ to: receiver, afterMs: Number(afterMs), timer }, content)
+    const json = sentJson(
+      { to: receiver, afterMs: Number(afterMs) + own.elapsedMs, timer },
+      content,
+    )
     own.sends.push({ json, timer })
     // A handler of an earlier release that returns this result must still answer null.
     return mode.isStrict || id !== undefined ? timer : undefined
@@ -73,8 +102,16 @@ export const ctx = {
     own.cancels ??= []
     own.cancels.push(String(id))
   },
-  ask: (to: unknown, content: unknown): Promise<unknown> =>
-    call({ op: 'ask', to: String(to), content: copy(content) }),
+  ask: (to: unknown, content: unknown, options = {}): Promise<unknown> =>
+    call({ op: 'ask', to: String(to), content: copy(content), timeoutMs: timeoutOf(options) }),
+  sleep: (ms: unknown): Promise<unknown> =>
+    wait({ op: 'sleep', ms: milliseconds('the argument of ctx.sleep', ms), isAwaited: true }),
+  signal(name: unknown, options = {}): Promise<unknown> {
+    if (typeof name !== 'string' || name === '' || name.length > 128)
+      throw new TypeError('the name of a signal must be text of 1 to 128 characters')
+    return wait({ op: 'signal', name, timeoutMs: timeoutOf(options) })
+  },
+  FinalError,
   fetch: async (url: unknown, options: FetchOptions = {}): Promise<object> =>
     fetchResult((await call(fetchCall(url, options))) as FetchAnswer),
   log,
@@ -98,8 +135,9 @@ export const ctx = {
     call({ op: 'elicit', params: { message, requestedSchema } }),
 }
 
-/** Gives a new instance its settings and its state, both as JSON. */
-export function start(envText: string, stateText: string): void {
+/** Gives a new instance its settings, its state and its address, all as JSON. */
+export function start(envText: string, stateText: string, addressText: string): void {
+  address = JSON.parse(addressText) as string
   ctx.env = Object.freeze(JSON.parse(envText) as object)
   for (const [key, text] of JSON.parse(stateText) as [string, string][]) texts.set(key, text)
 }

@@ -6,12 +6,13 @@ export interface FetchOptions {
   readonly method?: string
   readonly headers?: object
   readonly body?: unknown
+  readonly retry?: unknown
 }
 
 /** The call for `ctx.fetch`. The order of its fields is part of its key in the journal. */
 export function fetchCall(url: unknown, options: FetchOptions): object {
-  const { method = 'GET', headers = {}, body = null } = options
-  const call = { op: 'fetch', url: String(url), method, headers }
+  const { method = 'GET', headers = {}, body = null, retry } = options
+  const call = { op: 'fetch', url: String(url), method, headers, retry }
   if (body === null || typeof body === 'string')
     return mode.isStrict ? { ...strict(call), body } : { ...call, body }
   if (!mode.isStrict) return { ...call, body: JSON.stringify(body) }

@@ -59,6 +59,7 @@ export function begin(messageText: string, seed: string): string {
     cancels: undefined,
     calls: undefined,
     timers: 0,
+    elapsedMs: 0,
     isAnswered: false,
   }
   outcome = undefined
@@ -72,7 +73,8 @@ export function begin(messageText: string, seed: string): string {
   return endsAtReturn || (current.turn.calls === undefined && rejections.size === 0) ? take() : ''
 }
 
-export function answer(id: string, text: string): void {
+export function answer(id: string, text: string, elapsedMs: string): void {
+  turn().elapsedMs = Number(elapsedMs)
   openCalls().answer(Number(id), text)
 }
 

@@ -11,6 +11,8 @@ export interface Turn {
   /** Made with the first call: most turns have none. */
   calls: OpenCalls | undefined
   timers: number
+  /** How far answers have moved the clock. The node counts delays from the start of the turn. */
+  elapsedMs: number
   isAnswered: boolean
 }
 

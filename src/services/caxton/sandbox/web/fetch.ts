@@ -8,14 +8,22 @@ const redirectStatuses = [301, 302, 303, 307, 308]
 const emptyStatuses = [204, 205, 304]
 const redirectsMax = 20
 
+type Init = RequestInit & { readonly retry?: unknown }
+
+/** Some HTTP libraries pass on an option of theirs that has the same name. */
+const isOwnRetry = (given: unknown): boolean =>
+  given === false || ['attempts', 'delayMs', 'delayMsMax'].some((name) => name in Object(given))
+
 class Request extends Body {
   readonly url: string
   readonly method: string
   readonly signal: AbortSignal
   readonly redirect: RequestRedirect
+  /** As in `ctx.fetch`. */
+  readonly retry: unknown
   readonly [Symbol.toStringTag] = 'Request'
 
-  constructor(input: Request | URL | string, init: RequestInit | null = null) {
+  constructor(input: Request | URL | string, init: Init | null = null) {
     const base = input instanceof Request ? input : undefined
     const body = init?.body ?? base?.[duplicate]() ?? null
     super(body, init?.headers ?? base?.headers)
@@ -26,6 +34,7 @@ class Request extends Body {
       : method
     this.signal = init?.signal ?? base?.signal ?? new AbortController().signal
     this.redirect = init?.redirect ?? base?.redirect ?? 'follow'
+    this.retry = isOwnRetry(init?.retry) ? init?.retry : base?.retry
     if (body !== null && ['GET', 'HEAD'].includes(this.method))
       throw new TypeError(`a ${this.method} request cannot have a body`)
   }
@@ -75,7 +84,7 @@ interface Hop {
 }
 
 /** Each redirect is a call of its own, so the node checks its host too. */
-async function fetch(input: Request | URL | string, init?: RequestInit): Promise<Response> {
+async function fetch(input: Request | URL | string, init?: Init): Promise<Response> {
   const request = new Request(input, init)
   const content = await request[consume]()
   let hop: Hop = {
@@ -87,7 +96,7 @@ async function fetch(input: Request | URL | string, init?: RequestInit): Promise
       : { body: content }),
   }
   for (let count = 0; count <= redirectsMax; count += 1) {
-    const response = await send(hop, request.signal)
+    const response = await send(hop, request)
     const location = redirectStatuses.includes(response.status) && response.headers.get('location')
     if (typeof location !== 'string' || request.redirect === 'manual')
       return Object.assign(response, { url: hop.url, redirected: count > 0 })
@@ -108,12 +117,12 @@ function follow(hop: Hop, status: number, target: URL): Hop {
   return dropsBody ? { url, method: 'GET', headers, body: null } : { ...hop, url, headers }
 }
 
-function send(hop: Hop, signal: AbortSignal): Promise<Response> {
+function send(hop: Hop, { signal, retry }: Request): Promise<Response> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted()
     let arriving: ReadableStreamDefaultController<Uint8Array> | undefined
     const cancel = bridge.call(
-      { op: 'fetch', ...hop, binary: true },
+      { op: 'fetch', ...hop, binary: true, retry },
       {
         resolve(value) {
           signal.removeEventListener('abort', abort)
@@ -124,9 +133,8 @@ function send(hop: Hop, signal: AbortSignal): Promise<Response> {
         },
         reject(cause) {
           signal.removeEventListener('abort', abort)
-          reject(
-            new TypeError(cause.message.replace(/^(fetch failed: )?/, 'fetch failed: '), { cause }),
-          )
+          const message = cause.message.replace(/^(fetch failed: )?/, 'fetch failed: ')
+          reject(cause.name === 'CancelledError' ? cause : new TypeError(message, { cause }))
         },
         onPart(part) {
           if (arriving === undefined)

@@ -15,6 +15,7 @@ const files = `
   mkdir -p ~/.local/share/bash-completion/completions ~/.zfunc ~/.config/fish/completions
   echo 'export default () => 1' | tee billing.js >new.ts
   echo 'export default (_, ctx) => { ctx.state.set("count", 1); return ctx.key }' >counter.js
+  echo 'export default (_, ctx) => ctx.signal("approval")' >trip.js
   echo '[{ "total": 12 }]' >invoices.json
   echo 'kernel: I/O error on sda' >app.log
   cp '${inPackage('examples/echo/echo.wasm')}' filter.wasm
@@ -44,6 +45,11 @@ const steps: readonly Step[] = [
   ['agent delete', /counter/],
   ['agent logs', /node-\d/],
   ['agent slow', /P99-LATENCY/],
+  ['invocation list', /trip\/bob@/, { before: bookTrips }],
+  ['invocation list', /trip\/ada@\S+ +waiting .* signal approval/],
+  ['invocation show', /"call": "signal approval"/],
+  ['invocation signal', /trip\/ada@\S+ signalled/],
+  ['invocation cancel', /trip\/bob@\S+ cancelled/],
   ['trace', /client +desk +request/],
   ['trace', /no failures/],
   ['replay', /^1 of 1 turns/],
@@ -143,6 +149,14 @@ async function found(site: Site): Promise<void> {
   await site.bootstrap(take('server start --bootstrap'))
   const { code, output } = await site.shell('node-1', files)
   if (code !== 0) throw new Error(output)
+}
+
+async function bookTrips(site: Site): Promise<void> {
+  await site.shell(
+    'node-1',
+    'caxton agent deploy trip.js; caxton send trip/ada 1; caxton send trip/bob 1',
+  )
+  await says('/v1/invocations?agent=trip', /"waiting".*"waiting"/)(site)
 }
 
 async function serveMaps(site: Site): Promise<void> {

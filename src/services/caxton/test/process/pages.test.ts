@@ -14,10 +14,13 @@ import { blocksOf } from '../support/pages.js'
 const folder = await mkdtemp(path.join(tmpdir(), 'caxton pages '))
 const root = inPackage('../../..')
 const model = await startModel()
+const travel = createServer((_, response) => response.end('{"id":7}'))
+await once(travel.listen(0, '127.0.0.1'), 'listening')
 const env: NodeJS.ProcessEnv = {
   ...process.env,
   OPENAI_BASE_URL: `${model.origin}/v1`,
   OPENAI_API_KEY: 'sesame',
+  TRAVEL_URL: `http://127.0.0.1:${(travel.address() as AddressInfo).port}`,
   PATH: `${folder}/node_modules/.bin:${process.env.PATH}`,
 }
 const inFolder = (line: string): string[] => ['bash', '-ec', `cd "$0"\n${line}`, folder]
@@ -25,6 +28,7 @@ let dev: TestProcess | undefined
 
 test.after.always(async () => {
   model.close()
+  travel.close().closeAllConnections()
   await dev?.kill('SIGINT')
   await rm(folder, { recursive: true, force: true })
 })
@@ -58,7 +62,10 @@ async function type(line: string): Promise<void> {
     throw new Error(`${line} ended with ${code}: ${output}`)
   // People type more slowly than agents work.
   if (line.includes('caxton send'))
-    await until(() => run(inFolder('caxton agent list --json'), env), /^(?!.*"waiting": [1-9])\{/s)
+    await until(
+      () => run(inFolder('caxton invocation list --json'), env),
+      /^(?!.*"(queued|running|retrying)")\{/s,
+    )
 }
 
 for (const page of [

@@ -59,8 +59,7 @@ export class SimulatedNode {
       logs: new AgentLogs(),
       callers: null as never,
       fetch: (_agent, call, key) => this.#fetch(call, key),
-      format: () =>
-        this.machine.hasSeenFormat || Date.now() >= this.#world.gateOpensAt ? 2 : undefined,
+      format: () => this.machine.seenFormat ?? this.#world.format,
       isStopped: () => !this.isAlive,
       hasEnded: () => false,
     })

@@ -18,6 +18,8 @@ export class Scenario {
   readonly #world: World
   readonly #workload: Workload
   readonly #nodes = new Map<string, SimulatedNode>()
+  #plans: Extract<Command, { kind: 'deploy' }>['agents'] = []
+  #deployments = 0
   #queued = 0
 
   constructor(seed: number, newWorkload: NewWorkload) {
@@ -37,7 +39,9 @@ export class Scenario {
     return {
       queued: this.#queued,
       ...this.#workload.check(names, numbers),
-      moves: this.#world.truth.agents().reduce((sum, { epoch }) => sum + epoch - 2, 0),
+      moves: this.#world.truth
+        .agents()
+        .reduce((sum, { epoch }) => sum + epoch - 1 - this.#deployments, 0),
     }
   }
 
@@ -74,17 +78,23 @@ export class Scenario {
       description: '',
       capabilities: [],
     } as const
-    this.#commit({
-      kind: 'deploy',
-      at: 0,
-      agents: this.#workload.agents.map((name) => ({ ...common, name, id: name })),
-    })
+    this.#plans = this.#workload.agents.map((name) => ({ ...common, name, id: name }))
+    this.#redeploy()
     for (const id of names)
       this.#commit({
         kind: 'node',
         at: 0,
         node: { id, api: '', cluster: '', version: '', startedAt: 0, fence: 'none' },
       })
+  }
+
+  /** Agents get the rules of format 3 with their first deployment after its gate has opened. */
+  #redeploy(): void {
+    const { format } = this.#world
+    const rules = format === 3 && { retry: { attempts: 2, delayMs: 500, delayMsMax: 500 } }
+    const agents = this.#plans.map((plan) => ({ ...plan, ...rules }))
+    this.#commit({ kind: 'deploy', at: 0, format, agents })
+    this.#deployments += 1
   }
 
   #follow(): void {
@@ -130,6 +140,7 @@ export class Scenario {
     const world = this.#world
     for (let count = 0; count < faultCount; count += 1) {
       await pause(world.random() * 4_000)
+      if (world.format === 3) this.#redeploy()
       const name = world.pick(names)
       const fault = world.pick(['kill', 'cut', 'cut', 'drain', 'elect'] as const)
       if (fault === 'kill') this.#node(name).kill()

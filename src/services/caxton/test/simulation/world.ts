@@ -1,4 +1,5 @@
 import type { CommittedBatch } from 'clustor'
+import type { Format } from '../../state/commands.js'
 import type { AppliedEvent } from '../../state/events.js'
 import { AgentMachine } from '../../state/machine.js'
 import { seeded } from '../support/seeded.js'
@@ -21,13 +22,20 @@ export class World {
   isCalm = false
   /** Some clusters have the newest format from the start, some get it in the middle, and some never. */
   gateOpensAt: number
+  /** What the gates allow once they are open. */
+  readonly newestFormat: 2 | 3
   onAppend: () => void = () => undefined
 
   constructor(seed: number) {
     this.seed = seed
     this.random = seeded(Math.imul(seed, 0x9e3779b1))
     this.gateOpensAt = Date.now() + ([0, 10_000, 0, Infinity][seed % 4] as number)
+    this.newestFormat = seed % 3 === 2 ? 2 : 3
     this.truth.onApplied = (events) => this.events.push(...events)
+  }
+
+  get format(): Format {
+    return Date.now() >= this.gateOpensAt ? this.newestFormat : undefined
   }
 
   readonly chance = (share: number): boolean => !this.isCalm && this.random() < share

@@ -9,6 +9,7 @@ import { apiRoutes } from '../../api/routes.js'
 import { openHost } from '../../bench/host.js'
 import { addReports } from '../../control/reports.js'
 import type { Host } from '../../host/host.js'
+import type { Format } from '../../state/commands.js'
 
 export type Reply = Readonly<Record<string, unknown>> & { readonly http: number }
 
@@ -18,11 +19,11 @@ export interface Seen {
   readonly key: string
 }
 
+type Answer =
+  string | number | { readonly status: number; readonly headers: Record<string, string> }
+
 /** Answers a request of an agent with a text, or with a status alone. */
-type Respond = (
-  request: Seen,
-  earlier: readonly Seen[],
-) => string | number | Promise<string | number>
+type Respond = (request: Seen, earlier: readonly Seen[]) => Answer | Promise<Answer>
 
 /** A cluster of one in this process with its HTTP API, and a server that its agents may call. */
 export class OneNode {
@@ -42,7 +43,8 @@ export class OneNode {
         seen.push(one)
         const answer = await respond(one, seen.slice(0, -1))
         if (typeof answer === 'number') response.statusCode = answer
-        response.end(String(answer))
+        if (typeof answer === 'object') response.writeHead(answer.status, answer.headers).end()
+        else response.end(String(answer))
       })
       .catch(() => response.destroy())
   })
@@ -52,6 +54,15 @@ export class OneNode {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening')
     this.host = await openHost(this.#folder, (host) => [apiRoutes(host)])
     addReports(this.host)
+  }
+
+  /** Acts as a cluster whose newer gates are closed; without a format, as one that has none open. */
+  limitFormat(format: Format): void {
+    Object.defineProperty(this.host, 'format', { value: format, configurable: true })
+  }
+
+  openGates(): void {
+    Reflect.deleteProperty(this.host, 'format')
   }
 
   async close(): Promise<void> {
@@ -89,7 +100,7 @@ export class OneNode {
       const post = (path, body = '', headers = {}) => ctx.fetch(url(path), { method: 'POST', body, headers });
       ${body}
     }`)
-    const seen: Seen[] = []
+    const seen = this.#agents.get(name)?.seen ?? []
     this.#agents.set(name, { seen, respond })
     const { http, error } = await this.http('/v1/agents', {
       agents: [{ name, code, hosts: [origin], ...more }],

@@ -1,0 +1,119 @@
+import type { Call, Progress } from '../sandbox/protocol.js'
+import { indexOf } from '../state/journal.js'
+import type { CallEntry, DivergenceEntry, Journal } from '../state/journal.js'
+import { callText, describeCall } from './describe-call.js'
+
+/** An answer as the sandbox takes it. */
+export interface Given {
+  readonly id: number
+  readonly answer: string
+  /** The agent's clock from then on. */
+  readonly at: number
+}
+
+/** The place of one run in its journal. The agent gets nothing but recorded answers, in their order, and must make the recorded
+ *  calls at the same places. So the first run, a takeover and a replay all take the same path. */
+export class Cursor {
+  readonly #read: () => Journal | undefined
+  readonly #open = new Map<number, Call>()
+  #unrecorded: CallEntry[] = []
+  #stepCount = 0
+  /** Of the last answer that the agent got. */
+  #position = 0
+  #clock: number
+
+  constructor(startedAt: number, read: () => Journal | undefined) {
+    this.#clock = startedAt
+    this.#read = read
+  }
+
+  /** The calls that the agent waits for, by step. */
+  get open(): ReadonlyMap<number, Call> {
+    return this.#open
+  }
+
+  /** Whether an earlier run has come at least this far. */
+  get isRepeating(): boolean {
+    return indexOf(this.#read()).actedOn >= this.#position
+  }
+
+  /** Takes the calls that the agent has just made or aborted. @returns the first that differs from the journal. */
+  note({ calls, aborted = [] }: Extract<Progress, { kind: 'waiting' }>): DivergenceEntry | null {
+    const { steps } = indexOf(this.#read())
+    for (const call of calls) {
+      const entry = this.#entryOf(call)
+      const recorded = steps[entry.step]
+      // A question that was delivered cannot be changed, whereas a request that failed is sent again.
+      const mayDiffer = recorded?.isReopened === true && call.op !== 'ask'
+      if (recorded !== undefined && !matches(recorded.call, entry, { mayDiffer }))
+        return divergenceOf(recorded.call, entry)
+      if (recorded?.isReopened !== false) this.#unrecorded.push(entry)
+      this.#open.set(entry.step, call)
+    }
+    for (const [step, { id }] of aborted.length === 0 ? [] : this.#open)
+      if (aborted.includes(id)) this.#open.delete(step)
+    return null
+  }
+
+  /** The answer that the agent gets next, if it is recorded. */
+  next(): Given | undefined {
+    const { steps, times } = indexOf(this.#read())
+    const [first] = [...this.#open.keys()]
+      .flatMap((step) => steps[step]?.answer ?? [])
+      .sort((left, right) => left.position - right.position)
+    if (first === undefined) return undefined
+    const { id } = this.#open.get(first.step) as Call
+    this.#open.delete(first.step)
+    this.#position = first.position
+    this.#clock = Math.max(this.#clock, times.get(first.position) ?? 0)
+    return { id, answer: first.text, at: this.#clock }
+  }
+
+  /** To be asked when the agent has returned, or has had every answer. @returns a recorded call that it has not made. */
+  missing(): DivergenceEntry | null {
+    const recorded = indexOf(this.#read()).steps[this.#stepCount]
+    return recorded === undefined ? null : divergenceOf(recorded.call, undefined)
+  }
+
+  /** The calls that must be recorded before any is sent. */
+  takeUnrecorded(): CallEntry[] {
+    const entries = this.#unrecorded
+    this.#unrecorded = []
+    return entries
+  }
+
+  #entryOf(call: Call): CallEntry {
+    const waitMs = call.op === 'sleep' ? call.ms : 'timeoutMs' in call ? call.timeoutMs : undefined
+    return {
+      kind: 'call',
+      step: this.#stepCount++,
+      after: this.#position,
+      ...describeCall(call),
+      due: waitMs === undefined ? undefined : this.#clock + Math.max(0, Math.ceil(waitMs)),
+    }
+  }
+}
+
+const matches = (
+  recorded: CallEntry,
+  made: CallEntry,
+  { mayDiffer }: { readonly mayDiffer: boolean },
+): boolean =>
+  recorded.after === made.after &&
+  recorded.target === made.target &&
+  (mayDiffer || recorded.digest === made.digest)
+
+function divergenceOf(recorded: CallEntry, made: CallEntry | undefined): DivergenceEntry {
+  const now = made === undefined ? 'no call' : callText(made)
+  const hint =
+    made?.after === recorded.after
+      ? ' (with other headers, or another middle part)'
+      : ' (after another answer)'
+  const text = callText(recorded)
+  return {
+    kind: 'divergence',
+    step: recorded.step,
+    recorded: text,
+    now: now === text ? now + hint : now,
+  }
+}

@@ -1,0 +1,120 @@
+import {
+  previewsOf,
+  tellNotices,
+  tooLarge,
+  tooManyCalls,
+  waitsForNothing,
+} from '../agents/calls.js'
+import type { CallPorts } from '../agents/calls.js'
+import { weightOf } from '../base/json.js'
+import { callsMax } from '../sandbox/protocol.js'
+import type { Ended, Ran } from '../sandbox/protocol.js'
+import { answerBytesMax } from '../state/call-answers.js'
+import { invocationId } from '../state/invocations.js'
+import { indexOf, journalBytesMax } from '../state/journal.js'
+import type { DivergenceEntry } from '../state/journal.js'
+import { cancelledReason } from '../state/post.js'
+import { Cursor } from './cursor.js'
+import type { Given } from './cursor.js'
+import { StepRunner } from './step-runner.js'
+import type { DurableTurn, RunnerPorts, Stop } from './step-runner.js'
+
+export type RunPorts = CallPorts & RunnerPorts
+
+/** How a run ended. A final failure is not tried again, because the same journal would lead to it again. */
+export type RunResult = (Ended & { readonly isFinal?: true }) | Exclude<Stop, 'cancelled'>
+
+/** One run of a turn of format 3, from its first call until it ends or parks. */
+export class InvocationRun {
+  readonly #turn: DurableTurn
+  readonly #ports: RunPorts
+  readonly #cursor: Cursor
+  readonly #steps: StepRunner
+  /** Whether the latest answer was the end of a sleep. */
+  #hasJustSlept = false
+
+  constructor(turn: DurableTurn, ports: RunPorts) {
+    this.#turn = turn
+    this.#ports = ports
+    this.#cursor = new Cursor(turn.log.start.at, () => turn.log.journal())
+    this.#steps = new StepRunner(turn, ports, previewsOf(ports, turn.address, turn.message))
+  }
+
+  wake(): void {
+    this.#steps.wake()
+  }
+
+  /** @param first what the sandbox did with the message. */
+  async serve(first: Ran): Promise<RunResult> {
+    const begun = performance.now() - first.tookMs
+    const result = await this.#converse(first)
+    const kind = typeof result === 'string' ? result : result.kind
+    // A script is done only when it wants none of its calls, and one that fails on a timeout must not wait for what timed out.
+    await this.#steps.finish({
+      abortsAll: kind === 'done' || (kind === 'failed' && this.#hasJustSlept),
+    })
+    if (kind !== 'done') this.#ports.pool.drop(this.#turn.address)
+    return typeof result === 'string' ? result : { ...result, tookMs: performance.now() - begun }
+  }
+
+  async #converse(first: Ran): Promise<RunResult> {
+    let [count, bytes] = [0, 0]
+    for (let ran: Ran | null = first; ran !== null;) {
+      // Each run after a long wait would repeat the lines of the log.
+      const isKnown = ran.kind === 'waiting' && this.#cursor.isRepeating
+      const notices = (ran.notices ?? []).filter((each) => !isKnown || typeof each !== 'string')
+      await tellNotices(this.#ports, this.#turn, notices)
+      if (ran.kind !== 'waiting') return this.#ended(ran)
+      count += ran.calls.length
+      bytes += weightOf(ran.calls)
+      if (count > callsMax) return final(tooManyCalls)
+      const divergence = this.#cursor.note(ran)
+      const next = await (divergence === null ? this.#next() : this.#diverge(divergence))
+      if (typeof next === 'string' || 'kind' in next) return next
+      bytes += next.answer.length
+      if (bytes > answerBytesMax) return final(tooLarge)
+      ran = await this.#ports.pool.answer(this.#turn.address, next.id, next.answer, next.at)
+    }
+    return 'lost'
+  }
+
+  /** No call is sent while the journal has an answer left, so a run that diverges sends nothing. */
+  async #next(): Promise<Given | RunResult> {
+    const cursor = this.#cursor
+    for (;;) {
+      const sleeps = [...cursor.open.values()].filter(({ op }) => op === 'sleep')
+      const next = cursor.next()
+      if (next !== undefined) {
+        this.#hasJustSlept = sleeps.some(({ id }) => id === next.id)
+        return next
+      }
+      const missing = cursor.missing()
+      if (missing !== null) return this.#diverge(missing)
+      if (cursor.open.size === 0) return final(waitsForNothing)
+      if (indexOf(this.#turn.log.journal()).bytes > journalBytesMax) return final(tooLarge)
+      const stop = await this.#steps.advance(cursor.open, cursor.takeUnrecorded())
+      if (stop === 'cancelled') return final({ kind: 'failed', error: cancelledReason, tookMs: 0 })
+      if (stop !== null) return stop
+    }
+  }
+
+  async #ended(ended: Ended): Promise<RunResult> {
+    if (ended.kind === 'failed')
+      return ended.thrown !== undefined && this.#turn.log.journal() !== undefined
+        ? final(ended)
+        : ended
+    const missing = this.#cursor.missing()
+    return missing === null ? ended : this.#diverge(missing)
+  }
+
+  /** The requests may hold what the sender must not see, so the error only points to them. */
+  async #diverge(entry: DivergenceEntry): Promise<RunResult> {
+    const { log, address, message } = this.#turn
+    if (!(await log.record([entry]).catch(() => false))) return 'lost'
+    const id = invocationId({ address, message: message.message_id })
+    const error = `it departs from its journal at step ${entry.step}, and made no further call; \`caxton invocation show\` has the difference for ${id}`
+    return final({ kind: 'failed', error, tookMs: 0 })
+  }
+}
+
+const final = (ended: Ended): RunResult => ({ ...ended, isFinal: true })
