@@ -47,6 +47,7 @@ export interface GivenAgent {
   readonly restarts?: readonly string[]
   readonly limits?: Partial<Limits>
   readonly retry?: RetryOption
+  readonly sessionKeys?: boolean
 }
 
 /** An agent that was checked, with its code. */
@@ -74,7 +75,8 @@ export async function checkAgent(
   if (source.length > codeBytesMax) throw invalid(name, `its code has ${source.length} bytes`)
   const kind = await kindOf(name, source)
   const isScript = kind === 'javascript'
-  const script = isScript && format !== undefined ? await withPolyfills(source) : source
+  const script =
+    isScript && format !== undefined ? await withPolyfills(source, format === 3 ? 2 : 1) : source
   const limits = {
     ...defaultLimits,
     ...(isScript && script.length >= libraryBytesMin ? libraryLimits : {}),
@@ -97,7 +99,12 @@ export async function checkAgent(
     secrets: given.secrets ?? {},
     fast,
     restarts: given.restarts ?? [],
-    ...(format === 3 ? { retry: withRetryOption(defaultRetry, given.retry) } : {}),
+    ...(format === 3
+      ? {
+          retry: withRetryOption(defaultRetry, given.retry),
+          sessionKeys: given.sessionKeys === true,
+        }
+      : {}),
     ...offers,
     description: given.description ?? '',
     capabilities: given.capabilities ?? [],
@@ -105,9 +112,9 @@ export async function checkAgent(
   return { plan, code }
 }
 
-async function withPolyfills(code: Buffer): Promise<Buffer> {
+async function withPolyfills(code: Buffer, version: 1 | 2): Promise<Buffer> {
   const { source } = unpackScript(code)
-  return packScript(await polyfillsFor(source), source)
+  return packScript(await polyfillsFor(source), source, version)
 }
 
 type Check = (value: unknown) => boolean
@@ -146,11 +153,12 @@ const fields: Readonly<Record<keyof GivenAgent, readonly [fits: Check, expected:
   fast: [(value) => typeof value === 'boolean', 'true or false'],
   limits: [isLimits, `positive integers for ${Object.keys(defaultLimits).join(', ')}`],
   retry: [isRetryOption, retryOptionHelp],
+  sessionKeys: [(value) => typeof value === 'boolean', 'true or false'],
 }
 
-function checkGate({ name, retry }: GivenAgent, format: Format): void {
-  if (format === 3 || retry === undefined) return
-  throw gateClosed(`${name}: the setting retry needs`, invocationsGate)
+function checkGate({ name, retry, sessionKeys }: GivenAgent, format: Format): void {
+  if (format === 3 || (retry ?? sessionKeys) === undefined) return
+  throw gateClosed(`${name}: the settings retry and sessionKeys need`, invocationsGate)
 }
 
 /** What is deployed is applied by every replica, so nothing of another type may pass. */

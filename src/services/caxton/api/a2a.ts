@@ -1,25 +1,18 @@
-import { randomUUID } from 'node:crypto'
-import { A2A_PROTOCOL_VERSION, AgentCard, Message, Task, TaskState } from '@a2a-js/sdk'
+import { A2A_PROTOCOL_VERSION, AgentCard } from '@a2a-js/sdk'
 import { isLegacyJsonRpcMethod } from '@a2a-js/sdk/compat/v0_3'
 import { LegacyJsonRpcTransportHandler } from '@a2a-js/sdk/compat/v0_3/server'
 import {
-  AgentEvent,
-  DefaultRequestHandler,
-  InMemoryTaskStore,
   JsonRpcTransportHandler,
   ServerCallContext,
   UnauthenticatedUser,
   validateVersion,
 } from '@a2a-js/sdk/server'
-import type { AgentExecutor, RequestContext } from '@a2a-js/sdk/server'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { CaxtonError } from '../base/errors.js'
 import { isRecord, isText } from '../base/json.js'
 import type { Host } from '../host/host.js'
-import { readQuestion } from '../messages/intake.js'
-import { contentOfParts, includesJson, partsOfContent } from '../remote/parts.js'
 import type { Agent } from '../state/types.js'
 import { version } from '../version.js'
+import { TaskHandler } from './a2a-tasks.js'
 import { residentOf } from './agents.js'
 
 const legacyVersion = '0.3'
@@ -39,7 +32,8 @@ export function a2aRoutes(host: Host, app: FastifyInstance): void {
   })
   app.post<{ Params: { name: string } }>('/a2a/:name', (request) => {
     const { agent } = residentOf(host, request.params.name)
-    return answer(request, cardOf(agent, request), executorOf(host, agent.name))
+    const card = cardOf(agent, request)
+    return answer(request, card, new TaskHandler(host, agent, card))
   })
 }
 
@@ -47,7 +41,7 @@ export function a2aRoutes(host: Host, app: FastifyInstance): void {
 async function answer(
   { body, headers }: FastifyRequest,
   card: AgentCard,
-  executor: AgentExecutor,
+  handler: TaskHandler,
 ): Promise<unknown> {
   const call = isRecord(body) ? body : {}
   const isLegacy = isLegacyJsonRpcMethod(call.method)
@@ -55,7 +49,6 @@ async function answer(
   const implied = isLegacy ? legacyVersion : A2A_PROTOCOL_VERSION
   // A patch number does not count.
   const requestedVersion = isText(asked) && asked !== '' ? asked.split('.', 2).join('.') : implied
-  const handler = new DefaultRequestHandler(card, new InMemoryTaskStore(), executor)
   const transport = new (isLegacy ? LegacyJsonRpcTransportHandler : JsonRpcTransportHandler)(
     handler,
   )
@@ -99,59 +92,4 @@ function cardOf({ name, description, tools }: Agent, request: FastifyRequest): A
       })),
     ],
   })
-}
-
-/** A reply is an A2A message, and a failure a failed task. */
-const executorOf = (host: Host, agent: string): AgentExecutor => ({
-  async execute(context, bus) {
-    const { userMessage, contextId, taskId, request } = context
-    const { content, hasFailed } = await ask(host, agent, context)
-    // A client that sends text and names no media types gets JSON as text.
-    const acceptsJson =
-      includesJson(request.configuration?.acceptedOutputModes ?? []) ||
-      userMessage.parts.some((part) => part.content?.$case === 'data')
-    const message = {
-      ...Message.fromJSON({ messageId: randomUUID(), role: 'ROLE_AGENT', contextId, taskId }),
-      parts: partsOfContent(content, { acceptsJson }),
-    }
-    const status = {
-      state: TaskState.TASK_STATE_FAILED,
-      message,
-      timestamp: new Date().toISOString(),
-    }
-    bus.publish(
-      hasFailed
-        ? AgentEvent.task({ ...Task.fromJSON({ id: taskId, contextId }), status })
-        : AgentEvent.message(message),
-    )
-    bus.finished()
-  },
-  async cancelTask() {
-    // Answers come in one piece: there is nothing to cancel.
-  },
-})
-
-/** A message of the protocol is a message to the agent, in the conversation that its context names. */
-async function ask(
-  host: Host,
-  receiver: string,
-  { userMessage, contextId }: RequestContext,
-): Promise<{ content: unknown; hasFailed: boolean }> {
-  try {
-    const { content, performative } = await host.delivery.router.ask(
-      readQuestion({
-        receiver,
-        content: contentOfParts(userMessage.parts, ''),
-        conversation_id: contextId,
-        message_id: userMessage.messageId,
-      }),
-    )
-    if (performative !== 'failure')
-      return { content, hasFailed: isRecord(content) && content.isError === true }
-    const reason = isRecord(content) && isText(content.error) ? content.error : content
-    return { content: reason, hasFailed: true }
-  } catch (error) {
-    if (!(error instanceof CaxtonError)) throw error
-    return { content: `${error.code}: ${error.message}`, hasFailed: true }
-  }
 }

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer'
 import type { FastifyInstance } from 'fastify'
 import { CaxtonError } from '../base/errors.js'
 import { depthMax } from '../base/json.js'
+import { quoteLongIntegers } from '../base/long-integers.js'
 
 /** Content has its own, lower limit; this leaves room for whatever encloses it. */
 const bodyDepthMax = 10 * depthMax
@@ -23,7 +24,7 @@ export function parseJsonBodies(app: FastifyInstance): void {
     (request, body: Buffer, done) => {
       const refusal = checkJsonBody(body)
       if (refusal !== null) done(refusal)
-      else return parse(request, body.toString(), done)
+      else return parse(request, quoteLongIntegers(body.toString()), done)
     },
   )
 }

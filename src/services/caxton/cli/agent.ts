@@ -44,6 +44,7 @@ export function agentCommands(program: Command): void {
     .option('--hosts <list>', 'hosts that ctx.fetch may reach, separated by commas', readList)
     .option('--memory <size>', 'memory limit; default: 10MB', readMemory)
     .option('--fast', 'bypass the log: run on every node, with at-most-once delivery and no state')
+    .option('--session-keys', 'give each A2A context and MCP session a key of its own')
     .option('--take-over', 'replace agents of the same names in other apps, and keep their state')
     .option(
       '--header <text...>',

@@ -14,6 +14,7 @@ export interface DeployFlags {
   readonly hosts?: readonly string[]
   readonly memory?: number
   readonly fast?: boolean
+  readonly sessionKeys?: boolean
   readonly header?: readonly string[]
 }
 
@@ -32,7 +33,7 @@ export async function readApp(source: string, flags: DeployFlags = {}): Promise<
 /** Flags hold for every agent of an app, and stand above its file. */
 function withFlags(
   agent: GivenAgent,
-  { priority, capabilities, hosts, memory, fast }: DeployFlags,
+  { priority, capabilities, hosts, memory, fast, sessionKeys }: DeployFlags,
 ): GivenAgent {
   const limits = memory === undefined ? undefined : { ...agent.limits, memoryBytes: memory }
   const given = Object.entries({
@@ -40,6 +41,7 @@ function withFlags(
     capabilities,
     hosts: hosts?.map(grantOf),
     fast,
+    sessionKeys,
     limits,
   }).filter(([, value]) => value !== undefined)
   return { ...agent, ...Object.fromEntries(given) }

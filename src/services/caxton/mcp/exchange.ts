@@ -15,6 +15,7 @@ import { questionTimeoutMs } from '../messages/callers.js'
 import type { Caller } from '../messages/callers.js'
 import { readQuestion } from '../messages/intake.js'
 import type { CallerQuestion, Notice } from '../sandbox/protocol.js'
+import { addressOf } from '../state/address.js'
 import type { Message } from '../state/types.js'
 
 /** One request of a client. */
@@ -42,7 +43,7 @@ export async function askAgent<Result>(
   const resumed = visit.context.mcpReq.requestState<string>()
   const exchange =
     resumed === undefined
-      ? new Exchange(visit, readQuestion(given))
+      ? new Exchange(visit, readQuestion({ ...given, receiver: receiverOf(visit, given.receiver) }))
       : visit.host.callers.here.get(resumed)
   if (!(exchange instanceof Exchange)) {
     throw new ProtocolError(
@@ -52,6 +53,14 @@ export async function askAgent<Result>(
   }
   const next = await exchange.next(visit)
   return 'answer' in next ? resultOf(next.answer) : next.required
+}
+
+/** The instance of an agent that a request is for: the key in the URL, or the client's session if the agent has `sessionKeys`. */
+export function receiverOf({ host, context }: Visit, agent: string): string {
+  const url = context.http?.req?.url
+  const key = url === undefined ? null : new URL(url).searchParams.get('key')
+  const hasSessionKeys = host.machine.residents.get(agent)?.agent.sessionKeys === true
+  return addressOf(agent, key ?? (hasSessionKeys ? context.sessionId : undefined))
 }
 
 /** A message of a client on its way through an agent. */

@@ -10,7 +10,7 @@ import type {
 import { isRecord, isText } from '../base/json.js'
 import { readQuestion } from '../messages/intake.js'
 import type { Agent, Prompt, Resource } from '../state/types.js'
-import { askAgent, contentOf } from './exchange.js'
+import { askAgent, contentOf, receiverOf } from './exchange.js'
 import type { Visit } from './exchange.js'
 import { publicNames } from './names.js'
 import { textOf } from './tools.js'
@@ -78,9 +78,10 @@ export function readResource(
 }
 
 export async function complete(
-  { host }: Visit,
+  visit: Visit,
   { ref, argument }: CompleteRequestParams,
 ): Promise<CompleteResult> {
+  const { host } = visit
   const agents = host.machine.agents()
   const isPrompt = ref.type === 'ref/prompt'
   const { agent, offer } = isPrompt
@@ -93,7 +94,7 @@ export async function complete(
     argument,
   }
   const answer = await host.delivery.router.ask({
-    ...readQuestion({ receiver: agent, content }),
+    ...readQuestion({ receiver: receiverOf(visit, agent), content }),
     caller: host.id,
   })
   const values = [contentOf(answer)].flat().map(textOf)

@@ -5,6 +5,19 @@ export interface McpCall {
   readonly url: string
   readonly tool: string
   readonly arguments: unknown
+  /** Present: the session stays open, and the result is an `McpOutcome`. Null starts one. */
+  readonly session?: McpSession | null
+}
+
+export interface McpSession {
+  readonly id: string
+  readonly protocolVersion: string
+}
+
+export interface McpOutcome {
+  /** Null for a server without sessions. */
+  readonly session: McpSession | null
+  readonly result: unknown
 }
 
 /** The interface that was chosen from an agent card, and the media types that the card names. */

@@ -1,5 +1,13 @@
 /** The code of proxy agents. It is bundled at deployment and runs in the sandbox. */
-import type { A2aEndpoint, A2aOutcome, RemoteCall, RemoteTool } from './calls.js'
+import type {
+  A2aEndpoint,
+  A2aOutcome,
+  McpCall,
+  McpOutcome,
+  McpSession,
+  RemoteCall,
+  RemoteTool,
+} from './calls.js'
 import { callByFetch } from './fallback.js'
 import type { RemoteFetch } from './fallback.js'
 
@@ -11,6 +19,7 @@ interface Message {
 }
 
 interface Context {
+  readonly key?: string
   readonly fetch: RemoteFetch
   readonly state: {
     get(key: string): unknown
@@ -30,16 +39,35 @@ interface Bridge {
 }
 
 /** An agent whose tools are those of an MCP server. A plain message is answered with their list. */
-export function mcpAgent(url: string, tools: readonly RemoteTool[]): object {
+export function mcpAgent(
+  url: string,
+  tools: readonly RemoteTool[],
+  { hasState }: { hasState: boolean },
+): object {
   const run =
     (tool: string) =>
-    (given: unknown, ctx: Context): Promise<unknown> =>
-      perform({ protocol: 'mcp', url, tool, arguments: given }, ctx)
+    (given: unknown, ctx: Context): Promise<unknown> => {
+      const call = { protocol: 'mcp', url, tool, arguments: given } as const
+      return hasState && ctx.key !== undefined ? inKeySession(call, ctx) : perform(call, ctx)
+    }
   const offered = tools.map(({ name, description = '' }) => `${name}: ${description}`)
   return {
     handle: () => `Call one of my tools:\n${offered.join('\n')}`,
     tools: Object.fromEntries(tools.map((tool) => [tool.name, { ...tool, run: run(tool.name) }])),
   }
+}
+
+/** Each key keeps the id of its session in its state, so the session outlasts a takeover. */
+async function inKeySession(call: McpCall, ctx: Context): Promise<unknown> {
+  const name = `session:${call.url}`
+  const known = (ctx.state.get(name) ?? null) as McpSession | null
+  const outcome = await perform({ ...call, session: known }, ctx)
+  // A node of an earlier release ignores `session`, and gives the result alone.
+  if (typeof outcome !== 'object' || outcome === null || !('session' in outcome)) return outcome
+  const { session, result } = outcome as McpOutcome
+  if (session === null) ctx.state.delete(name)
+  else if (session.id !== known?.id) ctx.state.set(name, session)
+  return result
 }
 
 const taskPrefix = 'task:'

@@ -1,5 +1,5 @@
 /** Runs a proxy's call on the node, within the hosts that the agent was granted. */
-import { isListOf, isText } from '../base/json.js'
+import { isListOf, isRecord, isText } from '../base/json.js'
 import { BusyError, PermanentError, isTransientStatus } from '../invocations/retries.js'
 import type { Connection, RemoteCall, TaskRecord } from './calls.js'
 
@@ -28,7 +28,7 @@ export async function performRemote(call: RemoteCall, reach: Reach): Promise<unk
   const timer = setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1))
   signal.addEventListener('abort', abort)
   const last: { response?: Response | undefined } = {}
-  const connection = connectionOf(reach, ended, (response) => (last.response = response))
+  const connection = connectionOf(call, reach, ended, (response) => (last.response = response))
   try {
     signal.throwIfAborted()
     return await (call.protocol === 'mcp'
@@ -56,7 +56,11 @@ function failureOf(url: string, error: Error, response: Response | undefined): E
 
 /** Whether what a sandbox sent is a call. Any agent can send one, not only a proxy. */
 export function isRemoteCall(call: Readonly<Record<string, unknown>>): boolean {
-  if (call.protocol === 'mcp') return isText(call.url) && isText(call.tool)
+  const { session = null } = call
+  const hasSession =
+    session === null ||
+    (isRecord(session) && isListOf([session.id, session.protocolVersion], isText))
+  if (call.protocol === 'mcp') return isText(call.url) && isText(call.tool) && hasSession
   const { url, protocolBinding, protocolVersion, messageId, contextId } = call
   return (
     call.protocol === 'a2a' &&
@@ -67,17 +71,23 @@ export function isRemoteCall(call: Readonly<Record<string, unknown>>): boolean {
 }
 
 function connectionOf(
+  call: RemoteCall,
   { transport, headersFor, key }: Reach,
   ended: AbortController,
   onPost: (response: Response | undefined) => void,
 ): Connection {
   let posts = 0
+  // Whether a kept session must be renewed may differ between attempts, and with it the number of a request.
+  const nameOf = ({ body }: RequestInit): string | number =>
+    'session' in call && isText(body)
+      ? String((JSON.parse(body) as { method?: string }).method)
+      : (posts += 1)
   return {
     signal: ended.signal,
     fetch: async (target, init = {}) => {
       const url = new URL(target instanceof Request ? target.url : target)
       const headers = headersFor(url, new Headers(init.headers))
-      if (init.method === 'POST') headers.set('idempotency-key', `${key}-${(posts += 1)}`)
+      if (init.method === 'POST') headers.set('idempotency-key', `${key}-${nameOf(init)}`)
       if (init.method === 'POST') onPost(undefined)
       // A granted host must not lead to another one.
       const response = await transport(url, { ...init, headers: [...headers], redirect: 'manual' })

@@ -47,7 +47,7 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
 
   /** Evaluates the module. `engines` must be prepared for the plan's limit, here and before each step. */
   static load(engines: Engines, { name, code, limits }: SandboxPlan): LoadedScript {
-    const { isStrict, polyfills, source } = unpackScript(code)
+    const { version, polyfills, source } = unpackScript(code)
     const turnMs = loadMsOf({ code, limits })
     const services = new HostServices(Date.now())
     const loader = new JavaScriptSandbox(engines, { ...limits, turnMs }, engines.empty, services)
@@ -55,7 +55,7 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
       return loader.#run((engine) => {
         const { memory } = engine
         const emptyBytes = memory.heapBytes
-        engine.call('prepare', randomBytes(16).toString('hex'), isStrict ? 'strict' : 'lenient')
+        engine.call('prepare', randomBytes(16).toString('hex'), String(version))
         if (polyfills !== '') engine.runScript(polyfills, 'caxton/web.js')
         engine.adopt(source, `${name}.js`)
         const isLarge = memory.heapBytes - emptyBytes > sharedBaseBytesMax

@@ -1,3 +1,4 @@
+import { quoteLongIntegers } from '../base/long-integers.js'
 import { File, OpenFile } from '@bjorn3/browser_wasi_shim'
 import type { StateChange } from '../state/commands.js'
 import type { Message } from '../state/types.js'
@@ -129,7 +130,10 @@ export class ModuleSandbox implements Sandbox {
 
   /** A module sends JSON: `{ to, content }` or `{ receiver, content }`; without a receiver it answers its message. */
   #send(text: string): number {
-    const sent = JSON.parse(text) as Partial<Sent> & { receiver?: string; in_reply_to?: string }
+    const sent = JSON.parse(quoteLongIntegers(text)) as Partial<Sent> & {
+      receiver?: string
+      in_reply_to?: string
+    }
     const to = sent.to ?? sent.receiver ?? this.#message?.sender ?? ''
     const inReplyTo = sent.inReplyTo ?? sent.in_reply_to ?? this.#ownQuestion(to)
     this.#sends.push({

@@ -1,4 +1,5 @@
 import { File, OpenFile, PreopenDirectory } from '@bjorn3/browser_wasi_shim'
+import { quoteLongIntegers } from '../base/long-integers.js'
 import type { Progress, Sandbox, SandboxPlan, TurnInput } from './protocol.js'
 import { System } from './wasi.js'
 
@@ -60,7 +61,7 @@ export class ProgramSandbox implements Sandbox {
 /** What looks like JSON is taken as JSON. */
 function parsed(text: string): unknown {
   try {
-    return JSON.parse(text) as unknown
+    return JSON.parse(quoteLongIntegers(text)) as unknown
   } catch {
     return text
   }

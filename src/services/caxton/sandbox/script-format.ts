@@ -1,21 +1,28 @@
 /** A script as it is stored. Code of earlier releases has no header, no polyfills, and does not get its values checked. */
 export interface StoredScript {
-  readonly isStrict: boolean
+  /** 0 without a header. Version 2 also refuses objects whose data JSON cannot see. */
+  readonly version: number
   /** Runs before the module. */
   readonly polyfills: string
   readonly source: string
 }
 
-const header = /^\/\/ caxton script 1, polyfills: (\d+)\n/
+const header = /^\/\/ caxton script ([12]), polyfills: (\d+)\n/
 
-export function packScript(polyfills: string, source: string): Buffer {
-  return Buffer.from(`// caxton script 1, polyfills: ${polyfills.length}\n${polyfills}${source}`)
+export function packScript(polyfills: string, source: string, version: 1 | 2): Buffer {
+  return Buffer.from(
+    `// caxton script ${version}, polyfills: ${polyfills.length}\n${polyfills}${source}`,
+  )
 }
 
 export function unpackScript(code: Uint8Array): StoredScript {
   const text = Buffer.from(code.buffer, code.byteOffset, code.byteLength).toString()
-  const [line, characters] = header.exec(text) ?? []
-  if (line === undefined) return { isStrict: false, polyfills: '', source: text }
+  const [line, version, characters] = header.exec(text) ?? []
+  if (line === undefined) return { version: 0, polyfills: '', source: text }
   const end = line.length + Number(characters)
-  return { isStrict: true, polyfills: text.slice(line.length, end), source: text.slice(end) }
+  return {
+    version: Number(version),
+    polyfills: text.slice(line.length, end),
+    source: text.slice(end),
+  }
 }

@@ -142,6 +142,8 @@ export interface AgentPlan extends Offers {
   readonly restarts?: readonly string[]
   /** Absent in agents that were deployed before format 3. Their turns keep the earlier rules for retries and time. */
   readonly retry?: RetryPolicy | undefined
+  /** Each A2A context and MCP session is a key. Since format 3. */
+  readonly sessionKeys?: boolean
   readonly description: string
   readonly capabilities: readonly string[]
 }

@@ -36,9 +36,10 @@ Object.assign(globalThis, { console, [Symbol.for('caxton')]: bridge })
 Math.random = random
 
 /** Comes before the agent's module is evaluated. */
-export function prepare(seed: string, strictness: string): void {
+export function prepare(seed: string, scriptVersion: string): void {
   reseed(seed)
-  mode.isStrict = strictness === 'strict'
+  mode.isStrict = Number(scriptVersion) >= 1
+  mode.refusesHiddenData = Number(scriptVersion) >= 2
 }
 
 export function adopt(exports: AgentModule): void {

@@ -1,5 +1,5 @@
 /** Code that was deployed before values were checked keeps the conversions of `JSON.stringify`. */
-export const mode = { isStrict: false }
+export const mode = { isStrict: false, refusesHiddenData: false }
 
 const remedies: Readonly<Record<string, string>> = {
   Map: 'convert it with Object.fromEntries() or [...map]',
@@ -33,6 +33,7 @@ function refuseLossy(this: unknown, key: string, value: unknown): unknown {
         if (type !== 'Object' && isLossy(value))
           throw notSerializable(`a value of type ${type}`, key, remedies[type])
       }
+      if (value !== null && mode.refusesHiddenData) refuseHiddenData(value, key)
       return value
     case 'number':
       if (!Number.isFinite(value)) throw notSerializable(String(value), key)
@@ -55,6 +56,50 @@ const isLossy = (value: object): boolean =>
   Symbol.asyncIterator in value ||
   'arrayBuffer' in value ||
   Object.keys(value).length === 0
+
+/** JSON sees only the elements of an array, and the own properties of any other object. */
+function refuseHiddenData(value: object, key: string): void {
+  if (Array.isArray(value)) {
+    const last = Object.keys(value).at(-1) ?? '0'
+    if (!/^\d+$/.test(last))
+      throw notSerializable(`an array with the property ${last}`, key, 'copy it with [...array]')
+    return
+  }
+  const prototype = Object.getPrototypeOf(value) as object | null
+  if (prototype === null || prototype === Object.prototype) return
+  const hidden = hiddenDataOf(value, prototype)
+  if (hidden !== undefined)
+    throw notSerializable(
+      `an object with ${hidden}`,
+      key,
+      'give it a toJSON method, or copy its data into a plain object',
+    )
+}
+
+/** Private fields cannot be listed, so the source of the class is searched for their use. */
+const privateField = /\bthis\??\.#[\w$]+(?![\w$(])/
+
+function hiddenDataOf(value: object, first: object): string | undefined {
+  const isEmpty = Object.keys(value).length === 0
+  for (
+    let prototype: object | null = first;
+    prototype !== null && prototype !== Object.prototype;
+  ) {
+    for (const [name, found] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
+      const isCode = typeof found.value === 'function'
+      if (name === 'constructor' && isCode && privateField.test(String(found.value)))
+        return 'private fields'
+      // Compilers keep private fields in a WeakMap, which only a getter reveals.
+      const isData =
+        'value' in found
+          ? found.enumerable === true && !isCode && found.value !== undefined
+          : isEmpty
+      if (isData && !Object.hasOwn(value, name)) return `the inherited property ${name}`
+    }
+    prototype = Object.getPrototypeOf(prototype) as object | null
+  }
+  return undefined
+}
 
 function notSerializable(
   what: string,

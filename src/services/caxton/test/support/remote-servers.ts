@@ -56,7 +56,7 @@ const results: Readonly<Record<string, CallToolResult>> = {
 /** Lists one tool on each page. In 2025 it keeps sessions, in 2026 none. */
 export async function serveMcp(
   year: 2025 | 2026,
-): Promise<RemoteServer & { readonly sessions: ReadonlyMap<string, unknown> }> {
+): Promise<RemoteServer & { readonly sessions: Map<string, unknown> }> {
   const calls: unknown[] = []
   const names = Object.keys(results)
   const create = (): McpServer['server'] => {
@@ -79,6 +79,7 @@ export async function serveMcp(
   const inSession = async (request: Request): Promise<Response> => {
     const known = sessions.get(request.headers.get('mcp-session-id') ?? '')
     if (known !== undefined) return known.handleRequest(request)
+    if (request.headers.has('mcp-session-id')) return new Response(null, { status: 404 })
     const transport = new WebStandardStreamableHTTPServerTransport({
       sessionIdGenerator: randomUUID,
       onsessioninitialized: (id): void => void sessions.set(id, transport),

@@ -1,0 +1,189 @@
+import { SendMessageRequest, TaskState } from '@a2a-js/sdk'
+import type { Task } from '@a2a-js/sdk'
+import { ClientFactory } from '@a2a-js/sdk/client'
+import type { Client as A2aClient } from '@a2a-js/sdk/client'
+import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
+import test from 'ava'
+import { readApp } from '../cli/app-files.js'
+import { startHarness } from '../index.js'
+import { until } from './support/commands.js'
+import { newGate, OneNode } from './support/one-node.js'
+import { serveA2a, serveMcp } from './support/remote-servers.js'
+
+const node = new OneNode()
+test.before(async (t) => {
+  t.timeout(300_000)
+  await node.open()
+})
+test.after.always(() => node.close())
+
+const counting = `ctx.state.set('count', (ctx.state.get('count') ?? 0) + 1); return ctx.key + ' ' + ctx.state.get('count')`
+
+const a2aClient = (agent: string): Promise<A2aClient> =>
+  new ClientFactory().createFromUrl(`http://${node.host.listening}/a2a/${agent}/`)
+
+const a2aRequest = (messageId: string, contextId: string, configuration = {}): SendMessageRequest =>
+  SendMessageRequest.fromJSON({
+    message: { messageId, contextId, role: 'ROLE_USER', parts: [{ text: 'hi' }] },
+    configuration,
+  })
+
+test.serial(
+  'with sessionKeys, 40 A2A contexts wait for their model at the same time',
+  async (t) => {
+    const gate = newGate()
+    const respond = (_: unknown, { length }: readonly unknown[]): Promise<string> => {
+      if (length === 39) gate.open()
+      return gate.opened
+    }
+    await node.deploy('chat', `await post('/model'); ${counting}`, respond, { sessionKeys: true })
+    const client = await a2aClient('chat')
+    const contexts = Array.from({ length: 40 }, (_, n) => (n === 0 ? 'x'.repeat(128) : `c${n}`))
+
+    const replies = await Promise.all(
+      contexts.map((id, n) => client.sendMessage(a2aRequest(`m${n}`, id))),
+    )
+
+    t.like(replies[7], { contextId: 'c7', parts: [{ content: { value: 'c7 1' } }] })
+    t.true(replies.every((reply) => 'messageId' in reply))
+    t.like(await client.sendMessage(a2aRequest('again', 'c7')), {
+      parts: [{ content: { value: 'c7 2' } }],
+    })
+  },
+)
+
+test.serial('a slow turn is a working A2A task, which completes or is cancelled', async (t) => {
+  await node.deploy('slow', `return ctx.signal('go')`, undefined, { sessionKeys: true })
+  await node.deploy('other', '')
+  const client = await a2aClient('slow')
+  const start = (id: string): Promise<unknown> =>
+    client.sendMessage(a2aRequest(id, id, { returnImmediately: true }))
+  const [one, other] = (await Promise.all([start('one'), start('two')])) as [Task, Task]
+  const get = ({ id }: Task): Promise<Task> => client.getTask({ id, tenant: '' })
+  const cancel = ({ id }: Task): Promise<Task> =>
+    client.cancelTask({ id, tenant: '', metadata: {} })
+  t.like(await get(one), { id: 'slow/one@one', status: { state: TaskState.TASK_STATE_WORKING } })
+
+  await node.http('/v1/invocations/signal', { id: one.id, name: 'go', content: 'report' })
+  await cancel(other)
+
+  await until(async () => (await get(other)).status?.state === TaskState.TASK_STATE_CANCELED)
+  await until(async () => (await get(one)).status?.state === TaskState.TASK_STATE_COMPLETED)
+  t.like(await get(one), {
+    contextId: 'one',
+    artifacts: [{ parts: [{ content: { value: 'report' } }] }],
+  })
+  await t.throwsAsync(cancel(one), { message: /has ended/ })
+  await t.throwsAsync((await a2aClient('other')).getTask({ id: one.id, tenant: '' }), {
+    message: /not found/,
+  })
+})
+
+test.serial(
+  'an MCP session is a key of an agent with sessionKeys, and the URL can name one',
+  async (t) => {
+    await node.deploy('own', counting, undefined, { sessionKeys: true })
+    await node.deploy('shared', counting)
+    const connect = async (
+      query: string,
+      mode: 'legacy' | 'auto',
+    ): Promise<(name: string) => Promise<string>> => {
+      const client = new Client({ name: 'test', version: '1' }, { versionNegotiation: { mode } })
+      await client.connect(
+        new StreamableHTTPClientTransport(new URL(`http://${node.host.listening}/mcp${query}`)),
+      )
+      t.teardown(() => client.close())
+      return async (name) =>
+        JSON.stringify(await client.callTool({ name, arguments: { message: 'hi' } }))
+    }
+    const [one, other, named] = [
+      await connect('', 'legacy'),
+      await connect('', 'legacy'),
+      await connect('?key=ada', 'auto'),
+    ]
+
+    for (const name of ['own', 'shared']) await one(name)
+
+    t.regex(await one('own'), /"[\da-f-]{36} 2"/)
+    t.regex(await other('own'), /"[\da-f-]{36} 1"/)
+    t.regex(await other('shared'), /"undefined 2"/)
+    t.regex(await named('shared'), /"ada 1"/)
+  },
+)
+
+test.serial(
+  'each key of an MCP proxy keeps one session, and renews one that the server has forgotten',
+  async (t) => {
+    const { url, calls, sessions, requests, close } = await serveMcp(2025)
+    t.teardown(close)
+    await node.http('/v1/agents', { agents: await readApp(url, { name: 'maps' }) })
+    const greet = (receiver: string): Promise<unknown> => node.ask(receiver, { tool: 'greet' })
+
+    for (const receiver of ['maps/ada', 'maps/bob', 'maps/ada', 'maps'])
+      t.is(await greet(receiver), 'hello')
+    t.is(sessions.size, 2)
+    t.like(await node.ask('maps/ada', { tool: 'pay' }), { isError: true })
+    sessions.clear()
+    requests.length = 0
+
+    t.is(await greet('maps/ada'), 'hello')
+    t.deepEqual([sessions.size, calls.length], [1, 6])
+    const keys = requests.flatMap(({ headers }) => headers.get('idempotency-key') ?? [])
+    t.is(keys.at(-1), keys[0])
+  },
+)
+
+for (const version of ['1.0', '0.3'] as const) {
+  test.serial(
+    `an A2A ${version} proxy that is killed while it waits follows the same task`,
+    async (t) => {
+      const { url, calls, close } = await serveA2a(version)
+      let polls = 0
+      const harness = await startHarness({
+        timeoutMs: 120_000,
+        fetch: async (request) => {
+          const body = await request.text()
+          if (/GetTask|tasks\/get/.test(body) && polls++ === 0) await harness.restart()
+          return fetch(request.url, { method: request.method, headers: request.headers, body })
+        },
+      })
+      t.teardown(() => harness.close().then(close))
+      await harness.deploy(url, { name: 'far' })
+
+      t.is(await harness.ask('far', 'WORKING'), 'late')
+      t.deepEqual([calls, polls], [['WORKING'], 2])
+    },
+  )
+}
+
+test.serial('a long id is kept as a string, and hidden data is refused', async (t) => {
+  await node.deploy(
+    'values',
+    `class Money { #cents = 700; get cents() { return this.#cents } }
+     class Price extends Money { currency = 'EUR' }
+     class Point { x = 1; #twice() { return 2 } get double() { return this.x * this.#twice() } }
+     const given = [new Money(), new Price(), /(?<id>\\d+)/.exec('a7'), Object.create({ inherited: 1 }),
+       new Point(), Object.assign(new Money(), { toJSON: () => 700 }), [1, , 3], Object.create(null)]
+     return [content, ...given.map((value) => {
+       try { ctx.state.set('v', { value }); return JSON.stringify(ctx.state.get('v').value) } catch ({ message }) { return message.split(' (at')[0] }
+     })]`,
+  )
+
+  const response = await fetch(`http://${node.host.listening}/v1/ask`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: '{"receiver":"values","content":{"id":1234567890123456789,"n":7}}',
+  })
+
+  t.deepEqual(((await response.json()) as { content: unknown }).content, [
+    { id: '1234567890123456789', n: 7 },
+    'an object with private fields',
+    'an object with private fields',
+    'an array with the property groups',
+    'an object with the inherited property inherited',
+    '{"x":1}',
+    '700',
+    '[1,null,3]',
+    '{}',
+  ])
+})
