@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { CaxtonError, gateClosed } from '../base/errors.js'
 import { isListOf, isRecord, isText } from '../base/json.js'
 import {
@@ -99,18 +99,22 @@ export async function checkAgent(
     secrets: given.secrets ?? {},
     fast,
     restarts: given.restarts ?? [],
-    ...(format === 3
-      ? {
-          retry: withRetryOption(defaultRetry, given.retry),
-          sessionKeys: given.sessionKeys === true,
-        }
-      : {}),
+    ...(format === 3 ? format3Of(given) : {}),
     ...offers,
     description: given.description ?? '',
     capabilities: given.capabilities ?? [],
   }
   return { plan, code }
 }
+
+const format3Of = ({
+  retry,
+  sessionKeys = false,
+}: GivenAgent): Pick<AgentPlan, 'retry' | 'sessionKeys' | 'loading'> => ({
+  retry: withRetryOption(defaultRetry, retry),
+  sessionKeys,
+  loading: { at: Date.now(), seed: randomBytes(16).toString('hex') },
+})
 
 async function withPolyfills(code: Buffer, version: 1 | 2): Promise<Buffer> {
   const { source } = unpackScript(code)

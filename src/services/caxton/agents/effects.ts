@@ -68,10 +68,10 @@ export function sandboxPlanOf(
   deployment: Deployment = agent,
 ): SandboxPlan {
   const { name, app } = agent
-  const { kind, limits, env } = deployment
+  const { kind, limits, env, loading } = deployment
   const code = codes.get(deployment.code)
   if (code === undefined) throw new Error(`the code of ${name} is not here`)
-  return { name, key, app, kind, code, limits, env, state: [...state] }
+  return { name, key, app, kind, code, limits, env, loading, state: [...state] }
 }
 
 const seedDigits = 32

@@ -2,6 +2,7 @@ import { addressOf } from '../state/address.js'
 import { fillOf } from '../state/fill.js'
 import { instanceOf } from '../state/instances.js'
 import type { Resident } from '../state/instances.js'
+import { nodeOf, shareOf } from '../state/key-placement.js'
 import { defaultConcurrency } from '../state/types.js'
 import type { Alarms } from './alarms.js'
 import { AgentLoop } from './loop.js'
@@ -39,12 +40,23 @@ export class KeyLoops {
     return key === undefined ? this.#main : (this.#active.get(key) ?? this.#warm.get(key))
   }
 
+  owns(key: string | undefined): boolean {
+    const agent = this.#resident?.agent
+    return agent !== undefined && nodeOf(agent, key) === this.#ports.node
+  }
+
+  /** Resolves when the instances that have left this node do nothing here any more. */
+  async released(): Promise<void> {
+    const loops = [[undefined, this.#main] as const, ...this.#active]
+    await Promise.all(loops.filter(([key]) => !this.owns(key)).map(([, loop]) => loop.idle()))
+  }
+
   wake(key: string | undefined): void {
     if (key === undefined) {
       this.#main.wake()
       return
     }
-    const exists = this.#resident?.instances.has(key) === true
+    const exists = this.#resident?.instances.has(key) === true && this.owns(key)
     if (!exists) this.#alarms.delete(addressOf(this.#name, key))
     const loop = this.#active.get(key)
     if (loop !== undefined) loop.wake()
@@ -55,7 +67,7 @@ export class KeyLoops {
   /** A timer was set. */
   watch(key: string | undefined): void {
     const { timers, address = '' } = instanceOf(this.#resident, key) ?? {}
-    if (timers !== undefined) this.#alarms.set(address, timers.earliest)
+    if (timers !== undefined && this.owns(key)) this.#alarms.set(address, timers.earliest)
   }
 
   /** Wakes all that have work. @param isForced also when the agent is as it was. */
@@ -63,13 +75,13 @@ export class KeyLoops {
     this.#main.wake()
     const resident = this.#resident
     if (resident === undefined) return
-    const { id, epoch, wanted } = resident.agent
-    const seen = `${id} ${epoch} ${wanted}`
+    const { id, epoch, wanted, keyPlacement } = resident.agent
+    const seen = `${id} ${epoch} ${wanted} ${keyPlacement?.revision}`
     if (seen === this.#seen && !isForced) return
     this.#seen = seen
     for (const { key, address, mailbox, timers } of resident.instances.values()) {
       if (mailbox.length > 0) this.wake(key)
-      if (timers !== undefined) this.#alarms.set(address, timers.earliest)
+      if (timers !== undefined && this.owns(key)) this.#alarms.set(address, timers.earliest)
     }
   }
 
@@ -98,7 +110,11 @@ export class KeyLoops {
   }
 
   #hasRoom(): boolean {
-    return this.#active.size < (this.#resident?.agent.limits.concurrency ?? defaultConcurrency)
+    const agent = this.#resident?.agent
+    const limit = agent?.limits.concurrency ?? defaultConcurrency
+    return (
+      this.#active.size < (agent === undefined ? limit : shareOf(agent, this.#ports.node, limit))
+    )
   }
 
   /** Whether the turns that hold all places may be waiting for this key: for its answer, or for room in its mailbox. */

@@ -14,6 +14,7 @@ import type { Answer, Command, Format, Turn } from '../state/commands.js'
 import { deploymentOf } from '../state/deployments.js'
 import { firedCount, firedMax, instanceOf } from '../state/instances.js'
 import type { Instance } from '../state/instances.js'
+import { nodeOf } from '../state/key-placement.js'
 import type { AgentMachine } from '../state/machine.js'
 import { readyMessages } from '../state/mailbox.js'
 import type { CallAnswers, Message, RetryPolicy, Waiting } from '../state/types.js'
@@ -141,7 +142,12 @@ export class AgentLoop {
     this.discard()
   }
 
-  /** The same for a loop that rests. */
+  /** Resolves when the turn under way has ended or given up. */
+  async idle(): Promise<void> {
+    await this.#working
+  }
+
+  /** As `stop`, for a loop that rests. */
   discard(): void {
     this.end()
     this.#ports.pool.drop(this.#address)
@@ -195,12 +201,15 @@ export class AgentLoop {
     this.#scheduler.rested(hasMore)
   }
 
-  #isMine({ agent }: Instance): boolean {
-    return agent.node === this.#ports.node && agent.wanted === 'running' && this.#ports.mayAct()
+  #isMine({ agent, key }: Instance): boolean {
+    return (
+      nodeOf(agent, key) === this.#ports.node && agent.wanted === 'running' && this.#ports.mayAct()
+    )
   }
 
   #isCurrent(instance: Instance | undefined): boolean {
-    return instance === this.#instance && instance?.agent.epoch === this.#epoch
+    if (instance !== this.#instance || instance?.agent.epoch !== this.#epoch) return false
+    return nodeOf(instance.agent, this.#key) === this.#ports.node
   }
 
   /** Whether a turn may begin now; if not, the entry that is waited for wakes the loop. */

@@ -1,6 +1,7 @@
 import { splitAddress } from '../state/address.js'
 import type { Turn } from '../state/commands.js'
 import type { AppliedEvent } from '../state/events.js'
+import { runsOn } from '../state/key-placement.js'
 import { Alarms } from './alarms.js'
 import { KeyLoops } from './key-loops.js'
 import type { LoopPorts } from './loop.js'
@@ -36,9 +37,13 @@ export class AgentLoops {
     for (const loops of this.#agents.values()) loops.review(true)
   }
 
-  /** Resolves when none of these agents does anything here any more. */
+  /** Resolves when what was taken of these agents from this node does nothing here any more. */
   async released(agents: readonly string[]): Promise<void> {
-    await Promise.all(agents.flatMap((agent) => this.#ending.get(agent) ?? []))
+    await Promise.all(
+      agents.flatMap(
+        (agent) => this.#ending.get(agent) ?? this.#agents.get(agent)?.released() ?? [],
+      ),
+    )
   }
 
   close(): void {
@@ -58,15 +63,15 @@ export class AgentLoops {
 
   #deliver(agent: string, key: string | undefined): void {
     const loops = this.#agents.get(agent)
-    if (loops === undefined) return
+    if (loops?.owns(key) !== true) return
     this.#ports.measures.arrived(agent)
     loops.wake(key)
   }
 
   /** Loops for each agent that is placed here, and for no other. @param isForced something may have changed for all keys. */
   #arrange(isForced: boolean): void {
-    for (const { name, node } of this.#ports.machine.agents()) {
-      if (node === this.#ports.node && !this.#agents.has(name) && !this.#ending.has(name)) {
+    for (const { name } of this.#ports.machine.agents()) {
+      if (this.#isHere(name) && !this.#agents.has(name) && !this.#ending.has(name)) {
         this.#agents.set(name, new KeyLoops(name, this.#ports, this.#alarms))
       }
     }
@@ -87,6 +92,7 @@ export class AgentLoops {
   }
 
   #isHere(name: string): boolean {
-    return this.#ports.machine.residents.get(name)?.agent.node === this.#ports.node
+    const agent = this.#ports.machine.residents.get(name)?.agent
+    return agent !== undefined && runsOn(agent, this.#ports.node)
   }
 }

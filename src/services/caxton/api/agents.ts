@@ -156,6 +156,7 @@ export function describeAgent({ agent, totals, instances }: Resident): Record<st
     status,
     fast: agent.fast === true,
     node,
+    key_nodes: agent.keyPlacement?.nodes ?? (node === null ? [] : [node]),
     messages: turns,
     waiting: totals.waiting,
     keys: instances.size,

@@ -3,6 +3,7 @@ import { shellWord } from 'clustor/service'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import type { Instance } from '../state/instances.js'
+import { nodeOf } from '../state/key-placement.js'
 import { timerIdOf } from '../state/timers.js'
 import { residentOf } from './agents.js'
 
@@ -53,6 +54,7 @@ function instanceOf(host: Host, { name, '*': key }: KeyParams): Instance {
 }
 
 const summaryOf = ({
+  agent,
   key,
   counters,
   mailbox,
@@ -60,6 +62,7 @@ const summaryOf = ({
   stateCharacters,
 }: Instance): Record<string, unknown> => ({
   key,
+  node: nodeOf(agent, key),
   messages: counters.turns,
   waiting: mailbox.length,
   timers: timers?.size ?? 0,

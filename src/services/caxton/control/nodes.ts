@@ -7,6 +7,7 @@ import type { Members } from '../config/members.js'
 import type { NodeRecord } from '../state/types.js'
 import type { Job, JobRow } from './job.js'
 import { failedStep, waitUntil } from './job.js'
+import { runsOn } from '../state/key-placement.js'
 import { changeMember, excludeIsolated } from './raft-member.js'
 import { verifyCluster } from './verify.js'
 
@@ -14,7 +15,7 @@ const moveTimeoutMs = 60_000
 const joinTimeoutMs = 120_000
 
 const agentsOn = (host: Host, node: string): number =>
-  host.machine.agents().filter((agent) => agent.node === node).length
+  host.machine.agents().filter((agent) => runsOn(agent, node)).length
 
 async function fence(host: Host, node: string, to: NodeRecord['fence']): Promise<void> {
   await host.proposals.settle({ kind: 'fence', at: Date.now(), node, fence: to })

@@ -1,5 +1,6 @@
 import type { Host } from '../host/host.js'
 import { busyInstances } from '../state/instances.js'
+import { nodeOf } from '../state/key-placement.js'
 
 export interface QueueRow {
   readonly queue: string
@@ -16,9 +17,11 @@ const agentsShown = 10
 
 /** The queues of this node: the mailboxes of its agents, together and the longest ones, and what waits for a majority. */
 export function ownQueues(host: Host): QueueRow[] {
-  const here = [...host.machine.residents.values()].filter(({ agent }) => agent.node === host.id)
+  const here = [...host.machine.residents.values()]
+    .flatMap(busyInstances)
+    .filter(({ agent, key }) => nodeOf(agent, key) === host.id)
   const now = Date.now()
-  const boxes = here.flatMap(busyInstances).map(({ address, mailbox }) => {
+  const boxes = here.map(({ address, mailbox }) => {
     const oldest = mailbox[0]?.at
     return row(`agent ${address}`, mailbox.length, oldest === undefined ? null : now - oldest)
   })

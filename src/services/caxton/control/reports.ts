@@ -62,7 +62,7 @@ function credentialsOf({ credentials, id }: Host): Credentials {
 }
 
 function ownLatencies(host: Host): unknown[] {
-  return host.agentsHere().flatMap((agent) => {
+  return host.machine.agents().flatMap(({ name: agent }) => {
     const latency = host.measures.of(agent)
     return latency === null ? [] : [{ agent, ...latency }]
   })

@@ -1,7 +1,8 @@
 import type { Partition } from 'clustor'
 import type { Command, Move } from '../state/commands.js'
 import type { AgentMachine } from '../state/machine.js'
-import type { Agent } from '../state/types.js'
+import type { Agent, KeyPlacement } from '../state/types.js'
+import { planSpread } from './key-spread.js'
 import { takeoverMs } from './leases.js'
 
 interface PlacementPorts {
@@ -24,6 +25,8 @@ export class Placement {
   readonly #timer: NodeJS.Timeout
   /** Agents that are on their way from a node that still lives. */
   readonly #moving = new Set<string>()
+  /** Agents whose former nodes are being asked to release keys. */
+  readonly #handingOver = new Set<string>()
   #leadsSince: number | null = null
   #busy = false
 
@@ -102,10 +105,45 @@ export class Placement {
     const { value: agents } = partition.readLocal((machine) => machine.agents())
     const settled = agents.filter(({ name }) => !this.#moving.has(name))
     const usable = this.usable()
+    await this.#spread(settled, usable)
     const moves = planMoves(settled, usable, (node) => this.#isFree(node))
     if (moves.length > 0) await propose({ kind: 'place', at: now(), moves })
     const transfers = planTransfers(settled, usable, (node) => this.#isHeard(node))
     if (transfers.length > 0) await this.move(transfers)
+  }
+
+  async #spread(agents: readonly Agent[], usable: readonly string[]): Promise<void> {
+    const view = { usable, isHeard: this.#isHeard.bind(this), isFree: this.#isFree.bind(this) }
+    const placements = agents.flatMap((agent) => {
+      const next = planSpread(agent, view)
+      return next === null ? [] : [[agent.name, next] as const]
+    })
+    if (placements.length > 0) await this.#ports.propose({ kind: 'spread', format: 3, placements })
+    const open = agents.flatMap(({ name, keyPlacement }) =>
+      keyPlacement?.former === undefined || this.#handingOver.has(name)
+        ? []
+        : [[name, keyPlacement] as const],
+    )
+    // A handover waits for requests, and must not hold up a failover. One that fails is begun again at the next tick.
+    if (open.length > 0) this.#handOver(open).catch(() => undefined)
+  }
+
+  async #handOver(
+    open: readonly (readonly [agent: string, placement: KeyPlacement])[],
+  ): Promise<void> {
+    const { propose, released } = this.#ports
+    const agents = open.map(([name]) => name)
+    for (const name of agents) this.#handingOver.add(name)
+    try {
+      const holders = new Set(open.flatMap(([, { former = [] }]) => former))
+      await Promise.all([...holders].map((node) => released(node, agents).catch(() => undefined)))
+      const placements = open.map(
+        ([name, { revision, nodes }]) => [name, { revision: revision + 1, nodes }] as const,
+      )
+      await propose({ kind: 'spread', format: 3, placements })
+    } finally {
+      for (const name of agents) this.#handingOver.delete(name)
+    }
   }
 
   /** Whether no node can act any more under a lease of this one. */

@@ -8,6 +8,7 @@ import type { AgentMachine } from '../state/machine.js'
 import type { Parked, Waiting } from '../state/types.js'
 
 interface TurnLogPorts {
+  readonly node: string
   readonly machine: AgentMachine
   readonly propose: (command: Command) => Promise<Answer>
   /** Resolves when this node has applied all that is committed. */
@@ -49,7 +50,7 @@ export class TurnLog {
     const { address, message, sequence, epoch, start } = this.#place
     const entries = this.journal() === undefined ? [start, ...given] : given
     const command = { kind: 'record', format: 3, address, message, sequence, epoch } as const
-    if (!(await this.#commit({ ...command, entries }))) return false
+    if (!(await this.#commit({ ...command, node: this.#ports.node, entries }))) return false
     const index = indexOf(this.journal())
     if (given.some((entry) => index.check(entry) !== 'known')) await this.#ports.catchUp()
     return this.journal() !== undefined

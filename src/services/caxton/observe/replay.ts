@@ -54,7 +54,7 @@ export async function replayConversation(
   const rows = new Map<TracedTurn, ReplayRow>()
   try {
     for (const resident of residents) {
-      const { name, app, limits, env, kind, code } = resident.agent
+      const { name, app, limits, env, kind, code, loading } = resident.agent
       // Changed code gets the checks and the memory limit of a deployment.
       const checked =
         changed &&
@@ -69,6 +69,7 @@ export async function replayConversation(
         app,
         limits,
         env,
+        loading,
         kind: checked?.plan.kind ?? kind,
         code: checked?.code ?? ports.codeOf(code) ?? new Uint8Array(),
       }

@@ -46,16 +46,17 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   #preview: { readonly call: number; readonly copy: JavaScriptSandbox } | null = null
 
   /** Evaluates the module. `engines` must be prepared for the plan's limit, here and before each step. */
-  static load(engines: Engines, { name, code, limits }: SandboxPlan): LoadedScript {
+  static load(engines: Engines, { name, code, limits, loading }: SandboxPlan): LoadedScript {
     const { version, polyfills, source } = unpackScript(code)
     const turnMs = loadMsOf({ code, limits })
-    const services = new HostServices(Date.now())
+    const { at = Date.now(), seed = randomBytes(16).toString('hex') } = loading ?? {}
+    const services = new HostServices(at, seed)
     const loader = new JavaScriptSandbox(engines, { ...limits, turnMs }, engines.empty, services)
     try {
       return loader.#run((engine) => {
         const { memory } = engine
         const emptyBytes = memory.heapBytes
-        engine.call('prepare', randomBytes(16).toString('hex'), String(version))
+        engine.call('prepare', seed, String(version))
         if (polyfills !== '') engine.runScript(polyfills, 'caxton/web.js')
         engine.adopt(source, `${name}.js`)
         const isLarge = memory.heapBytes - emptyBytes > sharedBaseBytesMax

@@ -21,6 +21,8 @@ interface Member {
   /** The number of its programs, by app. */
   readonly apps: Map<string, number>
   readonly programs: Map<string, Program>
+  /** The sandboxes that are in a turn. */
+  readonly busy: Set<Home>
   /** The turn that the watchdog saw last, and since when. */
   seen: { readonly task: number; readonly position: number; readonly since: number }
 }
@@ -53,11 +55,13 @@ const graceMs = 500
 const validationMs = 2_000
 const batchCharacters = 1024 * 1024
 const watchEveryMs = 100
+/** A worker with so many turns under way shares its keys with the others. */
+const spreadBusyMin = 4
 const turnsPerSandboxMax = 1_000
 const idleMsMax = { sandbox: 60_000, program: 30 * 60_000 }
 const defaultBudgetBytes = 512 * 1024 * 1024
 
-/** Worker threads that run the turns of a node's agents. An agent stays on one worker, and so do those of its app. A turn that
+/** Worker threads that run the turns of a node's agents. The agents of an app share a worker, and keys spread over all when it is busy. A turn that
  *  computes for too long takes its worker with it; the neighbours start again on another one. */
 export class WorkerPool {
   readonly #sizeMax: number
@@ -139,6 +143,7 @@ export class WorkerPool {
     const home = this.#homes.get(sandbox)
     if (home === undefined) return
     this.#homes.delete(sandbox)
+    home.member.busy.delete(home)
     this.#residency.forget(home)
     home.program.sandboxes -= 1
     if (home.program.sandboxes === 0) this.#residency.release(home.program)
@@ -167,6 +172,7 @@ export class WorkerPool {
     const home = this.#homes.get(task.sandbox)
     if (home === undefined) return []
     this.#residency.use(home)
+    home.member.busy.add(home)
     const since = performance.now()
     const loadMs = task.op === 'turns' && task.plan !== null ? loadMsOf(task.plan) : 0
     const turnMs = home.program.isLoaded ? home.turnMs : home.turnMs + loadMs
@@ -183,6 +189,7 @@ export class WorkerPool {
     }
     home.turns += ran.length
     const last = ran.at(-1)?.kind
+    if (last !== 'waiting') home.member.busy.delete(home)
     if (last === 'done' && !isWorn && home.turns < turnsPerSandboxMax) this.#residency.release(home)
     else if (last !== 'waiting') this.drop(task.sandbox)
     this.#residency.trim()
@@ -206,8 +213,8 @@ export class WorkerPool {
   /** @returns the plan as the worker needs it. */
   #settle(sandbox: string, plan: SandboxPlan): SandboxPlan & { program: string } {
     this.drop(sandbox)
-    const member = this.#memberFor(plan.app)
-    const id = `${plan.app} ${plan.name} ${plan.limits.memoryBytes} ${digestOf(plan.code)}`
+    const member = plan.key === undefined ? this.#memberFor(plan.app) : this.#memberForKey(plan.app)
+    const id = `${plan.app} ${plan.name} ${plan.limits.memoryBytes} ${digestOf(plan.code)} ${plan.loading?.seed}`
     const program = member.programs.get(id) ?? this.#addProgram(member, id, plan.app)
     program.sandboxes += 1
     this.#residency.use(program)
@@ -246,6 +253,16 @@ export class WorkerPool {
     return fitting ?? this.#start()
   }
 
+  /** Another worker has to load the program first, so a key leaves its app's worker only when that is clearly the busier. */
+  #memberForKey(app: string): Member {
+    const home = this.#memberFor(app)
+    if (home.busy.size < spreadBusyMin) return home
+    if (this.#members.size < this.#sizeMax) return this.#start()
+    const loadOf = ({ busy, apps }: Member): number =>
+      busy.size + (apps.has(app) ? 0 : spreadBusyMin - 1)
+    return [...this.#members].reduce((best, each) => (loadOf(each) < loadOf(best) ? each : best))
+  }
+
   #start(): Member {
     const watch = new SharedArrayBuffer(4 * watchSlots.count)
     const worker = new Worker(new URL('./worker.js', import.meta.url), { workerData: { watch } })
@@ -255,6 +272,7 @@ export class WorkerPool {
       pending: new Map(),
       apps: new Map(),
       programs: new Map(),
+      busy: new Set(),
       seen: { task: 0, position: 0, since: 0 },
     }
     worker.on('message', (outcome: FromWorker) => {

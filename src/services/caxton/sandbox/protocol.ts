@@ -1,6 +1,13 @@
 import type { RemoteCall } from '../remote/calls.js'
 import type { StateChange } from '../state/commands.js'
-import type { AgentKind, Limits, Message, Offers, Performative } from '../state/types.js'
+import type {
+  AgentKind,
+  Deployment,
+  Limits,
+  Message,
+  Offers,
+  Performative,
+} from '../state/types.js'
 
 /** What a sandbox is made from. */
 export interface SandboxPlan {
@@ -13,6 +20,7 @@ export interface SandboxPlan {
   readonly limits: Limits
   readonly env: Readonly<Record<string, string>>
   readonly state: readonly (readonly [string, string])[]
+  readonly loading?: Deployment['loading']
 }
 
 /** What an agent sends, before it has an id. */

@@ -2,8 +2,10 @@ import { answersWithout, lastingAnswers } from './call-answers.js'
 import type { StateChange, Turn } from './commands.js'
 import { consume, emptyResident } from './instances.js'
 import type { Instance, Resident } from './instances.js'
+import { indexOf } from './journal.js'
+import { nodeOf } from './key-placement.js'
 import { isOutOfOrder } from './mailbox.js'
-import type { AgentPlan, Waiting } from './types.js'
+import type { AgentPlan, KeyPlacement, Waiting } from './types.js'
 
 export type { Resident } from './instances.js'
 
@@ -42,17 +44,30 @@ export function redeploy(resident: Resident, plan: AgentPlan, at: number): void 
   agent.lastError = null
 }
 
+/** @returns whether the placement is the next revision, and was taken. */
+export function spreadKeys(resident: Resident | undefined, placement: KeyPlacement): boolean {
+  if (resident === undefined) return false
+  if (placement.revision !== (resident.agent.keyPlacement?.revision ?? 0) + 1) return false
+  resident.agent.keyPlacement = placement
+  return true
+}
+
 /** Whether a turn is the next one of its agent.
  *  @returns its message, or why not: `early` when turns before it are still to come. */
 export function admitTurn(
-  { agent, counters, mailbox, begun }: Instance,
+  { agent, key, counters, mailbox, begun }: Instance,
   turn: Turn,
 ): { readonly position: number } | 'stale' | 'early' {
   if (turn.epoch !== agent.epoch || turn.sequence <= counters.sequence) return 'stale'
+  // Keys move without a new epoch, so that those that stay are not interrupted.
+  if (agent.keyPlacement !== undefined && nodeOf(agent, key) !== turn.node) return 'stale'
   if (turn.sequence > counters.sequence + 1) return 'early'
   if (turn.run !== undefined && (turn.follows ?? turn.run) !== (counters.run ?? '')) return 'stale'
   if ((begun ?? turn.message) !== turn.message) return 'stale'
   const position = mailbox.findIndex(({ message }) => message.message_id === turn.message)
+  const journal = mailbox[position]?.journal
+  // A run with another seed knows nothing of the calls that the journal has.
+  if (journal !== undefined && indexOf(journal).seed !== turn.seed) return 'stale'
   return position < 0 || isOutOfOrder(mailbox, position) ? 'stale' : { position }
 }
 

@@ -1,5 +1,14 @@
 import type { Journal } from './journal.js'
-import type { AgentPlan, Message, NodeRecord, Parked, Refusal, Signal, Wanted } from './types.js'
+import type {
+  AgentPlan,
+  KeyPlacement,
+  Message,
+  NodeRecord,
+  Parked,
+  Refusal,
+  Signal,
+  Wanted,
+} from './types.js'
 
 /** The feature gate of format 2. */
 export const instancesGate = 'caxton-instances'
@@ -89,6 +98,7 @@ export type Command =
       readonly kind: 'record'
       readonly sequence: number
       readonly epoch: number
+      readonly node: string
       readonly entries: Journal
     })
   | (InvocationCommand & Parked & { readonly kind: 'park'; readonly sequence: number })
@@ -119,6 +129,12 @@ export type Command =
       readonly wanted: Wanted
     }
   | { readonly kind: 'place'; readonly at: number; readonly moves: readonly Move[] }
+  /** Each placement is taken if it is the next revision. */
+  | {
+      readonly kind: 'spread'
+      readonly format: 3
+      readonly placements: readonly (readonly [agent: string, placement: KeyPlacement])[]
+    }
   | { readonly kind: 'node'; readonly at: number; readonly node: NodeRecord }
   | {
       readonly kind: 'fence'

@@ -6,8 +6,11 @@ import type { Agent, Deployment, Waiting } from './types.js'
 /** Call it before a deployment replaces the agent. It also forgets earlier deployments whose turns have all ended. */
 export function pinRunningTurns(resident: Resident): void {
   const { agent } = resident
-  const { epoch, kind, code, limits, env, retry } = agent
-  const known: Agent['earlier'] = { ...agent.earlier, [epoch]: { kind, code, limits, env, retry } }
+  const { epoch, kind, code, limits, env, retry, loading } = agent
+  const known: Agent['earlier'] = {
+    ...agent.earlier,
+    [epoch]: { kind, code, limits, env, retry, loading },
+  }
   const used = new Set<number>()
   for (const instance of busyInstances(resident)) {
     for (const [position, waiting] of instance.mailbox.entries()) {

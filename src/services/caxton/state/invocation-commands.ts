@@ -6,6 +6,7 @@ import type { Resident, Residents } from './instances.js'
 import { change, changeEventOf, findInvocation, revisionOf } from './invocations.js'
 import type { Invocation } from './invocations.js'
 import { append } from './journal.js'
+import { nodeOf } from './key-placement.js'
 import { cancelledReason } from './post.js'
 import type { Post } from './post.js'
 import type { Signal } from './types.js'
@@ -47,7 +48,9 @@ export function applyToInvocation(
 function record(found: Invocation, command: CommandOf<'record'>): number {
   const { instance, waiting } = found
   if (!isNext(found, command.sequence) || waiting.answers !== undefined) return results.refused
-  const mayCall = instance.agent.epoch === command.epoch && instance.agent.wanted === 'running'
+  const { agent, key } = instance
+  const isOwner = agent.epoch === command.epoch && nodeOf(agent, key) === command.node
+  const mayCall = isOwner && agent.wanted === 'running'
   if (!mayCall && command.entries.some(({ kind }) => kind === 'call')) return results.refused
   const journal = append(waiting.journal, command.entries)
   if (journal === null) return results.refused

@@ -7,6 +7,7 @@ import {
   noteOutcome,
   postpone,
   redeploy,
+  spreadKeys,
 } from './agents.js'
 import { splitAddress } from './address.js'
 import {
@@ -179,6 +180,7 @@ export class AgentMachine implements StateMachine {
       const { name, epoch } = agent.agent
       agent.agent.epoch = Math.max(epoch, epochs.get(name) ?? 0) + 1
       agent.agent.node = null
+      delete agent.agent.keyPlacement
     }
     this.#tell({ kind: 'restored' })
     return this.residents.size
@@ -259,7 +261,7 @@ export class AgentMachine implements StateMachine {
 
   #administer(
     command: CommandOf<
-      'deploy' | 'remove' | 'want' | 'place' | 'node' | 'fence' | 'set' | 'answer'
+      'deploy' | 'remove' | 'want' | 'place' | 'spread' | 'node' | 'fence' | 'set' | 'answer'
     >,
   ): number {
     if (command.kind !== 'answer') this.#tell(changeOf(command))
@@ -272,6 +274,9 @@ export class AgentMachine implements StateMachine {
         return this.#want(command)
       case 'place':
         return this.#place(command)
+      case 'spread':
+        return command.placements.filter(([name, next]) => spreadKeys(this.#toChange(name), next))
+          .length
       case 'answer':
         return this.#keepAnswer(command)
       case 'node':

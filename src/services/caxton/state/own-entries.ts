@@ -27,14 +27,14 @@ const listFields = new Map<unknown, string>([
   ['place', 'moves'],
 ])
 
-const invocationKinds = new Set<unknown>(['record', 'park', 'signal', 'cancel'])
+const format3Kinds = new Set<unknown>(['record', 'park', 'signal', 'cancel', 'spread'])
 
 /** Foreign JSON may be a list of anything, or have a `kind` of its own. */
 function isApplicable(command: unknown): boolean {
   if (!isRecord(command)) return false
   if (command.kind === 'node') return isRecord(command.node)
   // Foreign entries predate these commands, and had no effect.
-  if (invocationKinds.has(command.kind)) return command.format === 3
+  if (format3Kinds.has(command.kind)) return command.format === 3
   const field = listFields.get(command.kind)
   return field === undefined || Array.isArray(command[field])
 }

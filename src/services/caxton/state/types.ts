@@ -142,6 +142,8 @@ export interface AgentPlan extends Offers {
   readonly restarts?: readonly string[]
   /** Absent in agents that were deployed before format 3. Their turns keep the earlier rules for retries and time. */
   readonly retry?: RetryPolicy | undefined
+  /** The clock and the seed with which its module is evaluated, so that every worker gets the same result. Since format 3. */
+  readonly loading?: { readonly at: number; readonly seed: string } | undefined
   /** Each A2A context and MCP session is a key. Since format 3. */
   readonly sessionKeys?: boolean
   readonly description: string
@@ -149,10 +151,19 @@ export interface AgentPlan extends Offers {
 }
 
 /** What a running turn keeps of its agent. Hosts and secrets are always the current ones. */
-export type Deployment = Pick<AgentPlan, 'kind' | 'code' | 'limits' | 'env' | 'retry'>
+export type Deployment = Pick<AgentPlan, 'kind' | 'code' | 'limits' | 'env' | 'retry' | 'loading'>
 
 /** What its owner wants of an agent. */
 export type Wanted = 'running' | 'suspended' | 'stopped'
+
+/** The nodes over which the keys of an agent are spread, since format 3. */
+export interface KeyPlacement {
+  /** Counts the changes. */
+  readonly revision: number
+  readonly nodes: readonly string[]
+  /** During a handover: the nodes before it. A key that moves runs nowhere until its old node has ended its requests. */
+  readonly former?: readonly string[]
+}
 
 /** One agent as every node knows it. */
 export interface Agent extends AgentPlan {
@@ -174,6 +185,8 @@ export interface Agent extends AgentPlan {
   /** Messages that had failed when the breaker opened are not tried again before this time. */
   readonly brokenUntil: number
   readonly lastError: string | null
+  /** Absent: its keys run on `node`. */
+  readonly keyPlacement?: KeyPlacement
   /** The replaced deployments on which turns still run, by their last epoch. */
   readonly earlier?: Readonly<Record<number, Deployment>>
 }

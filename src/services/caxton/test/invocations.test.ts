@@ -404,24 +404,27 @@ test('a suspended agent makes no new call, and goes on where it was', async (t) 
   t.is(pathsOf(seen), '/0 /1 /2')
 })
 
-test.serial('a turn that runs again finds the same winner of a race', async (t) => {
-  const [slow, last] = [newGate(), newGate()]
-  const seen = await node.deploy(
-    'hedge',
-    `const offers = [post('/slow'), post('/fast')]
+test.serial(
+  'a turn that runs again loads its module alike, and finds the same winner of a race',
+  async (t) => {
+    const [slow, last] = [newGate(), newGate()]
+    const seen = await node.deploy(
+      'hedge',
+      `const offers = [post('/slow'), post('/fast')]
      const offer = (await Promise.race(offers)).body
-     await post('/book', offer + ctx.now + Math.random())
+     await post('/book', offer + ctx.now + Math.random() + loaded)
      await Promise.all(offers); await post('/last'); return offer`,
-    ({ path }) => {
-      if (path === '/book') slow.open()
-      return { '/slow': slow.opened, '/last': last.opened }[path] ?? path
-    },
-  )
-  const asked = node.ask('hedge')
-  await until(() => pathsOf(seen), /last/)
+      ({ path }) => {
+        if (path === '/book') slow.open()
+        return { '/slow': slow.opened, '/last': last.opened }[path] ?? path
+      },
+    )
+    const asked = node.ask('hedge')
+    await until(() => pathsOf(seen), /last/)
 
-  await node.host.pool.endAll()
-  last.open()
+    await node.host.pool.endAll()
+    last.open()
 
-  t.deepEqual([await asked, seen.length], ['/fast', 4])
-})
+    t.deepEqual([await asked, seen.length], ['/fast', 4])
+  },
+)

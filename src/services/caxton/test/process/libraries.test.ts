@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline'
 import { Readable } from 'node:stream'
 import test from 'ava'
 import type { StreamRow } from '../../api/streamed-ask.js'
+import { nodeOf } from '../../state/key-placement.js'
 import { inPackage, until } from '../support/commands.js'
 import { startDev } from '../support/dev.js'
 import { startModel } from '../support/model.js'
@@ -61,6 +62,15 @@ const apiOf = (position: number): string => nodes[position % nodes.length]?.api 
 const requestsOf = (id: string): ModelRequest[] =>
   model.requests.filter((each) => each.model === id)
 
+/** A key of the agent `all` that chooses this library and runs on this node. */
+function keyOn(position: number, library: string): string {
+  const keyPlacement = { revision: 1, nodes: nodes.map(({ name }) => name) }
+  for (let number = 0; ; number += 1) {
+    const key = `${library}-${number}`
+    if (nodeOf({ node: null, keyPlacement }, key) === nodes[position]?.name) return key
+  }
+}
+
 /** Stops every final answer after its second token. @returns a function that lets them go on. */
 function holdStreams(): () => void {
   let release = (): void => undefined
@@ -100,10 +110,10 @@ test.serial(
 test.serial(
   'after a kill in the middle of a stream, only the unfinished call is repeated',
   async (t) => {
-    const { node } = (await (await fetch(`${apiOf(0)}/v1/agents/all`)).json()) as { node: string }
-    const victim = nodes.findIndex(({ name }) => name === node)
+    const victim = 0
+    await until(() => caxton('agent', 'show', 'all', '--json'), /"key_nodes": \[(\s*"[^"]+",?){3}/)
     holdStreams()
-    const clients = libraries.map((name) => askStreamed(apiOf(victim + 1), `all/${name}`, name))
+    const clients = libraries.map((name) => askStreamed(apiOf(victim + 1), `all/${keyOn(victim, name)}`, name))
     await until(() => clients.map(({ shown }) => shown).join('|'), /^(It is \|){3}It is $/)
 
     model.gate = () => undefined

@@ -66,5 +66,5 @@ test.serial(
 
 test.serial(
   'random agents that race, retry and fan out cause each outside effect under one key',
-  (t) => campaign(t, (world) => new Effects(world), ['moves', 'retries', 'repeated']),
+  (t) => campaign(t, (world) => new Effects(world), ['moves', 'retries', 'repeated', 'spread']),
 )

@@ -220,7 +220,9 @@ export class Effects implements Workload {
         `${address} computed on a state that was not committed`,
       )
     }
+    const keyed = turns.filter(({ turn }) => turn.key !== undefined && turn.agent === 'shop')
     return {
+      spread: Number(new Set(keyed.map(({ turn }) => turn.node)).size === 3),
       effects: this.#answers.size,
       repeated: this.#repeated,
       retries: turns.length - done.length,

@@ -85,7 +85,7 @@ export class OneNode {
     return { ...((await response.json()) as object), http: response.status }
   }
 
-  /** Deploys the body of a handler, which has `message`, `content`, `ctx`, `url(path)` and `post(path, body, headers)`.
+  /** Deploys the body of a handler, which has `message`, `content`, `ctx`, `loaded`, `url(path)` and `post(path, body, headers)`.
    *  @returns the requests that it makes, as they arrive. */
   async deploy(
     name: string,
@@ -94,7 +94,8 @@ export class OneNode {
     more: object = {},
   ): Promise<Seen[]> {
     const origin = `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`
-    const code = btoa(`export default async (message, ctx) => {
+    const code = btoa(`const loaded = [Date.now(), Math.random()]
+    export default async (message, ctx) => {
       const { content } = message
       const url = (path) => '${origin}/${name}' + path
       const post = (path, body = '', headers = {}) => ctx.fetch(url(path), { method: 'POST', body, headers });
