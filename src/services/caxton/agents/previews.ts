@@ -11,6 +11,9 @@ export interface Preview {
   readonly end: () => void
 }
 
+/** A worker swaps a sandbox in for each round trip, which costs more than reading several tokens. */
+const pauseMs = 100
+
 /** Streams what a turn writes to its caller while a response still arrives (see `JavaScriptSandbox.preview`). The sandbox previews
  *  one response at a time; of several, the next one catches up when that has ended. */
 export class Previews {
@@ -21,6 +24,7 @@ export class Previews {
   readonly #unshown = new Map<number, Part>()
   #shownCall: number | undefined
   #isShowing = false
+  #hasWritten = false
 
   constructor(
     pool: Pick<WorkerPool, 'preview'>,
@@ -49,7 +53,7 @@ export class Previews {
     }
   }
 
-  /** What arrives during one round trip goes into the next. */
+  /** What arrives during one round trip, and the pause after it, goes into the next. */
   async #show(): Promise<void> {
     this.#isShowing = true
     for (;;) {
@@ -61,7 +65,10 @@ export class Previews {
       this.#shownCall = call
       const given = { call, part: JSON.stringify(part), isFirst }
       const notices = await this.#pool.preview(this.#sandbox, given)
+      // The first text is shown as soon as it arrives.
+      this.#hasWritten ||= notices.length > 0
       if (notices.length > 0) await this.#tell(notices)
+      if (this.#hasWritten) await new Promise((resolve) => setTimeout(resolve, pauseMs).unref())
     }
     this.#isShowing = false
   }

@@ -1,6 +1,7 @@
 import { tmpdir } from 'node:os'
 import { Option } from 'commander'
 import type { Command } from 'commander'
+import type { ChatOptions } from '../bench/chat.js'
 import { readCount } from './flags.js'
 import { print, printTable } from './output.js'
 
@@ -48,6 +49,37 @@ export function benchCommands(program: Command): void {
     .option('--keys <count>', 'number of keys with state', readCount, 100_000)
     .option('--json', 'print the figures as JSON')
     .action(keys)
+  chatCommand(bench)
+}
+
+function chatCommand(bench: Command): void {
+  bench
+    .command('chat')
+    .description(
+      'measure streamed chats with the OpenAI SDK on three local nodes, and turns that wait for a signal',
+    )
+    .option('--dir <folder>', 'a directory for the logs', tmpdir())
+    .option('--chats <count>', 'number of chats, each of 300 tokens', readCount, 300)
+    .option('--waiting <count>', 'number of turns that wait', readCount, 10_000)
+    .option('--against <file>', 'the bin/caxton.js of another build, to run the same chats')
+    .option('--json', 'print the figures as JSON')
+    .action(async (flags: ChatOptions, command: Command) => {
+      const { benchChat } = await import('../bench/chat.js')
+      print(command, await benchChat(flags), ({ rows, waiting }) => {
+        printTable(
+          ['BUILD', 'TOKENS/s', 'CPU/TOKEN', 'BUSIEST NODE'],
+          rows.map((row) => [
+            row.build,
+            Math.round(row.tokensPerSecond),
+            `${Math.round(row.tokenMicros)}µs`,
+            `${Math.round(100 * row.busiestNodeShare)}%`,
+          ]),
+        )
+        console.log(
+          `${waiting.count} turns wait for a signal: a node grew by ${inMiB(waiting.grownBytes)}`,
+        )
+      })
+    })
 }
 
 const inMiB = (bytes: number): string => `${Math.round(bytes / 2 ** 20)}MiB`

@@ -81,6 +81,7 @@ export const examples = [
   'debug dump --output debug.tar.gz',
   'config diff --baseline /etc/caxton/config.yaml',
   'bench agents --rounds 3 --only durable-js plain-proposals',
+  'bench chat --chats 30 --waiting 1000',
   'bench keys --keys 1000',
   'bench sandboxes --agents 100 --keys 1000',
   'completion bash > ~/.local/share/bash-completion/completions/caxton',

@@ -21,13 +21,19 @@ const commandPath = fileURLToPath(new URL('./main.js', import.meta.url))
 /** Three nodes as real processes on loopback. Each holds a pipe to this process and ends when it closes. */
 export class LocalCluster {
   readonly #members: readonly Member[]
+  readonly #program: string
 
-  private constructor(members: readonly Member[]) {
+  private constructor(members: readonly Member[], program: string) {
+    this.#program = program
     this.#members = members
   }
 
   /** Writes the configuration of three nodes. The ports follow the usual ones if those are free. */
-  static async plan(directory: string, apiPort: number): Promise<LocalCluster> {
+  static async plan(
+    directory: string,
+    apiPort: number,
+    program = commandPath,
+  ): Promise<LocalCluster> {
     const positions = [0, 1, 2]
     const addresses = await Promise.all(
       positions.map(async (position) => {
@@ -61,7 +67,7 @@ export class LocalCluster {
       await writeFile(config, text)
       return { name, config, api: `http://${api}`, child: null, stopping: false }
     })
-    return new LocalCluster(await Promise.all(planned))
+    return new LocalCluster(await Promise.all(planned), program)
   }
 
   running(): { readonly name: string; readonly api: string; readonly pid: number }[] {
@@ -78,7 +84,7 @@ export class LocalCluster {
   async start(name: string): Promise<void> {
     const member = this.#member(name)
     const child = spawnNode(
-      [commandPath, 'server', 'start', '--config', member.config, '--end-with-stdin'],
+      [this.#program, 'server', 'start', '--config', member.config, '--end-with-stdin'],
       (line) => {
         if (!member.stopping) console.error(`${name}: ${line}`)
       },

@@ -113,7 +113,9 @@ test.serial(
     const victim = 0
     await until(() => caxton('agent', 'show', 'all', '--json'), /"key_nodes": \[(\s*"[^"]+",?){3}/)
     holdStreams()
-    const clients = libraries.map((name) => askStreamed(apiOf(victim + 1), `all/${keyOn(victim, name)}`, name))
+    const clients = libraries.map((name) =>
+      askStreamed(apiOf(victim + 1), `all/${keyOn(victim, name)}`, name),
+    )
     await until(() => clients.map(({ shown }) => shown).join('|'), /^(It is \|){3}It is $/)
 
     model.gate = () => undefined
