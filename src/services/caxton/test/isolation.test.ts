@@ -133,3 +133,23 @@ test('cyclic garbage does not add up to a failed turn', async (t) => {
     t.is(reply, 1)
   }
 })
+
+test.serial('a few busy keys share a worker, and many use all', async (t) => {
+  const pool = new WorkerPool(2)
+  let workerCount = 0
+  const count = (): number => (workerCount += 1)
+  process.on('worker', count)
+  t.teardown(() => pool.close().finally(() => process.off('worker', count)))
+  const plan = await deployScript(pool, marking)
+  const begin = (key: string): Promise<Ran | null> =>
+    beginTurn(pool, { ...plan, key }, { sandbox: key, content: key })
+  const keys = keysOf(8)
+
+  for (const key of keys.slice(0, 3)) await begin(key)
+  t.is(workerCount, 1)
+  for (const key of keys.slice(3)) await begin(key)
+
+  t.is(workerCount, 2)
+  for (const key of keys)
+    t.deepEqual(replyOf(await pool.answer(key, 0, '{"value":1}')), [key, key, key])
+})
