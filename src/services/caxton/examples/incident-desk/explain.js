@@ -18,6 +18,8 @@ async function askModel({ program, sample }, ctx) {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: { model: ctx.env.MODEL, messages: [{ role: 'user', content }] },
+    // The rules answer at once when the model is down.
+    retry: false,
   })
   if (!response.ok) throw new Error(`the model answered ${response.status}`)
   return (await response.json()).choices[0].message.content.trim().slice(0, 500)

@@ -184,7 +184,7 @@ for (const [restart, turnsSeen] of Object.entries({
   })
 }
 
-test('a turn that fails after its question does not ask again when it is retried', async (t) => {
+test('a turn that fails after its question does not ask again when it is replayed', async (t) => {
   await caxton('agent', 'deploy', await write('bank.js', `export default () => 'paid'`))
   await caxton(
     'agent',
@@ -199,10 +199,10 @@ test('a turn that fails after its question does not ask again when it is retried
 
   t.like(
     [await api('/v1/agents/shop'), await api('/v1/agents/bank')],
-    [{ failures: 4 }, { messages: 1 }],
+    [{ failures: 1 }, { messages: 1 }],
   )
   t.regex(await caxton('queue', 'replay'), /^replayed: [1-9]/)
-  await until(() => api('/v1/agents/shop'), /"failures":5/)
+  await until(() => api('/v1/agents/shop'), /"failures":2/)
   t.like(await api('/v1/agents/bank'), { messages: 1 })
 })
 
