@@ -83,7 +83,9 @@ export function residentOf(host: Pick<Host, 'machine'>, name: string): Resident 
     [...residents.values()].find(({ agent }) => name.length >= 8 && agent.id.startsWith(name))
   if (found !== undefined) return found
   throw new CaxtonError('agent-not-found', 404, `there is no agent ${name}`, {
-    help: 'see `caxton agent list`',
+    help: name.includes('/')
+      ? 'this concerns a whole agent; `caxton invocation cancel` stops the turn of one key'
+      : 'see `caxton agent list`',
   })
 }
 

@@ -43,7 +43,11 @@ interface Result {
   readonly text: string
   readonly isFailure: boolean
   /** Present if another attempt may succeed. */
-  readonly transient?: { readonly reason: string; readonly retryAfter?: string | undefined }
+  readonly transient?: {
+    readonly reason: string
+    readonly status?: number
+    readonly retryAfter?: string | undefined
+  }
 }
 
 const reasonCharactersMax = 300
@@ -67,7 +71,7 @@ export async function attemptCall(
   if (transient === undefined || typeof due !== 'number')
     return { kind: 'answer', step, at: now, text, outcome: isFailure ? 'failed' : undefined }
   const reason = transient.reason.slice(0, reasonCharactersMax)
-  return { kind: 'retry', step, attempt, reason, due }
+  return { kind: 'retry', step, attempt, reason, status: transient.status, due }
 }
 
 async function send(call: Exclude<SentCall, { op: 'ask' }>, given: Attempt): Promise<Result> {
@@ -85,7 +89,7 @@ async function send(call: Exclude<SentCall, { op: 'ask' }>, given: Attempt): Pro
   if (call.op !== 'fetch') return { text, isFailure: false }
   const { status, headers } = value as FetchAnswer
   if (!isTransientStatus(status)) return { text, isFailure: status >= 400 }
-  const transient = { reason: `status ${status}`, retryAfter: headers['retry-after'] }
+  const transient = { reason: `status ${status}`, status, retryAfter: headers['retry-after'] }
   return { text, isFailure: true, transient }
 }
 

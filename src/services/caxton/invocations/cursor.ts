@@ -21,6 +21,7 @@ export class Cursor {
   /** Of the last answer that the agent got. */
   #position = 0
   #clock: number
+  #returnedAt: number | undefined
 
   constructor(startedAt: number, read: () => Journal | undefined) {
     this.#clock = startedAt
@@ -32,13 +33,20 @@ export class Cursor {
     return this.#open
   }
 
+  /** The position of the last answer that the handler saw, once it has returned. */
+  get returnedAt(): number | undefined {
+    return this.#returnedAt
+  }
+
   /** Whether an earlier run has come at least this far. */
   get isRepeating(): boolean {
     return indexOf(this.#read()).actedOn >= this.#position
   }
 
   /** Takes the calls that the agent has just made or aborted. @returns the first that differs from the journal. */
-  note({ calls, aborted = [] }: Extract<Progress, { kind: 'waiting' }>): DivergenceEntry | null {
+  note(progress: Extract<Progress, { kind: 'waiting' }>): DivergenceEntry | null {
+    const { calls, aborted = [], hasReturned } = progress
+    if (hasReturned === true) this.#returnedAt ??= this.#position
     const { steps } = indexOf(this.#read())
     for (const call of calls) {
       const entry = this.#entryOf(call)

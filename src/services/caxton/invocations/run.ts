@@ -92,7 +92,7 @@ export class InvocationRun {
       if (missing !== null) return this.#diverge(missing)
       if (cursor.open.size === 0) return final(waitsForNothing)
       if (indexOf(this.#turn.log.journal()).bytes > journalBytesMax) return final(tooLarge)
-      const stop = await this.#steps.advance(cursor.open, cursor.takeUnrecorded())
+      const stop = await this.#steps.advance(cursor)
       if (stop === 'cancelled') return final({ kind: 'failed', error: cancelledReason, tookMs: 0 })
       if (stop !== null) return stop
     }

@@ -1,7 +1,7 @@
 /** Decides what a turn does next while its agent waits. Pure. */
 import type { Call } from '../sandbox/protocol.js'
 import { indexOf } from '../state/journal.js'
-import type { AnswerEntry, Step } from '../state/journal.js'
+import type { AnswerEntry, RetryEntry, Step } from '../state/journal.js'
 import { cancelledReason } from '../state/post.js'
 import type { Waiting } from '../state/types.js'
 
@@ -10,6 +10,8 @@ export interface Situation {
   readonly waiting: Waiting
   /** The calls that the agent waits for, by step. All are recorded, and none has an answer. */
   readonly open: ReadonlyMap<number, Call>
+  /** See `Cursor.returnedAt`. */
+  readonly returnedAt: number | undefined
   /** Steps with an attempt under way. */
   readonly running: ReadonlySet<number>
   /** Steps whose question has been delivered. */
@@ -63,7 +65,7 @@ export function nextAction(situation: Situation): Action {
 
 function duesOf(call: Call, { call: entry, retry }: Step, situation: Situation): Due[] {
   const { step, due = Infinity } = entry
-  const { waiting, asked, fresh, runStartedAt } = situation
+  const { waiting, asked, fresh, runStartedAt, returnedAt = 0 } = situation
   if (call.op === 'sleep') return [{ at: due, step, answer: { text: '{"value":null}' } }]
   if (call.op === 'signal') {
     const signal = waiting.signals?.find(({ name }) => name === call.name)
@@ -79,6 +81,9 @@ function duesOf(call: Call, { call: entry, retry }: Step, situation: Situation):
     return [{ at: due, step, answer: timeout(`the signal ${call.name} has not come`, call) }]
   }
   if (repeatsCancelledCall(entry, waiting)) return [{ at: 0, step, answer: cancelled }]
+  // The handler has gone on without this call, as after a lost race, and may have compensated for it.
+  if (retry !== undefined && !asked.has(step) && entry.after < returnedAt)
+    return [{ at: 0, step, answer: lastFailureOf(retry) }]
   const attempt = { at: fresh.has(step) ? 0 : Math.max(retry?.due ?? 0, runStartedAt), step }
   if (call.op !== 'ask') return [attempt]
   const expiry = { at: due, step, answer: timeout(`${call.to} has not answered`, call) }
@@ -112,6 +117,13 @@ function repeatsCancelledCall({ target, excerpt }: Step['call'], { journal }: Wa
     )
   )
 }
+
+const lastFailureOf = ({ status, reason }: RetryEntry): NonNullable<Due['answer']> => ({
+  text: JSON.stringify(
+    status === undefined ? { error: reason } : { value: { status, headers: {}, body: '' } },
+  ),
+  outcome: 'failed',
+})
 
 const timeout = (
   what: string,

@@ -4,10 +4,11 @@ import type { AgentLogs } from '../observe/agent-logs.js'
 import type { Call } from '../sandbox/protocol.js'
 import { splitAddress } from '../state/address.js'
 import { indexOf } from '../state/journal.js'
-import type { CallEntry, RetryEntry, Step } from '../state/journal.js'
+import type { RetryEntry, Step } from '../state/journal.js'
 import type { Agent, Message, RetryPolicy, Waiting } from '../state/types.js'
 import { attemptCall } from './attempt.js'
 import type { AttemptPorts, SentCall } from './attempt.js'
+import type { Cursor } from './cursor.js'
 import { keyOf } from './describe-call.js'
 import { nextAction, shortWaitMsMax } from './schedule.js'
 import type { TurnLog } from './turn-log.js'
@@ -73,7 +74,8 @@ export class StepRunner {
   }
 
   /** Does one thing towards the next answer. @returns null if the run goes on. */
-  async advance(open: ReadonlyMap<number, Call>, unrecorded: CallEntry[]): Promise<Stop | null> {
+  async advance(cursor: Cursor): Promise<Stop | null> {
+    const [{ open, returnedAt }, unrecorded] = [cursor, cursor.takeUnrecorded()]
     const { log, isOwned } = this.#turn
     const waiting = log.read()
     if (this.#isLost || waiting === undefined || !isOwned()) return 'lost'
@@ -86,6 +88,7 @@ export class StepRunner {
       now: Date.now(),
       waiting,
       open,
+      returnedAt,
       running: new Set(this.#running.keys()),
       asked: this.#askedOf(open),
       fresh: this.#fresh,

@@ -105,6 +105,8 @@ export type Progress =
       readonly calls: readonly Call[]
       /** Calls whose answers the agent no longer wants. */
       readonly aborted?: readonly number[] | undefined
+      /** The handler has returned, and has left these calls open. */
+      readonly hasReturned?: true
       readonly notices: readonly Notice[]
     }
 

@@ -221,7 +221,7 @@ function unreachable(url: URL, message: Body, cause: unknown): CaxtonError {
   const text = `${url.origin} does not answer: ${reason}`
   if (!('receiver' in message))
     return new CaxtonError('ERR_UNREACHABLE', status, text, {
-      help: 'it is safe to repeat the request',
+      help: 'repeat the request with the id of the invocation',
     })
   const id = message.message_id
   return new CaxtonError('ERR_UNREACHABLE', status, text, {

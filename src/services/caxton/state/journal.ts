@@ -35,6 +35,8 @@ export interface RetryEntry {
   /** Counts from 1. */
   readonly attempt: number
   readonly reason: string
+  /** Of the response, if there was one. */
+  readonly status?: number | undefined
   /** The time of the next attempt. */
   readonly due: number
 }

@@ -273,6 +273,23 @@ test('a call can opt out of retries, and one that cannot succeed is not retried'
   })
 })
 
+test('a call that has lost a race is not retried after the handler has returned, but an unawaited one is', async (t) => {
+  const seen = await node.deploy(
+    'loser',
+    `await Promise.race([post('/charge'), ctx.sleep(1)])
+     await post('/cancel-booking')
+     ctx.fetch(url('/notify'), { retry: { delayMs: 1 } })
+     return 'too slow'`,
+    ({ path }, earlier) => {
+      if (path === '/charge') return { status: 503, headers: { 'retry-after': '3600' } }
+      return path === '/notify' && to(earlier, path).length === 0 ? 503 : 'ok'
+    },
+  )
+
+  t.is(await node.ask('loser/1'), 'too slow')
+  t.deepEqual([to(seen, '/charge').length, to(seen, '/notify').length], [1, 2])
+})
+
 test('a final error is not tried again', async (t) => {
   await node.deploy('final', `throw new ctx.FinalError('no such order')`)
 

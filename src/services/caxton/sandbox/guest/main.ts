@@ -92,7 +92,11 @@ export function take(): string {
   }
   if (calls?.runDeferred() === true) return ''
   if (outcome === undefined || (!endsAtReturn && calls?.isAwaited === true))
-    return JSON.stringify({ kind: 'waiting', ...openCalls().takeNews() })
+    return JSON.stringify({
+      kind: 'waiting',
+      hasReturned: outcome && true,
+      ...openCalls().takeNews(),
+    })
   if (calls !== undefined) for (const listener of turnEndListeners) listener()
   const failedCall = rejections.size === 0 ? undefined : reportRejections()[0]
   if (failedCall !== undefined && !endsAtReturn)
