@@ -38,7 +38,7 @@ const patternsBySet = {
     /^test\/releases\/cluster\./,
     /^test\/sim\/run-seed\./,
     /^test\/wal\/bench-append\./,
-    /\/caxton\/test\/(adoption|keys)\./,
+    /\/caxton\/test\/(adoption|invocations|keys|protocols|readme-saga|sagas)\./,
     /\/ceptra\/test\/(event-time|quick|senders)\./,
     /\/craton\/test\/sql\//,
   ],

@@ -87,8 +87,8 @@ export class Calls {
       }
       bytes += next.answer.length
       if (bytes > answerBytesMax) return tooLarge
-      const at = turn.hasRealClock === true ? Date.now() : undefined
-      ran = await this.#ports.pool.answer(turn.sandbox, next.id, next.answer, at)
+      const timing = turn.hasRealClock === true ? { at: Date.now() } : undefined
+      ran = await this.#ports.pool.answer(turn.sandbox, next.id, next.answer, timing)
     }
     return null
   }
@@ -99,9 +99,10 @@ export function previewsOf(
   { pool, callers }: CallPorts,
   sandbox: string,
   message: Message,
+  clock?: () => number,
 ): Previews | undefined {
   if (message.caller === undefined) return undefined
-  return new Previews(pool, sandbox, (notices) => callers.tell(message, notices))
+  return new Previews(pool, sandbox, (notices) => callers.tell(message, notices), clock)
 }
 
 export async function tellNotices(

@@ -146,7 +146,7 @@ async function readBody(
   onPart: FetchOptions['onPart'],
 ): Promise<Buffer> {
   const listener = response.ok && !response.headers.has('content-length') ? onPart : undefined
-  const [head, decoder] = [headOf(response), new TextDecoder()]
+  const [head, decoder] = [headOf(response), new TextDecoder('utf-8', { ignoreBOM: true })]
   const chunks: Uint8Array[] = []
   let bytes = 0
   for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {

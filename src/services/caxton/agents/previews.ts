@@ -1,6 +1,7 @@
 import type { FetchAnswer } from '../sandbox/guest/bridge.js'
 import type { WorkerPool } from '../sandbox/pool.js'
 import type { Notice } from '../sandbox/protocol.js'
+import type { Parts } from '../state/journal.js'
 
 type Part = FetchAnswer & { readonly body: string }
 
@@ -11,7 +12,7 @@ export interface Preview {
   readonly end: () => void
 }
 
-/** A worker swaps a sandbox in for each round trip, which costs more than reading several tokens. */
+/** A round trip to a worker, and on to the caller's node, costs more than reading several tokens. */
 const pauseMs = 100
 
 /** Streams what a turn writes to its caller while a response still arrives (see `JavaScriptSandbox.preview`). The sandbox previews
@@ -22,21 +23,27 @@ export class Previews {
   readonly #tell: (notices: readonly Notice[]) => Promise<void>
   /** What has arrived and was not shown yet, by call. */
   readonly #unshown = new Map<number, Part>()
+  /** What was shown of the latest response to each call. */
+  readonly #shown = new Map<number, { parts: Parts[number][]; hasWritten: boolean }>()
+  readonly #clock: (() => number) | undefined
   #shownCall: number | undefined
   #isShowing = false
-  #hasWritten = false
 
+  /** @param clock absent for an agent whose clock stands still. */
   constructor(
     pool: Pick<WorkerPool, 'preview'>,
     sandbox: string,
     tell: (notices: readonly Notice[]) => Promise<void>,
+    clock?: () => number,
   ) {
+    this.#clock = clock
     this.#pool = pool
     this.#sandbox = sandbox
     this.#tell = tell
   }
 
   of(call: number): Preview {
+    this.#shown.set(call, { parts: [], hasWritten: false })
     return {
       onPart: (part) => {
         this.#unshown.set(call, {
@@ -53,6 +60,12 @@ export class Previews {
     }
   }
 
+  /** How a response was previewed, if the agent wrote anything meanwhile. A turn that reads it alike can go on from its preview. */
+  partsOf(call: number): Parts | undefined {
+    const shown = this.#shown.get(call)
+    return shown?.hasWritten === true ? shown.parts : undefined
+  }
+
   /** What arrives during one round trip, and the pause after it, goes into the next. */
   async #show(): Promise<void> {
     this.#isShowing = true
@@ -63,12 +76,15 @@ export class Previews {
       if (part === undefined) break
       this.#unshown.delete(call)
       this.#shownCall = call
-      const given = { call, part: JSON.stringify(part), isFirst }
+      const [shown, at] = [this.#shown.get(call), this.#clock?.()]
+      if (at !== undefined) shown?.parts.push([part.body.length, at])
+      const given = { call, part: JSON.stringify(part), at, isFirst }
       const notices = await this.#pool.preview(this.#sandbox, given)
       // The first text is shown as soon as it arrives.
-      this.#hasWritten ||= notices.length > 0
+      if (shown !== undefined) shown.hasWritten ||= notices.length > 0
       if (notices.length > 0) await this.#tell(notices)
-      if (this.#hasWritten) await new Promise((resolve) => setTimeout(resolve, pauseMs).unref())
+      if (shown?.hasWritten === true)
+        await new Promise((resolve) => setTimeout(resolve, pauseMs).unref())
     }
     this.#isShowing = false
   }

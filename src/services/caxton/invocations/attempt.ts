@@ -6,7 +6,7 @@ import type { FetchAnswer } from '../sandbox/guest/bridge.js'
 import type { Call } from '../sandbox/protocol.js'
 import { replyText } from '../state/call-answers.js'
 import type { Answer, Command } from '../state/commands.js'
-import type { AnswerEntry, RetryEntry } from '../state/journal.js'
+import type { AnswerEntry, Parts, RetryEntry } from '../state/journal.js'
 import type { AgentMachine } from '../state/machine.js'
 import type { RetryPolicy } from '../state/types.js'
 import {
@@ -42,6 +42,7 @@ export type SentCall = Exclude<Call, { op: 'sleep' | 'signal' }>
 interface Result {
   readonly text: string
   readonly isFailure: boolean
+  readonly parts?: Parts | undefined
   /** Present if another attempt may succeed. */
   readonly transient?: {
     readonly reason: string
@@ -64,12 +65,12 @@ export async function attemptCall(
     : await (call.op === 'ask' ? ask(call, given) : send(call, given))
   if (result === null) return null
   const { step, attempt, key } = given
-  const { text, isFailure, transient } = result
+  const { text, isFailure, parts, transient } = result
   const policy = withRetryOption(given.policy, isRetryOption(option) ? option : false)
   const now = Date.now()
   const due = transient && nextAttemptAt(policy, { ...transient, attempt, key, now })
   if (transient === undefined || typeof due !== 'number')
-    return { kind: 'answer', step, at: now, text, outcome: isFailure ? 'failed' : undefined }
+    return { kind: 'answer', step, at: now, text, outcome: isFailure ? 'failed' : undefined, parts }
   const reason = transient.reason.slice(0, reasonCharactersMax)
   return { kind: 'retry', step, attempt, reason, status: transient.status, due }
 }
@@ -87,8 +88,9 @@ async function send(call: Exclude<SentCall, { op: 'ask' }>, given: Attempt): Pro
   }
   const text = JSON.stringify({ value })
   if (call.op !== 'fetch') return { text, isFailure: false }
-  const { status, headers } = value as FetchAnswer
-  if (!isTransientStatus(status)) return { text, isFailure: status >= 400 }
+  const { status, headers, body } = value as FetchAnswer
+  const parts = body === undefined ? undefined : given.previews?.partsOf(call.id)
+  if (!isTransientStatus(status)) return { text, isFailure: status >= 400, parts }
   const transient = { reason: `status ${status}`, status, retryAfter: headers['retry-after'] }
   return { text, isFailure: true, transient }
 }

@@ -1,4 +1,4 @@
-import type { Call, Progress } from '../sandbox/protocol.js'
+import type { Call, Progress, Timing } from '../sandbox/protocol.js'
 import { indexOf } from '../state/journal.js'
 import type { CallEntry, DivergenceEntry, Journal } from '../state/journal.js'
 import { callText, describeCall } from './describe-call.js'
@@ -7,8 +7,7 @@ import { callText, describeCall } from './describe-call.js'
 export interface Given {
   readonly id: number
   readonly answer: string
-  /** The agent's clock from then on. */
-  readonly at: number
+  readonly timing: Timing
 }
 
 /** The place of one run in its journal. The agent gets nothing but recorded answers, in their order, and must make the recorded
@@ -74,7 +73,7 @@ export class Cursor {
     this.#open.delete(first.step)
     this.#position = first.position
     this.#clock = Math.max(this.#clock, times.get(first.position) ?? 0)
-    return { id, answer: first.text, at: this.#clock }
+    return { id, answer: first.text, timing: { at: this.#clock, parts: first.parts } }
   }
 
   /** To be asked when the agent has returned, or has had every answer. @returns a recorded call that it has not made. */

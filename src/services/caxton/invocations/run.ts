@@ -37,7 +37,8 @@ export class InvocationRun {
     this.#turn = turn
     this.#ports = ports
     this.#cursor = new Cursor(turn.log.start.at, () => turn.log.journal())
-    this.#steps = new StepRunner(turn, ports, previewsOf(ports, turn.address, turn.message))
+    const previews = previewsOf(ports, turn.address, turn.message, () => Date.now())
+    this.#steps = new StepRunner(turn, ports, previews)
   }
 
   wake(): void {
@@ -73,7 +74,7 @@ export class InvocationRun {
       if (typeof next === 'string' || 'kind' in next) return next
       bytes += next.answer.length
       if (bytes > answerBytesMax) return final(tooLarge)
-      ran = await this.#ports.pool.answer(this.#turn.address, next.id, next.answer, next.at)
+      ran = await this.#ports.pool.answer(this.#turn.address, next.id, next.answer, next.timing)
     }
     return 'lost'
   }

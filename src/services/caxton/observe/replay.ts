@@ -166,7 +166,7 @@ async function followJournal(
     const made = ran.kind === 'waiting' ? cursor.note(ran) : null
     const next = ran.kind === 'waiting' && made === null ? cursor.next() : undefined
     if (next !== undefined) {
-      ran = await pool.answer(sandbox, next.id, next.answer, next.at)
+      ran = await pool.answer(sandbox, next.id, next.answer, next.timing)
       continue
     }
     const divergence = made ?? cursor.missing()

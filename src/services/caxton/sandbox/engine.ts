@@ -27,9 +27,22 @@ export interface Occupant {
   /** A synchronous call of the guest. Both texts are JSON. */
   serve(request: string): string
   isOverdue(): boolean
+  /** Whether it runs several times a second, and so should keep its engine. */
+  readonly isStreaming: boolean
 }
 
-const entries = ['prepare', 'adopt', 'start', 'offers', 'begin', 'answer', 'feed', 'take', 'track']
+const entries = [
+  'prepare',
+  'adopt',
+  'start',
+  'offers',
+  'begin',
+  'answer',
+  'feed',
+  'runDeferred',
+  'take',
+  'track',
+]
 /** `JSRuntime` is smaller than this. */
 const runtimeWordsMax = 256
 

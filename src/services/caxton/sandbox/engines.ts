@@ -7,6 +7,8 @@ import type { QuickJsBinary } from './quickjs-binary.js'
 /** A few busy sandboxes stay in their engines; all others are swapped in and out. */
 const enginesPerLimitMax = 4
 const enginesMax = 8
+/** So many more are for sandboxes that read a stream, since a swap costs as much as reading ten tokens. */
+const streamingMax = 32
 
 /** The engines of a worker thread. Each has the memory of one limit. */
 export class Engines {
@@ -14,6 +16,8 @@ export class Engines {
   readonly #limits = new Map<Engine, number>()
   /** The occupants that took a snapshot, and so changed their size, since this was cleared. */
   readonly left = new Set<Occupant>()
+  /** The engines that nobody has taken since the last sweep found them free. */
+  readonly #unused = new WeakSet<Engine>()
   #binary: QuickJsBinary | undefined
   #first: { readonly layout: string; readonly empty: Snapshot } | undefined
 
@@ -31,14 +35,11 @@ export class Engines {
 
   /** Makes sure that the next `take` finds an engine. */
   async prepare(limitBytes: number): Promise<void> {
-    const fitting = this.#withLimit(limitBytes)
-    const isFull = fitting.length >= enginesPerLimitMax || this.#limits.size >= enginesMax
+    const shared = this.#shared()
+    const fitting = shared.filter((engine) => this.#limits.get(engine) === limitBytes)
+    const isFull = fitting.length >= enginesPerLimitMax || shared.length >= enginesMax
     if (fitting.some(({ occupant }) => occupant === null || isFull)) return
-    const [oldest] = this.#limits.keys()
-    if (oldest !== undefined && isFull) {
-      oldest.occupant?.leave(oldest)
-      this.#limits.delete(oldest)
-    }
+    if (isFull) this.#remove(shared[0] as Engine)
     this.#binary ??= await compileQuickJs()
     const engine = await Engine.load(this.#binary, limitBytes)
     this.#first ??= { layout: engine.layout, empty: engine.memory.captureBase() }
@@ -48,29 +49,42 @@ export class Engines {
 
   /** Restores a snapshot in a free engine, or else in the one that was used least recently. */
   take(limitBytes: number, occupant: Occupant, snapshot: Snapshot): Engine {
-    const fitting = this.#withLimit(limitBytes)
+    const fitting = this.#shared().filter((engine) => this.#limits.get(engine) === limitBytes)
     const engine = fitting.find((each) => each.occupant === null) ?? fitting[0]
     if (engine === undefined) throw new Error('no engine was prepared')
     engine.occupant?.leave(engine)
     engine.memory.restore(snapshot)
     engine.occupant = occupant
+    this.#unused.delete(engine)
     this.#limits.delete(engine)
     this.#limits.set(engine, limitBytes)
     return engine
   }
 
-  /** Returns the memory of free engines to the system. */
+  /** Returns the memory of engines that have stayed free to the system, and of those that streams have left over. */
   sweep(): void {
-    for (const engine of this.#limits.keys())
-      if (engine.occupant === null) this.#limits.delete(engine)
+    for (const engine of this.#limits.keys()) {
+      if (this.#unused.has(engine)) this.#limits.delete(engine)
+      else if (engine.occupant === null) this.#unused.add(engine)
+    }
+    const occupied = this.#shared().filter(({ occupant }) => occupant !== null)
+    for (const engine of occupied.slice(0, -enginesMax)) this.#remove(engine)
   }
 
-  #withLimit(limitBytes: number): Engine[] {
-    const fitting: Engine[] = []
-    for (const [engine, limit] of this.#limits) {
+  /** The engines that any sandbox may take. */
+  #shared(): Engine[] {
+    const shared: Engine[] = []
+    let streaming = 0
+    for (const engine of this.#limits.keys()) {
       if (engine.isBroken) this.#limits.delete(engine)
-      else if (limit === limitBytes) fitting.push(engine)
+      else if (engine.occupant?.isStreaming !== true || ++streaming > streamingMax)
+        shared.push(engine)
     }
-    return fitting
+    return shared
+  }
+
+  #remove(engine: Engine): void {
+    engine.occupant?.leave(engine)
+    this.#limits.delete(engine)
   }
 }

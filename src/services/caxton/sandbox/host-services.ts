@@ -19,6 +19,7 @@ export class HostServices {
   readonly #notices: Notice[]
   #draws = 0
   #writtenCharacters = 0
+  #shownCharacters = 0
 
   constructor(now: number, seed = randomBytes(16).toString('hex'), notices: Notice[] = []) {
     this.now = now
@@ -29,13 +30,23 @@ export class HostServices {
   /** For a copy of the sandbox, which goes on from here. */
   fork(): HostServices {
     const copy = new HostServices(this.now, this.#seed)
+    copy.hasDrawn = this.hasDrawn
     copy.#draws = this.#draws
+    copy.#shownCharacters = this.#writtenCharacters
     copy.#writtenCharacters = this.#writtenCharacters
     return copy
   }
 
   takeNotices(): Notice[] {
     return this.#notices.splice(0)
+  }
+
+  /** What a copy has written since this was last asked. It stays among the notices. */
+  newOutput(): Notice[] {
+    const [output, offset] = [this.#notices.find(isOutput), this.#shownCharacters]
+    if (output === undefined || offset === this.#writtenCharacters) return []
+    this.#shownCharacters = this.#writtenCharacters
+    return [{ offset, text: output.text.slice(offset - output.offset) }]
   }
 
   serve(request: HostRequest): unknown {

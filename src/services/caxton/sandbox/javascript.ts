@@ -1,15 +1,25 @@
 import { randomBytes } from 'node:crypto'
+import { isDeepStrictEqual } from 'node:util'
 import { hashOf } from '../base/hash.js'
 import { addressOf } from '../state/address.js'
+import type { Parts } from '../state/journal.js'
 import type { Limits, Offers } from '../state/types.js'
 import { snapshotBytes } from './engine-memory.js'
 import type { Snapshot } from './engine-memory.js'
 import type { Engine, Occupant } from './engine.js'
 import type { Engines } from './engines.js'
-import type { HostRequest } from './guest/bridge.js'
+import type { FetchAnswer, HostRequest } from './guest/bridge.js'
 import { HostServices } from './host-services.js'
 import { loadMsOf } from './protocol.js'
-import type { Notice, Progress, Sandbox, SandboxPlan, TurnInput } from './protocol.js'
+import type {
+  Notice,
+  Piece,
+  Progress,
+  Sandbox,
+  SandboxPlan,
+  Timing,
+  TurnInput,
+} from './protocol.js'
 import { unpackScript } from './script-format.js'
 
 /** A script whose module has been evaluated. Each of its instances begins as this snapshot. */
@@ -21,12 +31,21 @@ export interface LoadedScript {
   readonly notices: Notice[]
 }
 
+/** A copy of a sandbox that reads a response while it arrives. */
+interface Preview {
+  readonly call: number
+  readonly copy: JavaScriptSandbox
+  /** What it has read; null once the sandbox has had another answer, and so differs from it. */
+  pieces: Piece[] | null
+}
+
 /** A script that needs more heap than this gets a base of its own, so that its instances do not each hold a copy. */
 const sharedBaseBytesMax = 64 * 1024
 
 /** An instance of a JavaScript agent: a snapshot of QuickJS, itself compiled to WebAssembly. It runs in any engine of its worker, and
  *  shares nothing that it can change with another instance. */
 export class JavaScriptSandbox implements Sandbox, Occupant {
+  isStreaming = false
   readonly #engines: Engines
   readonly #limits: Limits
   /** Out of date while the sandbox is in an engine. */
@@ -42,8 +61,7 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
   #isSeeded = false
   /** It may have cached an answer in a variable, which a retry or a takeover in a new instance would not find. */
   #hasAnswers = false
-  /** See `preview`. */
-  #preview: { readonly call: number; readonly copy: JavaScriptSandbox } | null = null
+  #preview: Preview | null = null
 
   /** Evaluates the module. `engines` must be prepared for the plan's limit, here and before each step. */
   static load(engines: Engines, { name, code, limits, loading }: SandboxPlan): LoadedScript {
@@ -112,37 +130,39 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
     })
   }
 
-  answer(call: number, answer: string, at?: number): Progress {
-    if (at !== undefined) this.#services.now = Math.max(this.#services.now, at)
-    const elapsedMs = at === undefined ? 0 : this.#services.now - this.#startedAt
+  answer(call: number, answer: string, { at, parts }: Partial<Timing> = {}): Progress {
+    const [pieces, rest] = parts === undefined ? [[], answer] : split(answer, parts)
     this.#hasAnswers ||= this.#isSeeded
-    if (this.#preview?.call === call) this.#endPreview()
+    const preview = this.#preview
+    const hasRead = preview?.call === call && isDeepStrictEqual(preview.pieces, pieces)
+    if (hasRead) this.#goOnFrom(preview.copy)
+    if (preview?.call === call) this.#endPreview()
+    else if (preview !== null) preview.pieces = null
+    for (const piece of hasRead ? [] : pieces) this.#feed(call, piece)
     return this.#run((engine) => {
-      engine.call('answer', String(call), answer, String(elapsedMs))
+      engine.call('answer', String(call), rest, this.#advance(at))
       return this.#progress(settle(engine))
     })
   }
 
-  /** Shows what the agent will write once a call is answered. A copy of the sandbox reads the response while it arrives; only its
-   *  `ctx.write` counts. The sandbox itself waits for the whole, committed answer, so a response that breaks off has no effect.
-   *  @param part the next piece of the response, as JSON. */
-  preview(call: number, part: string, isFirst: boolean): Notice[] {
+  /** Shows what the agent will write once a call is answered. A copy of the sandbox reads the response while it arrives, so a response
+   *  that breaks off has no effect. If the committed answer has the pieces that the copy has read, the turn goes on from the copy. */
+  preview(given: Piece & { readonly call: number; readonly isFirst: boolean }): Notice[] {
+    const { call, part, at, isFirst } = given
     if (isFirst) {
       this.#endPreview()
-      this.#preview = { call, copy: this.#fork() }
+      this.#preview = { call, copy: this.#fork(), pieces: [] }
     }
-    const copy = this.#preview?.call === call ? this.#preview.copy : null
-    if (copy === null) return []
+    if (this.#preview?.call !== call) return []
+    const { copy, pieces } = this.#preview
+    pieces?.push({ part, at })
     try {
-      copy.#run((engine) => {
-        engine.call('feed', String(call), part)
-        settle(engine)
-      })
+      copy.#feed(call, { part, at })
     } catch {
       // The sandbox itself meets the same error when it reads the answer.
       this.#endPreview()
     }
-    return copy.takeNotices().filter((notice) => typeof notice === 'object' && 'offset' in notice)
+    return copy.#services.newOutput()
   }
 
   takeNotices(): Notice[] {
@@ -187,9 +207,46 @@ export class JavaScriptSandbox implements Sandbox, Occupant {
     return performance.now() > this.#deadline
   }
 
+  /** The copy runs next, so it gets the engine. */
   #fork(): JavaScriptSandbox {
-    const snapshot = this.#engine?.memory.capture(this.#snapshot) ?? this.#snapshot
-    return new JavaScriptSandbox(this.#engines, this.#limits, snapshot, this.#services.fork())
+    const engine = this.#engine
+    if (engine !== null) this.leave(engine)
+    const services = this.#services.fork()
+    const copy = new JavaScriptSandbox(this.#engines, this.#limits, this.#snapshot, services)
+    copy.isStreaming = true
+    copy.#startedAt = this.#startedAt
+    copy.#computedMs = this.#computedMs
+    copy.#occupy(engine)
+    return copy
+  }
+
+  #goOnFrom(copy: JavaScriptSandbox): void {
+    this.#snapshot = copy.#snapshot
+    this.#services = copy.#services
+    this.#computedMs = copy.#computedMs
+    this.#occupy(copy.#engine)
+    copy.#engine = null
+  }
+
+  #occupy(engine: Engine | null): void {
+    this.#engine = engine
+    if (engine !== null) engine.occupant = this
+  }
+
+  /** The calls that the agent makes meanwhile are reported after the whole answer. */
+  #feed(call: number, { part, at }: Piece): void {
+    this.#run((engine) => {
+      engine.call('feed', String(call), part, this.#advance(at))
+      do engine.runJobs()
+      while (engine.call('runDeferred') !== '')
+    })
+  }
+
+  /** @returns how far the clock has moved in this turn, in milliseconds. */
+  #advance(at: number | undefined): string {
+    if (at === undefined) return '0'
+    this.#services.now = Math.max(this.#services.now, at)
+    return String(this.#services.now - this.#startedAt)
   }
 
   #endPreview(): void {
@@ -229,4 +286,15 @@ function settle(engine: Engine): string {
     const result = engine.call('take')
     if (result !== '') return result
   }
+}
+
+/** @returns the pieces of a streamed response, and an answer with the rest of its body. */
+function split(answer: string, parts: Parts): [pieces: Piece[], rest: string] {
+  const { value } = JSON.parse(answer) as { value: FetchAnswer & { body: string } }
+  let end = 0
+  const pieces = parts.map(([characters, at]) => ({
+    part: JSON.stringify({ ...value, body: value.body.slice(end, (end += characters)) }),
+    at,
+  }))
+  return [pieces, JSON.stringify({ value: { ...value, body: value.body.slice(end) } })]
 }

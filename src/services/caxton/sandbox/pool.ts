@@ -2,7 +2,16 @@ import { createHash } from 'node:crypto'
 import { Worker } from 'node:worker_threads'
 import type { Message, Offers } from '../state/types.js'
 import { loadMsOf, watchSlots } from './protocol.js'
-import type { FromWorker, Notice, Outcome, Ran, SandboxPlan, Task } from './protocol.js'
+import type {
+  FromWorker,
+  Notice,
+  Outcome,
+  Ran,
+  SandboxPlan,
+  Task,
+  Piece,
+  Timing,
+} from './protocol.js'
 import { Residency } from './residency.js'
 import type { Cached } from './residency.js'
 
@@ -102,15 +111,20 @@ export class WorkerPool {
   }
 
   /** Goes on with a turn that waited for an answer. @returns null when its sandbox is gone. */
-  async answer(sandbox: string, call: number, answer: string, at?: number): Promise<Ran | null> {
-    const [ran] = await this.#proceed({ op: 'answer', sandbox, call, answer, at })
+  async answer(
+    sandbox: string,
+    call: number,
+    answer: string,
+    timing?: Timing,
+  ): Promise<Ran | null> {
+    const [ran] = await this.#proceed({ op: 'answer', sandbox, call, answer, timing })
     return ran ?? null
   }
 
   /** Shows a part of a response to a copy of the waiting sandbox. @returns what that copy wrote. */
   async preview(
     sandbox: string,
-    given: { readonly call: number; readonly part: string; readonly isFirst: boolean },
+    given: Piece & { readonly call: number; readonly isFirst: boolean },
   ): Promise<readonly Notice[]> {
     const home = this.#homes.get(sandbox)
     if (home === undefined) return []

@@ -1,5 +1,6 @@
 import type { RemoteCall } from '../remote/calls.js'
 import type { StateChange } from '../state/commands.js'
+import type { Parts } from '../state/journal.js'
 import type {
   AgentKind,
   Deployment,
@@ -135,11 +136,25 @@ export interface TurnInput {
   readonly text: string
 }
 
+/** When and how an answer reaches the agent. Without it, the clock stands still. */
+export interface Timing {
+  readonly at: number
+  readonly parts?: Parts | undefined
+}
+
+/** The next piece of a response that is still arriving. */
+export interface Piece {
+  /** A `FetchAnswer` as JSON. */
+  readonly part: string
+  /** Moves the agent's clock to this time. */
+  readonly at?: number | undefined
+}
+
 /** One agent's code, ready to handle messages, in a worker thread. After anything throws it is not used again. */
 export interface Sandbox {
   begin(input: TurnInput): Progress
-  /** Goes on with the answer to a call: JSON text. @param at moves the agent's clock to this time. */
-  answer(call: number, answer: string, at?: number): Progress
+  /** Goes on with the answer to a call: JSON text. */
+  answer(call: number, answer: string, timing?: Timing): Progress
   /** What a turn that failed had logged. */
   takeNotices?(): Notice[]
   /** Whether the next turn should get a new instance. */
@@ -166,13 +181,14 @@ export type Task =
       readonly sandbox: string
       readonly call: number
       readonly answer: string
-      readonly at?: number | undefined
+      readonly timing?: Timing | undefined
     }
   | {
       readonly op: 'preview'
       readonly sandbox: string
       readonly call: number
       readonly part: string
+      readonly at?: number | undefined
       readonly isFirst: boolean
     }
   /** Loads an agent once, to see whether it does and what it offers. */

@@ -122,7 +122,7 @@ function changedSizes(active: Sandbox): [string, number][] {
 
 function preview(sandbox: Sandbox, task: Extract<Task, { op: 'preview' }>): Notice[] {
   if (!(sandbox instanceof JavaScriptSandbox)) return []
-  return sandbox.preview(task.call, task.part, task.isFirst).filter(isNotice)
+  return sandbox.preview(task).filter(isNotice)
 }
 
 function offersOf(sandbox: Sandbox): Outcome {
@@ -138,7 +138,7 @@ function stepsOf(
   task: Extract<Task, { op: 'turns' | 'answer' }>,
   sandbox: Sandbox,
 ): (() => Progress)[] {
-  if (task.op === 'answer') return [() => sandbox.answer(task.call, task.answer, task.at)]
+  if (task.op === 'answer') return [() => sandbox.answer(task.call, task.answer, task.timing)]
   return task.messages.map(
     (text, position) => () =>
       sandbox.begin({

@@ -18,6 +18,9 @@ export interface CallEntry {
   readonly due?: number | undefined
 }
 
+/** The pieces in which the agent reads the beginning of a streamed response, each with the time at which it does. */
+export type Parts = readonly (readonly [characters: number, at: number])[]
+
 /** The result of a step. `text` is JSON with `value` or `error`. */
 export interface AnswerEntry {
   readonly kind: 'answer'
@@ -26,6 +29,7 @@ export interface AnswerEntry {
   readonly text: string
   /** `failed` is an error or an HTTP status of 400 or above. */
   readonly outcome?: 'failed' | 'cancelled' | undefined
+  readonly parts?: Parts | undefined
 }
 
 /** An attempt that failed and that the agent does not see. */

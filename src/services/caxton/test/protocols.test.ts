@@ -1,3 +1,7 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { SendMessageRequest, TaskState } from '@a2a-js/sdk'
 import type { Task } from '@a2a-js/sdk'
 import { ClientFactory } from '@a2a-js/sdk/client'
@@ -5,7 +9,7 @@ import type { Client as A2aClient } from '@a2a-js/sdk/client'
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client'
 import test from 'ava'
 import { readApp } from '../cli/app-files.js'
-import { startHarness } from '../index.js'
+import { CaxtonClient, startHarness } from '../index.js'
 import { until } from './support/commands.js'
 import { newGate, OneNode } from './support/one-node.js'
 import { serveA2a, serveMcp } from './support/remote-servers.js'
@@ -155,6 +159,42 @@ for (const version of ['1.0', '0.3'] as const) {
     },
   )
 }
+
+test.serial('a streamed turn that runs again reads its response in the same pieces', async (t) => {
+  const model = createServer()
+  await once(model.listen(0, '127.0.0.1'), 'listening')
+  const origin = `http://127.0.0.1:${(model.address() as AddressInfo).port}`
+  const client = new CaxtonClient({ servers: [`http://${node.host.listening}`] })
+  t.teardown(() => model.close().closeAllConnections())
+  await node.deploy(
+    'reader',
+    `const pieces = []
+     for await (const text of (await fetch('${origin}')).body.pipeThrough(new TextDecoderStream())) {
+       pieces.push(text); ctx.write(text)
+     }
+     await ctx.signal(pieces.join('|') + ' ' + ctx.now)
+     return pieces`,
+    undefined,
+    { hosts: [origin] },
+  )
+  const events = client.stream('reader', null, { timeoutMs: 240_000 })
+  const first = events.next()
+  const [, response] = (await once(model, 'request')) as [unknown, ServerResponse]
+
+  response.write('one')
+  t.like(await first, { value: { text: 'one' } })
+  response.end('two')
+  await until(() => node.http('/v1/invocations/reader'), /"status":"waiting"/)
+  const [waitsFor = ''] = (await node.http('/v1/invocations/reader')).waits_for as string[]
+  await client.signal('reader', waitsFor.slice('signal '.length))
+
+  const rest: unknown[] = []
+  for await (const event of events) rest.push(event)
+  t.deepEqual(rest, [
+    { type: 'delta', text: 'two' },
+    { type: 'reply', content: ['one', 'two'] },
+  ])
+})
 
 test.serial('a long id is kept as a string, and hidden data is refused', async (t) => {
   await node.deploy(

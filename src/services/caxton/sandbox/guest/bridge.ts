@@ -2,7 +2,16 @@
 
 /** The exports of `main.ts` that the engine calls. */
 export type GuestEntry =
-  'prepare' | 'adopt' | 'start' | 'offers' | 'begin' | 'answer' | 'feed' | 'take' | 'track'
+  | 'prepare'
+  | 'adopt'
+  | 'start'
+  | 'offers'
+  | 'begin'
+  | 'answer'
+  | 'feed'
+  | 'runDeferred'
+  | 'take'
+  | 'track'
 
 /** A synchronous request to the worker thread. */
 export type HostRequest =
@@ -41,7 +50,7 @@ export interface FetchAnswer {
 export interface Listener {
   readonly resolve: (value: unknown) => void
   readonly reject: (error: Error) => void
-  /** The next part of a response that is still arriving. Only a preview gets any. */
+  /** The next part of a response that is still arriving. After one, `resolve` gets only the rest of the body. */
   readonly onPart?: (part: FetchAnswer) => void
   /** Whether the turn may end without the answer. */
   readonly isOptional?: () => boolean

@@ -52,6 +52,7 @@ export class OpenCalls {
   }
 
   feed(id: number, part: string): void {
+    this.#deferredInRow = 0
     this.#listeners.get(id)?.onPart?.(JSON.parse(part) as FetchAnswer)
   }
 

@@ -79,9 +79,13 @@ export function answer(id: string, text: string, elapsedMs: string): void {
   openCalls().answer(Number(id), text)
 }
 
-export function feed(id: string, part: string): void {
+export function feed(id: string, part: string, elapsedMs: string): void {
+  turn().elapsedMs = Number(elapsedMs)
   openCalls().feed(Number(id), part)
 }
+
+/** Runs one zero-delay timer between two parts of a response. @returns '' if there was none. */
+export const runDeferred = (): string => (openCalls().runDeferred() ? 'ran' : '')
 
 /** To be called when no promise job is left. @returns what came of the turn, or '' after it ran a task that may have queued jobs. */
 export function take(): string {

@@ -2,7 +2,7 @@ import './streams.js'
 import { concat, copyBytes, install } from './install.js'
 
 /** Parsers of event streams copy their buffer for each event, so one large chunk would take quadratic time. */
-const chunkBytes = 4096
+export const chunkBytes = 4096
 
 const contents = new WeakMap<object, Uint8Array<ArrayBuffer>>()
 

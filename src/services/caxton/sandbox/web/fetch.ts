@@ -1,6 +1,7 @@
 import './abort.js'
 import { Headers } from 'headers-polyfill'
 import type { FetchAnswer } from '../guest/bridge.js'
+import { chunkBytes } from './blob.js'
 import { Body, consume, duplicate } from './body.js'
 import { bridge, install } from './install.js'
 
@@ -120,13 +121,17 @@ function follow(hop: Hop, status: number, target: URL): Hop {
 function send(hop: Hop, { signal, retry }: Request): Promise<Response> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted()
-    let arriving: ReadableStreamDefaultController<Uint8Array> | undefined
+    let arriving: ArrivingBody | undefined
     const cancel = bridge.call(
       { op: 'fetch', ...hop, binary: true, retry },
       {
         resolve(value) {
           signal.removeEventListener('abort', abort)
           const answer = value as FetchAnswer
+          if (arriving !== undefined) {
+            arriving.end(answer.body ?? '')
+            return
+          }
           const isEmpty = emptyStatuses.includes(answer.status) || hop.method === 'HEAD'
           const content = answer.body ?? bridge.fromBase64(answer.base64 ?? '')
           resolve(responseOf(answer, isEmpty ? null : content))
@@ -137,18 +142,50 @@ function send(hop: Hop, { signal, retry }: Request): Promise<Response> {
           reject(cause.name === 'CancelledError' ? cause : new TypeError(message, { cause }))
         },
         onPart(part) {
-          if (arriving === undefined)
-            resolve(responseOf(part, new ReadableStream({ start: (made) => (arriving = made) })))
-          arriving?.enqueue(new TextEncoder().encode(part.body))
+          if (arriving === undefined) {
+            arriving = new ArrivingBody()
+            resolve(responseOf(part, arriving.stream))
+          }
+          arriving.add(part.body ?? '')
         },
       },
     )
     function abort(): void {
       cancel()
+      arriving?.fail(signal.reason)
       reject(signal.reason as Error)
     }
     signal.addEventListener('abort', abort, { once: true })
   })
+}
+
+/** The body of a response that comes in parts. */
+class ArrivingBody {
+  /** Undefined once the reader has cancelled the stream. */
+  #controller: ReadableStreamDefaultController<Uint8Array> | undefined
+  readonly stream = new ReadableStream<Uint8Array>({
+    start: (controller): void => {
+      this.#controller = controller
+    },
+    cancel: (): void => {
+      this.#controller = undefined
+    },
+  })
+
+  add(text: string): void {
+    const bytes = new TextEncoder().encode(text)
+    for (let offset = 0; offset < bytes.length; offset += chunkBytes)
+      this.#controller?.enqueue(bytes.slice(offset, offset + chunkBytes))
+  }
+
+  end(text: string): void {
+    this.add(text)
+    this.#controller?.close()
+  }
+
+  fail(reason: unknown): void {
+    this.#controller?.error(reason)
+  }
 }
 
 function responseOf(answer: FetchAnswer, body: unknown): Response {
