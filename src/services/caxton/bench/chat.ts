@@ -67,15 +67,12 @@ export async function benchChat({
   const origin = `http://127.0.0.1:${(model.address() as AddressInfo).port}`
   const agent = { name: 'chat', code, hosts: [origin], env: { BASE_URL: origin } }
   try {
-    const other =
-      against && (await withCluster(dir, against, (cluster) => chat(cluster, agent, chats)))
-    return await withCluster(dir, undefined, async (cluster) => ({
-      rows: [
-        { build: 'this', ...(await chat(cluster, agent, chats)) },
-        ...(typeof other === 'object' ? [{ build: 'other', ...other }] : []),
-      ],
-      waiting: await wait(cluster, waiting),
-    }))
+    const measure = (cluster: LocalCluster): ReturnType<typeof chat> => chat(cluster, agent, chats)
+    const rows = [{ build: 'this', ...(await withCluster(dir, undefined, measure)) }]
+    if (against !== undefined)
+      rows.push({ build: 'other', ...(await withCluster(dir, against, measure)) })
+    // The memory that the chats give back would hide what the waiting turns take.
+    return { rows, waiting: await withCluster(dir, undefined, (cluster) => wait(cluster, waiting)) }
   } finally {
     model.close().closeAllConnections()
   }
