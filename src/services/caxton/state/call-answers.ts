@@ -1,8 +1,6 @@
 import { weightOf } from '../base/json.js'
+import { answerBytesMax } from './journal.js'
 import type { CallAnswers, Message, Waiting } from './types.js'
-
-/** What the calls of one turn may be answered in all. */
-export const answerBytesMax = 16 * 1024 * 1024
 
 /** The keys of questions to other agents begin with it. */
 export const askPrefix = 'ask-'

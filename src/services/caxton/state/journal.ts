@@ -1,6 +1,5 @@
 /** The journal of an invocation in format 3. Entries are only appended, and an entry's position is its index. */
 import { weightOf } from '../base/json.js'
-import { answerBytesMax } from './call-answers.js'
 
 /** A call of the agent, recorded before it is sent. Steps are numbered from 0 in the order in which the agent makes them. */
 export interface CallEntry {
@@ -77,6 +76,8 @@ export interface Step {
   isReopened: boolean
 }
 
+/** What the calls of one turn may be answered in all. */
+export const answerBytesMax = 16 * 1024 * 1024
 /** Above this size a journal takes nothing but a divergence or a replay. Its turn has exceeded its limit long before. */
 export const journalBytesMax = 2 * answerBytesMax
 
