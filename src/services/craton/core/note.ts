@@ -83,6 +83,12 @@ export function openCheckpoint(note: string, verifier: string): Checkpoint | nul
   return signed ? parseCheckpoint(text, origin) : null
 }
 
+/** The key of a log under another of its origins, which all share one signing key. */
+export function verifierFor(origin: string, verifier: string): string {
+  const material = verifier.split('+').slice(2).join('+')
+  return `${origin}+${keyHash(origin, Buffer.from(material, 'base64')).toString('hex')}+${material}`
+}
+
 export function formatReceipt({ index, proof, extra, checkpoint }: Receipt): string {
   const hashes = proof.map((hash) => `${hash.toString('base64')}\n`).join('')
   return `${receiptHeader}\nextra ${extra.toString('base64')}\nindex ${index}\n${hashes}\n${checkpoint}`

@@ -1,3 +1,4 @@
+import { readIdentity } from '../store/identity.js'
 import { addConsolePage } from './console/page.js'
 import { Databases } from './tables/databases.js'
 import { Eraser } from './events/eraser.js'
@@ -21,17 +22,15 @@ import { reportOutsideServices } from './telemetry/outside-services.js'
 export interface ServiceParts extends EngineParts {
   readonly keys: ReturnType<typeof checkAccess>
   readonly tracer: Tracer
-  /** This node has just left its cluster to go on alone. */
-  readonly hasRecovered: boolean
 }
 
 /** Makes everything that stands on the replica. */
 export async function createServices(parts: ServiceParts, replica: Replica): Promise<Services> {
-  const { config, members, peers, metrics, logger, keys, tracer, hasRecovered } = parts
+  const { config, members, peers, metrics, logger, keys, tracer } = parts
   const usesGate = (gate: string): boolean => replica.usesGate(gate)
   const { founding, master } = await agreeOnFounding(replica, {
     cluster: config.server.cluster_name,
-    hasRecovered,
+    identity: readIdentity(config.storage.data_dir),
     openMaster: (known) => openMasterKey(config, { members, peers, usesGate }, known),
   })
   const signingKey = await unwrapSigningKey(replica, master, founding)

@@ -25,8 +25,6 @@ export interface ProgramOptions {
   readonly config: Config
   readonly logger: Logger
   readonly probes: ProbePorts
-  /** This node has just left its cluster to go on alone. */
-  readonly hasRecovered: boolean
   readonly run: NodeRun
   /** Sets the files of the closed node aside, so that it joins its cluster anew. */
   readonly rejoin: () => Promise<void>
@@ -72,7 +70,7 @@ export class ServerProgram implements NodeProgram {
         if (parts.members.others.length > 0) run.restart(options.rejoin)
       },
     })
-    // The engine's forced recovery would let one log origin sign two histories.
+    // Unlike the engine's command, `--force-recover` refuses while a majority answers.
     node.why.setCommands({
       start: 'craton-server --config FILE',
       forceRecovery: 'craton-server --config FILE --force-recover',

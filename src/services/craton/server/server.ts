@@ -3,7 +3,7 @@ import type { StopMode } from 'clustor'
 import { putAside } from '../store/aside.js'
 import { ProbePorts } from './api/probe-ports.js'
 import { engineDirectory } from './cluster/engine.js'
-import { beginRecovery, endRecovery } from './cluster/force-recover.js'
+import { recoverIfForced } from './cluster/force-recover.js'
 import type { Config } from './config/config.js'
 import { ServerProgram } from './program.js'
 import type { Services } from './services.js'
@@ -40,10 +40,8 @@ export async function runServer(config: Config, options: RunOptions): Promise<vo
   const probes = new ProbePorts(config)
   try {
     const probeAddresses = await probes.listen()
-    let hasRecovered = await beginRecovery(config, logger, options)
+    await recoverIfForced(config, logger, options)
     const onServing = (services: Services, api: string): void => {
-      if (hasRecovered) endRecovery(config)
-      hasRecovered = false
       options.onServing(services, { api, ...probeAddresses })
     }
     const setAside = (): Promise<string> => Promise.resolve(putAside(directory) ?? directory)
@@ -59,7 +57,7 @@ export async function runServer(config: Config, options: RunOptions): Promise<vo
     await runNode({
       dataDir: engineDirectory(config),
       stopped: options.stopped,
-      open: (run) => ServerProgram.open({ ...common, hasRecovered, run }),
+      open: (run) => ServerProgram.open({ ...common, run }),
       setAside,
       onRejoin,
     })

@@ -16,6 +16,8 @@ export interface Identity {
   readonly checkpoint: string
   /** The last entry of the replicated log that these files hold. */
   readonly commit_index: number
+  /** The engine's epoch in which the checkpoint was signed; absent in a file of an earlier release. */
+  readonly epoch?: number
 }
 
 const fileOf = (directory: string): string => path.join(directory, 'meta', 'state.json')

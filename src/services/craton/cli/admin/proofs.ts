@@ -6,7 +6,8 @@ import type { CratonClient } from '../../client/client.js'
 import { CratonError } from '../../core/errors.js'
 import { canonicalText } from '../../core/event.js'
 import type { CloudEvent } from '../../core/event.js'
-import { parseReceipt, verifyReceipt } from '../../core/note.js'
+import { parseReceipt, verifyReceipt, verifierFor } from '../../core/note.js'
+import { logNameOf } from '../../core/origin.js'
 import { contentHash, parseHead } from '../../core/record.js'
 import { readIdentity } from '../../store/identity.js'
 import type { Repair } from '../../store/repair.js'
@@ -175,5 +176,6 @@ function findKey(text: string, dataDirectory: string | undefined): string {
     const message = `the key of ${origin === '' ? 'this log' : origin} is not known here; say --key KEY, which craton-admin log key prints`
     throw new CratonError('not_found', message)
   }
-  return key
+  // A receipt from before a recovery has an earlier origin than the directory.
+  return logNameOf(key.split('+')[0] ?? '') === logNameOf(origin) ? verifierFor(origin, key) : key
 }

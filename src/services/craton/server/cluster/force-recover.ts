@@ -12,36 +12,32 @@ import { writeDurably } from '../../store/durable.js'
 
 const askMs = 2000
 
-/** What the marker says until the log has its new origin; then it says when that was. */
-const pending = 'pending'
-/** The marker while the engine's partitions are forced, one after the other. */
+/** The marker while the engine's partitions are forced, one after the other. Then it says when that was. */
 const forcing = 'forcing'
 
 const markerOf = ({ storage }: Config): string =>
   path.join(storage.data_dir, 'meta', 'force-recovered')
 
 /** Lets this node go on alone after the majority is lost for good. The flag acts once, and again only after a start without it.
- *  @returns whether the log needs a new origin.
  *  @throws unavailable while a majority of the nodes answers. */
-export async function beginRecovery(
+export async function recoverIfForced(
   config: Config,
   logger: Logger,
   { isForced }: { readonly isForced: boolean },
-): Promise<boolean> {
+): Promise<void> {
   const marker = markerOf(config)
   const when = existsSync(marker) ? readFileSync(marker, 'utf8').trim() : null
-  if (when === pending) return true
   if (when === forcing) return force(config, logger)
   if (!isForced) {
     if (when !== null) rmSync(marker)
-    return false
+    return
   }
   if (when !== null) {
     logger.warn(
       { marker },
       `--force-recover acted ${when} and does nothing more; remove the flag, or the marker to recover again`,
     )
-    return false
+    return
   }
   await refuseWithQuorum(config)
   // A recovery that cannot begin must leave no marker, which would force a later start.
@@ -56,18 +52,13 @@ export async function beginRecovery(
   return force(config, logger)
 }
 
-async function force(config: Config, logger: Logger): Promise<true> {
+async function force(config: Config, logger: Logger): Promise<void> {
   const { epoch, index } = (await forceNodeRecovery(engineDirectory(config)))[partitionName] ?? {}
-  writeDurably(markerOf(config), pending)
+  writeDurably(markerOf(config), new Date().toISOString())
   logger.warn(
     { epoch, index },
     'Forced recovery complete; this node is the only voter. Start the others so that they join it',
   )
-  return true
-}
-
-export function endRecovery(config: Config): void {
-  writeDurably(markerOf(config), new Date().toISOString())
 }
 
 async function refuseWithQuorum(config: Config): Promise<void> {

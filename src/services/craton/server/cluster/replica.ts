@@ -84,6 +84,11 @@ export class Replica {
     return this.#partition.status()
   }
 
+  /** The engine's epoch, which every forced recovery raises; 0 while an empty node has not heard from its cluster. */
+  get epoch(): number {
+    return this.status().history?.epoch ?? 0
+  }
+
   /** Who leads, as it was known some milliseconds ago. Every write asks, and a status costs more than the answer is worth; a
    *  proposal to a node that leads no longer is refused anyway. */
   leadership(): Pick<PartitionStatus, 'role' | 'leader'> {

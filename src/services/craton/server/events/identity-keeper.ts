@@ -48,6 +48,7 @@ export class IdentityKeeper {
       log_key: notary.verifier,
       checkpoint: notary.checkpointAt(size),
       commit_index: index,
+      epoch: replica.epoch,
     })
   }
 

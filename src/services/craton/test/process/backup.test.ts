@@ -138,6 +138,6 @@ test('a whole cluster goes back to a snapshot, and signs under a new origin', as
       (await client.read()).map(({ type }) => type),
       ['Added', 'craton.recovery'],
     )
-    t.regex(await client.receipt(0), /— craton\/default\/\w+\/2 /)
+    t.regex(await client.receipt(0), /— craton\/default\/\w+\/2\/1-\w{8} /)
   }
 })

@@ -34,13 +34,14 @@ test('the majority is lost: one node goes on by force under a new origin, and th
   await until(async () => (await cluster.status()).health === 'no-quorum')
   await cluster.startNode(2, ['--force-recover'])
   await second.append({ events: [{ subject: 'a', type: 'Alone' }] })
-  t.is(await originOf(), `${origin}/2`)
+  const recovered = await originOf()
+  t.true(recovered.startsWith(`${origin}/2/`), recovered)
 
   await cluster.startNode(1)
   t.is((await cluster.untilHealthy()).leader, 2)
   const first = new CratonClient({ endpoints: [cluster.endpoints[0] ?? ''] })
   const types = (await first.read()).map(({ type }) => type)
-  t.true((await first.receipt(3)).includes(`— ${origin}/2 `))
+  t.true((await first.receipt(3)).includes(`— ${recovered} `))
   first.close()
   t.deepEqual(types, ['Before', 'WithoutTheFirst', 'craton.recovery', 'Alone'])
   const asideCount = async (id: number): Promise<number> =>

@@ -1,0 +1,148 @@
+import { mkdtemp, readdir, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { forceNodeRecovery } from 'clustor'
+import type { StopMode } from 'clustor'
+import { freePorts, until } from 'clustor/testing'
+import { createArchive } from '../../backup/archive.js'
+import type { NewEvent } from '../../index.js'
+import { CratonClient } from '../../index.js'
+import { loadConfig } from '../../server/config/config.js'
+import { runServer } from '../../server/server.js'
+import type { Services } from '../../server/services.js'
+import type { Owner } from '../process/harness.js'
+
+type Settings = Readonly<Record<string, string>>
+
+/** A node in the test's own process, in a folder that also takes its backups. */
+export class LocalNode {
+  readonly folder: string
+  readonly directory: string
+  readonly endpoint: string
+  readonly clusterAddress: string
+  readonly client: CratonClient
+  settings: Settings = {}
+  #services: Services | null = null
+  #stop: () => Promise<void> = () => Promise.resolve()
+
+  /** A node alone that serves. */
+  static async start(owner: Owner, settings: Settings = {}): Promise<LocalNode> {
+    const [node] = (await LocalNode.startCluster(owner, 1, settings)) as [LocalNode]
+    return node
+  }
+
+  static async startCluster(
+    owner: Owner,
+    count: number,
+    settings: Settings = {},
+  ): Promise<LocalNode[]> {
+    const folder = await mkdtemp(path.join(tmpdir(), 'craton-'))
+    const ports = await freePorts(count * 2)
+    const nodes = Array.from(
+      { length: count },
+      (_, at) => new LocalNode(folder, `node${at + 1}`, ports.splice(0, 2)),
+    )
+    owner.teardown(async () => {
+      await Promise.all(nodes.map((node) => node.stop()))
+      await rm(folder, { recursive: true, force: true })
+    })
+    for (const [at, node] of nodes.entries()) {
+      const peers = nodes.filter((other) => other !== node).map((other) => other.clusterAddress)
+      const membership = {
+        CRATON_SERVER_NODE_ID: String(at + 1),
+        CRATON_SERVER_CLUSTER_PEERS: peers.join(),
+      }
+      node.settings = { ...(count > 1 && membership), ...settings }
+    }
+    await Promise.all(nodes.map((node) => node.start()))
+    return nodes
+  }
+
+  private constructor(folder: string, name: string, [api, cluster]: readonly number[]) {
+    this.folder = folder
+    this.directory = path.join(folder, name)
+    this.endpoint = `http://127.0.0.1:${String(api)}`
+    this.clusterAddress = `127.0.0.1:${String(cluster)}`
+    this.client = new CratonClient({ endpoints: [this.endpoint] })
+  }
+
+  get services(): Services {
+    if (this.#services === null) throw new Error('the node does not serve')
+    return this.#services
+  }
+
+  start(): Promise<void> {
+    const environment = {
+      CRATON_LOG_LEVEL: 'error',
+      CRATON_STORAGE_DATA_DIR: this.directory,
+      CRATON_SERVER_BIND_ADDRESS: new URL(this.endpoint).host,
+      CRATON_SERVER_CLUSTER_ADDRESS: this.clusterAddress,
+      CRATON_SERVER_HTTP_ADDRESS: '127.0.0.1:0',
+      CRATON_TELEMETRY_METRICS_ADDRESS: '127.0.0.1:0',
+      CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '1s',
+      CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '1500ms',
+      ...this.settings,
+    }
+    return new Promise((resolve, reject) => {
+      let stop: (mode: StopMode) => void = () => undefined
+      const running = runServer(loadConfig(undefined, environment, {}), {
+        isForced: false,
+        stopped: new Promise((resolve) => (stop = resolve)),
+        onServing: (services) => {
+          this.#services = services
+          resolve()
+        },
+        onFault: reject,
+      }).catch(reject)
+      this.#stop = () => {
+        stop('halt')
+        return running
+      }
+    })
+  }
+
+  async stop(): Promise<void> {
+    this.#services = null
+    this.client.close()
+    await this.#stop()
+  }
+
+  /** What `clustor recover force` does to a stopped node. */
+  async force(): Promise<void> {
+    await forceNodeRecovery(path.join(this.directory, 'wal'))
+  }
+
+  /** @returns the archive. */
+  async snapshot(name = 'backup', position?: number): Promise<string> {
+    const archive = path.join(this.folder, `${name}.tar.gz`)
+    await createArchive(this.directory, archive, position)
+    return archive
+  }
+
+  /** Appends one event to each of the streams, together. @returns the last position. */
+  async append(...streams: string[]): Promise<number> {
+    const events = streams.map((subject): NewEvent => ({ subject, type: 'Added' }))
+    return Number((await this.client.append({ events })).position)
+  }
+
+  /** The stream of each event. */
+  async subjects(): Promise<string[]> {
+    return (await this.client.read()).map(({ subject }) => subject)
+  }
+
+  async origin(): Promise<string> {
+    const checkpoint = await (await this.client.request('GET', '/v1/log/checkpoint')).text()
+    return checkpoint.split('\n')[0] ?? ''
+  }
+
+  /** Erases a stream, and waits for the job. */
+  async erase(stream: string): Promise<void> {
+    const { job } = await this.client.erase(stream)
+    await until(async () => (await this.client.job(job)).state === 'done')
+  }
+
+  async deleteSetAside(): Promise<void> {
+    const names = (await readdir(this.directory)).filter((name) => name.startsWith('damaged-'))
+    for (const name of names) await rm(path.join(this.directory, name), { recursive: true })
+  }
+}
