@@ -8,6 +8,7 @@ import type { ErrorCode } from '../core/errors.js'
 import { CratonError, errorTable } from '../core/errors.js'
 import type { CloudEvent } from '../core/event.js'
 import { parseKeepingDigits } from '../core/json.js'
+import { originHeader } from '../core/origin.js'
 import type { SqlResult, Projection, Schema } from '../sql/messages.js'
 import { exactJson } from './exact-json.js'
 import type { TlsOptions } from './transport.js'
@@ -25,7 +26,13 @@ export interface Append {
   /** The version that a stream must have; 0: it must not exist; `exists`: any but 0. */
   readonly expect?: Readonly<Record<string, number | 'exists'>>
   /** Moves a consumer's cursor together with the events, or not at all. */
-  readonly cursor?: { readonly name: string; readonly from: number; readonly to: number }
+  readonly cursor?: {
+    readonly name: string
+    readonly from: number
+    readonly to: number
+    /** The origin that `to` was read under. */
+    readonly origin?: string | undefined
+  }
 }
 
 export interface Appended {
@@ -38,6 +45,10 @@ export interface Appended {
 export interface StoredEvent extends CloudEvent {
   readonly position: string
   readonly version: number
+  /** With `annotate`: the origin to store beside `position`. */
+  readonly cratonorigin?: string
+  /** With `annotate`: the name under which `$erasures` reports the erasure of its stream. */
+  readonly cratonpseudonym?: string
 }
 
 export interface ClientOptions {
@@ -60,6 +71,10 @@ export interface ReadOptions {
   readonly fromVersion?: number
   /** Positions above this one. */
   readonly after?: number
+  /** The origin that `after` was read under. If a recovery has abandoned that position, the read fails with `history_changed`. */
+  readonly origin?: string | undefined
+  /** Adds `cratonorigin` and `cratonpseudonym` to each event. */
+  readonly annotate?: boolean
   /** Positions below this one. */
   readonly before?: number
   /** `backward` begins with the newest event. */
@@ -72,6 +87,8 @@ export interface EventPage {
   readonly events: readonly StoredEvent[]
   /** Pass it as `after` to read on, or as `before` when reading backward. */
   readonly next: string
+  /** The history that the positions belong to. Absent from a server of an earlier release. */
+  readonly origin?: string
   /** With `stream`: its current version. */
   readonly version?: number
 }
@@ -83,6 +100,12 @@ export interface ErasureJob {
   readonly waits_for: readonly string[]
   /** Of the erasures that shared a rebuild. Absent if no node had the tenant's tables, or all have restarted since. */
   readonly changes?: ErasureReport
+}
+
+interface FeedOptions {
+  readonly signal: AbortSignal | undefined
+  /** Of the feed that broke. */
+  readonly origin?: string | undefined
 }
 
 const timeoutMsDefault = 30_000
@@ -129,7 +152,8 @@ export class CratonClient {
   }
 
   /** Events from a position on, then those to come, until the signal or the loop ends. When the node that sends them is gone, the next one
-   *  goes on behind the last event. */
+   *  goes on behind the last event.
+   *  @throws history_changed when a recovery has abandoned that event; erased when the one stream that is followed is erased. */
   async *follow({
     signal,
     ...read
@@ -139,8 +163,9 @@ export class CratonClient {
     undefined
   > {
     let { after = -1 } = read
-    let body = await this.#openFeed(read, signal)
+    let feed = await this.#openFeed(read, { signal })
     for (;;) {
+      const { body, headers } = feed
       try {
         for await (const line of createInterface({ input: body })) {
           if (!line.startsWith('data: ')) continue
@@ -153,7 +178,9 @@ export class CratonClient {
       } finally {
         body.destroy()
       }
-      body = await this.#reopenFeed({ ...read, after }, signal)
+      // A server of an earlier release ignores the header, where it would refuse the parameter.
+      const origin = headers[originHeader]?.toString()
+      feed = await this.#reopenFeed({ ...read, after }, { signal, origin })
     }
   }
 
@@ -255,6 +282,7 @@ export class CratonClient {
     body?: unknown,
     options: {
       readonly follow?: true
+      readonly origin?: string | undefined
       readonly signal?: AbortSignal | undefined
       readonly timeoutMs?: number | undefined
     } = {},
@@ -265,6 +293,7 @@ export class CratonClient {
       headers: {
         ...(body === undefined ? {} : { 'content-type': 'application/json' }),
         ...(options.follow === true ? { accept: 'text/event-stream' } : {}),
+        ...(options.origin === undefined ? {} : { [originHeader]: options.origin }),
         ...(apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` }),
       },
       ...(body === undefined ? {} : { body: exactJson(body) }),
@@ -291,24 +320,18 @@ export class CratonClient {
     }
   }
 
-  async #openFeed(
-    read: ReadOptions,
-    signal: AbortSignal | undefined,
-  ): Promise<HttpResponse['body']> {
+  #openFeed(read: ReadOptions, options: FeedOptions): Promise<HttpResponse> {
     const path = this.#tenant(`/events?${query(read)}`)
-    return (await this.request('GET', path, undefined, { follow: true, signal })).body
+    return this.request('GET', path, undefined, { follow: true, ...options })
   }
 
   /** Asks one node after the other, for as long as an append is tried again. */
-  async #reopenFeed(
-    read: ReadOptions,
-    signal: AbortSignal | undefined,
-  ): Promise<HttpResponse['body']> {
+  async #reopenFeed(read: ReadOptions, options: FeedOptions): Promise<HttpResponse> {
     const deadline = Date.now() + retryMs
     for (;;) {
-      await setTimeout(pauseMs, undefined, { signal })
+      await setTimeout(pauseMs, undefined, { signal: options.signal })
       try {
-        return await this.#openFeed(read, signal)
+        return await this.#openFeed(read, options)
       } catch (error) {
         if (!isPassing(error) || Date.now() > deadline) throw error
         this.#endpoint += 1
@@ -406,9 +429,20 @@ function unreachable(endpoint: string, error: unknown): CratonError {
 }
 
 function query(options: ReadOptions): string {
-  const { stream, type, after, before, direction, limit, consistency } = options
+  const { stream, type, after, origin, before, direction, limit, consistency, annotate } = options
   const renamed = { stream_prefix: options.streamPrefix, from_version: options.fromVersion }
-  const all = { stream, type, after, before, direction, limit, consistency, ...renamed }
+  const all = {
+    stream,
+    type,
+    after,
+    origin,
+    before,
+    direction,
+    limit,
+    consistency,
+    annotate,
+    ...renamed,
+  }
   const given = Object.entries(all)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => [name, String(value)])

@@ -92,8 +92,15 @@ class CratonEventStore {
         events: events.map((event) => toNew(stream, cast(event, schema?.versioning?.downcast))),
         ...(version === null ? {} : { expect: { [stream]: version } }),
       })
-      const next = versions[stream] ?? 0
-      return { nextExpectedStreamVersion: BigInt(next), createdNewStream: next === events.length }
+      // An append without events writes no stream, and so tells no version.
+      const next =
+        events.length > 0
+          ? (versions[stream] ?? 0)
+          : typeof version === 'number'
+            ? version
+            : (await this.#readRange(stream, 1, 0)).version
+      const createdNewStream = events.length > 0 && next === events.length
+      return { nextExpectedStreamVersion: BigInt(next), createdNewStream }
     } catch (error) {
       if (!(error instanceof CratonError) || error.code !== 'version_conflict') throw error
       const actual = BigInt(Number(error.fields['actual']))

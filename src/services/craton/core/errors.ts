@@ -9,6 +9,7 @@ export const errorTable = {
   id_conflict: { status: 409, title: 'Event id conflict' },
   already_exists: { status: 409, title: 'Already exists' },
   position_ahead: { status: 409, title: 'Position is beyond the end of the log' },
+  history_changed: { status: 409, title: 'Position is in an abandoned history' },
   erased: { status: 410, title: 'Erased' },
   limit_exceeded: { status: 413, title: 'Limit exceeded' },
   wrong_region: { status: 421, title: 'Tenant is in another region' },

@@ -17,6 +17,9 @@ interface Origin {
   readonly steps: readonly OriginStep[]
 }
 
+/** The HTTP header in which a feed names its origin, and a client that of the position which it resumes at. */
+export const originHeader = 'craton-origin'
+
 const epochRadix = 36
 
 /** What all origins of one log have in common: the origin that it was founded with. */

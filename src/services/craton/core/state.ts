@@ -1,4 +1,5 @@
 import type { Founding } from './command.js'
+import { CratonError } from './errors.js'
 
 /** The replicated state beside the log: text by key. Every key is made here. */
 export interface State {
@@ -83,6 +84,13 @@ export const readTenantIds = (state: State): readonly number[] =>
 
 export const readFounding = (state: State): Founding | null =>
   read(state, keys.founding) as Founding | null
+
+/** @throws unavailable while the state is being replaced. */
+export function originOf(state: State): string {
+  const origin = readFounding(state)?.origin
+  if (origin !== undefined) return origin
+  throw new CratonError('unavailable', 'this node is receiving the log; ask another one')
+}
 
 export const readCursor = (state: State, tenant: number, name: string): number =>
   Number(state.get(keys.cursor(tenant, name)) ?? -1)

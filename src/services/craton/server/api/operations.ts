@@ -76,7 +76,7 @@ export const operations: Readonly<Record<string, Operation>> = {
         description: 'The version that a stream must have; 0: it must not exist.',
         additionalProperties: { oneOf: [{ type: 'integer', minimum: 0 }, { const: 'exists' }] },
       },
-      'cursor?': object({ name: text, from: whole, to: whole }),
+      'cursor?': object({ name: text, from: whole, to: whole, 'origin?': text }),
     }),
     answer: object({
       position,
@@ -90,6 +90,9 @@ export const operations: Readonly<Record<string, Operation>> = {
     query: {
       stream: 'one stream; all when absent',
       after: 'positions above this one',
+      origin:
+        'the origin that `after` was read under; a position of an abandoned history is refused',
+      annotate: 'true: each event gets the attributes cratonorigin and cratonpseudonym',
       before: 'positions below this one',
       stream_prefix: 'streams whose name begins with this',
       type: 'events of this type',
@@ -101,6 +104,7 @@ export const operations: Readonly<Record<string, Operation>> = {
     answer: object({
       events: list(object({ ...event, position, version: whole })),
       next: position,
+      origin: text,
       'version?': whole,
     }),
   },

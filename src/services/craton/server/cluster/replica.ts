@@ -7,6 +7,7 @@ import type { Command, Outcome } from '../../core/command.js'
 import { encodeCommand } from '../../core/command.js'
 import type { ErrorCode } from '../../core/errors.js'
 import { CratonError } from '../../core/errors.js'
+import { originOf } from '../../core/state.js'
 import type { EventLog } from '../../store/event-log.js'
 import { partitionName, walSegmentBytes } from './engine.js'
 import type { Metrics } from '../telemetry/metrics.js'
@@ -82,6 +83,11 @@ export class Replica {
 
   status(): PartitionStatus {
     return this.#partition.status()
+  }
+
+  /** The name of the log's history. @throws unavailable while the state is being replaced. */
+  get origin(): string {
+    return originOf(this.log.state)
   }
 
   /** The engine's epoch, which every forced recovery raises; 0 while an empty node has not heard from its cluster. */

@@ -3,7 +3,7 @@ import type { Signer } from '../../core/note.js'
 import { createSigner, formatReceipt, signCheckpoint } from '../../core/note.js'
 import { parseHead } from '../../core/record.js'
 import { inclusionProof } from '../../core/tree.js'
-import { keys, readFounding } from '../../core/state.js'
+import { keys, originOf } from '../../core/state.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { Tenants } from './tenants.js'
 
@@ -23,9 +23,7 @@ export class Notary {
 
   /** The origin changes while a node replays a log that was recovered; under the old one, other records may have been signed. */
   get #signer(): Signer {
-    const origin = readFounding(this.#log.state)?.origin
-    if (origin === undefined)
-      throw new CratonError('unavailable', 'this node is receiving the log; ask another one')
+    const origin = originOf(this.#log.state)
     if (this.#signing?.origin !== origin) this.#signing = createSigner(origin, this.#signingKey)
     return this.#signing
   }

@@ -4,7 +4,7 @@ import type { CloudEvent } from '../../core/event.js'
 import { parseHead } from '../../core/record.js'
 import { erasedPrefix } from '../../core/retention.js'
 import type { State } from '../../core/state.js'
-import { erasedMark, keys, readHead } from '../../core/state.js'
+import { erasedMark, keys, originOf, readHead } from '../../core/state.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import type { EventLog } from '../../store/event-log.js'
 import type { RawRecord } from '../../store/segments.js'
@@ -32,6 +32,8 @@ export interface EventQuery {
   readonly limit: number
   /** A page ends early once its events take so much. */
   readonly bytesMax?: number
+  /** Each event gets the attributes `cratonorigin` and `cratonpseudonym`. */
+  readonly isAnnotated?: boolean
 }
 
 export interface Page {
@@ -71,6 +73,7 @@ export class Reader {
       stream === undefined
         ? this.#scan(range, Math.min(limit, scanRecords))
         : this.#ofStream(tenant, logName(tenantKeys, stream), range, query.fromVersion ?? 1)
+    const cratonorigin = query.isAnnotated === true ? originOf(this.#log.state) : null
     const events: ReadEvent[] = []
     let bytes = 0
     let work = 0
@@ -78,7 +81,9 @@ export class Reader {
       const { position, stored } = record
       const opened = openRecord(this.#log.state, record, tenant, tenantKeys)
       if (opened !== null && matches(opened.event, query)) {
-        events.push({ ...opened.event, position: String(position), version: opened.version })
+        const { event, version, pseudonym: cratonpseudonym } = opened
+        const notes = cratonorigin === null ? null : { cratonorigin, cratonpseudonym }
+        events.push({ ...event, position: String(position), version, ...notes })
         bytes += stored.length
         if (events.length === limit || bytes >= bytesMax)
           return { events, next: position, isLast: false }
@@ -98,11 +103,11 @@ export class Reader {
     return readHead(this.#log.state, tenant, id)?.version ?? 0
   }
 
-  /** @throws erased. */
-  async assertNotErased(tenant: number, stream: string): Promise<void> {
-    const id = (await this.#tenants.keys(tenant)).streamId(stream)
-    if (this.#log.state.get(keys.streamKeys(tenant, id)) === erasedMark)
-      throw new CratonError('erased', `stream ${stream} was erased`)
+  /** The error for a reader of an erased stream; null if the stream is not erased. */
+  async erasedError(tenant: number, stream: string): Promise<CratonError | null> {
+    const pseudonym = (await this.#tenants.keys(tenant)).streamId(stream)
+    if (this.#log.state.get(keys.streamKeys(tenant, pseudonym)) !== erasedMark) return null
+    return new CratonError('erased', `stream ${stream} was erased`, { pseudonym })
   }
 
   /** @param countFirst records of the first read, which is often the only one. */
@@ -151,11 +156,12 @@ export function openRecord(
   record: RawRecord,
   tenant: number,
   tenantKeys: TenantKeys,
-): { readonly event: CloudEvent; readonly version: number } | null {
+): { readonly event: CloudEvent; readonly version: number; readonly pseudonym: string } | null {
   const head = parseHead(record.head)
   if (head.tenant !== tenant) return null
   const text = tenantKeys.read(state.get(keys.streamKeys(tenant, head.stream)), record.stored)
-  return text === null ? null : { event: JSON.parse(text) as CloudEvent, version: head.version }
+  if (text === null) return null
+  return { event: JSON.parse(text) as CloudEvent, version: head.version, pseudonym: head.stream }
 }
 
 /** What erased events retain is read under the name that the log has for their stream. */

@@ -21,6 +21,7 @@ import { requireGate, retentionGate } from '../cluster/gates.js'
 import type { Config } from '../config/config.js'
 import { assertSameAppend } from './duplicates.js'
 import type { Notary } from './notary.js'
+import { assertInHistory } from './positions.js'
 import type { ProposeOptions, Replica } from '../cluster/replica.js'
 import type { Tenants } from './tenants.js'
 import type { OpenSpan } from '../telemetry/tracer.js'
@@ -91,11 +92,16 @@ export class Writer {
     const events = given.map((event, order) =>
       completeEvent(event, order, { id: randomUUID(), source: `/tenants/${tenant}`, time }),
     )
+    const cursor = readCursorMove(request.cursor)
+    if (cursor !== undefined) {
+      const { origin } = request.cursor as { readonly origin?: unknown }
+      await assertInHistory(this.#replica, { position: cursor.to, origin }, events.length)
+    }
     return this.#write(tenant, events, {
       time,
       sent: given as readonly Partial<CloudEvent>[],
       expect: readExpect(request.expect),
-      cursor: readCursorMove(request.cursor),
+      cursor,
       proposal: { isRefusable: true, span },
     })
   }

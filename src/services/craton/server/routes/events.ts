@@ -1,11 +1,13 @@
-import type { ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CratonError } from '../../core/errors.js'
+import { originHeader } from '../../core/origin.js'
 import { readCursor } from '../../core/state.js'
 import type { Services } from '../services.js'
+import { assertInHistory } from '../events/positions.js'
 import type { EventQuery } from '../events/reader.js'
+import { Feeds, follow } from './feeds.js'
 import { eventually, tenantOf } from './parameters.js'
 import { readAppend } from './request-body.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
@@ -24,6 +26,8 @@ interface EventsQuery extends ReadQuery {
   readonly after?: string
   readonly before?: string
   readonly limit?: string
+  readonly origin?: string
+  readonly annotate?: string
 }
 
 /** Events of a tenant: append, read, follow, receipts and cursors. */
@@ -88,7 +92,11 @@ async function readEvents(
   const tenant = tenantOf(services, request.params)
   const query = readQuery(request.query, request.headers['last-event-id'])
   await eventually(services, request.query)
-  if (query.stream !== undefined) await services.reader.assertNotErased(tenant, query.stream)
+  const erased =
+    query.stream === undefined ? null : await services.reader.erasedError(tenant, query.stream)
+  if (erased !== null) throw erased
+  const origin = request.headers[originHeader] ?? request.query.origin
+  await assertInHistory(services.replica, { position: query.after, origin })
   if (request.headers.accept?.includes('text/event-stream') !== true)
     return reply.type('application/json; charset=utf-8').send(await list(services, tenant, query))
   if (query.direction === 'backward' || query.before !== undefined)
@@ -100,7 +108,13 @@ async function readEvents(
 }
 
 function readQuery(given: EventsQuery, lastId: unknown): EventQuery {
-  const { stream, stream_prefix: streamPrefix, type, direction = 'forward' } = given
+  const {
+    stream,
+    stream_prefix: streamPrefix,
+    type,
+    direction = 'forward',
+    annotate = 'false',
+  } = given
   const optional = (name: 'before' | 'from_version'): number | undefined =>
     given[name] === undefined ? undefined : readNumber(name, given[name], 0)
   const after = readNumber('after', typeof lastId === 'string' ? lastId : (given.after ?? '-1'), -1)
@@ -114,8 +128,11 @@ function readQuery(given: EventsQuery, lastId: unknown): EventQuery {
     throw invalid('stream and stream_prefix exclude each other; give one of them')
   if (stream === undefined && given.from_version !== undefined)
     throw invalid('from_version counts within one stream; give stream too')
+  if (annotate !== 'true' && annotate !== 'false')
+    throw invalid(`annotate is ${JSON.stringify(annotate)}; it must be true or false`)
   const [before, fromVersion] = [optional('before'), optional('from_version')]
-  return { stream, streamPrefix, type, fromVersion, direction, after, before, limit, bytesMax }
+  const filter = { stream, streamPrefix, type, fromVersion, after, before }
+  return { ...filter, direction, limit, bytesMax, isAnnotated: annotate === 'true' }
 }
 
 /** The JSON of up to `limit` events. A large answer is streamed rather than cut, since clients take a short one for the end. */
@@ -125,6 +142,7 @@ async function list(
   given: EventQuery,
 ): Promise<string | Readable> {
   const { stream } = given
+  const { origin } = replica
   // Both describe the same moment: what is appended during the read is left out.
   const version = stream === undefined ? undefined : await reader.version(tenant, stream)
   const query = { ...given, before: Math.min(given.before ?? Infinity, replica.log.size) }
@@ -132,7 +150,7 @@ async function list(
   let page = await reader.events(tenant, query)
   let limit = query.limit - page.events.length
   const isComplete = (): boolean => limit === 0 || page.isLast
-  const end = (): object => ({ next: String(page.next), version })
+  const end = (): object => ({ next: String(page.next), origin, version })
   if (isComplete()) return JSON.stringify({ events: page.events, ...end() })
 
   async function* parts(): AsyncGenerator<string> {
@@ -151,58 +169,6 @@ async function list(
   }
   return Readable.from(parts(), { objectMode: false })
 }
-
-/** Answers without an end. A server that stops waits for its answers, so it breaks these off. */
-class Feeds {
-  readonly #open = new Set<ServerResponse>()
-  #isClosed = false
-
-  add(response: ServerResponse): void {
-    this.#open.add(response)
-    response.once('close', () => this.#open.delete(response))
-    if (this.#isClosed) response.destroy()
-  }
-
-  close(): void {
-    this.#isClosed = true
-    for (const response of this.#open) response.destroy()
-  }
-}
-
-/** Sends events as they come, until the client goes (server-sent events). */
-async function follow(
-  { reader, replica }: Services,
-  response: ServerResponse,
-  tenant: number,
-  query: EventQuery,
-): Promise<void> {
-  response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' })
-  response.write(': following\n\n')
-  let position = query.after
-  while (!response.closed) {
-    const page = await reader.events(tenant, { ...query, after: position, limit: limitDefault })
-    for (const event of page.events) {
-      response.write(`id: ${event.position}\ndata: ${JSON.stringify(event)}\n\n`)
-    }
-    position = page.next
-    if (response.writableNeedDrain) await drained(response)
-    else if (position >= replica.log.size - 1) {
-      await replica.log.changed.next(15_000)
-      // Proxies and clients end connections that are silent for long.
-      if (page.events.length === 0) response.write(':\n\n')
-    }
-  }
-}
-
-/** A client that reads slowly is waited for, or gone. */
-const drained = (response: ServerResponse): Promise<void> =>
-  new Promise((resolve) => {
-    const resume = (): void => {
-      response.off('drain', resume).off('close', resume)
-      resolve()
-    }
-    response.on('drain', resume).on('close', resume)
-  })
 
 function readNumber(name: string, text: string, min: number): number {
   const value = Number(text)

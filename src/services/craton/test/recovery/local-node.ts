@@ -5,6 +5,8 @@ import { forceNodeRecovery } from 'clustor'
 import type { StopMode } from 'clustor'
 import { freePorts, until } from 'clustor/testing'
 import { createArchive } from '../../backup/archive.js'
+import { openBackup } from '../../backup/open.js'
+import { restore } from '../../backup/restore.js'
 import type { NewEvent } from '../../index.js'
 import { CratonClient } from '../../index.js'
 import { loadConfig } from '../../server/config/config.js'
@@ -117,6 +119,15 @@ export class LocalNode {
     const archive = path.join(this.folder, `${name}.tar.gz`)
     await createArchive(this.directory, archive, position)
     return archive
+  }
+
+  /** Stops the node, restores a backup into its directory, and starts it. */
+  async restore(source: string): Promise<void> {
+    await this.stop()
+    const folder = path.join(this.directory, '.restoring')
+    await restore(await openBackup(source, folder, undefined), this.directory)
+    await rm(folder, { recursive: true })
+    await this.start()
   }
 
   /** Appends one event to each of the streams, together. @returns the last position. */
