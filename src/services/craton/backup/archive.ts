@@ -8,28 +8,30 @@ import type { TarSource } from 'modern-tar/fs'
 import { CratonError } from '../core/errors.js'
 import { currentName } from '../store/segments.js'
 import type { BackupManifest } from './manifest.js'
-import { divideState, fromLines, manifestName, manifestOf, stateName, toLines } from './manifest.js'
+import { fromLines, manifestName, manifestOf, stateName, toLines } from './manifest.js'
+import { sizeOfWholeAppends, stateAt } from './rewind.js'
 import { measureLog, readSource } from './source.js'
 import { erasedMark } from '../core/state.js'
 import { renameDurably, writeDurably } from '../store/durable.js'
 
 /** Writes a backup at one position: an archive, and the keys beside it.
- *  @param position the last one in it; undefined: the newest.
+ *  @param position the last one in it; undefined: the newest. The backup ends earlier if it would split an append.
  *  @throws position_ahead. */
 export async function createArchive(
   dataDirectory: string,
   output: string,
   position: number | undefined,
 ): Promise<BackupManifest> {
-  const source = await readSource(dataDirectory)
-  const size = position === undefined ? source.size : position + 1
-  if (size > source.size) {
+  const source = await readSource(dataDirectory, (position ?? Infinity) + 1)
+  const wanted = position === undefined ? source.size : position + 1
+  if (wanted > source.size) {
     const message = `position ${position ?? ''} is ahead of the log, whose last synced position is ${source.size - 1}`
     throw new CratonError('position_ahead', message)
   }
   const logDirectory = path.join(dataDirectory, 'log')
-  const manifest = manifestOf(source.identity, size, measureLog(logDirectory, size))
-  const { keys, state } = divideState(source.entries, size)
+  const size = sizeOfWholeAppends(source, wanted, logDirectory)
+  const { keys, state, cursors } = stateAt(source, size)
+  const manifest = manifestOf(source.identity, size, { ...measureLog(logDirectory, size), cursors })
   await writeArchive(output, [
     ...manifest.segments.map((segment) => segmentSource(logDirectory, segment)),
     text(stateName, toLines(state)),

@@ -11,6 +11,9 @@ export interface BackupManifest {
   /** Root of the tree over all positions, base64. */
   readonly root: string
   readonly segments: readonly BackupSegment[]
+  /** The cursors of that position, by their keys in the state. They stand here, since a stream replaces its files one by one.
+   *  Absent if they are not known: `state.ndjson` has later ones then. */
+  readonly cursors?: Readonly<Record<string, string>> | undefined
 }
 
 export interface BackupSegment {
@@ -28,11 +31,15 @@ export function manifestOf(
     log_key,
   }: Pick<BackupManifest, 'version' | 'cluster_name' | 'node_id' | 'log_key'>,
   size: number,
-  log: Pick<BackupManifest, 'root' | 'segments'>,
+  log: Pick<BackupManifest, 'root' | 'segments' | 'cursors'>,
 ): BackupManifest {
   const time = new Date().toISOString()
   return { format: 1, version, cluster_name, node_id, log_key, time, position: size - 1, ...log }
 }
+
+/** What to say about a manifest without `cursors`. */
+export const laterCursorsWarning =
+  'Warning: this backup does not record the cursors of its position. A cursor may have moved with events that the backup lacks, so check each consumer.'
 
 export const manifestName = 'BACKUP.json'
 /** Cursors and known ids. */
@@ -41,11 +48,12 @@ export const stateName = 'state.ndjson'
  *  remove its key from every backup. */
 export const keysName = 'keys.ndjson'
 
-type Entry = readonly [key: string, value: string]
+/** A key of the replicated state, and its value. */
+export type Entry = readonly [key: string, value: string]
 
 const isKey = ([key]: Entry): boolean => /^(founding$|tenant\/|key\/)/.test(key)
 
-/** The part of the replicated state that records do not tell, as it is for a log of `size` records. */
+/** The part of the replicated state that records do not tell, without what names a position from `size` on. */
 export function divideState(
   entries: readonly Entry[],
   size: number,

@@ -17,8 +17,8 @@ import { rebuildIndexes } from '../store/indexes.js'
 import { scanSegment, segmentNames } from '../store/scan.js'
 import { currentName } from '../store/segments.js'
 import { StateStore } from '../store/state-store.js'
-import type { BackupManifest } from './manifest.js'
-import { fromLines, manifestName, stateName } from './manifest.js'
+import type { BackupManifest, Entry } from './manifest.js'
+import { divideState, fromLines, manifestName, stateName } from './manifest.js'
 import { measureLog } from './source.js'
 import { putAside } from '../store/aside.js'
 import { renameDurably, syncTree } from '../store/durable.js'
@@ -58,7 +58,10 @@ export async function restore(
     segmentBytes: manifest.segments[last]?.bytes ?? 0,
   }
   rebuildIndexes(log, end)
-  const lines = [...fromLines(keyLines), ...readLines(path.join(directory, stateName))]
+  const lines = stateOf(manifest, [
+    ...fromLines(keyLines),
+    ...readLines(path.join(directory, stateName)),
+  ])
   await writeState(directory, lines, { ...end, root: manifest.root })
   await syncTree(directory)
   const aside = putAside(dataDirectory)
@@ -108,10 +111,18 @@ function check(directory: string, manifest: BackupManifest): void {
   }
 }
 
+/** The files of a stream may be newer than its manifest. */
+function stateOf({ position, cursors }: BackupManifest, entries: readonly Entry[]): Entry[] {
+  const { keys: keyEntries, state } = divideState(entries, position + 1)
+  if (cursors === undefined) return [...keyEntries, ...state]
+  const others = state.filter(([key]) => !key.startsWith('cursor/'))
+  return [...keyEntries, ...others, ...Object.entries(cursors)]
+}
+
 /** The state that records tell, and what the backup tells beside them. */
 async function writeState(
   directory: string,
-  lines: readonly (readonly [string, string])[],
+  lines: readonly Entry[],
   end: {
     readonly size: number
     readonly segment: number
@@ -145,5 +156,5 @@ async function writeState(
   await state.close()
 }
 
-const readLines = (file: string): (readonly [string, string])[] =>
+const readLines = (file: string): Entry[] =>
   existsSync(file) ? fromLines(readFileSync(file, 'utf8')) : []

@@ -4,33 +4,40 @@ import path from 'node:path'
 import { CratonClient } from '../client/client.js'
 import { CratonError } from '../core/errors.js'
 import { GrowingTree } from '../core/growing-tree.js'
+import { parseJournalKey } from '../core/state.js'
 import { leafHash } from '../core/tree.js'
 import { adminSocketName } from '../server/api/admin-socket.js'
 import type { Identity } from '../store/identity.js'
 import { readIdentity } from '../store/identity.js'
 import { scanSegment, segmentNames } from '../store/scan.js'
+import type { LogEnd } from '../store/segments.js'
 import { segmentName } from '../store/segments.js'
 import { StateStore } from '../store/state-store.js'
-import type { BackupSegment } from './manifest.js'
+import type { BackupSegment, Entry } from './manifest.js'
+import { fromLines } from './manifest.js'
 import { textHash } from '../core/record.js'
 
 /** The replicated state of a data directory, and how many records are sure to be in its log. */
 export interface SourceState {
   readonly identity: Identity
-  readonly entries: readonly (readonly [string, string])[]
+  readonly entries: readonly Entry[]
   readonly size: number
+  /** Sealed segments that the state covers. */
+  readonly sealedCount: number
 }
 
 /** Reads the state of a node: from its files, or from the server that has them open.
+ *  @param from the first position that a backup may leave out.
  *  @throws not_found when the directory is no node's. */
-export async function readSource(dataDirectory: string): Promise<SourceState> {
+export async function readSource(dataDirectory: string, from = Infinity): Promise<SourceState> {
   const identity = readIdentity(dataDirectory)
   if (identity === null) {
     throw new CratonError('not_found', `${dataDirectory} has no meta/state.json: no node ran there`)
   }
-  const entries = await readEntries(dataDirectory)
-  const synced = entries.find(([key]) => key === 'synced')?.[1] ?? '{"size":0}'
-  return { identity, entries, size: (JSON.parse(synced) as { size: number }).size }
+  const entries = await readEntries(dataDirectory, from)
+  const synced = entries.find(([key]) => key === 'synced')?.[1] ?? '{"size":0,"segment":0}'
+  const { size, segment } = JSON.parse(synced) as LogEnd
+  return { identity, entries, size, sealedCount: segment }
 }
 
 /** A client of the node that has a data directory open: by its socket there, which needs no certificate, or else by its address.
@@ -44,12 +51,12 @@ export function connectTo(dataDirectory: string): CratonClient {
   })
 }
 
-async function readEntries(dataDirectory: string): Promise<[string, string][]> {
+async function readEntries(dataDirectory: string, from: number): Promise<Entry[]> {
   try {
     const state = await StateStore.open(path.join(dataDirectory, 'meta', 'state'))
     try {
-      const entries: [string, string][] = []
-      for await (const entry of state.entries()) if (isBackedUp(entry[0])) entries.push(entry)
+      const entries: Entry[] = []
+      for await (const entry of state.entries()) if (isBackedUp(entry[0], from)) entries.push(entry)
       return entries
     } finally {
       await state.close()
@@ -57,19 +64,30 @@ async function readEntries(dataDirectory: string): Promise<[string, string][]> {
   } catch (error) {
     const { cause } = error as { cause?: { code?: string } }
     if (cause?.code !== 'LEVEL_LOCKED') throw error
-    const client = connectTo(dataDirectory)
-    const text = await (await client.request('GET', '/v1/backup/state')).text()
-    client.close()
-    return text
-      .trim()
-      .split('\n')
-      .map((line) => JSON.parse(line) as [string, string])
+    return askForEntries(dataDirectory, from)
   }
 }
 
-/** What records tell themselves, such as the heads of streams, is left out. */
-export const isBackedUp = (key: string): boolean =>
-  /^(founding$|synced$|tenant|key|cursor|id|erasure)/.test(key)
+async function askForEntries(dataDirectory: string, from: number): Promise<Entry[]> {
+  const client = connectTo(dataDirectory)
+  const ask = async (query: string): Promise<Entry[]> =>
+    fromLines(await (await client.request('GET', `/v1/backup/state${query}`)).text())
+  try {
+    return await ask(from === Infinity ? '' : `?from=${from}`)
+  } catch (error) {
+    // A server of an earlier release has no journal, and refuses the parameter.
+    if (error instanceof CratonError && error.code === 'invalid_request') return await ask('')
+    throw error
+  } finally {
+    client.close()
+  }
+}
+
+/** What records tell themselves, such as the heads of streams, is left out.
+ *  @param from the first position whose journal is wanted. */
+export const isBackedUp = (key: string, from: number): boolean =>
+  /^(founding$|synced$|journal$|tenant|key|cursor|id|erasure)/.test(key) ||
+  (parseJournalKey(key)?.size ?? 0) > from
 
 /** A log up to a record: its segments, the last one cut, and its root. */
 export interface MeasuredLog {

@@ -1,12 +1,15 @@
 import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { CratonError } from '../core/errors.js'
 import { readDuration } from '../server/config/config-keys.js'
 import { segmentNames } from '../store/scan.js'
 import { isSealedName } from '../store/segments.js'
 import type { BackupManifest, BackupSegment } from './manifest.js'
-import { divideState, keysName, manifestName, manifestOf, stateName, toLines } from './manifest.js'
+import { keysName, manifestName, manifestOf, stateName, toLines } from './manifest.js'
+import { stateAt } from './rewind.js'
+import type { SourceState } from './source.js'
 import { connectTo, Measure, readSource } from './source.js'
 import type { BackupStore } from './stores.js'
 import { openStore } from './stores.js'
@@ -52,11 +55,13 @@ export async function stream({ source, destination, maxLag, once }: StreamOption
 class Shipper {
   readonly #dataDirectory: string
   readonly #store: BackupStore
-  readonly #measure = new Measure()
-  readonly #segments: BackupSegment[] = []
+  /** The key of the log that was measured, which names its origin. */
+  #logKey = ''
+  #measure = new Measure()
+  #segments: BackupSegment[] = []
   #shippedCount = 0
-  /** Erasures up to this position are in the keys that were shipped. */
-  #erased = -1
+  /** What the node was like when it was last shipped. */
+  #seen = { sealedCount: 0, erased: -1 }
 
   constructor(dataDirectory: string, store: BackupStore) {
     this.#dataDirectory = dataDirectory
@@ -66,23 +71,39 @@ class Shipper {
   /** Ships what is complete and not there yet. @returns whether there was a segment. */
   async ship(): Promise<boolean> {
     const log = path.join(this.#dataDirectory, 'log')
-    const erased = (await erasedUpTo(this.#dataDirectory)) ?? this.#erased
+    const erased = await erasedUpTo(this.#dataDirectory)
     const sealed = segmentNames(log).filter(isSealedName)
-    if (sealed.length === this.#shippedCount && erased === this.#erased) return false
+    const seen = { sealedCount: sealed.length, erased: erased ?? this.#seen.erased }
+    // A node that crashed has a state for its last segment only when it runs again.
+    const isBehind = erased !== null && this.#shippedCount < sealed.length
+    if (isDeepStrictEqual(seen, this.#seen) && !isBehind) return false
+    const source = await this.#readSource()
     // A segment is measured once, however often its upload fails.
-    for (const name of sealed.slice(this.#segments.length))
+    for (const name of sealed.slice(this.#segments.length, source.sealedCount))
       this.#segments.push(this.#measure.segment(log, name))
     for (const { name } of this.#segments.slice(await this.#countShipped())) {
       await this.#store.putFile(`log/${name}`, path.join(log, name))
     }
-    await this.#writeManifest()
-    const hasGrown = sealed.length > this.#shippedCount
-    this.#shippedCount = sealed.length
-    this.#erased = erased
+    await this.#writeManifest(source)
+    const hasGrown = this.#segments.length > this.#shippedCount
+    this.#shippedCount = this.#segments.length
+    this.#seen = seen
     console.log(
       `shipped positions 0 to ${this.#measure.size - 1} in ${this.#segments.length} segments`,
     )
     return hasGrown
+  }
+
+  /** After a recovery the directory may have other records than those that were measured. */
+  async #readSource(): Promise<SourceState> {
+    const source = await readSource(this.#dataDirectory, this.#measure.size)
+    const isFirst = this.#segments.length === 0
+    const isSame = source.identity.log_key === this.#logKey && source.size >= this.#measure.size
+    this.#logKey = source.identity.log_key
+    if (isFirst || isSame) return source
+    this.#measure = new Measure()
+    this.#segments = []
+    return this.#readSource()
   }
 
   /** @throws already_exists when the destination holds records that this log has not. */
@@ -95,11 +116,10 @@ class Shipper {
     throw new CratonError('already_exists', message)
   }
 
-  async #writeManifest(): Promise<void> {
+  async #writeManifest(source: SourceState): Promise<void> {
     const { size, root } = this.#measure
-    const { identity, entries } = await readSource(this.#dataDirectory)
-    const { keys, state } = divideState(entries, size)
-    const manifest = manifestOf(identity, size, { root, segments: this.#segments })
+    const { keys, state, cursors } = stateAt(source, size)
+    const manifest = manifestOf(source.identity, size, { root, segments: this.#segments, cursors })
     await this.#store.putText(keysName, toLines(keys))
     await this.#store.putText(stateName, toLines(state))
     await this.#store.putText(manifestName, `${JSON.stringify(manifest, null, 2)}\n`)

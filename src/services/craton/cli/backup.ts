@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 import { createArchive, forgetErased, keysFileOf } from '../backup/archive.js'
+import { laterCursorsWarning } from '../backup/manifest.js'
 import { stream } from '../backup/stream.js'
 import { CratonError } from '../core/errors.js'
 import { version } from '../core/version.js'
@@ -15,7 +16,10 @@ program
   .description('write an archive of everything up to a position, and the wrapped keys beside it')
   .requiredOption('--data-dir <PATH>', 'data directory of a node')
   .requiredOption('--output <FILE>', 'such as craton-12345.tar.gz')
-  .option('--position <POSITION>', 'last position to include; default: the newest')
+  .option(
+    '--position <POSITION>',
+    'last position to include, without splitting an append; default: the newest',
+  )
   .action(snapshot)
 program
   .command('stream')
@@ -51,4 +55,7 @@ async function snapshot({ dataDir, output, position }: SnapshotOptions): Promise
   const manifest = await createArchive(dataDir, output, wanted)
   console.log(`${output}: positions 0 to ${manifest.position}, root ${manifest.root}
 ${keysFileOf(output)}: the wrapped keys; keep them apart from the master key`)
+  if (wanted !== undefined && manifest.position < wanted)
+    console.log(`The backup ends before position ${wanted}, so that it splits no append.`)
+  if (manifest.cursors === undefined) console.log(laterCursorsWarning)
 }

@@ -1,6 +1,7 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { Command } from 'commander'
+import { laterCursorsWarning } from '../backup/manifest.js'
 import { openBackup } from '../backup/open.js'
 import { refuseInUse, restore } from '../backup/restore.js'
 import { version } from '../core/version.js'
@@ -37,9 +38,13 @@ async function run({ source, dataDir, keys }: Options): Promise<void> {
   mkdirSync(folder, { recursive: true })
   try {
     const backup = await openBackup(source, folder, keys)
-    const { position, root, cluster_name: cluster, aside } = await restore(backup, target)
+    const { position, root, cluster_name: cluster, cursors, aside } = await restore(backup, target)
     if (aside !== null)
       console.log(`${aside}: the log that was there; delete it when the node is well`)
+    if (cursors === undefined)
+      console.log(
+        `${laterCursorsWarning} If an earlier release made it with --position, its last append may be incomplete.`,
+      )
     console.log(`${dataDir}: positions 0 to ${position} of cluster ${cluster}, root ${root}
 
 Next: copy the master key when it is a file, restore the same backup on the other nodes, and start craton-server.

@@ -6,6 +6,7 @@ import {
   dayOf,
   erasedMark,
   erasureKey,
+  journalKey,
   keys,
   lastErasureKey,
   readCursor,
@@ -56,6 +57,7 @@ export function applyCommand(command: Command, state: State, log: Log): Outcome 
   recover(command, state, log.size)
   rewrap(command, state)
   keepKeys(command, state)
+  keepJournal(command, state, log.size)
   const versions = storeAll({ command, state, log, time })
   if (command.cursor !== undefined) {
     state.put(keys.cursor(command.tenant, command.cursor.name), String(command.cursor.to))
@@ -167,6 +169,24 @@ function keepKeys({ tenant, keys: added = {} }: Command, state: State): void {
     const kept = state.get(name)?.split(' ') ?? []
     if (!kept.includes(key)) state.put(name, [...kept, key].join(' '))
   }
+}
+
+function keepJournal(
+  { journal, tenant, events, cursor }: Command,
+  state: State,
+  size: number,
+): void {
+  if (state.get(journalKey) === undefined) {
+    if (journal !== true) return
+    state.put(journalKey, String(size))
+  }
+  const end = size + events.length
+  if (events.length > 1) state.put(keys.journal(end), String(size))
+  if (cursor === undefined) return
+  const key = keys.cursor(tenant, cursor.name)
+  const entry = keys.journal(end, key)
+  // A cursor can move several times without a new record.
+  if (state.get(entry) === undefined) state.put(entry, state.get(key) ?? '')
 }
 
 interface Place {

@@ -49,6 +49,8 @@ export interface Command {
   readonly erase?: { readonly stream: string }
   /** What was erased before is covered by so much that came later that the entries which brought its keys can go. */
   readonly forget?: true
+  /** From this command on, the state keeps a journal of appends and cursor moves. */
+  readonly journal?: true
   /** Covers the entries before it; means nothing. */
   readonly padding?: string
   /** The segment that is full: it ends with this entry, unless it has ended already. */

@@ -48,6 +48,11 @@ export const lastErasureKey = 'erasure'
 /** The same of one tenant. */
 export const erasureKey = (tenant: number): string => `erasure/${tenant}`
 
+/** The size of the log from which on the journal is complete. It lets a backup find the state of an earlier position. */
+export const journalKey = 'journal'
+const journalPrefix = 'undo/'
+const sizeDigits = 16
+
 /** What a stream's keys are replaced by when it is erased. */
 export const erasedMark = 'erased'
 
@@ -63,9 +68,23 @@ export const keys = {
   cursor: (tenant: number, name: string): string => `cursor/${tenant}/${name}`,
   event: (day: number, tenant: number, id: string): string => `id/${day}/${tenant}/${id}`,
   part: (day: number, id: string, order: number): string => `part/${day}/${id}/${order}`,
+  /** The journal's entry for a command that left the log with `size` records. Its value is what `key` was before, '' for nothing;
+   *  without a key, the size before an append of several events. */
+  journal: (size: number, key = ''): string =>
+    `${journalPrefix}${String(size).padStart(sizeDigits, '0')}${key}`,
   /** The ranges of what is kept for a day or two, before `day`. */
   before: (day: number): readonly { readonly from: string; readonly to: string }[] =>
     ['id', 'part'].map((name) => ({ from: `${name}/`, to: `${name}/${day}/` })),
+}
+
+/** The reverse of `keys.journal`; null for any other key. */
+export function parseJournalKey(
+  name: string,
+): { readonly size: number; readonly key: string | null } | null {
+  if (!name.startsWith(journalPrefix)) return null
+  const end = journalPrefix.length + sizeDigits
+  const key = name.length > end ? name.slice(end) : null
+  return { size: Number(name.slice(journalPrefix.length, end)), key }
 }
 
 const dayMs = 86_400_000

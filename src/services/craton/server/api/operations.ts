@@ -250,6 +250,7 @@ export const operations: Readonly<Record<string, Operation>> = {
   },
   'GET /v1/backup/state': {
     summary: 'What a backup needs beside the segments.',
+    query: { from: 'adds the journal of appends and cursor moves from this position on' },
     answerType: 'application/x-ndjson',
   },
   'GET /openapi.json': { summary: 'This document.', answer: { type: 'object' } },

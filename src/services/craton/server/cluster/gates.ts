@@ -6,9 +6,16 @@ export const keyVersionsGate = 'craton-key-versions'
 export const retentionGate = 'craton-retention'
 /** Parkings in `$schema`, migrations whose sequences follow positions, and erasures that list the stopped rules. */
 export const projectionsGate = 'craton-projections'
+/** A journal of appends and cursor moves in the state, and entries that record the erasures which a recovery has lost. */
+export const recoveryGate = 'craton-recovery'
 
 /** The feature gates of craton: names of entry formats that are written only once every node can read them. */
-export const cratonGates: readonly string[] = [keyVersionsGate, retentionGate, projectionsGate]
+export const cratonGates: readonly string[] = [
+  keyVersionsGate,
+  retentionGate,
+  projectionsGate,
+  recoveryGate,
+]
 
 /** A gate is also closed for a moment after a start, so clients try again. @throws unavailable. */
 export function requireGate(

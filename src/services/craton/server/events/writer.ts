@@ -12,12 +12,12 @@ import type { CloudEvent } from '../../core/event.js'
 import { canonicalText, completeEvent } from '../../core/event.js'
 import { textHash } from '../../core/record.js'
 import { retainedEvent } from '../../core/retention.js'
-import { erasedMark, erasureKey, keys, readHead } from '../../core/state.js'
+import { erasedMark, erasureKey, journalKey, keys, readHead } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import { saltOf, withSalt } from '../../keys/tenant-keys.js'
 import type { Erasure } from '../../sql/messages.js'
-import { requireGate, retentionGate } from '../cluster/gates.js'
+import { recoveryGate, requireGate, retentionGate } from '../cluster/gates.js'
 import type { Config } from '../config/config.js'
 import { assertSameAppend } from './duplicates.js'
 import type { Notary } from './notary.js'
@@ -223,6 +223,7 @@ export class Writer {
         ...(cursor === undefined ? {} : { cursor }),
         ...(Object.keys(sealed.newKeys).length > 0 ? { keys: sealed.newKeys } : {}),
         ...this.#sealSegment(),
+        ...this.#beginJournal(),
         ...command,
       },
       proposal,
@@ -317,6 +318,11 @@ export class Writer {
   #sealSegment(): Pick<Command, 'seal'> {
     const { segment, segmentBytes } = this.#replica.log.end
     return segmentBytes >= this.#config.storage.segment_size ? { seal: segment } : {}
+  }
+
+  #beginJournal(): Pick<Command, 'journal'> {
+    const hasJournal = this.#replica.log.state.get(journalKey) !== undefined
+    return !hasJournal && this.#replica.usesGate(recoveryGate) ? { journal: true } : {}
   }
 
   async #answer(

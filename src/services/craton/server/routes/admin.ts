@@ -10,6 +10,7 @@ import { segmentCopies } from '../cluster/fetch-segment.js'
 import { withoutSecrets } from '../config/config.js'
 import type { Services } from '../services.js'
 import { nodeStatus } from '../cluster/status.js'
+import { readNumber } from './parameters.js'
 
 const operate = { config: { access: 'operate' } } as const
 const audited = { config: { isAudited: true } }
@@ -27,13 +28,18 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
       refuseForeignCaller(services.gate.callerOf(raw.socket, headers))
       return reply.type('text/plain').send(readMasterKeyFile(services.config))
     })
-    app.get('/v1/backup/state', audited, async (_request, reply) => {
-      const { log } = replica
-      await log.flush()
-      return reply
-        .type('application/x-ndjson')
-        .send(Readable.from(backupLines(log.state.entries())))
-    })
+    app.get<{ Querystring: { from?: string } }>(
+      '/v1/backup/state',
+      audited,
+      async ({ query }, reply) => {
+        const { log } = replica
+        const from = query.from === undefined ? Infinity : readNumber('from', query.from, 0)
+        await log.flush()
+        return reply
+          .type('application/x-ndjson')
+          .send(Readable.from(backupLines(log.state.entries(), from)))
+      },
+    )
     app.post('/v1/log/seal', { config: { leader: true, access: 'operate' } }, async () => {
       await writer.sealSegment()
       return { segments: replica.log.end.segment }
@@ -49,6 +55,10 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
   }
 }
 
-async function* backupLines(entries: AsyncIterable<[string, string]>): AsyncGenerator<string> {
-  for await (const entry of entries) if (isBackedUp(entry[0])) yield `${JSON.stringify(entry)}\n`
+async function* backupLines(
+  entries: AsyncIterable<[string, string]>,
+  from: number,
+): AsyncGenerator<string> {
+  for await (const entry of entries)
+    if (isBackedUp(entry[0], from)) yield `${JSON.stringify(entry)}\n`
 }

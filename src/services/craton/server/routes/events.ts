@@ -8,7 +8,7 @@ import type { Services } from '../services.js'
 import { assertInHistory } from '../events/positions.js'
 import type { EventQuery } from '../events/reader.js'
 import { Feeds, follow } from './feeds.js'
-import { eventually, tenantOf } from './parameters.js'
+import { eventually, readNumber, tenantOf } from './parameters.js'
 import { readAppend } from './request-body.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
 
@@ -168,15 +168,6 @@ async function list(
     yield `],${JSON.stringify(end()).slice(1)}`
   }
   return Readable.from(parts(), { objectMode: false })
-}
-
-function readNumber(name: string, text: string, min: number): number {
-  const value = Number(text)
-  if (text.trim() === '' || !Number.isSafeInteger(value) || value < min) {
-    const message = `${name} is ${JSON.stringify(text)}; it must be a whole number from ${min} on`
-    throw new CratonError('invalid_request', message)
-  }
-  return value
 }
 
 const invalid = (message: string): CratonError => new CratonError('invalid_request', message)

@@ -43,3 +43,13 @@ export async function eventually(
   }
   return position
 }
+
+/** A whole number from a path or a query. @throws invalid_request. */
+export function readNumber(name: string, text: string, min: number): number {
+  const value = Number(text)
+  if (text.trim() === '' || !Number.isSafeInteger(value) || value < min) {
+    const message = `${name} is ${JSON.stringify(text)}; it must be a whole number from ${min} on`
+    throw new CratonError('invalid_request', message)
+  }
+  return value
+}

@@ -36,9 +36,9 @@ const waitHealthy = (id: number): Promise<string> =>
 const printed = Object.entries({
   'craton-server --help': /Usage: craton-server \[OPTIONS\][^]*--cluster-peers <PEERS>/,
   'craton-backup stream': /^shipped positions 0 to 1300\d /,
-  'craton-backup snapshot': /positions 0 to 12345,/,
+  'craton-backup snapshot': /positions 0 to 1[0-2]\d{3},[^]*splits no append/,
   'craton-restore': /damaged-\d+: the log that was there/,
-  'craton-admin verify': /^OK: (12346|1300\d) records/,
+  'craton-admin verify': /^OK: 1[0-3]\d{3} records/,
   'craton-admin log verify': /^OK: 1300\d records/,
   'craton-admin cluster status': /Cluster production .* Quorum 2 of 3 +Health HEALTHY/,
   'craton-admin cluster ping': /(:7001 +ok[^]*){3}/,

@@ -7,6 +7,7 @@ import { freePorts, until } from 'clustor/testing'
 import { createArchive } from '../../backup/archive.js'
 import { openBackup } from '../../backup/open.js'
 import { restore } from '../../backup/restore.js'
+import { stream } from '../../backup/stream.js'
 import type { NewEvent } from '../../index.js'
 import { CratonClient } from '../../index.js'
 import { loadConfig } from '../../server/config/config.js'
@@ -119,6 +120,18 @@ export class LocalNode {
     const archive = path.join(this.folder, `${name}.tar.gz`)
     await createArchive(this.directory, archive, position)
     return archive
+  }
+
+  /** Ships the log as `craton-backup stream --once` does. @returns the destination. */
+  async ship(name = 'shipped'): Promise<string> {
+    const destination = path.join(this.folder, name)
+    await stream({
+      source: path.join(this.directory, 'log'),
+      destination,
+      maxLag: '1h',
+      once: true,
+    })
+    return destination
   }
 
   /** Stops the node, restores a backup into its directory, and starts it. */
