@@ -45,6 +45,7 @@ export type { CommandOptions, MachineHandle, MachineQueryOptions } from './machi
 export type { LeaderJob, Leadership, Replicated } from './machine/leader-job.js'
 export type { ReplicateOptions } from './node/machines/typed-partitions.js'
 export { Node } from './node/node.js'
+export { readRevocations } from './node/revocations.js'
 export { runNode } from './node/run-node.js'
 export type { NodeProgram, NodeRun, RunNodeOptions, StopMode } from './node/run-node.js'
 export type { MemberAddresses, NodeOptions, ThreadNodeOptions } from './node/node-options.js'
