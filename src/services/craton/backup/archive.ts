@@ -1,4 +1,4 @@
-import { createReadStream, createWriteStream, existsSync, readFileSync, rmSync } from 'node:fs'
+import { createReadStream, createWriteStream, existsSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -8,10 +8,9 @@ import type { TarSource } from 'modern-tar/fs'
 import { CratonError } from '../core/errors.js'
 import { currentName } from '../store/segments.js'
 import type { BackupManifest } from './manifest.js'
-import { fromLines, manifestName, manifestOf, stateName, toLines } from './manifest.js'
+import { manifestName, manifestOf, stateName, toLines } from './manifest.js'
 import { sizeOfWholeAppends, stateAt } from './rewind.js'
 import { measureLog, readSource } from './source.js'
-import { erasedMark } from '../core/state.js'
 import { renameDurably, writeDurably } from '../store/durable.js'
 
 /** Writes a backup at one position: an archive, and the keys beside it.
@@ -39,26 +38,6 @@ export async function createArchive(
   ])
   writeDurably(keysFileOf(output), toLines(keys))
   return manifest
-}
-
-/** Takes the keys of streams that were erased since out of the key files of snapshots. @returns how many each file lost. */
-export async function forgetErased(
-  dataDirectory: string,
-  files: readonly string[],
-): Promise<number[]> {
-  const other = files.find((file) => !file.endsWith('.keys'))
-  if (other !== undefined)
-    throw new CratonError('invalid_request', `${other} holds no keys; name ${keysFileOf(other)}`)
-  const state = new Map((await readSource(dataDirectory)).entries)
-  return files.map((file) => {
-    const entries = new Map(fromLines(readFileSync(file, 'utf8')))
-    const erased = [...entries].filter(
-      ([name, key]) => state.get(name) === erasedMark && key !== erasedMark,
-    )
-    for (const [name] of erased) entries.set(name, erasedMark)
-    if (erased.length > 0) writeDurably(file, toLines([...entries]))
-    return erased.length
-  })
 }
 
 /** `X.keys` beside `X.tar.gz`. */

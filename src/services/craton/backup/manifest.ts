@@ -1,3 +1,5 @@
+import type { Entry } from '../core/state.js'
+
 /** `BACKUP.json`: what a backup holds. It is written last, so whatever it names is there. */
 export interface BackupManifest {
   readonly format: 1
@@ -44,14 +46,11 @@ export const laterCursorsWarning =
 export const manifestName = 'BACKUP.json'
 /** Cursors and known ids. */
 export const stateName = 'state.ndjson'
-/** The wrapped keys of tenants and streams, and the signing key. They stay apart from the records, so that erasing a stream can
+/** The wrapped keys of tenants and streams, the signing key, and the revocations. They stay apart from the records, so that erasing a stream can
  *  remove its key from every backup. */
 export const keysName = 'keys.ndjson'
 
-/** A key of the replicated state, and its value. */
-export type Entry = readonly [key: string, value: string]
-
-const isKey = ([key]: Entry): boolean => /^(founding$|tenant\/|key\/)/.test(key)
+const isKey = ([key]: Entry): boolean => /^(founding$|tenant\/|key\/|revoked\/)/.test(key)
 
 /** The part of the replicated state that records do not tell, without what names a position from `size` on. */
 export function divideState(

@@ -10,36 +10,78 @@ import {
 } from 'node:fs'
 import path from 'node:path'
 import { CratonError } from '../core/errors.js'
-import { parseHead } from '../core/record.js'
+import { parseHead, textHash } from '../core/record.js'
+import {
+  logNameIn,
+  mergeRemovals,
+  removalsBeyond,
+  removalsIn,
+  revokedPrefix,
+} from '../core/removals.js'
+import type { Entry } from '../core/state.js'
 import { keys, restoredKey } from '../core/state.js'
 import { leafHash } from '../core/tree.js'
 import { rebuildIndexes } from '../store/indexes.js'
 import { scanSegment, segmentNames } from '../store/scan.js'
 import { currentName } from '../store/segments.js'
 import { StateStore } from '../store/state-store.js'
-import type { BackupManifest, Entry } from './manifest.js'
+import { findRemovalsInBackups } from './forget.js'
+import type { BackupManifest } from './manifest.js'
 import { divideState, fromLines, manifestName, stateName } from './manifest.js'
+import type { OpenBackup } from './open.js'
+import { openBackup } from './open.js'
 import { measureLog } from './source.js'
-import { putAside } from '../store/aside.js'
+import { putAside, restoringName } from '../store/aside.js'
+import type { FoundRemovals } from '../store/carried-removals.js'
+import { carry, findRemovalsInDirectory } from '../store/carried-removals.js'
 import { renameDurably, syncTree } from '../store/durable.js'
 
-/** An unpacked backup. */
-export interface OpenBackup {
-  /** Holds `log/`, `state.ndjson` and `BACKUP.json`. */
-  readonly directory: string
-  /** The text of its keys. */
-  readonly keys: string
+export interface RestoreOptions {
+  /** An archive, or a destination of `stream`. */
+  readonly source: string
+  /** May be a volume of its own. */
+  readonly dataDirectory: string
+  /** The keys, if they are not those of the source. */
+  readonly keysFile?: string | undefined
+}
+
+export interface Restored {
+  readonly manifest: BackupManifest
+  /** Where the log is now that the directory had; null if it had none. */
+  readonly aside: string | null
+  /** The erasures and revocations that the backup's own keys do not record, and where they were looked for. */
+  readonly later: FoundRemovals
 }
 
 /** Makes a data directory from a backup, after it was checked against its own hashes. The node that starts there begins a new log under
- *  a new origin, or joins a cluster that runs.
- *  @param backup unpacked inside of the data directory, which may be a volume of its own.
- *  @returns with `aside`, where the log is now that the directory had.
- *  @throws log_damaged when the backup is not what was written. */
-export async function restore(
-  { directory, keys: keyLines }: OpenBackup,
-  dataDirectory: string,
-): Promise<BackupManifest & { readonly aside: string | null }> {
+ *  a new origin, or joins a cluster that runs. Before it serves, it repeats every erasure and revocation that was found.
+ *  @throws log_damaged when the backup is not what was written; already_exists, not_found, invalid_request. */
+export async function restore({
+  source,
+  dataDirectory,
+  keysFile,
+}: RestoreOptions): Promise<Restored> {
+  await refuseInUse(dataDirectory)
+  const folder = path.join(dataDirectory, restoringName)
+  rmSync(folder, { recursive: true, force: true })
+  mkdirSync(folder, { recursive: true })
+  try {
+    const backup = await openBackup(source, folder, keysFile)
+    const manifest = await prepare(backup)
+    const later = await carryRemovals(backup, dataDirectory)
+    const aside = putAside(dataDirectory)
+    // A state without its records keeps a node from starting; records without a state would be overwritten.
+    for (const part of ['meta/state', 'log'])
+      renameDurably(path.join(folder, part), path.join(dataDirectory, part))
+    if (process.getuid?.() === 0) giveToOwner(dataDirectory)
+    return { manifest, aside, later }
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+/** Turns an unpacked backup into the log and the state of a node. */
+async function prepare({ directory, keys: keyEntries }: OpenBackup): Promise<BackupManifest> {
   const manifest = JSON.parse(
     readFileSync(path.join(directory, manifestName), 'utf8'),
   ) as BackupManifest
@@ -58,23 +100,31 @@ export async function restore(
     segmentBytes: manifest.segments[last]?.bytes ?? 0,
   }
   rebuildIndexes(log, end)
-  const lines = stateOf(manifest, [
-    ...fromLines(keyLines),
-    ...readLines(path.join(directory, stateName)),
-  ])
+  const lines = stateOf(manifest, [...keyEntries, ...readLines(path.join(directory, stateName))])
   await writeState(directory, lines, { ...end, root: manifest.root })
   await syncTree(directory)
-  const aside = putAside(dataDirectory)
-  mkdirSync(path.join(dataDirectory, 'meta'), { recursive: true })
-  // A state without its records keeps a node from starting; records without a state would be overwritten.
-  for (const part of ['meta/state', 'log'])
-    renameDurably(path.join(directory, part), path.join(dataDirectory, part))
-  if (process.getuid?.() === 0) giveToOwner(dataDirectory)
-  return { ...manifest, aside }
+  return manifest
+}
+
+/** The state stays that of the backup, since every node must begin with the same one, whatever its own directory knows. */
+async function carryRemovals(backup: OpenBackup, dataDirectory: string): Promise<FoundRemovals> {
+  const log = logNameIn(backup.keys) ?? ''
+  const own = removalsIn(backup.keys)
+  const searches = [
+    await findRemovalsInDirectory(dataDirectory, log),
+    findRemovalsInBackups(backup.folders, log),
+  ]
+  const all = mergeRemovals(own, ...searches.map(({ removals }) => removals))
+  carry(dataDirectory, log, all)
+  return {
+    removals: removalsBeyond(all, own),
+    places: searches.flatMap(({ places }) => places),
+    problems: searches.flatMap(({ problems }) => problems),
+  }
 }
 
 /** @throws already_exists unless the directory is missing, empty, or that of a node which is stopped. */
-export async function refuseInUse(dataDirectory: string): Promise<void> {
+async function refuseInUse(dataDirectory: string): Promise<void> {
   const names = existsSync(dataDirectory) ? readdirSync(dataDirectory) : []
   if (!names.includes('meta') && names.some((name) => !/^(lost\+found$|\.)/.test(name))) {
     throw new CratonError(
@@ -111,12 +161,15 @@ function check(directory: string, manifest: BackupManifest): void {
   }
 }
 
-/** The files of a stream may be newer than its manifest. */
+/** The entries that belong in the state of the manifest's position. The other files of a stream may be newer than that. */
 function stateOf({ position, cursors }: BackupManifest, entries: readonly Entry[]): Entry[] {
   const { keys: keyEntries, state } = divideState(entries, position + 1)
-  if (cursors === undefined) return [...keyEntries, ...state]
-  const others = state.filter(([key]) => !key.startsWith('cursor/'))
-  return [...keyEntries, ...others, ...Object.entries(cursors)]
+  const names = new Set(keyEntries.map(([key]) => key))
+  const isOfState = ([key]: Entry): boolean =>
+    key.startsWith('key/')
+      ? names.has(keys.tenant(Number(key.split('/')[1])))
+      : !key.startsWith(revokedPrefix) && (cursors === undefined || !key.startsWith('cursor/'))
+  return [...[...keyEntries, ...state].filter(isOfState), ...Object.entries(cursors ?? {})]
 }
 
 /** The state that records tell, and what the backup tells beside them. */
@@ -150,8 +203,9 @@ async function writeState(
   const tenants = lines.flatMap(([key]) => /^tenant\/(\d+)$/.exec(key)?.[1] ?? [])
   state.put(keys.tenants, JSON.stringify(tenants.map(Number)))
   const { root, ...files } = end
+  const digest = textHash([root, ...removalsIn(lines).erased.toSorted()].join())
   state.put('synced', JSON.stringify({ index: 0, lastTime, ...files }))
-  state.put(restoredKey, JSON.stringify({ size: end.size, root }))
+  state.put(restoredKey, JSON.stringify({ size: end.size, root, digest }))
   await state.flush(() => Promise.resolve())
   await state.close()
 }

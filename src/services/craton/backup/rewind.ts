@@ -1,8 +1,8 @@
 /** The replicated state as it was at an earlier position. */
 import { parseHead } from '../core/record.js'
+import type { Entry } from '../core/state.js'
 import { journalKey, parseJournalKey } from '../core/state.js'
 import { scanSegment, segmentNames } from '../store/scan.js'
-import type { Entry } from './manifest.js'
 import { divideState } from './manifest.js'
 import type { SourceState } from './source.js'
 

@@ -4,20 +4,23 @@ import path from 'node:path'
 import { CratonClient } from '../client/client.js'
 import { CratonError } from '../core/errors.js'
 import { GrowingTree } from '../core/growing-tree.js'
+import { logNameIn, withRemovals } from '../core/removals.js'
+import type { Entry } from '../core/state.js'
 import { parseJournalKey } from '../core/state.js'
 import { leafHash } from '../core/tree.js'
 import { adminSocketName } from '../server/api/admin-socket.js'
+import { removalsBesideState } from '../store/carried-removals.js'
 import type { Identity } from '../store/identity.js'
 import { readIdentity } from '../store/identity.js'
 import { scanSegment, segmentNames } from '../store/scan.js'
 import type { LogEnd } from '../store/segments.js'
 import { segmentName } from '../store/segments.js'
 import { StateStore } from '../store/state-store.js'
-import type { BackupSegment, Entry } from './manifest.js'
+import type { BackupSegment } from './manifest.js'
 import { fromLines } from './manifest.js'
 import { textHash } from '../core/record.js'
 
-/** The replicated state of a data directory, and how many records are sure to be in its log. */
+/** The replicated state of a data directory with its revocations, and how many records are sure to be in its log. */
 export interface SourceState {
   readonly identity: Identity
   readonly entries: readonly Entry[]
@@ -34,7 +37,8 @@ export async function readSource(dataDirectory: string, from = Infinity): Promis
   if (identity === null) {
     throw new CratonError('not_found', `${dataDirectory} has no meta/state.json: no node ran there`)
   }
-  const entries = await readEntries(dataDirectory, from)
+  const state = await readEntries(dataDirectory, from)
+  const entries = withRemovals(state, removalsBesideState(dataDirectory, logNameIn(state)))
   const synced = entries.find(([key]) => key === 'synced')?.[1] ?? '{"size":0,"segment":0}'
   const { size, segment } = JSON.parse(synced) as LogEnd
   return { identity, entries, size, sealedCount: segment }

@@ -2,12 +2,14 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
+import { readRevocations } from 'clustor'
 import { CratonError } from '../core/errors.js'
+import { logNameIn, noRemovals, removalsIn, withRemovals } from '../core/removals.js'
 import { readDuration } from '../server/config/config-keys.js'
 import { segmentNames } from '../store/scan.js'
 import { isSealedName } from '../store/segments.js'
 import type { BackupManifest, BackupSegment } from './manifest.js'
-import { keysName, manifestName, manifestOf, stateName, toLines } from './manifest.js'
+import { fromLines, keysName, manifestName, manifestOf, stateName, toLines } from './manifest.js'
 import { stateAt } from './rewind.js'
 import type { SourceState } from './source.js'
 import { connectTo, Measure, readSource } from './source.js'
@@ -61,7 +63,7 @@ class Shipper {
   #segments: BackupSegment[] = []
   #shippedCount = 0
   /** What the node was like when it was last shipped. */
-  #seen = { sealedCount: 0, erased: -1 }
+  #seen = { sealedCount: 0, erased: -1, revoked: {} }
 
   constructor(dataDirectory: string, store: BackupStore) {
     this.#dataDirectory = dataDirectory
@@ -72,8 +74,9 @@ class Shipper {
   async ship(): Promise<boolean> {
     const log = path.join(this.#dataDirectory, 'log')
     const erased = await erasedUpTo(this.#dataDirectory)
+    const revoked = readRevocations(path.join(this.#dataDirectory, 'wal'))
     const sealed = segmentNames(log).filter(isSealedName)
-    const seen = { sealedCount: sealed.length, erased: erased ?? this.#seen.erased }
+    const seen = { sealedCount: sealed.length, erased: erased ?? this.#seen.erased, revoked }
     // A node that crashed has a state for its last segment only when it runs again.
     const isBehind = erased !== null && this.#shippedCount < sealed.length
     if (isDeepStrictEqual(seen, this.#seen) && !isBehind) return false
@@ -120,7 +123,10 @@ class Shipper {
     const { size, root } = this.#measure
     const { keys, state, cursors } = stateAt(source, size)
     const manifest = manifestOf(source.identity, size, { root, segments: this.#segments, cursors })
-    await this.#store.putText(keysName, toLines(keys))
+    // A key that has left the destination never returns to it, whatever this node was restored from.
+    const shipped = fromLines((await this.#store.getText(keysName)) ?? '')
+    const removals = logNameIn(shipped) === logNameIn(keys) ? removalsIn(shipped) : noRemovals
+    await this.#store.putText(keysName, toLines(withRemovals(keys, removals)))
     await this.#store.putText(stateName, toLines(state))
     await this.#store.putText(manifestName, `${JSON.stringify(manifest, null, 2)}\n`)
   }

@@ -1,6 +1,8 @@
 import { Command } from 'commander'
-import { createArchive, forgetErased, keysFileOf } from '../backup/archive.js'
+import { createArchive, keysFileOf } from '../backup/archive.js'
+import { forgetErased } from '../backup/forget.js'
 import { laterCursorsWarning } from '../backup/manifest.js'
+import { readSource } from '../backup/source.js'
 import { stream } from '../backup/stream.js'
 import { CratonError } from '../core/errors.js'
 import { version } from '../core/version.js'
@@ -31,14 +33,12 @@ program
   .action(stream)
 program
   .command('forget')
-  .description('remove the keys of erased streams from earlier snapshots')
-  .argument('<KEYS...>', 'their key files, such as /backups/*.keys')
+  .description(
+    'remove the keys of erased streams from earlier backups, and record revocations there',
+  )
+  .argument('<BACKUP...>', 'archives, their key files, or destinations of craton-backup stream')
   .requiredOption('--data-dir <PATH>', 'data directory of a node')
-  .action(async (files: string[], { dataDir }: { readonly dataDir: string }) => {
-    const counts = await forgetErased(dataDir, files)
-    for (const [order, file] of files.entries())
-      console.log(`${file}: keys removed: ${counts[order] ?? 0}`)
-  })
+  .action(forget)
 await runCommand(program)
 
 interface SnapshotOptions {
@@ -58,4 +58,23 @@ ${keysFileOf(output)}: the wrapped keys; keep them apart from the master key`)
   if (wanted !== undefined && manifest.position < wanted)
     console.log(`The backup ends before position ${wanted}, so that it splits no append.`)
   if (manifest.cursors === undefined) console.log(laterCursorsWarning)
+}
+
+/** One backup that fails must not leave the keys in the others. */
+async function forget(backups: string[], { dataDir }: { readonly dataDir: string }): Promise<void> {
+  const source = await readSource(dataDir)
+  const failures: CratonError[] = []
+  for (const backup of backups) {
+    try {
+      const count = await forgetErased(source, backup)
+      const note = count === null ? '; it is a backup of another log' : ''
+      console.log(`${backup}: keys removed: ${count ?? 0}${note}`)
+    } catch (error) {
+      if (!(error instanceof CratonError)) throw error
+      failures.push(error)
+    }
+  }
+  const [first] = failures
+  if (first !== undefined)
+    throw new CratonError(first.code, failures.map(({ message }) => message).join('\n'))
 }

@@ -1,9 +1,9 @@
-import { mkdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { Command } from 'commander'
 import { laterCursorsWarning } from '../backup/manifest.js'
-import { openBackup } from '../backup/open.js'
-import { refuseInUse, restore } from '../backup/restore.js'
+import type { Restored } from '../backup/restore.js'
+import { restore } from '../backup/restore.js'
+import { countRemovals } from '../core/removals.js'
 import { version } from '../core/version.js'
 import { runCommand } from './run.js'
 
@@ -30,26 +30,29 @@ interface Options {
   readonly keys?: string
 }
 
-async function run({ source, dataDir, keys }: Options): Promise<void> {
-  const target = path.resolve(dataDir)
-  await refuseInUse(target)
-  const folder = path.join(target, '.restoring')
-  rmSync(folder, { recursive: true, force: true })
-  mkdirSync(folder, { recursive: true })
-  try {
-    const backup = await openBackup(source, folder, keys)
-    const { position, root, cluster_name: cluster, cursors, aside } = await restore(backup, target)
-    if (aside !== null)
-      console.log(`${aside}: the log that was there; delete it when the node is well`)
-    if (cursors === undefined)
-      console.log(
-        `${laterCursorsWarning} If an earlier release made it with --position, its last append may be incomplete.`,
-      )
-    console.log(`${dataDir}: positions 0 to ${position} of cluster ${cluster}, root ${root}
-
+async function run({ source, dataDir, keys: keysFile }: Options): Promise<void> {
+  const dataDirectory = path.resolve(dataDir)
+  const { manifest, aside, later } = await restore({ source, dataDirectory, keysFile })
+  const { position, root, cluster_name: cluster } = manifest
+  if (aside !== null)
+    console.log(`${aside}: the log that was there; delete it when the node is well`)
+  console.log(`${dataDir}: positions 0 to ${position} of cluster ${cluster}, root ${root}`)
+  console.log(describeRemovals(later))
+  for (const problem of later.problems) console.log(`Warning: ${problem}`)
+  if (manifest.cursors === undefined) {
+    console.log(
+      `${laterCursorsWarning} If an earlier release made it with --position, its last append may be incomplete.`,
+    )
+  }
+  console.log(`
 Next: copy the master key when it is a file, restore the same backup on the other nodes, and start craton-server.
 A node whose cluster still runs joins it, and fetches what is missing.`)
-  } finally {
-    rmSync(folder, { recursive: true, force: true })
-  }
+}
+
+function describeRemovals({ removals, places }: Restored['later']): string {
+  const searched = places.length === 0 ? 'the backup' : places.join(', ')
+  if (countRemovals(removals) === 0)
+    return `No later erasure or revocation was found in ${searched}. If there were any, repeat them before clients connect.`
+  const counts = `erasures: ${removals.erased.length}, revocations: ${Object.keys(removals.revoked).length}`
+  return `Later ${counts}, found in ${searched}. The node repeats them before it serves.`
 }

@@ -13,6 +13,7 @@ import {
   readFounding,
   readHead,
   readKnownEvent,
+  readRestoredDigest,
   readTenant,
   readTenantIds,
   restoredKey,
@@ -115,7 +116,7 @@ function refuseStreams(command: Command, state: State): Refusal | null {
     if (!holds) return { kind: 'version-conflict', stream, expected, actual }
   }
   const written = new Set(events.map(({ stream }) => stream))
-  if (erase !== undefined) written.add(erase.stream)
+  if (erase !== undefined && erase.isMarked !== true) written.add(erase.stream)
   let streamCount = Number(state.get(keys.streamCount(tenant)) ?? 0)
   for (const stream of written) {
     if (state.get(keys.streamKeys(tenant, stream)) === erasedMark) return { kind: 'erased', stream }
@@ -146,6 +147,13 @@ function recover({ recovery }: Command, state: State, size: number): void {
     throw new CratonError(
       'log_damaged',
       `this log continues from a backup of ${recovery.size} records, which this node does not have; restore the same backup here`,
+    )
+  }
+  const digest = readRestoredDigest(state)
+  if (recovery.digest !== undefined && digest !== undefined && recovery.digest !== digest) {
+    throw new CratonError(
+      'log_damaged',
+      'this node was restored from other records or keys than its cluster; restore the same backup here, or empty its data directory',
     )
   }
   state.put(keys.founding, JSON.stringify({ ...readFounding(state), origin: recovery.origin }))

@@ -39,14 +39,15 @@ export interface Command {
   readonly keys?: Readonly<Record<string, string>>
   readonly founding?: Founding
   readonly newTenant?: { readonly id: number; readonly name: string; readonly key: string }
-  /** The log goes on from a backup of so many records, under another origin. */
-  readonly recovery?: { readonly origin: string; readonly size: number }
+  /** The log goes on from a backup of so many records, under another origin. `digest` covers that backup's records and erased streams. */
+  readonly recovery?: { readonly origin: string; readonly size: number; readonly digest?: string }
   /** The same keys, wrapped by the current master key. Tenants are keyed by id. */
   readonly rewrap?: {
     readonly signingKey: string
     readonly tenants: Readonly<Record<string, string>>
   }
-  readonly erase?: { readonly stream: string }
+  /** With `isMarked`, the stream came from a backup without its key, and the log lacks its erasure. */
+  readonly erase?: { readonly stream: string; readonly isMarked?: true }
   /** What was erased before is covered by so much that came later that the entries which brought its keys can go. */
   readonly forget?: true
   /** From this command on, the state keeps a journal of appends and cursor moves. */

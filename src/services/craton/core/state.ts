@@ -8,6 +8,9 @@ export interface State {
   remove(key: string): void
 }
 
+/** A key of the replicated state, and its value. */
+export type Entry = readonly [key: string, value: string]
+
 /** The log that a command appends to. */
 export interface Log {
   readonly size: number
@@ -65,6 +68,7 @@ export const keys = {
   version: (tenant: number, stream: string, version: number): string =>
     `at/${tenant}/${stream}/${version}`,
   streamKeys: (tenant: number, stream: string): string => `key/${tenant}/${stream}`,
+  allStreamKeys: { from: 'key/', to: 'key0' },
   cursor: (tenant: number, name: string): string => `cursor/${tenant}/${name}`,
   event: (day: number, tenant: number, id: string): string => `id/${day}/${tenant}/${id}`,
   part: (day: number, id: string, order: number): string => `part/${day}/${id}/${order}`,
@@ -110,6 +114,10 @@ export function originOf(state: State): string {
   if (origin !== undefined) return origin
   throw new CratonError('unavailable', 'this node is receiving the log; ask another one')
 }
+
+/** See `Command.recovery`; undefined unless this release has restored the directory, and its log has not begun. */
+export const readRestoredDigest = (state: State): string | undefined =>
+  (read(state, restoredKey) as { readonly digest?: string } | null)?.digest
 
 export const readCursor = (state: State, tenant: number, name: string): number =>
   Number(state.get(keys.cursor(tenant, name)) ?? -1)

@@ -2,6 +2,7 @@ import { readIdentity } from '../store/identity.js'
 import { addConsolePage } from './console/page.js'
 import { Databases } from './tables/databases.js'
 import { Eraser } from './events/eraser.js'
+import { Erasures } from './events/erasures.js'
 import { agreeOnFounding, unwrapSigningKey } from './cluster/founding.js'
 import type { checkAccess } from './api/api-keys.js'
 import { Callers } from './api/callers.js'
@@ -45,6 +46,8 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
     logger,
     origin: founding.origin,
   })
+  const writer = new Writer({ config, replica, tenants, notary, master })
+  const reader = new Reader(replica.log, tenants)
   const services = {
     config,
     members,
@@ -53,8 +56,9 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
     tenants,
     master,
     notary,
-    writer: new Writer({ config, replica, tenants, notary, master }),
-    reader: new Reader(replica.log, tenants),
+    writer,
+    reader,
+    erasures: new Erasures({ config, replica, tenants, reader, writer }),
     databases,
     eraser: new Eraser(replica.log, databases, () => replica.forgetEntries()),
     metrics,

@@ -10,6 +10,7 @@ import { openEngine } from './cluster/engine.js'
 import { Members } from './cluster/members.js'
 import { Peers } from './cluster/peers.js'
 import { awaitPeer } from './cluster/ping.js'
+import { repeatRemovals } from './cluster/repeat-removals.js'
 import { Replica } from './cluster/replica.js'
 import { watchConsensus } from './cluster/watch-consensus.js'
 import type { Config } from './config/config.js'
@@ -115,6 +116,7 @@ export class ServerProgram implements NodeProgram {
       () => identity?.stop(),
       () => services.databases.close(),
     )
+    await repeatRemovals(services)
     const address = await this.#listen(services)
     probes.serve(services)
     this.#cleanups.push(() => probes.serve(null), countConnections(probes.front, services))

@@ -1,6 +1,7 @@
 import { runNode } from 'clustor'
 import type { StopMode } from 'clustor'
 import { putAside } from '../store/aside.js'
+import { carryOwnRemovals } from '../store/carried-removals.js'
 import { ProbePorts } from './api/probe-ports.js'
 import { engineDirectory } from './cluster/engine.js'
 import { recoverIfForced } from './cluster/force-recover.js'
@@ -44,7 +45,11 @@ export async function runServer(config: Config, options: RunOptions): Promise<vo
     const onServing = (services: Services, api: string): void => {
       options.onServing(services, { api, ...probeAddresses })
     }
-    const setAside = (): Promise<string> => Promise.resolve(putAside(directory) ?? directory)
+    const setAside = async (): Promise<string> => {
+      for (const problem of await carryOwnRemovals(directory))
+        logger.warn({ problem }, 'Erasures that only this node knew of may be lost')
+      return putAside(directory) ?? directory
+    }
     const onRejoin = ({ message: reason }: { readonly message: string }, aside: string): void => {
       const message =
         'The cluster went on without this node; its files were put aside, and it rejoins'

@@ -3,6 +3,7 @@ import type { MasterKeys } from '../keys/master-keys.js'
 import type { Config } from './config/config.js'
 import type { Databases } from './tables/databases.js'
 import type { Eraser } from './events/eraser.js'
+import type { Erasures } from './events/erasures.js'
 import type { Callers } from './api/callers.js'
 import type { Logger } from './telemetry/log.js'
 import type { Members } from './cluster/members.js'
@@ -28,6 +29,7 @@ export interface Services {
   readonly writer: Writer
   readonly reader: Reader
   readonly databases: Databases
+  readonly erasures: Erasures
   readonly eraser: Eraser
   readonly metrics: Metrics
   readonly health: HealthChecks

@@ -2,6 +2,8 @@ import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs'
 import path from 'node:path'
 
 const prefix = 'damaged-'
+/** Where a restore unpacks its backup. */
+export const restoringName = '.restoring'
 /** All that a log is, on a node. The master key stays. */
 const parts = ['wal', 'log', 'projections', 'meta/state', 'meta/force-recovered', 'meta/state.json']
 
@@ -15,6 +17,21 @@ export function putAside(dataDirectory: string): string | null {
   return aside
 }
 
-/** The folders that were put aside. They hold keys of streams, which no erasure reaches. */
-export const listAside = (dataDirectory: string): string[] =>
-  readdirSync(dataDirectory).filter((name) => name.startsWith(prefix))
+/** The folders that were put aside. */
+export const listAside = (directory: string): string[] =>
+  namesIn(directory).filter((name) => name.startsWith(prefix))
+
+/** The folders that may hold keys of streams, and that no erasure reaches: what craton or the engine has put aside, and what
+ *  an interrupted restore has left. */
+export function listCopies(dataDirectory: string): string[] {
+  const wal = path.join(dataDirectory, 'wal')
+  return [
+    ...listAside(dataDirectory),
+    ...namesIn(dataDirectory).filter((name) => name === restoringName),
+    ...listAside(wal).map((name) => `wal/${name}`),
+    ...namesIn(path.join(wal, 'trash')).map((name) => `wal/trash/${name}`),
+  ]
+}
+
+const namesIn = (directory: string): string[] =>
+  existsSync(directory) ? readdirSync(directory) : []

@@ -94,12 +94,12 @@ export class StateStore implements State {
   }
 
   /** All that the last `flush` wrote, as it is at the call, whatever is written later. */
-  entries(): AsyncIterable<[string, string]> {
+  entries(range?: { readonly from: string; readonly to: string }): AsyncIterable<[string, string]> {
     const snapshot = this.#database.snapshot()
     const database = this.#database
     return (async function* () {
       try {
-        yield* database.iterator({ snapshot })
+        yield* database.iterator({ snapshot, ...(range && { gte: range.from, lt: range.to }) })
       } finally {
         await snapshot.close()
       }

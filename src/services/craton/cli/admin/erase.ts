@@ -40,7 +40,7 @@ async function erase(
     [
       `${stream} is erased on every node`,
       ...(answer.changes === undefined ? [] : [describe(answer.changes)]),
-      'If there are snapshots: craton-backup forget --data-dir PATH /backups/*.keys',
+      'If there are earlier backups: craton-backup forget --data-dir PATH /backups/*.keys',
     ].join('\n'),
   )
 }

@@ -229,6 +229,11 @@ export const operations: Readonly<Record<string, Operation>> = {
     summary: 'Finishes an upgrade: opens the new feature gates, which rules out a downgrade.',
     answer: object({ gates: list(text) }),
   },
+  'POST /v1/cluster/erasures': {
+    summary: 'Repeats erasures that a recovery has lost. Only a node may ask the leader for this.',
+    body: object({ tenant: whole, pseudonyms: list(text) }),
+    answer: { type: 'object' },
+  },
   'GET /v1/jobs/:job': {
     summary: 'Whether an erasure is done on all nodes.',
     answer: object({

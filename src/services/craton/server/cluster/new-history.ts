@@ -5,10 +5,11 @@ import { canonicalText } from '../../core/event.js'
 import { openCheckpoint } from '../../core/note.js'
 import { lastStepOf, nextOrigin, originAt } from '../../core/origin.js'
 import { textHash } from '../../core/record.js'
-import { readTenant, restoredKey } from '../../core/state.js'
+import { readRestoredDigest, readTenant, restoredKey } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
 import { TenantKeys, withSalt } from '../../keys/tenant-keys.js'
 import type { Identity } from '../../store/identity.js'
+import { recoveryGate } from './gates.js'
 import type { Replica } from './replica.js'
 
 export type RecoveryReason = 'restored' | 'majority-lost'
@@ -39,10 +40,11 @@ export function findRecoveryReason(
 
 /** The entry that begins the new history, with its event in `$recovery`. */
 export async function recoveryCommand(
-  { log, epoch }: Replica,
+  replica: Replica,
   master: MasterKey,
   { reason, ...evidence }: HistoryEvidence & { readonly reason: RecoveryReason },
 ): Promise<Command> {
+  const { log, epoch } = replica
   const keys = new TenantKeys(await master.unwrap(readTenant(log.state, 1)?.key ?? ''))
   const { size } = log
   const isRestored = reason === 'restored'
@@ -70,7 +72,9 @@ export async function recoveryCommand(
     stored: keys.seal(null, salted),
     content: textHash(salted),
   }
-  const command = { time, tenant: 1, events: [event], recovery: { origin, size } }
+  const digest = replica.usesGate(recoveryGate) ? readRestoredDigest(log.state) : undefined
+  const recovery = { origin, size, ...(digest !== undefined && { digest }) }
+  const command = { time, tenant: 1, events: [event], recovery }
   // No entry holds what came from a backup. Once the first entries are forgotten, an empty node gets a snapshot in their place.
   return isRestored ? { ...command, forget: true } : command
 }

@@ -1,5 +1,5 @@
 import type { Services } from '../services.js'
-import { listAside } from '../../store/aside.js'
+import { listCopies } from '../../store/aside.js'
 import type { Member } from './members.js'
 
 /** What the guide calls the status response, and what its commands look for in it. */
@@ -36,7 +36,7 @@ const silenceMsMax = 3000
 export function nodeStatus({ config, eraser, members, replica }: Services): NodeStatus {
   const status = replica.status()
   const { role, term, commitIndex, appliedIndex, leader } = status
-  const aside = listAside(config.storage.data_dir)
+  const aside = listCopies(config.storage.data_dir)
   const behind = commitIndex - appliedIndex
   const isVoting = status.voters.includes(status.replica) && !status.abstains
   return {

@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises'
 import { CratonError } from '../../core/errors.js'
 import type { EventLog } from '../../store/event-log.js'
-import { lastErasureKey } from '../../core/state.js'
+import { keys, lastErasureKey } from '../../core/state.js'
 import type { Databases } from '../tables/databases.js'
 
 const retryMs = 5000
@@ -50,7 +50,7 @@ export class Eraser {
 
   async #erase(): Promise<void> {
     await this.#log.flush()
-    await this.#log.state.compact('key/', 'key0')
+    await this.#log.state.compact(keys.allStreamKeys.from, keys.allStreamKeys.to)
     await this.#forgetEntries()
     await this.#databases.dropErased()
   }

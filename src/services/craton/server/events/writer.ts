@@ -12,11 +12,10 @@ import type { CloudEvent } from '../../core/event.js'
 import { canonicalText, completeEvent } from '../../core/event.js'
 import { textHash } from '../../core/record.js'
 import { retainedEvent } from '../../core/retention.js'
-import { erasedMark, erasureKey, journalKey, keys, readHead } from '../../core/state.js'
+import { erasedMark, journalKey, keys } from '../../core/state.js'
 import type { MasterKey } from '../../keys/master-key.js'
 import type { TenantKeys } from '../../keys/tenant-keys.js'
 import { saltOf, withSalt } from '../../keys/tenant-keys.js'
-import type { Erasure } from '../../sql/messages.js'
 import { recoveryGate, requireGate, retentionGate } from '../cluster/gates.js'
 import type { Config } from '../config/config.js'
 import { assertSameAppend } from './duplicates.js'
@@ -128,45 +127,6 @@ export class Writer {
     // A tenant that has all its streams can still erase and migrate.
     const limits = { ...this.#limits(tenant), streamsMax: Number.MAX_SAFE_INTEGER }
     return this.#write(tenant, [event], { time, command: { limits, ...command } })
-  }
-
-  /** A stream's name as the log knows it. @throws not_found; invalid_request when it cannot be erased. */
-  async findErasable(tenant: number, name: string): Promise<string> {
-    if (!this.#config.encryption.enabled) {
-      const message =
-        'events are not encrypted (encryption.enabled = false), so there is no key to destroy'
-      throw new CratonError('invalid_request', message)
-    }
-    if (name.startsWith('$'))
-      throw new CratonError(
-        'invalid_request',
-        `${name} is a stream of craton itself, and cannot be erased`,
-      )
-    const stream = (await this.#tenants.keys(tenant)).streamId(name)
-    if (readHead(this.#replica.log.state, tenant, stream) !== null) return stream
-    throw new CratonError('not_found', `there is no stream ${name}`)
-  }
-
-  /** Destroys the keys of a stream: nobody can read its events again, and every proof stays valid.
-   *  Calling it again finishes what a lost leader left undone.
-   *  @param stopped the rules that were stopped before; the erasure parks no event for them.
-   *  @throws not_found; invalid_request when events are not encrypted. */
-  async erase(tenant: number, name: string, stopped: Erasure['stopped']): Promise<AppendAnswer> {
-    const stream = await this.findErasable(tenant, name)
-    const { state } = this.#replica.log
-    const isErased = state.get(keys.streamKeys(tenant, stream)) === erasedMark
-    const answer = isErased
-      ? { position: state.get(erasureKey(tenant)) ?? '', versions: {} }
-      : await this.writeSystem(
-          tenant,
-          '$erasures',
-          'craton.erasure',
-          { stream, ...(stopped.length > 0 ? { stopped } : {}) },
-          { erase: { stream } },
-        )
-    await this.#replica.coverEntries()
-    await this.#propose({ time: new Date().toISOString(), tenant: 1, events: [], forget: true })
-    return answer
   }
 
   /** Ends the current segment, so that a backup can have it. */

@@ -1,4 +1,4 @@
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
 import { parseHead } from '../../core/record.js'
@@ -11,6 +11,7 @@ import type { Member } from '../cluster/members.js'
 import type { Services } from '../services.js'
 import type { TenantParameters } from './parameters.js'
 import { eventually, tenantOf } from './parameters.js'
+import { readBody } from './request-body.js'
 
 const answerMs = 5000
 /** Well within a client's timeout. */
@@ -20,7 +21,7 @@ type StreamParameters = TenantParameters & { readonly stream: string }
 
 /** Erasing a stream: what it would change, the erasure, and its job. */
 export function erasureRoutes(services: Services): (app: FastifyInstance) => Promise<void> {
-  const { databases, writer } = services
+  const { databases, erasures } = services
   return async (app) => {
     // A path of its own, because an older server would ignore a parameter of DELETE and erase.
     app.post<{ Params: StreamParameters }>(
@@ -28,7 +29,7 @@ export function erasureRoutes(services: Services): (app: FastifyInstance) => Pro
       async ({ params }) => {
         const tenant = tenantOf(services, params)
         await eventually(services, {})
-        return databases.preview(tenant, await writer.findErasable(tenant, params.stream))
+        return databases.preview(tenant, await erasures.findErasable(tenant, params.stream))
       },
     )
     app.delete<{ Params: StreamParameters }>(
@@ -36,14 +37,22 @@ export function erasureRoutes(services: Services): (app: FastifyInstance) => Pro
       { config: { leader: true } },
       async ({ params }, reply) => {
         const tenant = tenantOf(services, params)
-        await writer.findErasable(tenant, params.stream)
+        await erasures.findErasable(tenant, params.stream)
         const stopped = await readStopped(services, tenant)
-        const { position } = await writer.erase(tenant, params.stream, stopped)
-        return reply.status(202).send({ job: position })
+        return reply.status(202).send({ job: await erasures.erase(tenant, params.stream, stopped) })
       },
     )
+    app.post('/v1/cluster/erasures', async (request) => {
+      const { tenant, pseudonyms } = readRepetition(services, request)
+      await erasures.repeat(tenant, pseudonyms)
+      return {}
+    })
     app.get<{ Params: { job: string } }>('/v1/jobs/:job', async ({ params }) => {
       const job = readJob(params.job)
+      if (!(await erasures.isJob(job))) {
+        const message = `there is no job ${job}; if a recovery has lost it, erase the stream again`
+        throw new CratonError('not_found', message)
+      }
       const { nodes } = await clusterStatus(services)
       const left = nodes.flatMap((node) => {
         const reason = whyNotErased(node, job)
@@ -75,6 +84,19 @@ async function readStopped(
     return []
   const stopped = await databases.stopped(tenant, replica.log.size - 1, tablesMs).catch(() => [])
   return stopped.map(({ rule, position }) => ({ rule, position }))
+}
+
+/** A pseudonym may be that of a stream of craton itself, so only nodes may name one. */
+function readRepetition(
+  { gate, tenants }: Services,
+  request: FastifyRequest,
+): { readonly tenant: number; readonly pseudonyms: readonly string[] } {
+  if (gate.callerOf(request.raw.socket, request.headers).isNode !== true) {
+    const message = 'only nodes repeat erasures; use DELETE /v1/tenants/ID/streams/NAME'
+    throw new CratonError('forbidden', message)
+  }
+  const { tenant, pseudonyms } = readBody(request)
+  return { tenant: tenants.get(Number(tenant)).id, pseudonyms: pseudonyms as string[] }
 }
 
 function readJob(text: string): number {

@@ -1,12 +1,14 @@
-import { mkdtemp, readdir, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { forceNodeRecovery } from 'clustor'
 import type { StopMode } from 'clustor'
 import { freePorts, until } from 'clustor/testing'
 import { createArchive } from '../../backup/archive.js'
-import { openBackup } from '../../backup/open.js'
+import { forgetErased } from '../../backup/forget.js'
+import type { Restored } from '../../backup/restore.js'
 import { restore } from '../../backup/restore.js'
+import { readSource } from '../../backup/source.js'
 import { stream } from '../../backup/stream.js'
 import type { NewEvent } from '../../index.js'
 import { CratonClient } from '../../index.js'
@@ -135,12 +137,16 @@ export class LocalNode {
   }
 
   /** Stops the node, restores a backup into its directory, and starts it. */
-  async restore(source: string): Promise<void> {
+  async restore(source: string): Promise<Restored> {
     await this.stop()
-    const folder = path.join(this.directory, '.restoring')
-    await restore(await openBackup(source, folder, undefined), this.directory)
-    await rm(folder, { recursive: true })
+    const restored = await restore({ source, dataDirectory: this.directory })
     await this.start()
+    return restored
+  }
+
+  /** What `craton-backup forget` does. */
+  async forget(backup: string): Promise<number | null> {
+    return forgetErased(await readSource(this.directory), backup)
   }
 
   /** Appends one event to each of the streams, together. @returns the last position. */
@@ -163,6 +169,16 @@ export class LocalNode {
   async erase(stream: string): Promise<void> {
     const { job } = await this.client.erase(stream)
     await until(async () => (await this.client.job(job)).state === 'done')
+  }
+
+  /** Stops the node, and deletes all that it has but the master key. */
+  async loseDisk(): Promise<void> {
+    await this.stop()
+    const file = path.join(this.directory, 'meta/master.key')
+    const key = await readFile(file)
+    await rm(this.directory, { recursive: true })
+    await mkdir(path.dirname(file), { recursive: true })
+    await writeFile(file, key, { mode: 0o600 })
   }
 
   async deleteSetAside(): Promise<void> {

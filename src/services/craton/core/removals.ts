@@ -1,0 +1,73 @@
+/** Erasures and revocations, which no recovery may undo. */
+import { logNameOf } from './origin.js'
+import type { Founding } from './command.js'
+import type { Entry } from './state.js'
+import { erasedMark, keys } from './state.js'
+
+export interface Removals {
+  /** The keys in the state of the erased streams: `key/TENANT/PSEUDONYM`. */
+  readonly erased: readonly string[]
+  /** The serial number of each revoked certificate, and when it ends anyway, in ms since 1970. */
+  readonly revoked: Readonly<Record<string, number>>
+}
+
+export const noRemovals: Removals = { erased: [], revoked: {} }
+
+/** Revocations stand among the keys of a backup, and not in the replicated state. */
+export const revokedPrefix = 'revoked/'
+
+export const mergeRemovals = (...all: readonly Removals[]): Removals => ({
+  erased: [...new Set(all.flatMap(({ erased }) => erased))],
+  revoked: Object.fromEntries(all.flatMap(({ revoked }) => Object.entries(revoked))),
+})
+
+/** What `all` has and `known` lacks. */
+export function removalsBeyond(all: Removals, known: Removals): Removals {
+  const erased = new Set(known.erased)
+  const revoked = Object.entries(all.revoked).filter(([serial]) => !(serial in known.revoked))
+  return {
+    erased: all.erased.filter((key) => !erased.has(key)),
+    revoked: Object.fromEntries(revoked),
+  }
+}
+
+export const countRemovals = ({ erased, revoked }: Removals): number =>
+  erased.length + Object.keys(revoked).length
+
+/** The removals that a state, or the keys of a backup, record. */
+export function removalsIn(entries: readonly Entry[]): Removals {
+  const revoked = entries
+    .filter(([key]) => key.startsWith(revokedPrefix))
+    .map(([key, untilMs]) => [key.slice(revokedPrefix.length), Number(untilMs)] as const)
+  return {
+    erased: entries.filter(([, value]) => value === erasedMark).map(([key]) => key),
+    revoked: Object.fromEntries(revoked),
+  }
+}
+
+/** The entries with marks in place of the keys of erased streams, and with the revocations. */
+export function withRemovals(entries: readonly Entry[], { erased, revoked }: Removals): Entry[] {
+  const all = new Map(entries)
+  for (const key of erased) all.set(key, erasedMark)
+  for (const [serial, untilMs] of Object.entries(revoked))
+    all.set(revokedPrefix + serial, String(untilMs))
+  return [...all]
+}
+
+/** The log that entries belong to, in whichever of its histories; null without a founding. */
+export function logNameIn(entries: readonly Entry[]): string | null {
+  const text = entries.find(([key]) => key === keys.founding)?.[1]
+  return text === undefined ? null : logNameOf((JSON.parse(text) as Founding).origin)
+}
+
+/** The pseudonyms of the erased streams, by tenant. */
+export function erasedByTenant({ erased }: Removals): Map<number, string[]> {
+  const found = new Map<number, string[]>()
+  for (const key of erased) {
+    const [, tenant, pseudonym = ''] = key.split('/')
+    const pseudonyms = found.get(Number(tenant)) ?? []
+    pseudonyms.push(pseudonym)
+    found.set(Number(tenant), pseudonyms)
+  }
+  return found
+}
