@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { readRevocations } from 'clustor'
 import { CratonError } from '../core/errors.js'
 import { logNameIn, noRemovals, removalsIn, withRemovals } from '../core/removals.js'
+import type { NodeStatus } from '../server/cluster/status.js'
 import { readDuration } from '../server/config/config-keys.js'
 import { segmentNames } from '../store/scan.js'
 import { isSealedName } from '../store/segments.js'
@@ -132,12 +133,13 @@ class Shipper {
   }
 }
 
-/** The last erasure that the node has finished; null without a server, and then nothing is erased either. An erased stream's key
+/** The last erasure whose key the node has destroyed; null without a server, and then nothing is erased either. An erased stream's key
  *  must leave the backup at once, not with the next segment. */
 async function erasedUpTo(dataDirectory: string): Promise<number | null> {
   const client = connectTo(dataDirectory)
   try {
-    return (await client.call<{ readonly erased: number }>('GET', '/v1/status')).erased
+    const status = await client.call<NodeStatus>('GET', '/v1/status')
+    return status.keys_erased ?? status.erased
   } catch {
     return null
   } finally {

@@ -39,13 +39,7 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
   peers.token = gate.trustNodes(signingKey)
   const tenants = new Tenants(replica.log.state, master)
   const notary = new Notary(replica.log, signingKey, tenants)
-  const databases = new Databases({
-    config,
-    tenants,
-    log: replica.log,
-    logger,
-    origin: founding.origin,
-  })
+  const databases = new Databases({ config, tenants, members, log: replica.log, logger })
   const writer = new Writer({ config, replica, tenants, notary, master })
   const reader = new Reader(replica.log, tenants)
   const services = {

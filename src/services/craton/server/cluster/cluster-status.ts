@@ -19,6 +19,8 @@ export interface ClusterNode {
   readonly lag: number | null
   /** Erasures up to this position have left nothing on it. */
   readonly erased: number | null
+  /** What keeps a later erasure from being done. */
+  readonly erasure_problem?: string | undefined
   readonly set_aside: readonly string[]
   /** Why it does not answer. */
   readonly problem: string | null
@@ -126,6 +128,7 @@ function describe({ id, clusterAddress }: Member, answer: Answer, newest: number
     applied_index,
     lag,
     erased,
+    erasure_problem: answer.erasure_problem,
     set_aside: answer.set_aside ?? [],
     problem:
       state === 'stopped'

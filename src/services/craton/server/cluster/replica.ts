@@ -135,8 +135,11 @@ export class Replica {
 
   /** Removes the applied entries of the replicated log: a snapshot takes their place. */
   async forgetEntries(): Promise<void> {
-    await this.#partition.snapshots.create()
-    await this.#partition.snapshots.compact()
+    const { snapshots } = this.#partition
+    const { index } = this.log.durable
+    // A snapshot that was already being taken may be too old.
+    if ((await snapshots.create()).index < index) await snapshots.create()
+    await snapshots.compact()
   }
 
   /** Replicates a command. @throws ERR_NOT_LEADER and what else the engine says. */

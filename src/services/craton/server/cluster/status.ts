@@ -15,6 +15,10 @@ export interface NodeStatus {
   readonly root?: string
   /** Erasures up to this position have left nothing here. */
   readonly erased: number
+  /** Erasures up to this position have left no key here; absent from a node of an earlier release. */
+  readonly keys_erased?: number
+  /** What keeps a later erasure from being done. */
+  readonly erasure_problem?: string
   /** Folders with an earlier log of this node; absent when there is none. */
   readonly set_aside?: readonly string[]
   readonly sync_mode: string
@@ -49,6 +53,8 @@ export function nodeStatus({ config, eraser, members, replica }: Services): Node
     position: replica.log.size - 1,
     ...(replica.log.durable.index > 0 ? { root: replica.log.root().toString('base64') } : {}),
     erased: eraser.position,
+    keys_erased: eraser.keysPosition,
+    ...(eraser.problem !== null && { erasure_problem: eraser.problem }),
     ...(aside.length > 0 ? { set_aside: aside } : {}),
     sync_mode: config.storage.sync_mode,
     sync_state: !isVoting

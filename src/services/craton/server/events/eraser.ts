@@ -12,7 +12,9 @@ export class Eraser {
   readonly #log: EventLog
   readonly #databases: Databases
   readonly #forgetEntries: () => Promise<void>
+  #keysDone = -1
   #done = -1
+  #problem: string | null = null
 
   /** @param forgetEntries removes all entries of the replicated log that are applied. */
   constructor(log: EventLog, databases: Databases, forgetEntries: () => Promise<void>) {
@@ -26,17 +28,29 @@ export class Eraser {
     return this.#done
   }
 
+  /** Erasures up to this position have left no key here; tables may still have their rows. */
+  get keysPosition(): number {
+    return this.#keysDone
+  }
+
+  /** What keeps the next erasure from being done; null if it is only a matter of time. */
+  get problem(): string | null {
+    return this.#problem
+  }
+
   /** Runs as long as the log is open. */
   async run(): Promise<void> {
     while (!this.#log.isClosed) {
       const last = this.#last
       try {
-        if (last > this.#done) await this.#erase()
+        if (last > this.#done) await this.#erase(last)
         this.#done = last
+        this.#problem = null
       } catch (error) {
         // A full disk gets space, and a PostgreSQL server comes back.
         const isPassing = error instanceof CratonError && error.code === 'unavailable'
         if (this.#log.fault === null && !isPassing) throw error
+        this.#problem = (error as Error).message
         await setTimeout(retryMs, undefined, { ref: false })
         continue
       }
@@ -48,10 +62,13 @@ export class Eraser {
     return this.#log.isClosed ? Infinity : Number(this.#log.state.get(lastErasureKey) ?? -1)
   }
 
-  async #erase(): Promise<void> {
-    await this.#log.flush()
-    await this.#log.state.compact(keys.allStreamKeys.from, keys.allStreamKeys.to)
-    await this.#forgetEntries()
+  async #erase(last: number): Promise<void> {
+    if (last > this.#keysDone) {
+      await this.#log.flush()
+      await this.#log.state.compact(keys.allStreamKeys.from, keys.allStreamKeys.to)
+      await this.#forgetEntries()
+      this.#keysDone = last
+    }
     await this.#databases.dropErased()
   }
 }

@@ -1,10 +1,12 @@
-import { createHmac, hash } from 'node:crypto'
+import { createHmac } from 'node:crypto'
 import pg from 'pg'
 import { CratonError } from '../../core/errors.js'
 import { isSqlError } from '../../sql/database.js'
 import { literal } from '../../sql/quoting.js'
 import { Turns } from '../../store/turns.js'
 import type { Logger } from '../telemetry/log.js'
+import type { NamedDatabase } from './database-names.js'
+import { databaseName, parseDatabaseName } from './database-names.js'
 
 /** A role of a tenant, and the database that it connects to. */
 export interface Login {
@@ -61,10 +63,10 @@ export class PostgresCluster {
   #lease: Promise<{ client: pg.Client; version: string }> | null = null
   #isClosed = false
 
-  /** @param node tells this node from all others, also from those of other clusters. */
-  constructor(url: string, node: string, logger: Logger) {
+  /** @param prefix of this node's databases and roles. */
+  constructor(url: string, prefix: string, logger: Logger) {
     this.#url = new URL(url)
-    this.#prefix = `craton_${hash('sha256', node).slice(0, 12)}`
+    this.#prefix = prefix
     this.#logger = logger
     const probe = (): void => {
       this.#ask('SELECT').catch(() => undefined)
@@ -73,13 +75,18 @@ export class PostgresCluster {
     probe()
   }
 
+  /** Names this node's databases and their server, without a password. */
+  get place(): string {
+    return `the databases ${this.#prefix}_* on ${this.#host}`
+  }
+
   /** @throws unavailable. */
   async version(): Promise<string> {
     return (await this.#leased()).version
   }
 
   databaseName(tenant: number, generation: string): string {
-    return `${this.#prefix}_${tenant}_${hash('sha256', generation).slice(0, 8)}`
+    return databaseName(this.#prefix, tenant, generation)
   }
 
   /** Passwords derive from the tenant's key, so none is stored. */
@@ -147,17 +154,27 @@ export class PostgresCluster {
     })
   }
 
-  /** Drops the tenant's databases, except those that `kept` names. @returns the dropped ones. @throws unavailable. */
-  async dropOthers(tenant: number, kept: () => Promise<string[]>): Promise<string[]> {
-    const found = await this.#ask<{ name: string }>(
-      'SELECT datname::text AS name FROM pg_database WHERE datname ~ $1',
-      [`^${this.#prefix}_${tenant}_[0-9a-f]{8}$`],
+  /** The databases of craton on the server, whichever node's they are. @throws unavailable. */
+  async databases(): Promise<NamedDatabase[]> {
+    const rows = await this.#ask<{ name: string }>(
+      "SELECT datname::text AS name FROM pg_database WHERE datname ~ '^craton_'",
     )
-    const names = await kept()
-    const others = found.map(({ name }) => name).filter((name) => !names.includes(name))
-    for (const name of others)
-      await this.#change((client) => client.query(`DROP DATABASE IF EXISTS ${name} WITH (FORCE)`))
-    return others
+    return rows.flatMap(({ name }) => parseDatabaseName(name) ?? [])
+  }
+
+  /** @throws unavailable, also for another node's database while that node is connected. */
+  drop({ name, prefix }: NamedDatabase): Promise<void> {
+    return this.#change(async (client) => {
+      const lock = 'SELECT WHERE pg_try_advisory_lock(hashtextextended($1, 0))'
+      if (prefix !== this.#prefix && (await client.query(lock, [prefix])).rowCount === 0) {
+        const message = `a node that is not in this cluster uses the database ${name} on ${this.#host}; stop that node`
+        throw new CratonError('unavailable', message)
+      }
+      await client.query(`DROP DATABASE IF EXISTS ${name} WITH (FORCE)`).catch((error: unknown) => {
+        const message = `the database ${name} on ${this.#host} cannot be dropped: ${(error as Error).message}`
+        throw new CratonError('unavailable', message)
+      })
+    })
   }
 
   async cancel(pid: number): Promise<void> {
@@ -179,7 +196,7 @@ export class PostgresCluster {
     const { message, code = '' } = cause as NodeJS.ErrnoException
     return new CratonError(
       'unavailable',
-      `the PostgreSQL server of projections.postgres_url (${this.#url.searchParams.get('host') ?? this.#url.host}) cannot be used: ${message || code}; appends go on, and the tables catch up when it can`,
+      `the PostgreSQL server of projections.postgres_url (${this.#host}) cannot be used: ${message || code}; appends go on, and the tables catch up when it can`,
     )
   }
 
@@ -187,6 +204,10 @@ export class PostgresCluster {
     this.#isClosed = true
     clearInterval(this.#probe)
     for (const client of this.#clients) disconnect(client)
+  }
+
+  get #host(): string {
+    return this.#url.searchParams.get('host') ?? this.#url.host
   }
 
   /** Creating and dropping databases may take long, so it has a connection of its own. */

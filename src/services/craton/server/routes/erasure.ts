@@ -105,11 +105,14 @@ function readJob(text: string): number {
 }
 
 function whyNotErased(
-  { erased, problem, set_aside: aside }: ClusterNode,
+  { erased, problem, erasure_problem: obstacle, set_aside: aside }: ClusterNode,
   job: number,
 ): string | null {
   if (erased === null) return problem
-  if (erased < job) return 'is removing its copies'
+  if (erased < job)
+    return obstacle === undefined
+      ? 'is removing its copies'
+      : `may still have the events: ${obstacle}`
   return aside.length === 0
     ? null
     : `may have the key in ${aside.join(' and ')} of its data directory; delete that`

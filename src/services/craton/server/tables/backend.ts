@@ -11,6 +11,12 @@ export interface Location {
   readonly generation: string
 }
 
+/** Whose a database on a server is. */
+export interface DatabaseUse {
+  readonly nodeId: number
+  readonly tenant: number
+}
+
 /** Runs work on the tenant's live database, once that shows what the statement must see. Work that throws DatabaseEnded is repeated. */
 export type Use = <Value>(work: (database: Database) => Promise<Value>) => Promise<Value>
 
@@ -38,11 +44,15 @@ export interface Backend {
   readonly whenFull: string
   /** Why no tables can be reached; null when they can. */
   readonly fault: string | null
+  /** Names the databases outside the data directory; null if there are none. */
+  readonly place: string | null
   /** The version of PostgreSQL that a client is told. */
   version(application: string | undefined): Promise<string>
   start(location: Location): Promise<Host>
   /** Deletes what the tenant has outside its directories, except for the generations that `kept` returns. */
   sweep(tenant: number, kept: () => Promise<string[]>): Promise<void>
+  /** Deletes what any node of this log has made outside its directory and no longer uses. @throws unavailable naming what is left. */
+  dropAbandoned(isInUse: (database: DatabaseUse) => boolean): Promise<void>
   /** @param isSession false for a single statement. */
   connect(isSession: boolean): SqlConnection
   close(): Promise<void>

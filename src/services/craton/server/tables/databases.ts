@@ -1,13 +1,17 @@
 import path from 'node:path'
 import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
+import { logNameOf } from '../../core/origin.js'
+import { originOf, readTenant } from '../../core/state.js'
 import type { Answers, Request, Stop } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import { Signal } from '../../store/signal.js'
+import type { Members } from '../cluster/members.js'
 import type { Config } from '../config/config.js'
 import type { Tenants } from '../events/tenants.js'
 import type { Logger } from '../telemetry/log.js'
 import { ServerBackend } from '../postgres/backend.js'
+import { describeFormerServers } from '../postgres/used-servers.js'
 import type { Backend } from './backend.js'
 import type { Database, Limits } from './database.js'
 import { DatabaseEnded } from './database.js'
@@ -24,8 +28,7 @@ interface DatabasesParts {
   readonly tenants: Tenants
   readonly log: EventLog
   readonly logger: Logger
-  /** The name of the log, which no other cluster has. */
-  readonly origin: string
+  readonly members: Members
 }
 
 interface AskOptions extends Limits {
@@ -50,12 +53,17 @@ export class Databases {
 
   constructor(parts: DatabasesParts) {
     this.#parts = parts
-    const { config, logger, origin, tenants } = parts
+    const { config, log, logger, tenants } = parts
     const { postgres_url: url, cache_size: cacheBytes } = config.projections
     this.backend =
       url === ''
         ? new EmbeddedBackend(cacheBytes, logger, (id) => databaseName(tenants.get(id)))
-        : new ServerBackend(url, `${origin} ${config.server.node_id}`, logger)
+        : new ServerBackend(url, {
+            log: logNameOf(originOf(log.state)),
+            nodeId: config.server.node_id,
+            dataDirectory: config.storage.data_dir,
+            logger,
+          })
   }
 
   /** How often in the last ten minutes an embedded database was closed to make room for another. */
@@ -98,7 +106,8 @@ export class Databases {
     return this.#use(tenant, Date.now() + waitMsDefault, (tables) => tables.rebuild())
   }
 
-  /** Rebuilds the tables that still show erased events, while they answer. @throws unavailable when that must be tried again. */
+  /** Rebuilds the tables that still show erased events, while they answer, and drops the databases that nobody rebuilds.
+   *  @throws unavailable naming what is left, when that must be tried again. */
   async dropErased(): Promise<void> {
     for (const { id } of this.#parts.tenants.list()) {
       const tables = this.#of(id)
@@ -112,6 +121,7 @@ export class Databases {
         this.#parts.logger.warn({ tenant: id }, message)
       }
     }
+    await this.#dropAbandoned()
   }
 
   /** The tables that are stopped once they show the log up to a position. @throws unavailable. */
@@ -138,6 +148,18 @@ export class Databases {
     this.#isClosed = true
     await Promise.all([...this.#tables.values()].map((tables) => tables.end()))
     await this.backend.close()
+  }
+
+  /** A recovery leaves the databases of tenants that the backup lacks, and of nodes that the cluster goes on without. */
+  async #dropAbandoned(): Promise<void> {
+    const { config, log, members } = this.#parts
+    await this.backend.dropAbandoned(({ nodeId, tenant }) =>
+      nodeId === members.self.id
+        ? readTenant(log.state, tenant) !== null
+        : members.others.some(({ id }) => id === nodeId),
+    )
+    const former = describeFormerServers(config.storage.data_dir, this.backend.place)
+    if (former.length > 0) throw new CratonError('unavailable', former.join('; '))
   }
 
   async #use<Value>(

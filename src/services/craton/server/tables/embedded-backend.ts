@@ -24,6 +24,7 @@ export class EmbeddedBackend implements Backend {
   readonly openMax: number
   readonly whenFull: string
   readonly fault = null
+  readonly place = null
   readonly #logger: Logger
   readonly #nameOf: (tenant: number) => string
   readonly #spares = new Map<ChildProcess, NodeJS.Timeout>()
@@ -64,6 +65,10 @@ export class EmbeddedBackend implements Backend {
   }
 
   sweep(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  dropAbandoned(): Promise<void> {
     return Promise.resolve()
   }
 
