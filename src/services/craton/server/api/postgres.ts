@@ -58,7 +58,7 @@ export class PostgresClients {
         'the password must be an API key, unless the connection has a client certificate',
       )
     const tenant = admitToTenant(services, caller, 'read', database)
-    const connection = services.databases.backend.connect(true)
+    const connection = services.databases.backend.connect()
     const position = async (): Promise<number> => {
       await replica.barrier()
       return replica.log.size - 1

@@ -20,7 +20,15 @@ export function backendReasons({ databases: { backend, evictions } }: Services):
     help: 'Keep the tables on a PostgreSQL server with `projections.postgres_url`, or raise `projections.cache_size` by 256 MB for each tenant.',
     canWait: true,
   }
+  const limited = backend.connectionLimits.map((limit) => ({
+    code: 'postgres-connections',
+    subject: 'max_connections',
+    sentence: `Queries wait or fail: ${limit}.`,
+    help: 'End idle `REPEATABLE READ` transactions and close cursors, or raise `max_connections` on the PostgreSQL server.',
+    canWait: true,
+  }))
   return [
+    ...limited,
     ...(backend.fault === null ? [] : [unusable]),
     ...(evictions < evictionsMany ? [] : [evicted]),
   ]

@@ -1,6 +1,5 @@
 import { hash } from 'node:crypto'
 import type { Known } from '../../sql/lazy-tables.js'
-import { Signal } from '../../store/signal.js'
 import type { Backend, DatabaseUse, Location, SqlConnection } from '../tables/backend.js'
 import type { Host } from '../tables/host.js'
 import type { Logger } from '../telemetry/log.js'
@@ -12,8 +11,6 @@ import { ServerHost, serverSetupSql } from './host.js'
 import { noteServer } from './used-servers.js'
 import { WirePool } from './wire-pool.js'
 
-/** Statements over HTTP that run at a time, each on a connection. */
-const singlesMax = 16
 const layout = hash('sha256', serverSetupSql)
 
 interface ServerParts extends DatabaseOwner {
@@ -21,7 +18,7 @@ interface ServerParts extends DatabaseOwner {
   readonly logger: Logger
 }
 
-/** Tables on a PostgreSQL server: a database and two roles for each tenant, and a connection for each client session. */
+/** Tables on a PostgreSQL server: a database and two roles for each tenant, and a share of the connections. */
 export class ServerBackend implements Backend {
   /** Each may have a connection of its owner. */
   readonly openMax = 32
@@ -32,10 +29,7 @@ export class ServerBackend implements Backend {
   readonly #dataDirectory: string
   readonly #logger: Logger
   readonly #known = new Map<string, Known>()
-  readonly #ofSessions: WirePool
-  readonly #ofSingles: WirePool
-  readonly #singleEnded = new Signal()
-  #singles = 0
+  readonly #pool: WirePool
   #nodesByPrefix: ReadonlyMap<string, number> | null = null
 
   constructor(url: string, { dataDirectory, logger, ...owner }: ServerParts) {
@@ -44,12 +38,15 @@ export class ServerBackend implements Backend {
     this.#dataDirectory = dataDirectory
     this.#cluster = new PostgresCluster(url, this.#prefix, logger)
     this.#logger = logger
-    this.#ofSessions = new WirePool(this.#cluster, 0)
-    this.#ofSingles = new WirePool(this.#cluster, singlesMax / 2)
+    this.#pool = new WirePool(this.#cluster)
   }
 
   get fault(): string | null {
     return this.#cluster.fault
+  }
+
+  get connectionLimits(): readonly string[] {
+    return this.#pool.limits
   }
 
   get place(): string {
@@ -89,24 +86,8 @@ export class ServerBackend implements Backend {
     }
   }
 
-  connect(isSession: boolean): SqlConnection {
-    if (isSession) return new ServerConnection(this.#cluster, this.#ofSessions)
-    const connection = new ServerConnection(this.#cluster, this.#ofSingles)
-    const read = connection.read.bind(connection)
-    connection.read = async (use, ...rest) => {
-      // It waits for its tables before it takes a place, so that one tenant's replay holds up no other.
-      await use(() => Promise.resolve())
-      while (this.#singles >= singlesMax) await this.#singleEnded.next()
-      this.#singles += 1
-      try {
-        return await read(use, ...rest)
-      } finally {
-        connection.close()
-        this.#singles -= 1
-        this.#singleEnded.notify()
-      }
-    }
-    return connection
+  connect(): SqlConnection {
+    return new ServerConnection(this.#cluster, this.#pool)
   }
 
   close(): Promise<void> {

@@ -53,6 +53,8 @@ types.setTypeParser(pg.types.builtins.INT8, Number)
 export class PostgresCluster {
   /** Why the server cannot be used; null when it can. */
   fault: string | null = null
+  /** The connections that the server allows roles without superuser rights; known once it has answered. */
+  connectionsMax = 0
   readonly #url: URL
   readonly #prefix: string
   readonly #logger: Logger
@@ -255,12 +257,18 @@ export class PostgresCluster {
   async #takeLease(): Promise<{ client: pg.Client; version: string }> {
     const client = await this.connect(null)
     try {
-      const { rows } = await client.query<{ version: string; able: boolean; locked: boolean }>(
+      const { rows } = await client.query<{
+        version: string
+        able: boolean
+        locked: boolean
+        room: number
+      }>(
         `SELECT split_part(current_setting('server_version'), ' ', 1) AS version, rolsuper OR rolcreatedb AND rolcreaterole AS able,
+           current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int AS room,
            pg_try_advisory_lock(hashtextextended($1, 0)) AS locked FROM pg_roles WHERE rolname = current_user`,
         [this.#prefix],
       )
-      const { version = '', able = false, locked = false } = rows[0] ?? {}
+      const { version = '', able = false, locked = false, room = 0 } = rows[0] ?? {}
       if (Number.parseInt(version) < versionMin)
         throw new Error(`it has version ${version}, and ${versionMin} or newer is needed`)
       if (!able) throw new Error('the role needs CREATEDB and CREATEROLE')
@@ -274,6 +282,7 @@ export class PostgresCluster {
         'Connected to the PostgreSQL server',
       )
       this.fault = null
+      this.connectionsMax = room
       return { client, version }
     } catch (error) {
       disconnect(client)

@@ -27,7 +27,8 @@ const cancelMsMax = 5000
 const adminShutdown = '57P01'
 const backToSavepoint = 'ROLLBACK TO statement; RELEASE statement'
 
-/** A client's own connection to the server, as its tenant's reader. It is opened again when the database was replaced or lost. */
+/** A client's way to the server, as its tenant's reader. It borrows a connection for each statement, and keeps it only for a snapshot
+ *  or for cursors. */
 export class ServerConnection implements SqlConnection {
   readonly #cluster: PostgresCluster
   readonly #pool: WirePool
@@ -35,6 +36,9 @@ export class ServerConnection implements SqlConnection {
   readonly #eras = new Map<number | null, string>()
   #wire: Wire | null = null
   #pin: Snapshot | null = null
+  /** As many as the session has, even if their connection was lost. */
+  #cursorCount = 0
+  #isClosed = false
 
   constructor(cluster: PostgresCluster, pool: WirePool) {
     this.#cluster = cluster
@@ -42,6 +46,65 @@ export class ServerConnection implements SqlConnection {
   }
 
   async read(
+    use: Use,
+    read: Read,
+    limits: ReadLimits,
+    emit: Emit,
+  ): Promise<readonly TableWarning[]> {
+    const answer = { hasFailed: false }
+    try {
+      const warnings = await this.#readOrRepeat(use, read, limits, (messages) => {
+        answer.hasFailed ||= read.isKept === true && only('E', messages).length > 0
+        return emit(messages)
+      })
+      if (read.isKept === true && !answer.hasFailed) this.#cursorCount += 1
+      return warnings
+    } finally {
+      this.#release()
+    }
+  }
+
+  async unpin(held: Pick<Read, 'settings' | 'asOf'>): Promise<void> {
+    const era = this.#eras.get(held.asOf) ?? null
+    this.#eras.clear()
+    const pin = this.#pin
+    this.#pin = null
+    await pin?.wire.query(`${settingsSql(held, era)}; COMMIT`).catch(() => {
+      pin.wire.close()
+    })
+    this.#release()
+  }
+
+  async closeCursor(name: string): Promise<void> {
+    const close =
+      this.#pin === null ? `CLOSE ${name}` : `SAVEPOINT statement; CLOSE ${name}; RELEASE statement`
+    await this.#wire?.query(close).catch(async () => {
+      if (this.#pin !== null) await this.#wire?.query(backToSavepoint).catch(() => undefined)
+    })
+    this.#cursorCount -= 1
+    this.#release()
+  }
+
+  /** A connection that is still borrowed has a statement, a snapshot or cursors, so nobody else can use it. */
+  close(): void {
+    this.#isClosed = true
+    this.#discard()
+  }
+
+  #release(): void {
+    if (this.#isClosed) this.#discard()
+    if (this.#wire === null || this.#pin !== null || this.#cursorCount > 0) return
+    this.#pool.give(this.#wire)
+    this.#wire = null
+  }
+
+  #discard(): void {
+    this.#wire?.close()
+    if (this.#wire !== null) this.#pool.give(this.#wire)
+    this.#wire = null
+  }
+
+  async #readOrRepeat(
     use: Use,
     read: Read,
     limits: ReadLimits,
@@ -63,29 +126,6 @@ export class ServerConnection implements SqlConnection {
           throw this.#cluster.unavailable(error)
       }
     }
-  }
-
-  async unpin(held: Pick<Read, 'settings' | 'asOf'>): Promise<void> {
-    const era = this.#eras.get(held.asOf) ?? null
-    this.#eras.clear()
-    const pin = this.#pin
-    this.#pin = null
-    await pin?.wire.query(`${settingsSql(held, era)}; COMMIT`).catch(() => {
-      pin.wire.close()
-    })
-  }
-
-  async closeCursor(name: string): Promise<void> {
-    const close =
-      this.#pin === null ? `CLOSE ${name}` : `SAVEPOINT statement; CLOSE ${name}; RELEASE statement`
-    await this.#wire?.query(close).catch(async () => {
-      if (this.#pin !== null) await this.#wire?.query(backToSavepoint).catch(() => undefined)
-    })
-  }
-
-  close(): void {
-    if (this.#wire !== null) this.#pool.give(this.#wire)
-    this.#wire = null
   }
 
   async #read(
@@ -135,7 +175,7 @@ export class ServerConnection implements SqlConnection {
     return use(async (database) => {
       if (pin !== null && pin.generation !== database.host.generation) throw snapshotLost()
       if (limits.isAbandoned?.() === true) throw cancelled('its client has left')
-      const wire = pin?.wire ?? (await this.#connect(hostOf(database)))
+      const wire = pin?.wire ?? (await this.#connect(database, limits))
       // Between two requests of the owner, the tables and `events` are at the same position.
       return database.inTurn(
         async (ask) => {
@@ -147,11 +187,12 @@ export class ServerConnection implements SqlConnection {
     })
   }
 
-  async #connect(host: ServerHost): Promise<Wire> {
+  async #connect(database: Database, limits: ReadLimits): Promise<Wire> {
+    const host = hostOf(database)
     const { reader } = host.logins
     if (this.#wire?.isOpen === true && this.#wire.database === reader.database) return this.#wire
-    this.close()
-    this.#wire = await this.#pool.take(reader).catch((error: unknown) => {
+    this.#discard()
+    this.#wire = await this.#pool.take(database.tenant, reader, limits).catch((error: unknown) => {
       if (!isMissing(error)) throw this.#cluster.unavailable(error)
       host.lose(error)
       throw host.whyEnded()

@@ -44,6 +44,8 @@ export interface Backend {
   readonly whenFull: string
   /** Why no tables can be reached; null when they can. */
   readonly fault: string | null
+  /** A sentence for each limit on connections that holds statements up. */
+  readonly connectionLimits: readonly string[]
   /** Names the databases outside the data directory; null if there are none. */
   readonly place: string | null
   /** The version of PostgreSQL that a client is told. */
@@ -53,7 +55,6 @@ export interface Backend {
   sweep(tenant: number, kept: () => Promise<string[]>): Promise<void>
   /** Deletes what any node of this log has made outside its directory and no longer uses. @throws unavailable naming what is left. */
   dropAbandoned(isInUse: (database: DatabaseUse) => boolean): Promise<void>
-  /** @param isSession false for a single statement. */
-  connect(isSession: boolean): SqlConnection
+  connect(): SqlConnection
   close(): Promise<void>
 }

@@ -25,6 +25,7 @@ export class EmbeddedBackend implements Backend {
   readonly whenFull: string
   readonly fault = null
   readonly place = null
+  readonly connectionLimits = []
   readonly #logger: Logger
   readonly #nameOf: (tenant: number) => string
   readonly #spares = new Map<ChildProcess, NodeJS.Timeout>()

@@ -53,7 +53,7 @@ async function answerQuery(
     throw unsupported(
       `${statement.command.toUpperCase()} needs a session; connect with psql or a PostgreSQL driver`,
     )
-  const connection = services.databases.backend.connect(false)
+  const connection = services.databases.backend.connect()
   const reader = { tenant, connection, position: () => Promise.resolve(position) }
   const options = { ...limits, isCurrent: true, isPinned: false, timeoutMs: Infinity }
   const ask: Ask = async (read) => {

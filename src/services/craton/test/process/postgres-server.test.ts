@@ -1,12 +1,16 @@
 import { cp } from 'node:fs/promises'
 import path from 'node:path'
+import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import pg from 'pg'
-import { until } from 'clustor/testing'
+import { TestProcess, until } from 'clustor/testing'
 import { CratonClient } from '../../index.js'
 import { Bench, startServer, wholeFile } from './harness.js'
 import { hasPostgres } from './postgres-server.js'
 
+const engineCommand = fileURLToPath(
+  new URL('../../../../../../dist/src/cli/main.js', import.meta.url),
+)
 const file = wholeFile()
 const bench = await Bench.create(file)
 const server = hasPostgres ? await bench.postgres() : null
@@ -75,6 +79,31 @@ served('a long query holds up no other session (needs postgresql)', async (t) =>
   t.is(await ask(`SELECT pg_cancel_backend(pid) ${sleeping}`), 't')
   await cancelled
 })
+
+served(
+  'idle sessions hold no connection, and a tenant that uses its share leaves the rest to others (needs postgresql)',
+  async (t) => {
+    const share = 24
+    const sessions = await Promise.all(Array.from({ length: share + 2 }, connect))
+    const [hasty, patient, first] = sessions as [pg.Client, pg.Client, pg.Client]
+    for (const session of sessions) await session.query('SELECT 1')
+    await hasty.query('SET statement_timeout = 500')
+    for (const session of sessions.slice(2))
+      await session.query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1')
+
+    await t.throwsAsync(hasty.query('SELECT 1'), {
+      code: '53300',
+      message: /share of connections, 24 of/,
+    })
+    t.like(await client.call('POST', '/v1/tenants/2/sql', { sql: 'SELECT 1' }), { rows: [[1]] })
+    const why = [process.execPath, engineCommand, 'why', '--data-dir', path.join(directory, 'wal')]
+    t.regex((await TestProcess.run(why)).stdout, /tenant 1 uses its whole share/)
+    const waiting = patient.query('SELECT 1')
+    await first.query('COMMIT')
+    t.is((await waiting).rowCount, 1)
+    await Promise.all(sessions.slice(3).map((session) => session.query('COMMIT')))
+  },
+)
 
 served(
   'an erasure drops the old database, and sessions go on in the new one (needs postgresql)',
