@@ -3,20 +3,14 @@ import type { Rule, Table } from './catalog.js'
 import { allTargets, readRules } from './catalog.js'
 import type { Runner } from './database.js'
 import { selectValue } from './database.js'
-import { withCompany } from './projections.js'
+import { findEmptyReferrers } from './dependencies.js'
+import type { Links } from './messages.js'
 import { quote, quoteAll } from './quoting.js'
 import { readSequences, rewindSequences, usedBy } from './sequences.js'
 
 /** `beside`: the other tables take new events meanwhile. `first`: new events wait, because the result could depend on how far the other
  *  tables are. `at-once`: queries wait too, because one could read a half-filled table through a function. */
 export type BackfillMode = 'beside' | 'first' | 'at-once'
-
-/** Projections that read each other are filled together, since each needs the other as it was. */
-export function withDependencies(tables: readonly string[], rules: readonly Rule[]): string[] {
-  const projections = allTargets(rules)
-  const groups = rules.map(({ uses }) => uses.filter((name) => projections.includes(name)))
-  return withCompany(tables, groups)
-}
 
 /** Lets the rules of these tables see the events after a position. @param cause the position of the migration or the parking. */
 export async function beginBackfill(
@@ -31,7 +25,11 @@ export async function beginBackfill(
 }
 
 /** Puts tables back to their seeds: the rows that they had when they got their first rule, such as a total of 0. */
-export async function resetTables(runner: Runner, tables: readonly Table[]): Promise<void> {
+export async function resetTables(
+  runner: Runner,
+  tables: readonly Table[],
+  links: Links,
+): Promise<void> {
   const names = tables.map(({ name }) => name)
   const { own, shared } = await sequencesOf(runner, names)
   await rewindSequences(
@@ -41,7 +39,10 @@ export async function resetTables(runner: Runner, tables: readonly Table[]): Pro
   const used: Table[] = []
   for (const table of tables) if (!(await keepSeed(runner, table))) used.push(table)
   if (used.length > 0) {
-    await runner.exec(`TRUNCATE ${quoteAll(names)}; SELECT craton.load_sequences()`)
+    const referrers = links === 'constraints' ? await findEmptyReferrers(runner, names) : []
+    await runner.exec(
+      `TRUNCATE ${quoteAll([...names, ...referrers])}; SELECT craton.load_sequences()`,
+    )
     // A table is older than those that refer to it.
     for (const table of tables.toSorted((one, other) => one.oid - other.oid))
       await plantSeed(runner, table)

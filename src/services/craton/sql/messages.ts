@@ -5,11 +5,16 @@ import type { Read } from './reading.js'
 /** The stream whose events are migrations. */
 export const migrationStream = '$schema'
 
+/** What makes projections depend on each other: their rules, or also their foreign keys. */
+export type Links = 'rules' | 'constraints'
+
 export interface Migration {
   readonly name: string
   readonly sql: string
   /** The sequences that it creates follow positions. Without this they count rows. */
   readonly sequences?: 'position'
+  /** Of its backfill; `rules` when absent. */
+  readonly links?: Links
 }
 
 /** The type of the events in `$schema` that are no migrations. */
@@ -19,6 +24,8 @@ export const parkingType = 'craton.parking'
 export interface Parking {
   readonly projection: string
   readonly position: number
+  /** Of its backfill; `rules` when absent. */
+  readonly links?: Links
 }
 
 /** Why a table gets no events. */
@@ -96,6 +103,8 @@ export interface Progress {
   /** Tables whose rules are stopped. */
   readonly failed: readonly string[]
   readonly stopped: readonly Stop[]
+  /** The names of the migrations that failed here, and have not been applied since. */
+  readonly failedMigrations: readonly string[]
   readonly warnings: readonly TableWarning[]
   /** Relations that are behind `position` until a backfill ends. Each `take` continues it. */
   readonly backfilling: readonly string[]
@@ -103,7 +112,8 @@ export interface Progress {
 
 /** Sent with the result of every statement that names one of the relations. */
 export interface TableWarning {
-  readonly relations: readonly string[]
+  /** Null for a failed migration, which may concern any. */
+  readonly relations: readonly string[] | null
   readonly message: string
 }
 

@@ -4,17 +4,19 @@ import type { Rule, Table } from './catalog.js'
 import { allTargets, readRules, readSchema, readTables } from './catalog.js'
 import type { Engine, Runner } from './database.js'
 import { asOwner, errorOf, isSqlError, rehearse, selectValue } from './database.js'
-import { beginBackfill, resetTables, withDependencies } from './backfill.js'
+import { beginBackfill, resetTables } from './backfill.js'
+import { withDependencies } from './dependencies.js'
 import type { MigrationStatement } from './determinism.js'
 import { deriveFromEvent, findUnrepeatable } from './determinism.js'
 import { unsupported } from './frames.js'
 import { beginHistory, resumeHistory, retainHistories, suspendHistories } from './history.js'
-import type { Answers, Migration, Parking } from './messages.js'
+import type { Answers, Links, Migration, Parking } from './messages.js'
 import { migrationStream, parkingType } from './messages.js'
 import { maySeeMetadata, withoutMetadata } from './metadata-columns.js'
 import { parkStopped } from './parking.js'
 import { armRules, disarmRules } from './projections.js'
 import { quote } from './quoting.js'
+import { findRefillable } from './refill.js'
 import { adoptSequences, readSequences } from './sequences.js'
 import { migrationStatements } from './statements.js'
 
@@ -26,6 +28,14 @@ const addingStatement = /^(Create|CreateSeq|CreateEnum|CreateFunction|Rule|Index
 
 /** The SQLSTATEs for too many columns, and for one that is repeated, ambiguous or not grouped. */
 const columnErrors = ['42601', '42701', '42702', '42803']
+
+/** Projections that begin again. */
+interface Backfill {
+  readonly names: readonly string[]
+  readonly links: Links
+  /** The position of the migration or the parking. */
+  readonly cause: number
+}
 
 /** Runs a migration and takes it back. @throws what PostgreSQL says about it; already_exists for a known name with other contents. */
 export async function checkMigration(
@@ -71,26 +81,27 @@ export async function applySchemaEvent(database: Engine): Promise<void> {
   }
 }
 
-/** Lets stopped tables go on behind a parked event. If they read other projections or are read by them, all begin again. */
+/** Lets stopped tables go on behind a parked event. If they are linked to other projections, all begin again. */
 async function resume(runner: Runner, parking: Parking, cause: number): Promise<void> {
   const resumed = await parkStopped(runner, parking.projection, parking.position)
   if (resumed.length === 0) return
   await runner.exec(`LOCK events; ${asMigration(cause)}`)
-  const names = withDependencies(resumed, await readRules(runner))
+  const { links = 'rules' } = parking
+  const names = await withDependencies(runner, resumed, links)
   await beginBackfill(runner, resumed, { after: parking.position, cause })
   if (names.length > resumed.length) {
     await runner.exec('SAVEPOINT resume')
-    // A foreign key of another table forbids emptying them; they go on where they are then.
-    if ((await errorOf(restart(runner, names, cause))) !== null)
+    // A foreign key of a table outside the backfill forbids emptying them; they go on where they are then.
+    if ((await errorOf(restart(runner, { names, links, cause }))) !== null)
       await runner.exec('ROLLBACK TO resume')
   }
   await armRules(runner)
 }
 
-async function restart(runner: Runner, names: readonly string[], cause: number): Promise<void> {
+async function restart(runner: Runner, backfill: Backfill): Promise<void> {
   const tables = await readTables(runner)
   await suspendHistories(runner, tables)
-  await backfillFromStart(runner, tables, names, cause)
+  await backfillFromStart(runner, tables, backfill)
   for (const table of tables) await resumeHistory(runner, table)
 }
 
@@ -98,8 +109,7 @@ async function restart(runner: Runner, names: readonly string[], cause: number):
 async function backfillFromStart(
   runner: Runner,
   tables: readonly Table[],
-  names: readonly string[],
-  cause: number,
+  { names, links, cause }: Backfill,
 ): Promise<void> {
   const backfilled = tables.filter(({ name }) => names.includes(name))
   await retainHistories(
@@ -107,7 +117,7 @@ async function backfillFromStart(
     tables.filter((table) => !backfilled.includes(table)),
   )
   if (backfilled.length === 0) return
-  await resetTables(runner, backfilled)
+  await resetTables(runner, backfilled, links)
   await beginBackfill(runner, names, { after: -1, cause })
   for (const table of backfilled) await beginHistory(runner, table, -1)
 }
@@ -126,23 +136,39 @@ async function isApplied(runner: Runner, { name, sql }: Migration): Promise<bool
 }
 
 /** A migration was checked before it was written, but other events may have come between: the same migration, for one. */
-async function apply(database: Engine, migration: Migration, position: number): Promise<void> {
+async function apply(
+  database: Engine,
+  migration: Migration,
+  position: number,
+  refilled: readonly Table[] = [],
+): Promise<void> {
   const note = (runner: Runner, error: string | null): Promise<unknown> =>
     runner.query(
       'INSERT INTO craton.migrations SELECT position, $2, $3, time, $4 FROM events WHERE position = $1',
       [position, migration.name, hash('sha256', migration.sql), error],
     )
-  const error = await errorOf(
-    asOwner(database, async (runner) => {
-      if (await isApplied(runner, migration)) return
-      await migrate(runner, migration, position)
-      await note(runner, null)
-    }),
+  const attempt = asOwner(database, async (runner) => {
+    if (await isApplied(runner, migration)) return
+    await migrate(runner, migration, position, refilled)
+    await note(runner, null)
+  })
+  const error = await errorOf(attempt)
+  if (error === null) return
+  const cause = await attempt.catch((thrown: unknown) => thrown)
+  const more = (await findRefillable(database, cause, { position, sql: migration.sql })).filter(
+    ({ oid }) => !refilled.some((table) => table.oid === oid),
   )
-  if (error !== null) await asOwner(database, (runner) => note(runner, error))
+  if (more.length > 0) await apply(database, migration, position, [...refilled, ...more])
+  else await asOwner(database, (runner) => note(runner, error))
 }
 
-async function migrate(runner: Runner, migration: Migration, position: number): Promise<void> {
+/** @param refilled projections that are emptied before the statements, and backfilled after them. */
+async function migrate(
+  runner: Runner,
+  migration: Migration,
+  position: number,
+  refilled: readonly Table[] = [],
+): Promise<void> {
   // Every reader's transaction holds a lock on `events`, so none sees half of a migration.
   await runner.exec('LOCK events')
   const rulesBefore = await readRules(runner)
@@ -156,6 +182,13 @@ async function migrate(runner: Runner, migration: Migration, position: number): 
   await disarmRules(runner)
   await suspendHistories(runner, tablesBefore)
 
+  if (refilled.length > 0) {
+    await runner.exec(asMigration(position))
+    await resetTables(runner, refilled, 'constraints')
+    // A table cannot be altered while checks of its seeds are pending.
+    await runner.exec('SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED')
+  }
+
   await runner.exec(`SELECT craton.load_sequences(); ${asMigration(position)}`)
   await runStatements(runner, migration, statements)
   await runner.exec(`${asMigration(position)}; SET LOCAL craton.rule = '$seeds'`)
@@ -165,8 +198,11 @@ async function migrate(runner: Runner, migration: Migration, position: number): 
   for (const rule of rules) refuseUnfit(rule, tables)
   await adoptSequences(runner, rules, { followsPosition: migration.sequences === 'position' })
   const changed = rules.filter(({ digest }) => !rulesBefore.some((rule) => rule.digest === digest))
-  const names = withDependencies(allTargets(changed), rules)
-  await backfillFromStart(runner, tables, names, position)
+  const emptied = tables.filter(({ oid }) => refilled.some((table) => table.oid === oid))
+  const links = refilled.length > 0 ? 'constraints' : (migration.links ?? 'rules')
+  const roots = [...allTargets(changed), ...emptied.map(({ name }) => name)]
+  const names = await withDependencies(runner, roots, links)
+  await backfillFromStart(runner, tables, { names, links, cause: position })
   for (const table of tables) {
     if (!names.includes(table.name) && !digests.includes(await identify(table)))
       await beginHistory(runner, table, position)

@@ -41,6 +41,9 @@ export async function readCondition(runner: Runner): Promise<Omit<Progress, 'pos
   const { rows: parked } = await runner.query<{ table: string; count: number }>(`
     SELECT relname::text AS "table", count(*)::int FROM craton.parked JOIN pg_class c ON c.oid = relation
     WHERE NOT is_retried GROUP BY 1 ORDER BY 1`)
+  const { rows: migrations } = await runner.query<{ name: string; error: string }>(`
+    SELECT DISTINCT ON (name) name, error FROM craton.migrations
+    WHERE name NOT IN (SELECT name FROM craton.migrations WHERE error IS NULL) ORDER BY name, position`)
   const backfilled = await selectValue<string[] | null>(runner, 'backfilled FROM craton.progress')
   const { views, functions } = await readViewsAndFunctions(runner)
   const readers = [...views, ...functions, ...(await readRules(runner))]
@@ -58,7 +61,14 @@ export async function readCondition(runner: Runner): Promise<Omit<Progress, 'pos
   return {
     failed: stopped.map(({ table }) => table),
     stopped,
-    warnings: messages.map(({ table, message }) => ({ relations: readersOf([table]), message })),
+    failedMigrations: migrations.map(({ name }) => name),
+    warnings: [
+      ...messages.map(({ table, message }) => ({ relations: readersOf([table]), message })),
+      ...migrations.map(({ name, error }) => ({
+        relations: null,
+        message: `migration ${name} failed on this node, so the tables lack its changes: ${error}; apply a corrected migration of the same name`,
+      })),
+    ],
     backfilling: readersOf(backfilled ?? []),
   }
 }

@@ -28,6 +28,7 @@ export class TenantDatabase {
   #condition: Omit<Progress, 'position'> = {
     failed: [],
     stopped: [],
+    failedMigrations: [],
     warnings: [],
     backfilling: [],
   }

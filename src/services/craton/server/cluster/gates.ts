@@ -8,6 +8,8 @@ export const retentionGate = 'craton-retention'
 export const projectionsGate = 'craton-projections'
 /** A journal of appends and cursor moves in the state, and entries that record the erasures which a recovery has lost. */
 export const recoveryGate = 'craton-recovery'
+/** Migrations and parkings whose backfill follows foreign keys. */
+export const constraintsGate = 'craton-constraints'
 
 /** The feature gates of craton: names of entry formats that are written only once every node can read them. */
 export const cratonGates: readonly string[] = [
@@ -15,6 +17,7 @@ export const cratonGates: readonly string[] = [
   retentionGate,
   projectionsGate,
   recoveryGate,
+  constraintsGate,
 ]
 
 /** A gate is also closed for a moment after a start, so clients try again. @throws unavailable. */

@@ -4,8 +4,9 @@ import type { Services } from '../services.js'
 /** From so many evictions in ten minutes on, tenants are taking turns. */
 const evictionsMany = 10
 
-/** What `why` says about the place where the tables are kept. */
-export function backendReasons({ databases: { backend, evictions } }: Services): Reason[] {
+/** What `why` says about the tables, and the place where they are kept. */
+export function backendReasons({ databases }: Services): Reason[] {
+  const { backend, evictions } = databases
   const unusable = {
     code: 'postgres-unavailable',
     subject: 'projections.postgres_url',
@@ -27,7 +28,17 @@ export function backendReasons({ databases: { backend, evictions } }: Services):
     help: 'End idle `REPEATABLE READ` transactions and close cursors, or raise `max_connections` on the PostgreSQL server.',
     canWait: true,
   }))
+  const failed = databases.failedMigrations().flatMap(({ tenant, names }) =>
+    names.map((name) => ({
+      code: 'migration-failed',
+      subject: `${tenant}/${name}`,
+      sentence: `Migration ${name} of tenant ${tenant} failed on this node, so its tables lack those changes.`,
+      help: `\`craton-admin schema show --tenant ${tenant}\` shows the error. Apply a corrected migration of the same name.`,
+      canWait: false,
+    })),
+  )
   return [
+    ...failed,
     ...limited,
     ...(backend.fault === null ? [] : [unusable]),
     ...(evictions < evictionsMany ? [] : [evicted]),

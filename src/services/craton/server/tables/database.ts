@@ -86,6 +86,10 @@ export class Database {
     return this.#progress?.failed ?? []
   }
 
+  get failedMigrations(): readonly string[] {
+    return this.#progress?.failedMigrations ?? []
+  }
+
   get stopped(): readonly Stop[] {
     return this.#progress?.stopped ?? []
   }

@@ -2,8 +2,9 @@ import path from 'node:path'
 import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
 import { logNameOf } from '../../core/origin.js'
-import { originOf, readTenant } from '../../core/state.js'
+import { originOf, readHead, readTenant } from '../../core/state.js'
 import type { Answers, Request, Stop } from '../../sql/messages.js'
+import { migrationStream } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import { Signal } from '../../store/signal.js'
 import type { Members } from '../cluster/members.js'
@@ -17,6 +18,8 @@ import type { Database, Limits } from './database.js'
 import { DatabaseEnded } from './database.js'
 import { DirectoryStore } from './directory-store.js'
 import { EmbeddedBackend } from './embedded-backend.js'
+import type { FailedMigrations } from './failed-migrations.js'
+import { FailedMigrationsFile } from './failed-migrations.js'
 import { TenantTables } from './tenant-tables.js'
 
 const waitMsDefault = 60_000
@@ -48,6 +51,9 @@ export class Databases {
   /** Those that may be open, the one asked longest ago first, with the number of their requests under way. */
   readonly #admitted = new Map<TenantTables, { requests: number }>()
   readonly #released = new Signal()
+  readonly #failedMigrations: FailedMigrationsFile
+  /** Tenants whose tables are being opened to see whether a failed migration is resolved. */
+  readonly #checked = new Set<number>()
   #evictedAtMs: number[] = []
   #isClosed = false
 
@@ -55,6 +61,7 @@ export class Databases {
     this.#parts = parts
     const { config, log, logger, tenants } = parts
     const { postgres_url: url, cache_size: cacheBytes } = config.projections
+    this.#failedMigrations = new FailedMigrationsFile(this.#directory)
     this.backend =
       url === ''
         ? new EmbeddedBackend(cacheBytes, logger, (id) => databaseName(tenants.get(id)))
@@ -75,6 +82,17 @@ export class Databases {
   /** Those that follow the log. */
   opened(): Database[] {
     return [...this.#tables.values()].flatMap(({ current }) => current ?? [])
+  }
+
+  /** The migrations that have failed on this node, until one of the same name is applied. */
+  failedMigrations(): readonly FailedMigrations[] {
+    for (const database of this.opened()) this.#failedMigrations.note(database)
+    const { all } = this.#failedMigrations
+    for (const failed of all) {
+      // Tables that cannot be opened are reported by themselves.
+      this.#checkAgain(failed).catch(() => undefined)
+    }
+    return all
   }
 
   /** @throws what the database refuses; unavailable. */
@@ -150,6 +168,22 @@ export class Databases {
     await this.backend.close()
   }
 
+  get #directory(): string {
+    return path.resolve(this.#parts.config.storage.data_dir, 'projections')
+  }
+
+  /** Closed tables do not follow the log, so they would never see the migration that resolves a failure. */
+  async #checkAgain({ tenant, position }: FailedMigrations): Promise<void> {
+    const { log, tenants } = this.#parts
+    const stream = (await tenants.keys(tenant)).streamId(migrationStream)
+    const last = readHead(log.state, tenant, stream)?.position ?? -1
+    if (last <= position || this.#checked.has(tenant)) return
+    this.#checked.add(tenant)
+    await this.use(tenant, { position: last }, () => Promise.resolve()).finally(() =>
+      this.#checked.delete(tenant),
+    )
+  }
+
   /** A recovery leaves the databases of tenants that the backup lacks, and of nodes that the cluster goes on without. */
   async #dropAbandoned(): Promise<void> {
     const { config, log, members } = this.#parts
@@ -186,6 +220,7 @@ export class Databases {
     } finally {
       use.requests -= 1
       this.#released.notify()
+      if (tables.current !== null) this.#failedMigrations.note(tables.current)
     }
   }
 
@@ -201,14 +236,14 @@ export class Databases {
   }
 
   #of(tenant: number): TenantTables {
-    const { config, tenants, log, logger } = this.#parts
+    const { tenants, log, logger } = this.#parts
     const tables =
       this.#tables.get(tenant) ??
       new TenantTables({
         tenant,
         log,
         logger,
-        store: new DirectoryStore(path.resolve(config.storage.data_dir, 'projections'), {
+        store: new DirectoryStore(this.#directory, {
           tenant,
           log,
           logger,

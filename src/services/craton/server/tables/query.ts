@@ -2,7 +2,16 @@ import { CratonError } from '../../core/errors.js'
 import { parseHead } from '../../core/record.js'
 import type { AsOf } from '../../sql/client-statement.js'
 import { syntaxError } from '../../sql/client-statement.js'
-import { resultBytesMax, sqlError, tooLarge, warningFrame } from '../../sql/frames.js'
+import {
+  errorFrame,
+  fieldOf,
+  resultBytesMax,
+  sqlError,
+  tooLarge,
+  typeOf,
+  warningFrame,
+} from '../../sql/frames.js'
+import type { TableWarning } from '../../sql/messages.js'
 import { readBinding, readTypes, writeTypes } from '../../sql/parameters.js'
 import type { Emit, Read } from '../../sql/reading.js'
 import { aheadOf } from '../../sql/reading.js'
@@ -28,6 +37,7 @@ interface Reader {
   readonly position: () => Promise<number>
 }
 
+const undefinedObjects = ['42P01', '42703', '42883', '42704']
 const timePattern =
   /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))? ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)?$/i
 const [bigint, timestamp, timestamptz] = [20, 1114, 1184]
@@ -49,16 +59,36 @@ export async function runRead(
   )
   const relations = options.isPinned ? null : [...names]
   let wanted: Promise<number> | undefined
+  let general: readonly TableWarning[] = []
   const use: Use = async (work) => {
     wanted ??= isCurrent ? position() : Promise.resolve(-1)
     const [newest, asOf] = [await wanted, read.asOf ?? -1]
     if (asOf >= replica.log.size) throw aheadOf(asOf, replica.log.size - 1)
-    return databases.use(tenant, { position: Math.max(newest, asOf), relations }, work)
+    return databases.use(tenant, { position: Math.max(newest, asOf), relations }, (database) => {
+      general = database.warnings.filter((warning) => warning.relations === null)
+      return work(database)
+    })
   }
   const runMsMax = Math.min(config.projections.query_timeout, timeoutMs)
-  const warnings = await connection.read(use, read, { ...limits, runMsMax, relations }, emit)
-  const own = warnings.filter((warning) => warning.relations.some((name) => names.has(name)))
+  const warnings = await connection.read(
+    use,
+    read,
+    { ...limits, runMsMax, relations },
+    (messages) =>
+      emit(general.length === 0 ? messages : messages.map((each) => explained(each, general))),
+  )
+  const own = warnings.filter(
+    (warning) => warning.relations?.some((name) => names.has(name)) ?? true,
+  )
   if (own.length > 0) await emit(own.map(({ message }) => warningFrame(message)))
+}
+
+/** A table, column or function may be missing because its migration failed; the error then says so. */
+function explained(message: Buffer, failures: readonly TableWarning[]): Buffer {
+  const sqlstate = typeOf(message) === 'E' ? (fieldOf(message, 'C') ?? '') : ''
+  if (!undefinedObjects.includes(sqlstate)) return message
+  const sentences = [fieldOf(message, 'M'), ...failures.map((failure) => failure.message)]
+  return errorFrame(sqlError(sqlstate, sentences.join('; ')))
 }
 
 /** Counts and traces work as one query. */

@@ -40,6 +40,14 @@ export function healthChecks(
       await access(storage.data_dir, constants.W_OK)
       return { status: 'ok' }
     },
+    migrations: () => {
+      const failed = databases
+        .failedMigrations()
+        .flatMap(({ tenant, names }) => names.map((name) => `${name} of tenant ${tenant}`))
+      return failed.length === 0
+        ? { status: 'ok' }
+        : { status: 'degraded', message: `failed on this node: ${failed.join(', ')}` }
+    },
     projections: () => {
       const { fault } = databases.backend
       if (fault !== null) return { status: 'degraded', message: fault }

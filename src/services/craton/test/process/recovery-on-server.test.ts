@@ -87,6 +87,29 @@ served(
 )
 
 served(
+  'a failed migration is reported, also after a restart, until it is resolved (needs postgresql)',
+  async (t) => {
+    const node = await LocalNode.start(t, settings)
+    const readiness = async (): Promise<string> => (await fetch(`${node.endpoint}/ready`)).text()
+    const sql = 'CREATE TABLE refunds AS SELECT of_a_later_version()'
+    await node.services.writer.writeSystem(1, '$schema', 'craton.migration', {
+      name: 'refunds',
+      sql,
+    })
+
+    await t.throwsAsync(node.client.sql('TABLE refunds'), { message: /migration refunds failed/ })
+    await node.stop()
+    await node.start()
+
+    t.regex(await readiness(), /failed on this node: refunds of tenant 1/)
+    const corrected = { name: 'refunds', sql: 'CREATE TABLE refunds (id text)' }
+    await node.services.writer.writeSystem(1, '$schema', 'craton.migration', corrected)
+    await until(async () => !(await readiness()).includes('refunds'))
+    t.deepEqual(await rows(node, 'TABLE refunds'), [])
+  },
+)
+
+served(
   'a job names the databases on a server that the node no longer uses (needs postgresql)',
   async (t) => {
     const node = await LocalNode.start(t, settings)

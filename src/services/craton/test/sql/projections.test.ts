@@ -257,6 +257,84 @@ test.serial(
   },
 )
 
+const linked = { sequences: 'position', links: 'constraints' }
+const joined = (type: string): string =>
+  rule('joined', `INSERT INTO people VALUES (NEW.stream, NEW.data::text::${type})`)
+
+function openShop(key: string): Events {
+  const events = new Events()
+  events.migrate(`CREATE TABLE people (id text PRIMARY KEY, age int); CREATE TABLE orders (id text PRIMARY KEY, customer text ${key});
+    ${joined('int')} ${rule('ordered', `INSERT INTO orders VALUES (NEW.stream, NEW.data->>0)`)}`)
+  for (const name of ['ann', 'bob']) {
+    events.add(name, 'joined', 30)
+    events.add(`order-${name}`, 'ordered', [name])
+  }
+  return events
+}
+
+test.serial(
+  'replacing a rule, or parking an event, backfills the tables that a foreign key links',
+  async (t) => {
+    const events = openShop('REFERENCES people')
+    events.migrate('CREATE TABLE notes (about text REFERENCES orders)', linked)
+    events.add('cy', 'joined', 2.5)
+    events.add('order-cy', 'ordered', ['cy'])
+    events.migrate(joined('numeric'), linked)
+    const position = events.add('di', 'joined', 'old')
+    events.add('ed', 'joined', 40)
+    events.add('order-ed', 'ordered', ['ed'])
+    events.add('$schema', 'craton.parking', {
+      projection: 'people',
+      position,
+      links: 'constraints',
+    })
+
+    const tables = await Tables.build(events)
+
+    t.deepEqual(await tables.rows('SELECT customer FROM orders'), [
+      '(ann)',
+      '(bob)',
+      '(cy)',
+      '(ed)',
+    ])
+    t.like(tables.database.progress, { failed: [], failedMigrations: [] })
+    t.deepEqual(await tables.rows(parked), [`(people,${position},operator)`])
+  },
+)
+
+test.serial(
+  'an erasure parks the events that violate the constraint of a later migration',
+  async (t) => {
+    const events = openShop('')
+    events.migrate(`ALTER TABLE orders ADD FOREIGN KEY (customer) REFERENCES people; CREATE TABLE refunds (id text);
+    INSERT INTO refunds VALUES ('seed'); ${rule('refunded', 'INSERT INTO refunds VALUES (NEW.stream)')}`)
+    events.add('order-bob', 'refunded')
+    events.erase('ann')
+
+    const tables = await Tables.build(events)
+
+    t.deepEqual(await tables.rows('TABLE refunds'), ['(order-bob)', '(seed)'])
+    t.deepEqual(await tables.rows('SELECT customer FROM orders'), ['(bob)'])
+    t.deepEqual(await tables.rows(parked), ['(orders,2,erasure)'])
+  },
+)
+
+test.serial(
+  'a migration that cannot be replayed warns every query until it is resolved',
+  async (t) => {
+    const events = openShop('')
+    const name = `m${events.migrate(`CREATE TABLE kept AS TABLE orders; ALTER TABLE orders ADD FOREIGN KEY (customer) REFERENCES people`)}`
+    events.erase('ann')
+
+    const tables = await Tables.build(events)
+
+    t.like(tables.database.progress, { failedMigrations: [name], warnings: [{ relations: null }] })
+    events.migrate('CREATE TABLE kept AS TABLE orders', { name })
+    await tables.catchUp()
+    t.deepEqual(tables.database.progress.warnings, [])
+  },
+)
+
 test.serial('an erasure can park thousands of events', async (t) => {
   const events = new Events()
   events.migrate(`CREATE TABLE t (n int); ${rule('t', 'INSERT INTO t VALUES (1 / NEW.data::int)')}`)
