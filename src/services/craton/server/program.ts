@@ -10,6 +10,7 @@ import { openEngine } from './cluster/engine.js'
 import { Members } from './cluster/members.js'
 import { Peers } from './cluster/peers.js'
 import { awaitPeer } from './cluster/ping.js'
+import { releaseEntries } from './cluster/release-entries.js'
 import { repeatRemovals } from './cluster/repeat-removals.js'
 import { Replica } from './cluster/replica.js'
 import { watchConsensus } from './cluster/watch-consensus.js'
@@ -122,7 +123,13 @@ export class ServerProgram implements NodeProgram {
     this.#cleanups.push(() => probes.serve(null), countConnections(probes.front, services))
     identity = new IdentityKeeper(services, address)
     await identity.write()
-    for (const task of [identity.run(), services.eraser.run(), watchConsensus(services)]) {
+    const tasks = [
+      identity.run(),
+      services.eraser.run(),
+      watchConsensus(services),
+      releaseEntries(services.replica, services.logger),
+    ]
+    for (const task of tasks) {
       task.catch((error: unknown) => {
         if (!this.#isClosing) this.#parts.onFault(error)
       })

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout } from 'node:timers/promises'
-import type { Node, Partition, PartitionStatus, ProposeResult } from 'clustor'
+import type { Node, Partition, PartitionStatus, ProposeResult, SnapshotStatus } from 'clustor'
 import type { HealthChecks, ConsolePages, Explanations } from 'clustor/admin'
 import { ClustorError } from 'clustor'
 import type { Command, Outcome } from '../../core/command.js'
@@ -131,6 +131,10 @@ export class Replica {
       padding: ' '.repeat(paddingBytes),
     }
     for (let bytes = 0; bytes < walSegmentBytes; bytes += paddingBytes) await this.propose(command)
+  }
+
+  snapshotStatus(): SnapshotStatus {
+    return this.#partition.snapshots.status()
   }
 
   /** Removes the applied entries of the replicated log: a snapshot takes their place. */
