@@ -45,6 +45,18 @@ export class PostgresServer {
     return (await execute('psql', ['-XAt', this.urlOf(database), '-c', sql])).stdout.trim()
   }
 
+  async cratonDatabases(): Promise<string[]> {
+    const names = await this.ask(
+      `SELECT datname FROM pg_database WHERE datname ~ '^craton_' ORDER BY oid`,
+    )
+    return names.split('\n').filter((name) => name !== '')
+  }
+
+  async dropCratonDatabases(): Promise<void> {
+    for (const name of await this.cratonDatabases())
+      await this.ask(`DROP DATABASE ${name} WITH (FORCE)`)
+  }
+
   /** Starts with new files, as after the loss of a disk. */
   async startEmpty(): Promise<void> {
     const { directory } = this

@@ -16,8 +16,7 @@ test.after.always(file.end)
 
 const ask = async (sql: string, database?: string): Promise<string> =>
   (await server?.ask(sql, database)) ?? ''
-const databases = async (): Promise<string[]> =>
-  (await ask(`SELECT datname FROM pg_database WHERE datname ~ '^craton_'`)).split('\n')
+const databases = async (): Promise<string[]> => (await server?.cratonDatabases()) ?? []
 const rows = async (node: LocalNode, sql: string): Promise<unknown[]> =>
   (await node.client.sql(sql)).rows.flat()
 

@@ -1,0 +1,37 @@
+import { copyFileSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import path from 'node:path'
+
+/** Copies what a kill would leave of a running node: its files, without what it holds in memory. It is synchronous, so a node in
+ *  this process does nothing meanwhile. */
+export function copyAsKilled(directory: string, image: string): void {
+  for (const file of filesIn(directory)) {
+    const copy = path.join(image, path.relative(directory, file))
+    mkdirSync(path.dirname(copy), { recursive: true })
+    unlessDeleted(() => copyFileSync(file, copy))
+  }
+}
+
+/** The files below a directory that have one of the texts. */
+export const filesWith = (directory: string, texts: readonly string[]): string[] =>
+  filesIn(directory).filter((file) => {
+    const bytes = unlessDeleted(() => readFileSync(file))
+    return texts.some((text) => bytes?.includes(text))
+  })
+
+function filesIn(directory: string): string[] {
+  const entries = unlessDeleted(() => readdirSync(directory, { withFileTypes: true })) ?? []
+  return entries.flatMap((entry) => {
+    const name = path.join(directory, entry.name)
+    if (entry.isDirectory()) return filesIn(name)
+    return entry.isFile() ? [name] : []
+  })
+}
+
+function unlessDeleted<Value>(work: () => Value): Value | undefined {
+  try {
+    return work()
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}
