@@ -2,6 +2,8 @@ import { existsSync, mkdirSync, readdirSync, renameSync } from 'node:fs'
 import path from 'node:path'
 
 const prefix = 'damaged-'
+/** The engine's partition of the events. Its other partitions hold no keys. */
+export const partitionName = 'craton'
 /** Where a restore unpacks its backup. */
 export const restoringName = '.restoring'
 /** All that a log is, on a node. The master key stays. */
@@ -28,8 +30,12 @@ export function listCopies(dataDirectory: string): string[] {
   return [
     ...listAside(dataDirectory),
     ...namesIn(dataDirectory).filter((name) => name === restoringName),
-    ...listAside(wal).map((name) => `wal/${name}`),
-    ...namesIn(path.join(wal, 'trash')).map((name) => `wal/trash/${name}`),
+    ...listAside(wal)
+      .filter((name) => existsSync(path.join(wal, name, partitionName)))
+      .map((name) => `wal/${name}`),
+    ...namesIn(path.join(wal, 'trash'))
+      .filter((name) => name.endsWith(`-${partitionName}`))
+      .map((name) => `wal/trash/${name}`),
   ]
 }
 

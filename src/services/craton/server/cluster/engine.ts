@@ -1,6 +1,7 @@
 import path from 'node:path'
 import { Node } from 'clustor'
 import type { MachineFactory, NodeOptions, StateMachine } from 'clustor'
+import { partitionName } from '../../store/aside.js'
 import { EventLog } from '../../store/event-log.js'
 import { trustsLoopback } from '../config/config.js'
 import type { Config } from '../config/config.js'
@@ -12,7 +13,6 @@ import { cratonGates } from './gates.js'
 import type { Members } from './members.js'
 import type { Peers } from './peers.js'
 
-export const partitionName = 'craton'
 /** Small, so that an erasure need not write much to fill one. */
 export const walSegmentBytes = 8 * 1024 * 1024
 

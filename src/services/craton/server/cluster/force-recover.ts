@@ -4,10 +4,11 @@ import { forceNodeRecovery, inspectSurvivor } from 'clustor'
 import { CratonError } from '../../core/errors.js'
 import type { Config } from '../config/config.js'
 import type { Logger } from '../telemetry/log.js'
-import { engineDirectory, partitionName } from './engine.js'
+import { engineDirectory } from './engine.js'
 import { Members } from './members.js'
 import { Peers } from './peers.js'
 import type { NodeStatus } from './status.js'
+import { partitionName } from '../../store/aside.js'
 import { writeDurably } from '../../store/durable.js'
 
 const askMs = 2000

@@ -44,10 +44,14 @@ export async function repeatRemovals(services: Services): Promise<void> {
 
 async function revoke({ config, replica }: Services, { revoked }: Removals): Promise<void> {
   const known = readRevocations(engineDirectory(config))
-  for (const [serial, untilMs] of Object.entries(revoked)) {
-    if (!(serial in known) && untilMs > Date.now())
-      await replica.node.cluster.revokeCertificate({ serial, untilMs })
-  }
+  const missing = Object.entries(revoked).filter(
+    ([serial, untilMs]) => !(serial in known) && untilMs > Date.now(),
+  )
+  for (const [serial, untilMs] of missing)
+    await replica.node.cluster.revokeCertificate({ serial, untilMs })
+  // The next attempt finds them, once this node has applied them too.
+  if (missing.length > 0)
+    throw new CratonError('unavailable', 'revocations are not applied here yet')
 }
 
 /** @returns the erasures of tenants that the log does not have. */

@@ -28,7 +28,7 @@ test('a restore repeats the erasures and revocations of the directory that it re
   t.is(countRemovals(later.removals), 2)
   await t.throwsAsync(node.client.read({ stream: 'ann' }), erased)
   t.deepEqual(await node.subjects(), ['bob', '$recovery', '$erasures'])
-  await until(() => revokedOn(node).includes(revocation.untilMs))
+  t.deepEqual(revokedOn(node), [revocation.untilMs])
 })
 
 test('a restore into an empty directory finds the removals in the backups beside its own', async (t) => {
@@ -45,7 +45,7 @@ test('a restore into an empty directory finds the removals in the backups beside
   await node.restore(backup)
 
   await t.throwsAsync(node.client.read({ stream: 'ann' }), erased)
-  await until(() => revokedOn(node).includes(revocation.untilMs))
+  t.deepEqual(revokedOn(node), [revocation.untilMs])
 })
 
 test('forget takes any backup, and the erasure is in the log that is restored from it', async (t) => {
@@ -88,7 +88,8 @@ test('a job names every folder that may still hold the key', async (t) => {
   const node = await LocalNode.start(t)
   await node.append('ann')
   const folders = ['damaged-1', '.restoring', 'wal/damaged-2']
-  for (const folder of folders) await mkdir(path.join(node.directory, folder))
+  for (const folder of [...folders, 'wal/damaged-2/craton', 'wal/damaged-3/_control'])
+    await mkdir(path.join(node.directory, folder), { recursive: true })
 
   const { job } = await node.client.erase('ann')
 
