@@ -22,7 +22,7 @@ export async function repeatRemovals(services: Services): Promise<void> {
   const { config, logger, replica } = services
   const carried = readCarried(config.storage.data_dir)
   if (carried?.isPending !== true) return
-  for (let warnAtMs = performance.now() + quietMs; ; await setTimeout(retryMs)) {
+  for (let warnAtMs = performance.now() + quietMs; ;) {
     if (replica.isClosed) throw new CratonError('unavailable', 'the node was closed')
     try {
       await replica.barrier()
@@ -33,6 +33,7 @@ export async function repeatRemovals(services: Services): Promise<void> {
       writeCarried(config.storage.data_dir, { ...carried, ...noRemovals, erased, isPending: false })
       return
     } catch (error) {
+      await setTimeout(retryMs)
       if (performance.now() < warnAtMs) continue
       warnAtMs = performance.now() + quietMs
       const message =

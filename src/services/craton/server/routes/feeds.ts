@@ -46,7 +46,10 @@ export async function follow(
     position = page.next
     const erased =
       query.stream === undefined ? null : await reader.erasedError(tenant, query.stream)
-    if (erased !== null) return endWith(response, erased)
+    if (erased !== null) {
+      endWith(response, erased)
+      return
+    }
     if (response.writableNeedDrain) await drained(response)
     else if (position >= replica.log.size - 1) {
       await replica.log.changed.next(15_000)
