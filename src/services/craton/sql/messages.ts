@@ -40,6 +40,14 @@ export interface Stop {
 export interface Erasure {
   readonly position: number
   readonly stopped: readonly Pick<Stop, 'rule' | 'position'>[]
+  /** With `constraints`, its replay also parks the events that violate the constraint of a later migration. */
+  readonly links?: Links
+}
+
+/** What a dry run is asked about. */
+export interface PlannedErasure extends Pick<Erasure, 'links'> {
+  /** As the log knows it. */
+  readonly stream: string
 }
 
 /** An erasure that a database only pretends. */

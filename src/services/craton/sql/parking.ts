@@ -27,12 +27,23 @@ BEGIN
 END $$;
 `
 
-export async function noteErasure(runner: Runner, { position, stopped }: Erasure): Promise<void> {
+/** Its links stand among its stops, because another column would make every node rebuild its tables. */
+export async function noteErasure(
+  runner: Runner,
+  { position, stopped, links }: Erasure,
+): Promise<void> {
   await runner.query(
     'UPDATE craton.progress SET erasure = $1, stopped_at_erasure = $2::text::jsonb',
-    [position, JSON.stringify(stopped)],
+    [position, JSON.stringify(links === undefined ? stopped : [...stopped, { links }])],
   )
 }
+
+/** Whether the last erasure is after a position, and its replay follows constraints. */
+export const followsConstraintsAt = (runner: Runner, position: number): Promise<boolean> =>
+  selectValue<boolean>(
+    runner,
+    `erasure > ${position} AND stopped_at_erasure @> '[{"links": "constraints"}]' FROM craton.progress`,
+  )
 
 /** What queries must know about the tables. */
 export async function readCondition(runner: Runner): Promise<Omit<Progress, 'position'>> {

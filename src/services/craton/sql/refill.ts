@@ -3,9 +3,10 @@
 import type { Table } from './catalog.js'
 import { allTargets, readRules, readTables } from './catalog.js'
 import type { Runner } from './database.js'
-import { isSqlError, selectValue } from './database.js'
+import { isSqlError } from './database.js'
 import { withDependencies } from './dependencies.js'
 import type { MigrationStatement } from './determinism.js'
+import { followsConstraintsAt } from './parking.js'
 import { readViewsAndFunctions, withReaders } from './readers.js'
 import { migrationStatements } from './statements.js'
 import { tokenize } from './tokens.js'
@@ -25,8 +26,7 @@ export async function findRefillable(
   if (!isSqlError(error) || !error.code.startsWith('23')) return []
   const { table = '' } = error as { readonly table?: string }
   if (!allTargets(await readRules(runner)).includes(table)) return []
-  if (!(await selectValue<boolean>(runner, `erasure > ${migration.position} FROM craton.progress`)))
-    return []
+  if (!(await followsConstraintsAt(runner, migration.position))) return []
   const names = await withDependencies(runner, [table], 'constraints')
   const { views, functions } = await readViewsAndFunctions(runner)
   const sources = withReaders(names, [...views, ...functions])

@@ -117,7 +117,7 @@ export class TenantDatabase {
 
   async #noteErasure(erasure: FeedRecord | Erasure): Promise<void> {
     const data = ('stored' in erasure ? this.#open(erasure)?.data : erasure) as Partial<Erasure>
-    await noteErasure(this.#database, { position: erasure.position, stopped: data.stopped ?? [] })
+    await noteErasure(this.#database, { stopped: [], ...data, position: erasure.position })
     this.#erasure = erasure.position
   }
 

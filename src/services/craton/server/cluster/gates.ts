@@ -1,4 +1,5 @@
 import { CratonError } from '../../core/errors.js'
+import type { Migration } from '../../sql/messages.js'
 
 /** Azure keys are stored with their version, and `rewrap` replaces wrapped keys. */
 export const keyVersionsGate = 'craton-key-versions'
@@ -8,7 +9,7 @@ export const retentionGate = 'craton-retention'
 export const projectionsGate = 'craton-projections'
 /** A journal of appends and cursor moves in the state, and entries that record the erasures which a recovery has lost. */
 export const recoveryGate = 'craton-recovery'
-/** Migrations and parkings whose backfill follows foreign keys. */
+/** Migrations, parkings and erasures whose backfill follows foreign keys. */
 export const constraintsGate = 'craton-constraints'
 
 /** The feature gates of craton: names of entry formats that are written only once every node can read them. */
@@ -19,6 +20,10 @@ export const cratonGates: readonly string[] = [
   recoveryGate,
   constraintsGate,
 ]
+
+/** What a migration, a parking or an erasure records about the links that its backfill follows. */
+export const linksOf = (replica: { usesGate(gate: string): boolean }): Pick<Migration, 'links'> =>
+  replica.usesGate(constraintsGate) ? { links: 'constraints' } : {}
 
 /** A gate is also closed for a moment after a start, so clients try again. @throws unavailable. */
 export function requireGate(

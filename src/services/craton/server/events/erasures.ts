@@ -3,7 +3,7 @@ import { parseHead } from '../../core/record.js'
 import { erasedMark, erasureKey, keys, lastErasureKey, readHead } from '../../core/state.js'
 import type { Erasure } from '../../sql/messages.js'
 import { Turns } from '../../store/turns.js'
-import { recoveryGate, requireGate } from '../cluster/gates.js'
+import { linksOf, recoveryGate, requireGate } from '../cluster/gates.js'
 import type { Replica } from '../cluster/replica.js'
 import type { Config } from '../config/config.js'
 import type { Reader } from './reader.js'
@@ -116,7 +116,7 @@ export class Erasures {
     const isMarked = this.#isMarked(tenant, stream)
     if (isMarked)
       requireGate(replica, recoveryGate, 'erasing a stream that was restored without its key')
-    const data = { stream, ...(stopped.length > 0 && { stopped }) }
+    const data = { stream, ...(stopped.length > 0 && { stopped }), ...linksOf(replica) }
     const erase = { stream, ...(isMarked && { isMarked }) }
     return (await writer.writeSystem(tenant, erasureStream, 'craton.erasure', data, { erase }))
       .position

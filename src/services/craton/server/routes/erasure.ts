@@ -6,7 +6,7 @@ import type { Erasure } from '../../sql/messages.js'
 import { migrationStream } from '../../sql/messages.js'
 import type { ClusterNode } from '../cluster/cluster-status.js'
 import { clusterStatus } from '../cluster/cluster-status.js'
-import { projectionsGate } from '../cluster/gates.js'
+import { linksOf, projectionsGate } from '../cluster/gates.js'
 import type { Member } from '../cluster/members.js'
 import type { Services } from '../services.js'
 import type { TenantParameters } from './parameters.js'
@@ -29,7 +29,8 @@ export function erasureRoutes(services: Services): (app: FastifyInstance) => Pro
       async ({ params }) => {
         const tenant = tenantOf(services, params)
         await eventually(services, {})
-        return databases.preview(tenant, await erasures.findErasable(tenant, params.stream))
+        const stream = await erasures.findErasable(tenant, params.stream)
+        return databases.preview(tenant, { stream, ...linksOf(services.replica) })
       },
     )
     app.delete<{ Params: StreamParameters }>(

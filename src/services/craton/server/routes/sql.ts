@@ -6,7 +6,7 @@ import { readBody } from './request-body.js'
 import type { ReadQuery, TenantParameters } from './parameters.js'
 import type { Migration, Parking, Projection } from '../../sql/messages.js'
 import { migrationStream, parkingType } from '../../sql/messages.js'
-import { constraintsGate, projectionsGate, requireGate } from '../cluster/gates.js'
+import { linksOf, projectionsGate, requireGate } from '../cluster/gates.js'
 import { formatResult, queryAsJson } from '../tables/json-query.js'
 
 /** A migration may copy tables, and its rules see every event. */
@@ -54,7 +54,7 @@ export function sqlRoutes(services: Services): (app: FastifyInstance) => Promise
           name,
           sql,
           ...(isGateOpen ? { sequences: 'position' } : {}),
-          ...linksOf(services),
+          ...linksOf(services.replica),
         })
       },
     )
@@ -130,9 +130,6 @@ async function migrate(services: Services, tenant: number, migration: Migration)
   }
 }
 
-const linksOf = ({ replica }: Services): Pick<Migration, 'links'> =>
-  replica.usesGate(constraintsGate) ? { links: 'constraints' } : {}
-
 function readParking({ projection, position }: Record<string, unknown>): Parking {
   const digits =
     typeof position === 'string' || typeof position === 'number' ? String(position) : ''
@@ -167,7 +164,7 @@ async function park(services: Services, tenant: number, parking: Parking): Promi
   requireGate(replica, projectionsGate, 'parking an event')
   const { position } = await writer.writeSystem(tenant, migrationStream, parkingType, {
     ...parking,
-    ...linksOf(services),
+    ...linksOf(services.replica),
   })
   return find(Number(position))
 }

@@ -3,7 +3,7 @@ import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
 import { logNameOf } from '../../core/origin.js'
 import { originOf, readHead, readTenant } from '../../core/state.js'
-import type { Answers, Request, Stop } from '../../sql/messages.js'
+import type { Answers, PlannedErasure, Request, Stop } from '../../sql/messages.js'
 import { migrationStream } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import { Signal } from '../../store/signal.js'
@@ -152,9 +152,9 @@ export class Databases {
     })
   }
 
-  /** What erasing a stream would change. @param stream as the log knows it. */
-  preview(tenant: number, stream: string): Promise<ErasureReport> {
-    return this.#use(tenant, Date.now() + waitMsDefault, (tables) => tables.preview(stream))
+  /** What erasing a stream would change. */
+  preview(tenant: number, planned: PlannedErasure): Promise<ErasureReport> {
+    return this.#use(tenant, Date.now() + waitMsDefault, (tables) => tables.preview(planned))
   }
 
   /** What the erasure at a position changed in the tables of this node, if that is known. */

@@ -2,7 +2,7 @@ import type { ErasureReport } from '../../core/erasure-report.js'
 import { CratonError } from '../../core/errors.js'
 import { parseHead } from '../../core/record.js'
 import { erasedMark, erasureKey, keys } from '../../core/state.js'
-import type { Preview } from '../../sql/messages.js'
+import type { PlannedErasure, Preview } from '../../sql/messages.js'
 import type { EventLog } from '../../store/event-log.js'
 import { Turns } from '../../store/turns.js'
 import type { Logger } from '../telemetry/log.js'
@@ -103,14 +103,14 @@ export class TenantTables {
     )
   }
 
-  /** Replays the log without a stream into a second database, and compares. @param stream as the log knows it. */
-  preview(stream: string): Promise<ErasureReport> {
+  /** Replays the log without a stream into a second database, and compares. */
+  preview({ stream, ...links }: PlannedErasure): Promise<ErasureReport> {
     return this.#rebuilds.take(async () => {
       const position = this.#parts.log.size
       const live = await this.open()
       await catchUp(live, position - 1)
       const stopped = live.stopped.map(({ rule, position: at }) => ({ rule, position: at }))
-      const preview = { stream, erasure: { position, stopped } }
+      const preview = { stream, erasure: { position, stopped, ...links } }
       try {
         return await this.#compare(await this.#replay('preview', preview), stream)
       } finally {

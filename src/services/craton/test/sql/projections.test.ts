@@ -310,9 +310,12 @@ test.serial(
     INSERT INTO refunds VALUES ('seed'); ${rule('refunded', 'INSERT INTO refunds VALUES (NEW.stream)')}`)
     events.add('order-bob', 'refunded')
     events.erase('ann')
+    const { failedMigrations: ofEarlierRelease } = (await Tables.build(events)).database.progress
+    events.erase('ann', [], 'constraints')
 
     const tables = await Tables.build(events)
 
+    t.deepEqual(ofEarlierRelease, ['m5'])
     t.deepEqual(await tables.rows('TABLE refunds'), ['(order-bob)', '(seed)'])
     t.deepEqual(await tables.rows('SELECT customer FROM orders'), ['(bob)'])
     t.deepEqual(await tables.rows(parked), ['(orders,2,erasure)'])
@@ -324,7 +327,7 @@ test.serial(
   async (t) => {
     const events = openShop('')
     const name = `m${events.migrate(`CREATE TABLE kept AS TABLE orders; ALTER TABLE orders ADD FOREIGN KEY (customer) REFERENCES people`)}`
-    events.erase('ann')
+    events.erase('ann', [], 'constraints')
 
     const tables = await Tables.build(events)
 

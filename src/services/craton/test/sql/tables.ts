@@ -7,7 +7,7 @@ import { types } from '../../server/postgres/cluster.js'
 import { engineOf as serverEngineOf } from '../../server/postgres/engine.js'
 import type { Engine } from '../../sql/database.js'
 import { engineOf } from '../../sql/embedded.js'
-import type { Erasure, FeedRecord, Progress } from '../../sql/messages.js'
+import type { Erasure, FeedRecord, Links, Progress } from '../../sql/messages.js'
 import { setupSql } from '../../sql/setup.js'
 import { TenantDatabase } from '../../sql/tenant-database.js'
 import { Bench, isOnServer, wholeFile } from '../process/harness.js'
@@ -78,9 +78,9 @@ export class Events {
     })
   }
 
-  erase(subject: string, stopped: Erasure['stopped'] = []): void {
+  erase(subject: string, stopped: Erasure['stopped'] = [], links: Links = 'rules'): void {
     this.#erased.add(subject)
-    this.erasure = { position: this.add('$erasures', 'craton.erasure'), stopped }
+    this.erasure = { position: this.add('$erasures', 'craton.erasure'), stopped, links }
   }
 }
 
