@@ -60,7 +60,8 @@ async function readEntries(dataDirectory: string, from: number): Promise<Entry[]
     const state = await StateStore.open(path.join(dataDirectory, 'meta', 'state'))
     try {
       const entries: Entry[] = []
-      for await (const entry of state.entries()) if (isBackedUp(entry[0], from)) entries.push(entry)
+      for await (const batch of state.batches())
+        entries.push(...batch.filter(([key]) => isBackedUp(key, from)))
       return entries
     } finally {
       await state.close()

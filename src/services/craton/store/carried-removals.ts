@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { readRevocations } from 'clustor'
+import { CratonError } from '../core/errors.js'
 import type { Removals } from '../core/removals.js'
 import {
   countRemovals,
@@ -35,10 +36,17 @@ export interface FoundRemovals {
 
 const fileOf = (dataDirectory: string): string => path.join(dataDirectory, 'meta', 'removals.json')
 
-/** @returns null when there is none. */
+/** @returns null when there is none. @throws log_damaged. */
 export function readCarried(dataDirectory: string): CarriedRemovals | null {
   const file = fileOf(dataDirectory)
-  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as CarriedRemovals) : null
+  if (!existsSync(file)) return null
+  const text = readFileSync(file, 'utf8')
+  try {
+    return JSON.parse(text) as CarriedRemovals
+  } catch (cause) {
+    const message = `${file} is not JSON; delete it, and repeat the erasures and revocations from before the last recovery`
+    throw new CratonError('log_damaged', message, {}, { cause })
+  }
 }
 
 /** Leaves removals for the next start of the node. */
@@ -108,8 +116,8 @@ async function readMarks(directory: string, entries: Entry[]): Promise<void> {
   try {
     const founding = state.get(keys.founding)
     if (founding !== undefined) entries.push([keys.founding, founding])
-    for await (const entry of state.entries(keys.allStreamKeys))
-      if (entry[1] === erasedMark) entries.push(entry)
+    for await (const batch of state.batches(keys.allStreamKeys))
+      entries.push(...batch.filter(([, value]) => value === erasedMark))
   } finally {
     await state.close()
   }

@@ -241,7 +241,7 @@ export class EventLog implements StateMachine, Log {
       segments: Array.from({ length: this.end.segment }, (_, segment) => this.sealedBytes(segment)),
       root: this.root().toString('base64'),
     }
-    yield* writeSnapshot(head, this.state.entries())
+    yield* writeSnapshot(head, this.state.batches())
   }
 
   /** Nodes compare the roots of their records in `cluster status` instead, which needs no pass over the state. */

@@ -2,6 +2,7 @@ import { createWriteStream, existsSync, mkdirSync, renameSync, statSync } from '
 import path from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { CratonError } from '../core/errors.js'
+import type { Entry } from '../core/state.js'
 import type { LogEnd } from './segments.js'
 import { currentName, segmentName } from './segments.js'
 
@@ -19,22 +20,18 @@ export interface SnapshotHead {
 /** Reads a part of a segment from a member. @throws when none has it. */
 export type FetchSegment = (segment: number, from: number, to: number) => AsyncIterable<Uint8Array>
 
-const linesAtOnce = 1000
-
 /** The snapshot as lines of JSON: its head, then every key of the state. */
 export async function* writeSnapshot(
   head: SnapshotHead,
-  entries: AsyncIterable<[string, string]>,
+  batches: AsyncIterable<readonly Entry[]>,
 ): AsyncGenerator<Uint8Array> {
-  yield toLine(head)
-  let lines: Buffer[] = []
-  for await (const entry of entries) {
-    lines.push(toLine(entry))
-    if (lines.length < linesAtOnce) continue
-    yield Buffer.concat(lines)
-    lines = []
+  // The state stands still only until the first chunk, so the pass must begin before that.
+  let unsent = toLine(head)
+  for await (const batch of batches) {
+    yield Buffer.from(unsent + batch.map(toLine).join(''))
+    unsent = ''
   }
-  yield Buffer.concat(lines)
+  if (unsent !== '') yield Buffer.from(unsent)
 }
 
 /** The lines of a snapshot, parsed, however its chunks are cut. */
@@ -76,4 +73,4 @@ export async function completeSegments(
   }
 }
 
-const toLine = (value: unknown): Buffer => Buffer.from(`${JSON.stringify(value)}\n`)
+const toLine = (value: unknown): string => `${JSON.stringify(value)}\n`

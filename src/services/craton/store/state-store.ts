@@ -1,8 +1,14 @@
 import { ClassicLevel } from 'classic-level'
-import type { State } from '../core/state.js'
+import type { Entry, State } from '../core/state.js'
 import { Recent } from '../core/recent.js'
+import { Signal } from './signal.js'
 
 const readsKept = 10_000
+/** A pass gets one batch for each turn of the event loop. With small ones, a busy node appends faster than it can take a snapshot. */
+const batchEntriesMax = 10_000
+const batchBytesMax = 1024 * 1024
+/** A pass that is not read for so long is ended for an erasure: a snapshot that fails may abandon it, and a client may stall. */
+const passIdleMsMax = 60_000
 
 /** The replicated state on disk, with what changed since it was last written there in memory. */
 export class StateStore implements State {
@@ -13,6 +19,9 @@ export class StateStore implements State {
   #writing = new Map<string, string | null>()
   /** What was read from the database since it last changed. */
   readonly #read = new Recent<string, string>(readsKept)
+  /** The open iterators, and when each was last read. */
+  readonly #passes = new Map<{ close(): Promise<void> }, { readMs: number }>()
+  readonly #passEnded = new Signal()
   #fault: Error | null = null
 
   static async open(directory: string): Promise<StateStore> {
@@ -82,8 +91,9 @@ export class StateStore implements State {
   }
 
   /** Rewrites the files that hold a range, so that what was removed or overwritten in it is on the disk no longer. LevelDB merges a file
-   *  only with newer ones that overlap it, hence the marks at both ends. */
+   *  only with newer ones that overlap it, hence the marks at both ends. It keeps the values and the files that a pass may still read. */
   async compact(from: string, to: string): Promise<void> {
+    await this.#awaitOpenPasses()
     await this.#database.compactRange(from, to)
     const marks = [from, to]
     await this.#change(() =>
@@ -91,19 +101,36 @@ export class StateStore implements State {
     )
     await this.#database.compactRange(from, to)
     await this.#change(() => this.#database.batch(marks.map((key) => ({ type: 'del', key }))))
+    await this.#awaitOpenPasses()
+    await this.deleteReplacedFiles()
   }
 
-  /** All that the last `flush` wrote, as it is at the call, whatever is written later. */
-  entries(range?: { readonly from: string; readonly to: string }): AsyncIterable<[string, string]> {
-    const snapshot = this.#database.snapshot()
-    const database = this.#database
-    return (async function* () {
-      try {
-        yield* database.iterator({ snapshot, ...(range && { gte: range.from, lt: range.to }) })
-      } finally {
-        await snapshot.close()
+  /** One pass over all that the last `flush` wrote, as it is when the first batch is asked for, whatever is written later. */
+  async *batches(range?: { readonly from: string; readonly to: string }): AsyncGenerator<Entry[]> {
+    const iterator = this.#database.iterator({
+      highWaterMarkBytes: batchBytesMax,
+      ...(range && { gte: range.from, lt: range.to }),
+    })
+    const pass = { readMs: performance.now() }
+    this.#passes.set(iterator, pass)
+    try {
+      for (;;) {
+        const batch = await iterator.nextv(batchEntriesMax)
+        if (batch.length === 0) return
+        pass.readMs = performance.now()
+        yield batch
       }
-    })()
+    } finally {
+      await iterator.close().finally(() => {
+        this.#passes.delete(iterator)
+        this.#passEnded.notify()
+      })
+    }
+  }
+
+  /** LevelDB keeps the files that a compaction replaced during a pass of `batches` until its next compaction. This runs an empty one. */
+  async deleteReplacedFiles(): Promise<void> {
+    await this.#database.compactRange('', '')
   }
 
   async clear(): Promise<void> {
@@ -113,6 +140,15 @@ export class StateStore implements State {
 
   close(): Promise<void> {
     return this.#database.close()
+  }
+
+  async #awaitOpenPasses(): Promise<void> {
+    for (const [iterator, pass] of [...this.#passes]) {
+      while (this.#passes.has(iterator) && performance.now() - pass.readMs < passIdleMsMax)
+        await this.#passEnded.next()
+      await iterator.close()
+      this.#passes.delete(iterator)
+    }
   }
 
   async #write(changes: ReadonlyMap<string, string | null>): Promise<void> {

@@ -145,6 +145,7 @@ export class Replica {
     // A snapshot that was already being taken may be too old.
     if ((await snapshots.create()).index < index) await snapshots.create()
     await snapshots.compact()
+    await this.log.state.deleteReplacedFiles()
   }
 
   /** Replicates a command. @throws ERR_NOT_LEADER and what else the engine says. */

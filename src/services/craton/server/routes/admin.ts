@@ -1,6 +1,8 @@
 import { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
+import { toLines } from '../../backup/manifest.js'
 import { isBackedUp } from '../../backup/source.js'
+import type { Entry } from '../../core/state.js'
 import { version } from '../../core/version.js'
 import { refuseForeignCaller } from '../api/admission.js'
 import { clusterStatus } from '../cluster/cluster-status.js'
@@ -37,7 +39,7 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
         await log.flush()
         return reply
           .type('application/x-ndjson')
-          .send(Readable.from(backupLines(log.state.entries(), from)))
+          .send(Readable.from(backupLines(log.state.batches(), from)))
       },
     )
     app.post('/v1/log/seal', { config: { leader: true, access: 'operate' } }, async () => {
@@ -56,9 +58,8 @@ export function adminRoutes(services: Services): (app: FastifyInstance) => Promi
 }
 
 async function* backupLines(
-  entries: AsyncIterable<[string, string]>,
+  batches: AsyncIterable<readonly Entry[]>,
   from: number,
 ): AsyncGenerator<string> {
-  for await (const entry of entries)
-    if (isBackedUp(entry[0], from)) yield `${JSON.stringify(entry)}\n`
+  for await (const batch of batches) yield toLines(batch.filter(([key]) => isBackedUp(key, from)))
 }
