@@ -63,18 +63,18 @@ ${keysFileOf(output)}: the wrapped keys; keep them apart from the master key`)
 /** One backup that fails must not leave the keys in the others. */
 async function forget(backups: string[], { dataDir }: { readonly dataDir: string }): Promise<void> {
   const source = await readSource(dataDir)
-  const failures: CratonError[] = []
+  const failures: Error[] = []
   for (const backup of backups) {
     try {
       const count = await forgetErased(source, backup)
       const note = count === null ? '; it is a backup of another log' : ''
       console.log(`${backup}: keys removed: ${count ?? 0}${note}`)
     } catch (error) {
-      if (!(error instanceof CratonError)) throw error
-      failures.push(error)
+      failures.push(error as Error)
     }
   }
   const [first] = failures
-  if (first !== undefined)
-    throw new CratonError(first.code, failures.map(({ message }) => message).join('\n'))
+  if (first === undefined) return
+  first.message = failures.map(({ message }) => message).join('\n')
+  throw first
 }

@@ -1,3 +1,4 @@
+import type { Identity } from '../store/identity.js'
 import { readIdentity } from '../store/identity.js'
 import { addConsolePage } from './console/page.js'
 import { Databases } from './tables/databases.js'
@@ -31,7 +32,7 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
   const usesGate = (gate: string): boolean => replica.usesGate(gate)
   const { founding, master } = await agreeOnFounding(replica, {
     cluster: config.server.cluster_name,
-    identity: readIdentity(config.storage.data_dir),
+    identity: readOwnIdentity(config.storage.data_dir),
     openMaster: (known) => openMasterKey(config, { members, peers, usesGate }, known),
   })
   const signingKey = await unwrapSigningKey(replica, master, founding)
@@ -73,4 +74,14 @@ export async function createServices(parts: ServiceParts, replica: Replica): Pro
     replica.health.add(name, check)
   }
   return services
+}
+
+/** A node that serves writes the file again, so a damaged one must not keep it from starting. */
+function readOwnIdentity(dataDirectory: string): Identity | null {
+  try {
+    return readIdentity(dataDirectory)
+  } catch (error) {
+    if (error instanceof SyntaxError) return null
+    throw error
+  }
 }

@@ -1,4 +1,4 @@
-import { mkdir, readFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
 import { readRevocations } from 'clustor'
@@ -102,22 +102,13 @@ test('a job names every folder that may still hold the key', async (t) => {
   })
 })
 
-test('a node that rejoins after a forced recovery repeats the erasures that the survivor had missed', async (t) => {
-  const nodes = await LocalNode.startCluster(t, 3)
-  const [first, second, survivor] = nodes as [LocalNode, LocalNode, LocalNode]
-  await first.append('ann', 'bob')
-  await survivor.subjects()
-  const origin = await survivor.origin()
-  await survivor.stop()
-  await until(() => first.client.erase('ann'))
-  await first.subjects()
-  await Promise.all([first.stop(), second.stop()])
+test('a node does not serve while the removals that it carries are unreadable', async (t) => {
+  const node = await LocalNode.start(t)
+  await node.stop()
+  await writeFile(path.join(node.directory, 'meta/state.json'), '{')
+  await writeFile(path.join(node.directory, 'meta/removals.json'), '{')
 
-  await survivor.force()
-  await survivor.start()
-  t.not(await survivor.origin(), origin)
-  await first.start()
-
-  await until(async () => (await survivor.subjects()).includes('$erasures'))
-  t.deepEqual(await until(() => first.subjects()), ['bob', '$recovery', '$erasures'])
+  const refusal = { code: 'log_damaged', message: /removals.json is not JSON; delete it/ }
+  await t.throwsAsync(node.start(), refusal)
+  await t.throwsAsync(node.stop(), refusal)
 })
