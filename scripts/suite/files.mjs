@@ -40,7 +40,7 @@ const patternsBySet = {
     /^test\/wal\/bench-append\./,
     /\/caxton\/test\/(adoption|invocations|keys|protocols|readme-saga|sagas)\./,
     /\/ceptra\/test\/(event-time|quick|senders)\./,
-    /\/craton\/test\/sql\//,
+    /\/craton\/test\/(recovery|sql)\//,
   ],
   /** `npm test`: all other tests in worker threads. */
   unit: [/./],

@@ -1,15 +1,27 @@
-import { copyFileSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import path from 'node:path'
 
-/** Copies what a kill would leave of a running node: its files, without what it holds in memory. It is synchronous, so a node in
- *  this process does nothing meanwhile. */
+/** Copies what a kill would leave of a running node: its files at one moment, without what it holds in memory. It is synchronous, so
+ *  a node in this process begins nothing meanwhile, and the writes of its other threads come to an end. */
 export function copyAsKilled(directory: string, image: string): void {
-  for (const file of filesIn(directory)) {
-    const copy = path.join(image, path.relative(directory, file))
-    mkdirSync(path.dirname(copy), { recursive: true })
-    unlessDeleted(() => copyFileSync(file, copy))
+  for (let copied = '', now = stampOf(directory); now !== copied; now = stampOf(directory)) {
+    copied = now
+    rmSync(image, { recursive: true, force: true })
+    for (const file of filesIn(directory)) {
+      const copy = path.join(image, path.relative(directory, file))
+      mkdirSync(path.dirname(copy), { recursive: true })
+      unlessDeleted(() => copyFileSync(file, copy))
+    }
   }
 }
+
+const stampOf = (directory: string): string =>
+  filesIn(directory)
+    .map((file) => {
+      const stats = statSync(file, { bigint: true, throwIfNoEntry: false })
+      return [file, stats?.size, stats?.mtimeNs].join()
+    })
+    .join()
 
 /** The files below a directory that have one of the texts. */
 export const filesWith = (directory: string, texts: readonly string[]): string[] =>

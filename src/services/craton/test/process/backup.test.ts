@@ -2,8 +2,9 @@ import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
 import { until } from 'clustor/testing'
+import { restore } from '../../backup/restore.js'
 import { verifyLog } from '../../store/verify.js'
-import { Cluster, nodeIds } from './cluster.js'
+import { LocalNode } from '../recovery/local-node.js'
 import { Bench, data, startServer } from './harness.js'
 import { s3ServerMissing, startS3Server } from './s3-server.js'
 
@@ -66,7 +67,7 @@ test('a stream lacks no more than --max-lag, outlives a failed upload, and spare
     '--destination',
     inBench('backup'),
   ]
-  const restore = (node: string): string[] => [
+  const restoreInto = (node: string): string[] => [
     '--source',
     inBench('backup'),
     '--data-dir',
@@ -88,54 +89,37 @@ test('a stream lacks no more than --max-lag, outlives a failed upload, and spare
     /this is another log/,
   )
   t.regex(
-    (await bench.run('craton-restore', restore('a'))).stderr,
+    (await bench.run('craton-restore', restoreInto('a'))).stderr,
     /a node runs on .*; stop it first/,
   )
-  t.is((await bench.run('craton-restore', restore('c'))).stderr, '')
+  t.is((await bench.run('craton-restore', restoreInto('c'))).stderr, '')
   t.deepEqual(verifyLog(inBench('c')), verifyLog(inBench('a')))
 })
 
 test('a whole cluster goes back to a snapshot, and signs under a new origin', async (t) => {
   const bench = await Bench.create(t)
-  const cluster = await Cluster.start(bench)
-  const archive = path.join(bench.directory, 'daily.tar.gz')
-  await cluster.client(t, 1).append({ events })
-  await bench.run('craton-backup', [
-    'snapshot',
-    '--data-dir',
-    cluster.directoryOf(1),
-    '--output',
-    archive,
-  ])
-  await cluster.client(t, 1).append({ events: [{ subject: 'a', type: 'Mistake' }] })
+  const nodes = await LocalNode.startCluster(t, 3)
+  const [first, , third] = nodes as [LocalNode, LocalNode, LocalNode]
+  const source = path.join(first.folder, 'daily.tar.gz')
+  const directory = ['--data-dir', first.directory]
+  await first.client.append({ events })
+  await bench.run('craton-backup', ['snapshot', ...directory, '--output', source])
+  await first.client.append({ events: [{ subject: 'a', type: 'Mistake' }] })
 
-  await Promise.all(
-    nodeIds.map(async (id) => {
-      await cluster.killNode(id, 'SIGKILL')
-      t.is(
-        (
-          await bench.run('craton-restore', [
-            '--source',
-            archive,
-            '--data-dir',
-            cluster.directoryOf(id),
-          ])
-        ).stderr,
-        '',
-      )
-    }),
-  )
-  await Promise.all(nodeIds.map((id) => cluster.startNode(id)))
-  await cluster.untilHealthy()
+  await Promise.all(nodes.map((node) => node.stop()))
+  const { stdout, stderr } = await bench.run('craton-restore', ['--source', source, ...directory])
+  for (const node of nodes.slice(1)) await restore({ source, dataDirectory: node.directory })
+  await Promise.all(nodes.map((node) => node.start()))
   // What came from the backup is in no entry of the new log, and must reach an empty node all the same.
-  await cluster.stopNode(3, 'SIGKILL')
-  await rm(cluster.directoryOf(3), { recursive: true })
-  await cluster.startNode(3)
-  await cluster.untilHealthy()
+  await until(() => nodes.every(({ services }) => services.eraser.position >= 0))
+  await third.stop()
+  await rm(third.directory, { recursive: true })
+  await third.start()
 
-  for (const client of nodeIds.map((id) => cluster.client(t, id))) {
+  t.regex(stdout, /No later erasure or revocation was found in .*node1/, stderr)
+  for (const { client } of nodes) {
     t.deepEqual(
-      (await client.read()).map(({ type }) => type),
+      (await until(() => client.read())).map(({ type }) => type),
       ['Added', 'craton.recovery'],
     )
     t.regex(await client.receipt(0), /— craton\/default\/\w+\/2\/1-\w{8} /)

@@ -2,6 +2,7 @@ import { readdir, rm } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
 import { until } from 'clustor/testing'
+import { backendReasons } from '../../server/console/backend-reasons.js'
 import { databaseName, prefixOf } from '../../server/postgres/database-names.js'
 import { LocalNode } from '../recovery/local-node.js'
 import { Bench, wholeFile } from './harness.js'
@@ -101,6 +102,7 @@ served(
     await node.start()
 
     t.regex(await readiness(), /failed on this node: refunds of tenant 1/)
+    t.like(backendReasons(node.services), [{ code: 'migration-failed', subject: '1/refunds' }])
     const corrected = { name: 'refunds', sql: 'CREATE TABLE refunds (id text)' }
     await node.services.writer.writeSystem(1, '$schema', 'craton.migration', corrected)
     await until(async () => !(await readiness()).includes('refunds'))

@@ -27,6 +27,7 @@ export class LocalNode {
   readonly clusterAddress: string
   readonly client: CratonClient
   settings: Settings = {}
+  readonly #faults: unknown[] = []
   #services: Services | null = null
   #stop: () => Promise<void> = () => Promise.resolve()
 
@@ -56,6 +57,9 @@ export class LocalNode {
       const membership = {
         CRATON_SERVER_NODE_ID: String(at + 1),
         CRATON_SERVER_CLUSTER_PEERS: peers.join(),
+        // No node may lose its leader because the machine is busy.
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '3s',
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '4s',
       }
       node.settings = { ...(count > 1 && membership), ...settings }
     }
@@ -84,12 +88,14 @@ export class LocalNode {
       CRATON_SERVER_CLUSTER_ADDRESS: this.clusterAddress,
       CRATON_SERVER_HTTP_ADDRESS: '127.0.0.1:0',
       CRATON_TELEMETRY_METRICS_ADDRESS: '127.0.0.1:0',
-      CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '1s',
-      CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '1500ms',
       ...this.settings,
     }
     return new Promise((resolve, reject) => {
       let stop: (mode: StopMode) => void = () => undefined
+      const fail = (error: unknown): void => {
+        this.#faults.push(error)
+        reject(error as Error)
+      }
       const running = runServer(loadConfig(undefined, environment, {}), {
         isForced: false,
         stopped: new Promise((resolve) => (stop = resolve)),
@@ -97,8 +103,8 @@ export class LocalNode {
           this.#services = services
           resolve()
         },
-        onFault: reject,
-      }).catch(reject)
+        onFault: fail,
+      }).catch(fail)
       this.#stop = () => {
         stop('halt')
         return running
@@ -106,10 +112,12 @@ export class LocalNode {
     })
   }
 
+  /** @throws what would have ended the process of a server. */
   async stop(): Promise<void> {
     this.#services = null
     this.client.close()
     await this.#stop()
+    for (const fault of this.#faults.splice(0)) throw fault
   }
 
   /** What `clustor recover force` does to a stopped node. */
