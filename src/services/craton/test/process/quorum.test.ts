@@ -49,14 +49,16 @@ test('a leader that is stopped hands over at once, even in its first moment; a s
 
   const { leader: third } = await cluster.status()
   t.false([0, first, second].includes(third))
-  const follower = [1, 2, 3, 4].find((id) => ![first, second, third].includes(id)) ?? 0
-  const client = cluster.client(t, follower)
+  const survivors = [1, 2, 3, 4, 5].filter((id) => id !== first && id !== second)
+  const besides = (leader: number): CratonClient =>
+    cluster.client(t, survivors.find((id) => id !== leader) ?? 0)
   t.is(quorum, 3)
-  t.like(await client.append({ events }), { position: '0' })
+  t.like(await besides(third).append({ events }), { position: '0' })
 
   await cluster.startNode(first)
+  const leader = await until(async () => (await cluster.status()).leader || null)
+  const client = besides(leader)
   await client.append({ events })
-  const leader = await leaderSeenBy(client)
   const startMs = performance.now()
   cluster.freeze(leader)
   await until(async () => ![0, leader].includes(await leaderSeenBy(client)))
