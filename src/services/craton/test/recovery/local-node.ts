@@ -27,7 +27,7 @@ export class LocalNode {
   readonly clusterAddress: string
   readonly client: CratonClient
   settings: Settings = {}
-  readonly #faults: unknown[] = []
+  readonly #faults: Error[] = []
   #services: Services | null = null
   #stop: () => Promise<void> = () => Promise.resolve()
 
@@ -92,9 +92,10 @@ export class LocalNode {
     }
     return new Promise((resolve, reject) => {
       let stop: (mode: StopMode) => void = () => undefined
-      const fail = (error: unknown): void => {
+      const fail = (thrown: unknown): void => {
+        const error = thrown instanceof Error ? thrown : new Error(String(thrown))
         this.#faults.push(error)
-        reject(error as Error)
+        reject(error)
       }
       const running = runServer(loadConfig(undefined, environment, {}), {
         isForced: false,
