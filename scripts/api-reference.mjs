@@ -15,6 +15,8 @@ const entries = {
     'The remote client. Examples: [a first client](../../../README.md#a-remote-client), [the key-value store](../../guide/key-value.md).',
   './log':
     'The durable log, without replication. Example: [the log alone](../../../README.md#the-log-alone).',
+  './sqlite':
+    'The state of a typed machine in SQLite. Example: [keep the state in SQLite](../../guide/sqlite.md).',
   './testing':
     'Clusters and processes for your tests. Example: [test your code](../../guide/testing-your-code.md).',
   './admin':

@@ -16,6 +16,8 @@ export const rooms = {
   config: { pure: true, imports: ['base'], packages: ['smol-toml'] },
   raft: { pure: true, imports: ['base'] },
   flow: { pure: true, imports: ['base'] },
+  // The check of users' options objects. It is not in base, because it warns through the process.
+  options: { pure: false, imports: ['base'] },
   os: { pure: false, imports: ['base'] },
   native: { pure: false, imports: ['base'], packages: ['node-gyp-build'] },
   wal: {
@@ -79,7 +81,11 @@ export const rooms = {
     imports: ['base', 'apply', 'transport'],
     packages: ['msgpackr', 'sorted-btree'],
   },
-  machine: { pure: false, imports: ['base', 'apply', 'transport'], packages: ['msgpackr'] },
+  machine: {
+    pure: false,
+    imports: ['base', 'options', 'apply', 'transport'],
+    packages: ['msgpackr', 'sorted-btree'],
+  },
   'control-plane': {
     pure: true,
     imports: ['base'],
@@ -123,7 +129,11 @@ export const rooms = {
     importsFiles: ['src/transport/plain-connections.ts'],
     packages: ['commander', 'csv-parse', 'iconv-lite', 'string-width'],
   },
-  testing: { pure: false, imports: ['base', 'config', 'machine', 'client', 'node'] },
+  testing: {
+    pure: false,
+    imports: ['base', 'config', 'options', 'machine', 'client', 'node'],
+    importsTypes: ['apply'],
+  },
   cli: {
     pure: false,
     imports: ['base', 'config', 'public'],
@@ -132,6 +142,7 @@ export const rooms = {
       'bench/command.ts',
       'src/key-value/codec.ts',
       'src/key-value/extended-commands.ts',
+      'src/machine/describe-entry.ts',
       'src/security/certificate.ts',
       'src/security/identity.ts',
       'src/service/node-process.ts',
@@ -183,6 +194,7 @@ export const publicEntries = [
   'src/snapshot.ts',
   'src/control.ts',
   'src/service.ts',
+  'src/sqlite.ts',
   'src/testing.ts',
 ]
 

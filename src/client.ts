@@ -23,8 +23,18 @@ export type {
 } from './key-value/transaction.js'
 export type { KeyChange, Watch, WatchOptions, WatchPosition } from './key-value/watch.js'
 export { defineMachine } from './machine/definition.js'
-export type { Commands, MachineDefinition, MachineOptions, Queries } from './machine/definition.js'
-export type { CommandContext } from './machine/command-context.js'
+export type {
+  Commands,
+  DeepReadonly,
+  MachineDefinition,
+  MachineOptions,
+  MemoryMachineOptions,
+  Queries,
+  SqliteMachineOptions,
+} from './machine/definition.js'
+export { memory, type MemoryStorage } from './machine/storage.js'
+export type { CommandContext, ScheduleOptions } from './machine/command-context.js'
+export type { EventsOptions, LiveOptions, MachineEvent } from './machine/feeds.js'
 export type { CommandOptions, MachineHandle, MachineQueryOptions } from './machine/handle.js'
 export type { PlainNodeStatus, PlainPartitionStatus } from './replica/node-status.js'
 export type { Proposed } from './client/proposal.js'

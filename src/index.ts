@@ -2,6 +2,7 @@
 export { ClustorError, errorCodes, type ErrorCode, type Outcome } from './base/errors.js'
 export type { LogIndex, ReplicaId, Term } from './base/ids.js'
 export type { SessionStamp } from './apply/command.js'
+export { syncState } from './apply/state-machine.js'
 export { KeyValueMachine } from './key-value/machine.js'
 export type {
   CommittedBatch,
@@ -39,8 +40,18 @@ export {
 export { listBackup, verifyBackup, type BackupContents } from './snapshot/backup/inspect-backup.js'
 export type { ChannelListener, NodeChannel } from './transport/peer/datagrams.js'
 export { defineMachine } from './machine/definition.js'
-export type { Commands, MachineDefinition, MachineOptions, Queries } from './machine/definition.js'
-export type { CommandContext } from './machine/command-context.js'
+export type {
+  Commands,
+  DeepReadonly,
+  MachineDefinition,
+  MachineOptions,
+  MemoryMachineOptions,
+  Queries,
+  SqliteMachineOptions,
+} from './machine/definition.js'
+export { memory, type MemoryStorage } from './machine/storage.js'
+export type { CommandContext, ScheduleOptions } from './machine/command-context.js'
+export type { EventsOptions, LiveOptions, MachineEvent } from './machine/feeds.js'
 export type { CommandOptions, MachineHandle, MachineQueryOptions } from './machine/handle.js'
 export type { LeaderJob, Leadership, Replicated } from './machine/leader-job.js'
 export type { ReplicateOptions } from './node/machines/typed-partitions.js'

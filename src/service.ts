@@ -1,7 +1,7 @@
 /** `clustor/service`: what programs that are built on clustor share. It loads neither the addon nor an HTTP server. */
 export { printable } from './base/control-characters.js'
 export { shellWord } from './base/shell-word.js'
-export { didYouMeanKey } from './config/near-miss.js'
+export { didYouMeanKey } from './base/near-miss.js'
 export { parseBytes, parseDuration } from './config/units.js'
 export type { UnitOptions } from './config/units.js'
 export { replaceFile } from './os/replace-file.js'

@@ -30,7 +30,11 @@ export function stagesOf(seed) {
     // These wait for much of their time. Still more at once would starve the nodes, whose elections run in real time.
     { name: 'processes', jobs: processes(), atOnce: cores + 1 },
     // Packing builds the checkout again, under the feet of any other job.
-    { name: 'package and Node.js 24', jobs: [...tarball(), ...onNode24()], atOnce: 1 },
+    {
+      name: 'package and Node.js 24',
+      jobs: [...withBetterSqlite(), ...tarball(), ...onNode24()],
+      atOnce: 1,
+    },
   ]
 }
 
@@ -119,6 +123,15 @@ function processes() {
   return jobs.map((job) => ({ ...job, needs: ['release'] }))
 }
 
+/** @returns {Job[]} The tests of the examples run only on Node.js 24, with node:sqlite. */
+function withBetterSqlite() {
+  const files = filesOf('sqlite').filter((file) => file.startsWith('test/'))
+  return [
+    nodeJob('build:sqlite', 'scripts/build-sqlite.mjs', '--quick'),
+    testJob('better-sqlite3', files),
+  ]
+}
+
 /** @returns {Job[]} */
 function tarball() {
   return filesOf('packaging').map((file) => ({
@@ -130,7 +143,11 @@ function tarball() {
 
 /** @returns {Job[]} */
 function onNode24() {
-  const job = testJob('node-24', ['test/process/readme.test.ts', ...logTests()])
+  const job = testJob('node-24', [
+    'test/process/readme.test.ts',
+    ...logTests(),
+    ...filesOf('sqlite'),
+  ])
   const node = process.env.NODE_24 ?? ''
   if (!existsSync(node)) return [{ ...job, lacks: 'the path of Node.js 24 in NODE_24' }]
   const PATH = [path.dirname(node), process.env.PATH].join(path.delimiter)

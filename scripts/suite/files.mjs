@@ -15,6 +15,8 @@ const patternsBySet = {
   docs: [/\/process\/(typed-pages|pages|help)\./],
   /** `npm test`: one real start and kill of each program. */
   smoke: [/^test\/process\/start-and-kill\./],
+  /** CI, stage 4. These need a SQLite driver, and run once with each. */
+  sqlite: [/^test\/sqlite\//, /^examples\/jobs\//],
   /** CI, stage 4. */
   packaging: [/^test\/packaging\//],
   /** `npm run test:release`: tests of features that take more than 15 CPU seconds each, and half an hour together. */

@@ -29,11 +29,14 @@ export function queryAnswer(returned: unknown): Uint8Array | Promise<Uint8Array>
   throw invalid('query', 'returned', returned, 'return a Uint8Array, such as Buffer.from(text)')
 }
 
-/** 0 for a machine without `durableIndex`. @throws ERR_INVALID_RETURN_VALUE when it returns no index. */
+/** 0 for a machine without `durableIndex`. A database driver may give a BigInt or text, and a machine -1 for nothing.
+ *  @throws ERR_INVALID_RETURN_VALUE when it returns no index. */
 export function durableIndexOf(machine: StateMachine): LogIndex {
-  const index: unknown = machine.durableIndex?.() ?? 0
+  const given: unknown = machine.durableIndex?.() ?? 0
+  const isNumeric = ['number', 'bigint', 'string'].includes(typeof given)
+  const index = isNumeric ? Math.max(0, Number(given)) : NaN
   if (isPosition(index)) return index as LogIndex
-  throw invalid('durableIndex', 'returned', index, 'return a log index synchronously, or 0')
+  throw invalid('durableIndex', 'returned', given, 'return a log index synchronously, or 0')
 }
 
 const yieldBytes = 'yield Uint8Array chunks, such as Buffer.from(JSON.stringify(state))'

@@ -29,6 +29,9 @@ export interface StateRoom {
   readonly bytesLeft: number
 }
 
+/** The key of a machine's method that makes its own files durable. It is a symbol, since a machine may use any name for itself. */
+export const syncState: unique symbol = Symbol.for('clustor.syncState')
+
 /** What a user replicates. Every replica gets the same entries in the same order, so `apply` must depend on nothing but
  *  its input and the machine's state: no clock, no randomness, no environment, no locale, and nothing that ends where the
  *  process ends, such as the depth of its stack or the size of its heap.
@@ -68,6 +71,11 @@ export interface StateMachine {
   /** For machines that keep their state in files of their own: everything up to this entry is durable there, and is not
    *  applied again after a restart. 0 for nothing, and from the beginning of `restore` to its end. */
   durableIndex?(): LogIndex
+  /** For machines with `durableIndex`, `snapshot` and `restore`: makes the state durable in their own files, so that `durableIndex`
+   *  is at least `at.index` from then on, also after a power failure. The log is then compacted without a copy of the state, and
+   *  `snapshot` is called only for a peer or a backup. Called between two batches; the next batch waits for it.
+   *  @returns false to have a copy taken this time. */
+  [syncState]?(at: SnapshotMoment): boolean | Promise<boolean>
   /** Releases the machine's resources. Called once, after the last `apply` has ended, when the partition is closed, moved away,
    *  deleted or reopened, and when the node closes. It is awaited for at most `shutdownTimeoutMs`, and a failure is reported to
    *  `onProblem`. It is not called if it has parameters, or if the program has called it since the partition opened. */
@@ -77,11 +85,15 @@ export interface StateMachine {
 /** The key of `Stamping`. It is a symbol, since a program's machine may use any name for a method of its own. */
 export const stampProposal = Symbol('stamp proposal')
 
+export const extendProposal = Symbol('extend proposal')
+
 /** A machine of clustor's own that writes into proposals. */
 export interface Stamping {
   /** Overwrites bytes of a proposal as it enters the log, with what only the leader may decide, such as the time. Every replica
    *  applies the changed bytes. It gets the log's own copy, may get a payload that `admit` has not seen, and must not throw. */
   [stampProposal]?(payload: Uint8Array): void
+  /** Comes before that, and may return a longer payload to take the proposal's place. One beyond the limit is not used. */
+  [extendProposal]?(payload: Uint8Array): Uint8Array
 }
 
 /** What a machine is made with. */

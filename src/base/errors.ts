@@ -155,6 +155,7 @@ export const errorCodes = {
   ERR_MACHINE_CHECK: row('refused', '`checkMachine` found a defect in the machine'),
   ERR_MIGRATION_FAILED: row('refused', 'a migration threw on a copy of the state'),
   ERR_REJECTED: row('refused', 'the command or query threw'),
+  ERR_TIMER_FAILED: row('refused', 'the command of a timer threw, or no longer exists'),
   // Snapshots
   ERR_BACKUP_FOREIGN: row('refused', 'the backup holds a different history under the same names'),
   ERR_BACKUP_UNAVAILABLE: row('later', 'the directory or bucket of a backup cannot be used'),

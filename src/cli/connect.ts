@@ -1,5 +1,5 @@
 import { Client, ClustorError } from '../client.js'
-import { didYouMean } from '../config/near-miss.js'
+import { didYouMean } from '../base/near-miss.js'
 import { viewCluster } from './cluster-view.js'
 import type { CommandContext } from './context.js'
 import type { ClientFlags } from './flags.js'

@@ -149,7 +149,7 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
       if (proposal.deadlineMs > now) {
         this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, proposal.deadlineMs)
       } else {
-        const error = this.#lastError ?? this.#route.lastError
+        const error = this.#route.explain(this.#lastError)
         proposal.reject(deadlinePassed(error, outcomeOf(proposal)))
       }
     }

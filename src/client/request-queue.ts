@@ -87,7 +87,7 @@ export class RequestQueue implements RouteUser, DeadlineHolder {
     this.#earliestDeadlineMs = Infinity
     for (const request of this.#requests.toArray()) {
       if (request.deadlineMs <= now) {
-        request.end(deadlinePassed(request.lastError ?? this.#route.lastError, request.outcome))
+        request.end(deadlinePassed(this.#route.explain(request.lastError), request.outcome))
       } else {
         this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, request.deadlineMs)
       }

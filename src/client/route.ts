@@ -47,9 +47,15 @@ export class Route implements ConnectionUser {
     this.#position = context.random.nextUint32() % endpoints().length
   }
 
-  /** Why the last attempt failed; null when none has since the last answer. */
+  /** Why the last attempt failed; null when none has since the last answer. A stopped replica says more than the refusals of the
+   *  others, which only lack a leader, so its error stays. */
   get lastError(): ClustorError | null {
     return this.#lastError
+  }
+
+  /** Why a request has no answer, given its own last error. */
+  explain(own: ClustorError | null): ClustorError | null {
+    return this.#lastError?.code === 'ERR_APPLY_FAULT' ? this.#lastError : (own ?? this.#lastError)
   }
 
   addUser(user: RouteUser): void {
@@ -114,7 +120,7 @@ export class Route implements ConnectionUser {
   }
 
   #noteFailure(connection: NodeConnection, error: ClustorError): void {
-    this.#lastError = error
+    if (this.#lastError?.code !== 'ERR_APPLY_FAULT') this.#lastError = error
     this.#failures += 1
     if (connection.ended) this.#failedAddress = connection.address
     else if (this.#failures % (2 * this.#endpoints().length) === 0) this.#failedAddress = ''

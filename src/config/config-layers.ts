@@ -1,6 +1,6 @@
 import { parse, TomlError } from 'smol-toml'
 import { ClustorError } from '../base/errors.js'
-import { nearMiss } from './near-miss.js'
+import { nearMiss } from '../base/near-miss.js'
 import type { ConfigLayer } from './node-config.js'
 import { settingNames } from './node-config.js'
 import { aliasName, environmentName } from './option-names.js'

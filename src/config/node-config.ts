@@ -1,5 +1,5 @@
 import { ClustorError } from '../base/errors.js'
-import { didYouMean } from './near-miss.js'
+import { didYouMean } from '../base/near-miss.js'
 import type { OptionLayer } from './resolve.js'
 import { resolveOptions } from './resolve.js'
 import type { Options } from './options.js'

@@ -1,6 +1,6 @@
 /** The settings that an override can change, and their values (docs/guide/overrides.md). */
 import { ClustorError } from '../base/errors.js'
-import { didYouMean } from './near-miss.js'
+import { didYouMean } from '../base/near-miss.js'
 import { optionTable } from './options.js'
 import { formatOption, readOption } from './resolve.js'
 

@@ -1,5 +1,5 @@
 import { ClustorError } from '../base/errors.js'
-import { didYouMean } from './near-miss.js'
+import { didYouMean } from '../base/near-miss.js'
 import type { NumberRow, OptionRow } from './option-rows.js'
 import type { OptionGroup, OptionName, Options, OptionsOf } from './options.js'
 import { optionNames, optionTable, retiredNames } from './options.js'

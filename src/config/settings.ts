@@ -1,5 +1,5 @@
 import { ClustorError } from '../base/errors.js'
-import { didYouMean } from './near-miss.js'
+import { didYouMean } from '../base/near-miss.js'
 
 /** The two addresses of a node. */
 export interface MemberInput {

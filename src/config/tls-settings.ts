@@ -1,5 +1,5 @@
 import { ClustorError } from '../base/errors.js'
-import { didYouMean } from './near-miss.js'
+import { didYouMean } from '../base/near-miss.js'
 
 /** The files by which a node shows who it is, and those that it trusts. */
 export interface TlsSettings {

@@ -27,6 +27,8 @@ export const gateTable = {
   overrides: '`_control` holds overrides of run-time settings.',
   'fenced-histories':
     'A running partition can be rolled back, and terms and lease ids keep growing across a rollback or a forced recovery.',
+  'machine-storage':
+    'Typed state machines have a `storage`, with timers, events and checks of results, and a snapshot may leave the state in the files of its machine.',
 } as const satisfies Readonly<Record<string, string>>
 
 export type Gate = keyof typeof gateTable

@@ -1,10 +1,14 @@
 import { types } from 'node:util'
 
-import type { StateMachine } from '../apply/state-machine.js'
+import type { MachineContext, StateMachine } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
+import { refuseUnknown } from '../options/check.js'
 import { invalidArgument } from '../base/values.js'
 import type { CommandContext } from './command-context.js'
-import type { MachineCode, MachineVersion } from './machine-code.js'
+import type { Handler, MachineCode, MachineVersion } from './machine-code.js'
+import type { ReadonlySqlDatabase, SqlDatabase } from './sqlite/database-types.js'
+import { diskStorages, kindOfStorage } from './storage.js'
+import type { MemoryStorage, SqliteStorage } from './storage.js'
 import { TypedMachine } from './typed-machine.js'
 
 /* eslint-disable @typescript-eslint/no-explicit-any -- An input without an annotation must be usable, as it is in JavaScript. */
@@ -17,7 +21,7 @@ export type Queries<State = any> = Readonly<Record<string, (state: State, input:
 
 /** What `defineMachine` returns: a factory for the option `machines`, and the source of a handle's types. */
 export interface MachineDefinition<State = any, C = Commands, Q = Queries> {
-  (): StateMachine
+  (context?: MachineContext): StateMachine
   readonly version: number
   readonly initial: () => State
   readonly commands: C
@@ -39,6 +43,8 @@ type AsynchronousNames<Handlers> = {
 /** Makes such a handler a type error that names it. */
 type Synchronous<Names> = [Names] extends [never] ? unknown : { readonly mustBeSynchronous: Names }
 
+type AllSynchronous<C, Q> = NoInfer<Synchronous<AsynchronousNames<C> | AsynchronousNames<Q>>>
+
 /** How a state machine behaves: docs/guide/state-machines.md. */
 export interface MachineOptions<State, C, Q, PreviousState> {
   /** The state of a new partition: an object of plain data. */
@@ -55,9 +61,49 @@ export interface MachineOptions<State, C, Q, PreviousState> {
   readonly idempotencyKeysMax?: number
 }
 
-const optionNames = 'initial commands queries version previous migrate idempotencyKeysMax'.split(
-  ' ',
-)
+/** A machine whose state is plain data in memory. */
+export interface MemoryMachineOptions<State, C, Q, PreviousState> extends MachineOptions<
+  State,
+  C,
+  Q,
+  PreviousState
+> {
+  readonly storage: MemoryStorage
+  /** False lets a replica go on although its commands give other results than the log records. Only for recovering from an edit that
+   *  was deployed without a new version. Default: true. */
+  readonly checkResults?: boolean
+}
+
+/** A machine whose state is a SQLite database. */
+export interface SqliteMachineOptions<C, Q, PreviousState> extends Omit<
+  MemoryMachineOptions<SqlDatabase, C, Q, PreviousState>,
+  'storage' | 'initial' | 'migrate'
+> {
+  readonly storage: SqliteStorage
+  /** Creates the tables of a new partition. */
+  readonly initial: (database: SqlDatabase) => unknown
+  /** Converts the state of `previous`, in one transaction. If that is on SQLite too, both parameters are the database. Otherwise
+   *  `initial` has run before, and this copies the old state into the tables. */
+  readonly migrate?: (state: NoInfer<PreviousState>, database: SqlDatabase) => unknown
+}
+
+/** A state as a query sees it. */
+export type DeepReadonly<Value> = Value extends Primitive | Date | Uint8Array | ArrayBuffer
+  ? Value
+  : Value extends ReadonlyMap<infer Key, infer Item>
+    ? ReadonlyMap<DeepReadonly<Key>, DeepReadonly<Item>>
+    : Value extends ReadonlySet<infer Member>
+      ? ReadonlySet<DeepReadonly<Member>>
+      : Value extends object
+        ? { readonly [Name in keyof Value]: DeepReadonly<Value[Name]> }
+        : Value
+
+type Primitive = string | number | bigint | boolean
+
+const optionNames = [
+  ...['storage', 'initial', 'commands', 'queries', 'version', 'previous', 'migrate'],
+  ...['idempotencyKeysMax', 'checkResults'],
+]
 const keysMaxDefault = 100_000
 const keysMaxLimit = 1_000_000
 const codes = new WeakMap<object, MachineCode>()
@@ -65,18 +111,36 @@ const codes = new WeakMap<object, MachineCode>()
 /** Defines a state machine whose commands, results and snapshots clustor encodes.
  *  @throws ERR_INVALID_ARGUMENT naming the option. */
 export function defineMachine<
+  C extends Commands<SqlDatabase>,
+  Q extends Queries<ReadonlySqlDatabase> = Queries<ReadonlySqlDatabase>,
+  PreviousState = never,
+>(
+  options: SqliteMachineOptions<C, Q, PreviousState> & AllSynchronous<C, Q>,
+): Pick<SqliteMachineOptions<C, Q, PreviousState>, 'initial'> &
+  MachineDefinition<SqlDatabase, C, string extends keyof Q ? object : Q>
+export function defineMachine<
+  State extends object,
+  C extends Commands<State>,
+  Q extends Queries<DeepReadonly<State>> = Queries<DeepReadonly<State>>,
+  PreviousState = never,
+>(
+  options: MemoryMachineOptions<State, C, Q, PreviousState> & AllSynchronous<C, Q>,
+): MachineDefinition<State, C, string extends keyof Q ? object : Q>
+export function defineMachine<
   State extends object,
   C extends Commands<State>,
   Q extends Queries<State> = Queries<State>,
   PreviousState = never,
 >(
-  options: MachineOptions<State, C, Q, PreviousState> &
-    NoInfer<Synchronous<AsynchronousNames<C> | AsynchronousNames<Q>>>,
-): MachineDefinition<State, C, string extends keyof Q ? object : Q> {
-  const code = readCode(options as unknown as Readonly<Record<string, unknown>>)
+  options: MachineOptions<State, C, Q, PreviousState> & AllSynchronous<C, Q>,
+): MachineDefinition<State, C, string extends keyof Q ? object : Q>
+export function defineMachine(given: object): object {
+  const options = given as Readonly<Record<string, unknown>>
+  const code = readCode(options)
   const { initial, commands, queries = {} } = options
-  const parts = { version: code.newest.version, initial, commands, queries: queries as never }
-  const definition = Object.freeze(Object.assign(() => new TypedMachine(code), parts))
+  const parts = { version: code.newest.version, initial, commands, queries }
+  const create = (context?: MachineContext): StateMachine => new TypedMachine(code, context)
+  const definition = Object.freeze(Object.assign(create, parts))
   codes.set(definition, code)
   return definition
 }
@@ -92,11 +156,8 @@ export function checkedCode(definition: unknown, name = 'definition'): MachineCo
   return code
 }
 
-function readCode(options: Readonly<Record<string, unknown>> | undefined): MachineCode {
-  if (typeof options !== 'object') throw invalidArgument('options', options, 'an object')
-  const unknown = Object.keys(options).find((name) => !optionNames.includes(name))
-  if (unknown !== undefined)
-    throw invalid(`has no option ${unknown}; use ${optionNames.join(', ')}`)
+function readCode(options: Readonly<Record<string, unknown>>): MachineCode {
+  refuseUnknown('defineMachine', options, optionNames)
   const { initial, commands, queries = {}, previous, migrate, idempotencyKeysMax } = options
   const before = previous === undefined ? undefined : checkedCode(previous, 'previous')
   if (migrate !== undefined && before === undefined) {
@@ -105,20 +166,44 @@ function readCode(options: Readonly<Record<string, unknown>> | undefined): Machi
   const versionMin = (before?.newest.version ?? 0) + 1
   const newest: MachineVersion = {
     version: readInteger('version', options['version'] ?? versionMin, versionMin, 2 ** 31),
+    ...readStorage(options, before?.newest),
     initial: readFunction('initial', initial),
     commands: readHandlers('commands', commands, 3),
     queries: readHandlers('queries', queries, 2),
     migrate: migrate === undefined ? (state) => state : readFunction('migrate', migrate),
   }
+  const { checkResults = true } = options
+  if (typeof checkResults !== 'boolean') {
+    throw invalidArgument('checkResults', checkResults, 'a boolean')
+  }
   const keysMax = idempotencyKeysMax ?? keysMaxDefault
   return {
     newest,
+    checksResults: checkResults,
     versions: [...(before?.versions ?? []), newest],
     keysMax: readInteger('idempotencyKeysMax', keysMax, 1, keysMaxLimit),
   }
 }
 
-type Handler = (...given: unknown[]) => unknown
+/** A state can move from no storage to memory, and from either to SQLite, but not back. */
+function readStorage(
+  { storage: given, migrate }: Readonly<Record<string, unknown>>,
+  before: MachineVersion | undefined,
+): Pick<MachineVersion, 'storage' | 'openDisk'> {
+  const storage = kindOfStorage(given)
+  if (given !== undefined && storage === undefined) {
+    throw invalidArgument('storage', given, 'the result of memory() or sqlite()')
+  }
+  const order = [undefined, 'memory', 'sqlite']
+  if (order.indexOf(storage) < order.indexOf(before?.storage)) {
+    throw invalid(`needs the storage ${before?.storage} of previous; a state cannot move back`)
+  }
+  const isMoving = storage === 'sqlite' && before !== undefined && before.storage !== 'sqlite'
+  if (isMoving && migrate === undefined) {
+    throw invalid('needs migrate(state, database) to copy the state of previous into SQLite')
+  }
+  return { storage, openDisk: diskStorages.get(given as object) ?? null }
+}
 
 function readHandlers(option: string, given: unknown, parametersMax: number): Map<string, Handler> {
   if (typeof given !== 'object' || given === null) {

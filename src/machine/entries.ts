@@ -1,16 +1,22 @@
 /** The proposals and queries of a typed machine: docs/reference/machine-format.md.
  *
  *  A proposal:  0 format u8 = 1 | 1 time u48, little-endian | 7 seed, 16 bytes | 23 a list of tokens
- *  The leader writes time and seed. A query is a list of tokens alone. */
+ *  The leader writes time and seed. With a storage it also sets the format to 2 and appends a `ResultCheck`: count u32, hash u32.
+ *  A query is a list of tokens alone. */
 import { randomFillSync } from 'node:crypto'
 
+import { allocateBytes } from '../base/bytes.js'
 import { ClustorError, messageOf } from '../base/errors.js'
+import { invalidArgument } from '../base/values.js'
+import { bodyBytesMax } from '../transport/wire/frame-types.js'
 import { isActivation } from './machine-code.js'
 import type { Activation } from './machine-code.js'
+import type { ResultCheck } from './result-chain.js'
+import type { TimerId } from './timers.js'
 import { packTokens, unpackTokens } from './tokens.js'
 import type { Token } from './tokens.js'
 import { readValue } from './value-reader.js'
-import { UnsupportedValue, writeValue } from './value-writer.js'
+import { UnsupportedValue, ValueTooLarge, writeValue } from './value-writer.js'
 
 /** The `kind` of every typed machine. */
 export const typedKind = 'typed'
@@ -30,18 +36,35 @@ export interface ActivationChange {
   readonly to: Activation
 }
 
+export type CommandEntry = CommandCall & {
+  readonly kind: 'command'
+  readonly tokens: readonly Token[]
+}
+
+/** What the leader of a partition with a storage proposes by itself. */
+export type EngineEntry =
+  { readonly kind: 'timer'; readonly timer: TimerId } | { readonly kind: 'check' }
+
 export type Entry =
-  | (CommandCall & { readonly kind: 'command'; readonly tokens: readonly Token[] })
-  | (ActivationChange & { readonly kind: 'activation' })
+  CommandEntry | EngineEntry | (ActivationChange & { readonly kind: 'activation' })
+
+/** What a handle asks besides the user's queries. */
+export type EngineQuery =
+  | { readonly kind: 'events'; readonly after: number | null }
+  | { readonly kind: 'wait'; readonly of: 'state' | 'events'; readonly seen: number | null }
 
 const format = 1
+const checkedFormat = 2
+const checkBytes = 8
+const keyLengthMax = 256
 const timeOffset = 1
 const seedOffset = 7
 const headerBytes = 23
 /** Name, key and fence come before the input. */
 const inputStart = 3
 /** A command that recurses over its input must not exhaust the stack. */
-const inputDepthMax = 100
+export const inputDepthMax = 100
+const inputLimits = { depthMax: inputDepthMax, bytesMax: bodyBytesMax }
 
 /** @throws ERR_INVALID_ARGUMENT for an input that cannot be encoded. */
 export const encodeCommand = ({ name, input, key, fence }: CommandCall): Uint8Array =>
@@ -50,17 +73,62 @@ export const encodeCommand = ({ name, input, key, fence }: CommandCall): Uint8Ar
 export const encodeActivation = (change: ActivationChange): Uint8Array =>
   withHeader(writeValue([null], change, 'activation'))
 
+export const encodeEngineEntry = (entry: EngineEntry): Uint8Array =>
+  withHeader(writeValue([null], entry, 'entry'))
+
+/** An idempotency key, or the key of a timer. @throws ERR_INVALID_ARGUMENT */
+export function checkedKey(name: string, key: unknown): string {
+  // In a pattern with the flag u, only an unpaired surrogate is of the category Cs.
+  const isText = typeof key === 'string' && !/\p{Cs}/u.test(key)
+  if (isText && key !== '' && key.length <= keyLengthMax) return key
+  throw invalidArgument(name, key, `text of 1 to ${keyLengthMax} characters`)
+}
+
+/** A copy of a proposal with a check. A check that its proposer has supplied is replaced. */
+export function withCheck(payload: Uint8Array, { count, hash }: ResultCheck): Uint8Array {
+  const end = endOfTokens(payload)
+  if (end < headerBytes || (payload[0] !== format && payload[0] !== checkedFormat)) return payload
+  const checked = allocateBytes(end + checkBytes)
+  checked.set(payload)
+  checked[0] = checkedFormat
+  checked.writeUInt32LE(count, end)
+  checked.writeUInt32LE(hash, end + 4)
+  return checked
+}
+
+/** Of a payload that `decodeEntry` accepts. */
+export function checkOf(payload: Uint8Array): ResultCheck | null {
+  if (payload[0] !== checkedFormat) return null
+  const end = endOfTokens(payload)
+  return { count: readUint32(payload, end), hash: readUint32(payload, end + 4) }
+}
+
+const endOfTokens = (payload: Uint8Array): number =>
+  payload.length - (payload[0] === checkedFormat ? checkBytes : 0)
+
+function readUint32(bytes: Uint8Array, offset: number): number {
+  let value = 0
+  for (let at = offset + 3; at >= offset; at--) value = value * 256 + (bytes[at] ?? 0)
+  return value
+}
+
 /** The bytes that tell one call from another under the same idempotency key. */
 export const callBytes = (tokens: readonly Token[]): Buffer =>
   packTokens(tokens.toSpliced(1, inputStart - 1))
 
-/** @throws ERR_COMMAND_INVALID */
-export function decodeEntry(payload: Uint8Array): Entry {
-  if (payload[0] !== format) throw notTyped('it has an unknown format')
+/** @param active without a storage, only what earlier releases accept is an entry. @throws ERR_COMMAND_INVALID */
+export function decodeEntry(payload: Uint8Array, active: Pick<Activation, 'storage'>): Entry {
+  const hasStorage = active.storage !== undefined
+  const isChecked = hasStorage && payload[0] === checkedFormat
+  if (payload[0] !== format && !isChecked) throw notTyped('it has an unknown format')
   try {
-    const tokens = unpackTokens(payload, headerBytes)
+    const body = isChecked ? payload.subarray(0, -checkBytes) : payload
+    const tokens = unpackTokens(body, headerBytes)
     const [name, key, fence] = tokens
-    if (name === null) return readActivation(readValue(tokens, 1, payload.length))
+    if (name === null) {
+      const value = readValue(tokens, 1, payload.length)
+      return hasStorage && isEngineEntry(value) ? value : readActivation(value)
+    }
     const isKey = key === null || typeof key === 'string'
     if (typeof name !== 'string' || !isKey || typeof fence !== 'number') {
       throw new TypeError('its name, key or fence is missing')
@@ -110,7 +178,10 @@ export const encodeQuery = (name: string, input: unknown): Uint8Array =>
 /** The query for the partition's `Activation`. */
 export const activationQuery: Uint8Array = Buffer.from(packTokens([null, null]))
 
-/** @returns the name null for `activationQuery`. @throws ERR_COMMAND_INVALID */
+export const encodeEngineQuery = (query: EngineQuery): Uint8Array =>
+  packTokens(writeValue([null], query, 'query'))
+
+/** @returns the name null for `activationQuery` and an `EngineQuery`. @throws ERR_COMMAND_INVALID */
 export function decodeQuery(request: Uint8Array): { name: string | null; input: unknown } {
   try {
     const tokens = unpackTokens(request)
@@ -124,12 +195,11 @@ export function decodeQuery(request: Uint8Array): { name: string | null; input: 
 
 function writeInput(tokens: Token[], name: string, input: unknown): Token[] {
   try {
-    return writeValue(tokens, input, 'input', inputDepthMax)
+    return writeValue(tokens, input, 'input', inputLimits)
   } catch (cause) {
-    if (!(cause instanceof UnsupportedValue)) throw cause
-    throw new ClustorError('ERR_INVALID_ARGUMENT', `${name}: ${cause.message}`, {
-      fields: { name },
-    })
+    if (!(cause instanceof UnsupportedValue || cause instanceof ValueTooLarge)) throw cause
+    const code = cause instanceof ValueTooLarge ? 'ERR_TOO_LARGE' : 'ERR_INVALID_ARGUMENT'
+    throw new ClustorError(code, `${name}: ${cause.message}`, { fields: { name } })
   }
 }
 
@@ -138,6 +208,11 @@ function withHeader(tokens: readonly Token[]): Uint8Array {
   payload[0] = format
   for (let at = timeOffset; at < headerBytes; at++) payload[at] = 0
   return payload
+}
+
+function isEngineEntry(value: unknown): value is EngineEntry {
+  const { kind, timer } = (value ?? {}) as { kind?: unknown; timer?: Partial<TimerId> | null }
+  return kind === 'check' || (kind === 'timer' && typeof timer?.key === 'string')
 }
 
 function readActivation(value: unknown): Entry {

@@ -1,11 +1,14 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
-import { invalidArgument } from '../base/values.js'
+import { refuseUnknown } from '../options/check.js'
+import { checkedPosition, invalidArgument } from '../base/values.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import type { Consistency } from '../transport/wire/client-service.js'
 import type { MachineDefinition } from './definition.js'
-import { activationQuery, encodeCommand, encodeQuery } from './entries.js'
+import { activationQuery, checkedKey, encodeCommand, encodeQuery } from './entries.js'
+import { followEvents, followQuery } from './feeds.js'
+import type { EventsOptions, LiveOptions, MachineEvent } from './feeds.js'
 import type { Activation, MachineCode } from './machine-code.js'
 import { decodeReply } from './replies.js'
 
@@ -32,6 +35,12 @@ type Caller<Handler, Options> = Handler extends (state: never, ...rest: infer Re
       : (input: Rest[0], options?: Options) => Promise<Result>
   : never
 
+type Follower<Handler> = Handler extends (state: never, ...rest: infer Rest) => infer Result
+  ? undefined extends Rest[0]
+    ? (input?: Rest[0], options?: LiveOptions) => AsyncGenerator<Result, void>
+    : (input: Rest[0], options?: LiveOptions) => AsyncGenerator<Result, void>
+  : never
+
 /** Any definition, as the bound of a type parameter. */
 export type AnyDefinition = MachineDefinition<unknown, unknown, unknown>
 
@@ -53,6 +62,15 @@ export interface MachineHandle<Definition extends AnyDefinition> {
       MachineQueryOptions
     >
   }
+  /** Each yields the result of its query, and then the newest result whenever that differs. Results in between are skipped. It waits
+   *  through elections and outages. @throws (while iterating) like a query; ERR_ABORTED; ERR_CLOSED. */
+  readonly live: {
+    readonly [Name in keyof Definition['queries']]: Follower<Definition['queries'][Name]>
+  }
+  /** What commands emit, in order, without gap or repetition. It waits through elections and outages.
+   *  @throws (while iterating) ERR_INDEX_COMPACTED when the next event is no longer retained; ERR_HISTORY_CHANGED when `after` is
+   *  beyond the newest event; ERR_ABORTED; ERR_CLOSED. */
+  events<Event = unknown>(options?: EventsOptions): AsyncGenerator<MachineEvent<Event>, void>
   /** The version of the machine that the partition runs. It rises once every replica has a newer one. */
   version(options?: MachineQueryOptions): Promise<number>
 }
@@ -67,7 +85,6 @@ export interface MachineAccess {
 }
 
 const activeLookMs = 20
-const keyLengthMax = 256
 const commandOptions = ['timeoutMs', 'signal', 'idempotencyKey', 'fence']
 const queryOptions = ['timeoutMs', 'signal', 'consistency']
 const noOptions = {}
@@ -90,7 +107,19 @@ export function createHandle<Definition extends AnyDefinition>(
       if (options !== noOptions) assertQueryOptions(name, options)
       return decodeReply(await access.query(encodeQuery(name, input), options), name)
     }
+  const live =
+    (name: string) =>
+    (input: unknown, options: LiveOptions = noOptions): AsyncGenerator<unknown, void> => {
+      assertOptions(name, options, ['signal'])
+      return followQuery(access, { name, request: encodeQuery(name, input) }, options)
+    }
   return {
+    live: Object.fromEntries([...newest.queries.keys()].map((name) => [name, live(name)])),
+    events: (options: EventsOptions = noOptions) => {
+      refuseUnknown('events', options, ['after', 'signal'])
+      if (options.after !== undefined) checkedPosition(options.after, 'after')
+      return followEvents(access, options)
+    },
     commands: Object.fromEntries([...newest.commands.keys()].map((name) => [name, command(name)])),
     queries: Object.fromEntries([...newest.queries.keys()].map((name) => [name, query(name)])),
     version: async (options = {}) => (await activationOf(access, options)).version,
@@ -123,12 +152,7 @@ export async function untilActive(
 function assertCommandOptions(name: string, options: CommandOptions): void {
   assertOptions(name, options, commandOptions)
   const { idempotencyKey: key, fence }: Readonly<Record<string, unknown>> = { ...options }
-  // In a pattern with the flag u, only an unpaired surrogate is of the category Cs.
-  const isKey =
-    typeof key === 'string' && key !== '' && key.length <= keyLengthMax && !/\p{Cs}/u.test(key)
-  if (key !== undefined && !isKey) {
-    throw invalidArgument('idempotencyKey', key, `text of 1 to ${keyLengthMax} characters`)
-  }
+  if (key !== undefined) checkedKey('idempotencyKey', key)
   if (fence !== undefined && !(Number.isSafeInteger(fence) && (fence as number) > 0)) {
     throw invalidArgument('fence', fence, 'the term that whileLeader gave')
   }
@@ -143,8 +167,6 @@ function assertQueryOptions(name: string, options: MachineQueryOptions): void {
 
 /** A second value is more likely a second input than options. */
 function assertOptions(name: string, options: unknown, known: readonly string[]): void {
-  const isObject = typeof options === 'object' && options !== null
-  if (isObject && Object.keys(options).every((key) => known.includes(key))) return
-  const message = `${name} takes one input, then the options ${known.join(', ')}; put several values into one object`
-  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { name } })
+  const remedy = `${name} takes one input, then options; put several values into one object`
+  refuseUnknown(name, options, known, remedy)
 }

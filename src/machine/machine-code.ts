@@ -1,13 +1,21 @@
 /** What a node can run of a machine, and what the replicas of a partition agree to run. */
+import { ClustorError } from '../base/errors.js'
+import type { DiskStore, StorageKind } from './storage.js'
+
+/** A function of the user. */
+export type Handler = (...given: unknown[]) => unknown
 
 /** The functions of one version. */
 export interface MachineVersion {
   readonly version: number
-  readonly initial: () => unknown
-  readonly commands: ReadonlyMap<string, (...given: unknown[]) => unknown>
-  readonly queries: ReadonlyMap<string, (...given: unknown[]) => unknown>
+  readonly storage: StorageKind | undefined
+  /** Null unless the storage is on disk. */
+  readonly openDisk: ((directory: string) => DiskStore) | null
+  readonly initial: Handler
+  readonly commands: ReadonlyMap<string, Handler>
+  readonly queries: ReadonlyMap<string, Handler>
   /** From the version before it in `MachineCode.versions`. */
-  readonly migrate: (state: unknown) => unknown
+  readonly migrate: Handler
 }
 
 /** A definition with its predecessors. */
@@ -16,6 +24,7 @@ export interface MachineCode {
   /** Oldest first. */
   readonly versions: readonly MachineVersion[]
   readonly keysMax: number
+  readonly checksResults: boolean
 }
 
 /** What a partition runs. It is part of the replicated state, so every replica accepts and refuses the same commands. */
@@ -25,6 +34,8 @@ export interface Activation {
   /** Sorted. */
   readonly commands: readonly string[]
   readonly keysMax: number
+  /** Absent for a definition without one. */
+  readonly storage?: StorageKind
 }
 
 /** What one node could run: an activation per version, oldest first. */
@@ -33,15 +44,42 @@ export type Offer = readonly Activation[]
 export const inactive: Activation = { version: 0, commands: [], keysMax: 1 }
 
 export const offerOf = ({ versions, keysMax }: MachineCode): Offer =>
-  versions.map(({ version, commands }) => ({
+  versions.map(({ version, commands, storage }) => ({
     version,
     commands: [...commands.keys()].sort(),
     keysMax,
+    ...(storage && { storage }),
   }))
+
+/** The functions that an activation needs; null before the first one. @throws ERR_APPLY_FAULT when this node lacks them. */
+export function versionFor(
+  { versions, newest }: MachineCode,
+  { version, storage }: Activation,
+): MachineVersion | null {
+  if (version === 0) return null
+  const found = versions.find((each) => each.version === version)
+  const fault = (message: string): ClustorError =>
+    new ClustorError('ERR_APPLY_FAULT', message, { fields: { version } })
+  if (found === undefined) {
+    const known = versions.map((each) => each.version).join(', ')
+    const remedy =
+      version > newest.version
+        ? 'deploy the version that the other nodes run'
+        : `add the definition of version ${version} as previous`
+    throw fault(
+      `the partition's data needs version ${version} of its state machine, and this node has ${known}; ${remedy}`,
+    )
+  }
+  if (found.storage === storage) return found
+  throw fault(
+    `the partition runs version ${version} of its state machine with the storage ${storage ?? 'none'}, and this node's has ${found.storage ?? 'none'}; change the storage in a new version`,
+  )
+}
 
 export const isSameActivation = (a: Activation, b: Activation): boolean =>
   a.version === b.version &&
   a.keysMax === b.keysMax &&
+  a.storage === b.storage &&
   a.commands.length === b.commands.length &&
   a.commands.every((name, at) => name === b.commands[at])
 
@@ -55,10 +93,13 @@ export function commonActivation(active: Activation, offers: readonly Offer[]): 
   const newest = candidates.findLast(({ version }) => at(version).length === offers.length)
   if (newest === undefined) return active
   const all = at(newest.version)
+  const { storage } = newest.version === active.version ? active : newest
+  if (all.some((each) => each.storage !== storage)) return active
   return {
     version: newest.version,
     commands: newest.commands.filter((name) => all.every((each) => each.commands.includes(name))),
     keysMax: Math.min(...all.map(({ keysMax }) => keysMax)),
+    ...(storage && { storage }),
   }
 }
 

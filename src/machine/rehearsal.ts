@@ -1,31 +1,66 @@
+import { mkdir, rm } from 'node:fs/promises'
+import path from 'node:path'
 import { Readable } from 'node:stream'
 
+import type { CommittedEntry } from '../apply/state-machine.js'
 import { isError } from '../base/errors.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { encodeActivation } from './entries.js'
 import type { Activation } from './machine-code.js'
 import { TypedMachine } from './typed-machine.js'
 
-/** Migrates a copy of a machine's state, and checks that the result can be encoded.
+/** Tries a migration without keeping it: on disk in a transaction that is rolled back, otherwise on a copy of the state.
  *  @param betweenBatches runs a function while no entry is applied.
  *  @returns why it failed, or null. @throws (by rejection) what `betweenBatches` throws. */
 export async function rehearseMigration(
   machine: TypedMachine,
   to: Activation,
-  betweenBatches: (take: () => Promise<Uint8Array[] | Error>) => Promise<Uint8Array[] | Error>,
+  betweenBatches: <Value>(take: () => Promise<Value>) => Promise<Value>,
 ): Promise<Error | null> {
-  const chunks = await betweenBatches(() => machine.encode().catch(asError))
-  if (!Array.isArray(chunks)) return chunks
-  try {
-    const copy = new TypedMachine(machine.code)
-    await copy.restore(Readable.from(chunks.splice(0)))
-    const payload = encodeActivation({ from: copy.activation, to })
-    copy.apply([{ index: asIndex(1), term: asTerm(1), payload }])
-    await copy.encode()
+  const begin = async (): Promise<Uint8Array[] | null> => {
+    if (!machine.state.isOnDisk) return await machine.state.encode()
+    machine.state.tentatively(() => machine.migrate(to.version, entryOf(machine, to)))
     return null
-  } catch (error) {
-    return asError(error)
+  }
+  const chunks = await betweenBatches(() => begin().catch(asError))
+  if (!Array.isArray(chunks)) return chunks
+  return migrateCopy(machine, chunks, to).then(() => null, asError)
+}
+
+async function migrateCopy(
+  { code, context }: TypedMachine,
+  chunks: Uint8Array[],
+  to: Activation,
+): Promise<void> {
+  const parent = code.newest.openDisk === null ? undefined : context?.directory
+  const directory = parent === undefined ? undefined : path.join(parent, `rehearsal-${++serial}`)
+  const remove = async (): Promise<void> => {
+    if (directory !== undefined) await rm(directory, { recursive: true, force: true })
+  }
+  await remove()
+  if (directory !== undefined) await mkdir(directory)
+  let copy: TypedMachine | undefined
+  try {
+    copy = new TypedMachine(
+      code,
+      directory === undefined ? undefined : { partition: '', directory },
+    )
+    await copy.restore(Readable.from(chunks.splice(0)))
+    copy.apply([entryOf(copy, to)])
+    await copy.state.encode()
+  } finally {
+    copy?.close()
+    await remove()
   }
 }
+
+/** The leader and a call of `replicate` may rehearse at the same time. */
+let serial = 0
+
+const entryOf = ({ activation: from }: TypedMachine, to: Activation): CommittedEntry => ({
+  index: asIndex(1),
+  term: asTerm(1),
+  payload: encodeActivation({ from, to }),
+})
 
 const asError = (error: unknown): Error => (isError(error) ? error : new Error(String(error)))

@@ -4,8 +4,9 @@ import { ClustorError, errorCodes, isError } from '../base/errors.js'
 import type { ErrorCode } from '../base/errors.js'
 import { bodyBytesMax } from '../transport/wire/frame-types.js'
 import { packTokens, unpackTokens } from './tokens.js'
+import type { Token } from './tokens.js'
 import { readValue } from './value-reader.js'
-import { writeValue } from './value-writer.js'
+import { ValueTooLarge, writeValue } from './value-writer.js'
 
 interface Failure {
   readonly message: string
@@ -15,11 +16,19 @@ interface Failure {
 
 /** What fits into a frame of the client protocol. */
 const replyBytesMax = bodyBytesMax - 1024
+const limit = { bytesMax: replyBytesMax }
 const messageLengthMax = 4096
 
 /** @throws UnsupportedValue; a RangeError when it is too large. */
-export function encodeResult(result: unknown): Uint8Array {
-  const reply = packTokens(writeValue([null], result, 'result'))
+export const encodeResult = (result: unknown): Uint8Array => packResult(resultTokens(result))
+
+/** The first half of `encodeResult`. */
+export const resultTokens = (result: unknown): Token[] =>
+  writeValue([null], result, 'result', limit)
+
+/** The second half. */
+export function packResult(tokens: readonly Token[]): Uint8Array {
+  const reply = packTokens(tokens)
   if (reply.length <= replyBytesMax) return reply
   throw new RangeError(`the result has ${reply.length} bytes, and the limit is ${replyBytesMax}`)
 }
@@ -37,9 +46,14 @@ export function encodeRejection(error: unknown): Uint8Array {
     return key !== 'stack' && isEncodable(value)
   })
   const reply = (thrown: Failure['thrown']): Uint8Array =>
-    packTokens(writeValue(['ERR_REJECTED'], { message, thrown }, 'error'))
-  const whole = reply({ ...Object.fromEntries(properties), name, message })
-  return whole.length <= replyBytesMax ? whole : reply({ name })
+    packTokens(writeValue(['ERR_REJECTED'], { message, thrown }, 'error', limit))
+  try {
+    const whole = reply({ ...Object.fromEntries(properties), name, message })
+    if (whole.length <= replyBytesMax) return whole
+  } catch (cause) {
+    if (!(cause instanceof ValueTooLarge)) throw cause
+  }
+  return reply({ name })
 }
 
 /** @param name of the command or query. @returns the result. @throws the failure. */
@@ -59,9 +73,9 @@ export function decodeReply(reply: Uint8Array, name: string): unknown {
 
 function isEncodable(value: unknown): boolean {
   try {
-    writeValue([], value, 'error')
+    writeValue([], value, 'error', limit)
     return true
-  } catch {
-    return false
+  } catch (cause) {
+    return cause instanceof ValueTooLarge
   }
 }

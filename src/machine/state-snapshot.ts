@@ -1,11 +1,11 @@
 /** The snapshot of a typed machine: a format byte, then lists of tokens, each after its byte count as u32, little-endian. Together
- *  the tokens are one `Contents`. */
+ *  the tokens are one `Contents`. After the byte `diskFormat` comes a database file instead. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr'
 
 import { ClustorError } from '../base/errors.js'
-import type { Activation } from './machine-code.js'
+import type { LedgerContents } from './ledger.js'
 import type { ObjectNumbers } from './object-numbers.js'
 import { unpackTokens } from './tokens.js'
 import type { Token } from './tokens.js'
@@ -13,14 +13,10 @@ import { ValueReader } from './value-reader.js'
 import { UnsupportedValue, ValueWriter } from './value-writer.js'
 
 /** Everything that a typed machine replicates. */
-export interface Contents {
-  readonly activation: Activation
-  readonly nowMs: number
-  readonly keys: Map<string, string>
-  readonly state: unknown
-}
+export type Contents = LedgerContents & { readonly state: unknown }
 
 const format = 1
+export const diskFormat = 2
 /** A list takes a few milliseconds to encode or decode. */
 const listBytes = 256 * 1024
 const countBytes = 4
@@ -61,16 +57,19 @@ export async function encodeContents(
 }
 
 /** @throws (by rejection) ERR_FORMAT_NEWER; a TypeError for bytes that are no snapshot of a typed machine. */
-export async function decodeContents(chunks: AsyncIterable<Uint8Array>): Promise<Contents> {
+export async function decodeContents(
+  found: number,
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<Contents> {
+  assertFormat(found)
   const reader = new ValueReader(Infinity)
   const queue = new ByteQueue()
-  let wanted: 'format' | 'count' | number = 'format'
+  let wanted: 'count' | number = 'count'
   for await (const chunk of chunks) {
     queue.add(chunk)
     for (;;) {
-      const bytes = queue.take(wanted === 'format' ? 1 : wanted === 'count' ? countBytes : wanted)
+      const bytes = queue.take(wanted === 'count' ? countBytes : wanted)
       if (bytes === null) break
-      if (wanted === 'format') assertFormat(bytes.readUInt8())
       if (typeof wanted === 'number') {
         reader.read(unpackTokens(bytes))
         await nextTurn()
@@ -79,6 +78,21 @@ export async function decodeContents(chunks: AsyncIterable<Uint8Array>): Promise
     }
   }
   return reader.finish() as Contents
+}
+
+/** Separates the first byte of a snapshot, which is null if there is none. */
+export async function splitFormat(
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<{ format: number | null; rest: AsyncIterable<Uint8Array> }> {
+  const iterator = chunks[Symbol.asyncIterator]()
+  let next = await iterator.next()
+  while (next.done !== true && next.value.length === 0) next = await iterator.next()
+  const first = next.done === true ? new Uint8Array(0) : next.value
+  async function* rest(): AsyncGenerator<Uint8Array, void> {
+    yield first.subarray(1)
+    yield* { [Symbol.asyncIterator]: () => iterator }
+  }
+  return { format: first[0] ?? null, rest: rest() }
 }
 
 function writeList(writer: ValueWriter, tokens: Token[]): boolean {

@@ -41,6 +41,9 @@ export const tags = {
   arrayBuffer: 14,
 } as const
 
+export const isReference = (token: Token): boolean =>
+  Array.isArray(token) && token[0] === tags.reference
+
 /** @param start bytes to leave free at the beginning, for a header. */
 export function packTokens(tokens: readonly Token[], start = 0): Buffer {
   const short = packShortList(tokens, start)

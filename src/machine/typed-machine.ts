@@ -1,33 +1,36 @@
-import { isThenable } from '../apply/machine-output.js'
-import { stampProposal } from '../apply/state-machine.js'
+import { extendProposal, stampProposal, syncState } from '../apply/state-machine.js'
 import type {
   CommittedBatch,
   CommittedEntry,
+  MachineContext,
   SnapshotMoment,
   StateMachine,
 } from '../apply/state-machine.js'
-import { ClustorError, isError, messageOf } from '../base/errors.js'
-import { describeValue } from '../base/values.js'
+import { ClustorError, messageOf } from '../base/errors.js'
+import { asIndex } from '../base/ids.js'
+import type { LogIndex } from '../base/ids.js'
+import { ChangeWaiters } from './change-waiters.js'
 import { EntryContext } from './command-context.js'
 import {
   callBytes,
+  checkOf,
   decodeEntry,
   decodeQuery,
   looksLikeCommand,
   stampEntry,
   timeOf,
   typedKind,
+  withCheck,
 } from './entries.js'
-import type { ActivationChange, CommandCall, Entry } from './entries.js'
-import { IdempotencyKeys } from './idempotency-keys.js'
-import { inactive, isSameActivation } from './machine-code.js'
+import type { ActivationChange, CommandCall, CommandEntry, EngineQuery, Entry } from './entries.js'
+import { Fingerprint } from './fingerprint.js'
+import type { Ledger } from './ledger.js'
+import { isSameActivation, versionFor } from './machine-code.js'
 import type { Activation, MachineCode, MachineVersion } from './machine-code.js'
-import { copyingSmallValues, objectStamps } from './object-numbers.js'
-import type { ObjectNumbers } from './object-numbers.js'
-import { encodeFailure, encodeRejection, encodeResult } from './replies.js'
-import { decodeContents, encodeContents } from './state-snapshot.js'
-import { readValue } from './value-reader.js'
-import { writeValue } from './value-writer.js'
+import { MachineState } from './machine-state.js'
+import { encodeFailure, encodeResult } from './replies.js'
+import { runCommand, runQuery } from './run-handler.js'
+import type { TimerId } from './timers.js'
 
 /** Runs a definition as a `StateMachine`.
  *
@@ -36,38 +39,62 @@ import { writeValue } from './value-writer.js'
 export class TypedMachine implements StateMachine {
   readonly kind = typedKind
   readonly code: MachineCode
-  readonly #newNumbering = objectStamps()
-  #encoding = Promise.resolve()
-  #activation = inactive
+  readonly context: MachineContext | undefined
+  readonly state: MachineState
+  /** Only of a definition on disk: a replica applies entries earlier to a machine without it. */
+  declare readonly durableIndex?: () => LogIndex
+  readonly #waiters = { state: new ChangeWaiters(), events: new ChangeWaiters() }
   #commandNames = new Set<string>()
   /** The functions of the active version; null before the first activation. */
   #running: MachineVersion | null = null
-  #state: unknown = null
-  #nowMs = 0
-  #keys = new IdempotencyKeys()
+  /** The count of the newest check that was applied. */
+  #checkedCount = 0
 
-  constructor(code: MachineCode) {
+  /** @throws ERR_APPLY_FAULT when the data on disk needs another version; as `MachineState`. */
+  constructor(code: MachineCode, context?: MachineContext) {
     this.code = code
+    this.context = context
+    this.state = new MachineState(code, context)
+    if (code.newest.openDisk !== null) this.durableIndex = () => asIndex(this.state.savedIndex)
+    try {
+      this.#resume(this.state.savedIndex)
+    } catch (error) {
+      this.close()
+      throw error
+    }
+  }
+
+  get ledger(): Ledger {
+    return this.state.ledger
   }
 
   get activation(): Activation {
-    return this.#activation
+    return this.ledger.activation
   }
 
-  /** The live state, for checks that do not change it. */
-  get state(): unknown {
-    return this.#state
+  /** Whether commands have run whose results no entry has recorded. */
+  get hasUncheckedResults(): boolean {
+    return this.#isChecking && this.#checkedCount !== this.ledger.results.newest.count
+  }
+
+  get #isChecking(): boolean {
+    return this.activation.storage !== undefined && this.code.checksResults
   }
 
   admit(payload: Uint8Array): void {
     if (looksLikeCommand(payload)) return
-    const entry = decodeEntry(payload)
+    const entry = decodeEntry(payload, this.activation)
     if (entry.kind !== 'activation') return
-    const { version, commands } = entry.to
+    const { version, commands, storage } = entry.to
     const own = this.code.versions.find((each) => each.version === version)
-    if (own !== undefined && commands.every((name) => own.commands.has(name))) return
+    const isKnown = own !== undefined && own.storage === storage
+    if (isKnown && commands.every((name) => own.commands.has(name))) return
     const message = `the leader does not have version ${version} of the state machine with all of its commands`
     throw new ClustorError('ERR_COMMAND_UNKNOWN', message)
+  }
+
+  [extendProposal](payload: Uint8Array): Uint8Array {
+    return this.#isChecking ? withCheck(payload, this.ledger.results.newest) : payload
   }
 
   [stampProposal](payload: Uint8Array): void {
@@ -75,78 +102,107 @@ export class TypedMachine implements StateMachine {
   }
 
   apply(batch: CommittedBatch): readonly Uint8Array[] {
-    return batch.map((committed) => this.#applyEntry(committed))
+    let lastIndex = 0
+    const replies = this.state.batch(() => {
+      const each = batch.map((committed) => this.#applyEntry(committed))
+      lastIndex = batch.at(-1)?.index ?? 0
+      return { value: each, lastIndex }
+    })
+    this.#announce(lastIndex)
+    return replies
   }
 
-  query(request: Uint8Array): Uint8Array {
+  query(request: Uint8Array): Uint8Array | Promise<Uint8Array> {
     const { name, input } = decodeQuery(request)
-    if (name === null) return encodeResult(this.#activation)
-    const query = this.#running?.queries.get(name)
-    if (query === undefined) return this.#unknown('query', name)
-    let result: unknown
-    try {
-      result = query(this.#state, input)
-    } catch (error) {
-      return encodeRejection(error)
+    if (name === null) return this.#answerEngine(input as EngineQuery | null)
+    const handler = this.#running?.queries.get(name)
+    if (handler === undefined) return this.#unknown('query', name)
+    return runQuery(this.state, { name, handler, input })
+  }
+
+  snapshot({ index, signal }: SnapshotMoment): AsyncIterable<Uint8Array> {
+    return this.state.snapshot(index, signal)
+  }
+
+  [syncState]({ index }: SnapshotMoment): boolean {
+    this.state.sync(index)
+    return this.state.isOnDisk
+  }
+
+  stateDigest({ signal }: SnapshotMoment): AsyncIterable<Uint8Array> {
+    return this.state.digest(signal)
+  }
+
+  async restore(chunks: AsyncIterable<Uint8Array>, at?: { readonly index: number }): Promise<void> {
+    await this.state.restore(chunks)
+    this.#resume(at?.index ?? 0)
+  }
+
+  /** Runs the migrations to a version, as part of an entry that is being applied or rehearsed. */
+  migrate(to: number, committed: CommittedEntry): void {
+    const context = new EntryContext(committed, this.ledger.nowMs, null)
+    const scope = { context, fingerprint: new Fingerprint() }
+    const from = this.activation.version
+    let previous = this.#running
+    for (const next of this.code.versions) {
+      if (from === 0 ? next.version !== to : next.version <= from || next.version > to) continue
+      this.state.enter(next, previous, scope)
+      previous = next
     }
-    try {
-      return encodeResult(synchronous(result))
-    } catch (error) {
-      const code = error instanceof RangeError ? 'ERR_TOO_LARGE' : 'ERR_INVALID_RETURN_VALUE'
-      return encodeFailure(code, `query ${name}: ${messageOf(error)}`)
-    }
   }
 
-  /** Commands wait until the first chunk is yielded, so the whole state is encoded before. */
-  async *snapshot({ signal }: SnapshotMoment): AsyncGenerator<Uint8Array, void> {
-    const chunks = (await this.encode(signal)).reverse()
-    for (let chunk = chunks.pop(); chunk !== undefined; chunk = chunks.pop()) yield chunk
+  close(): void {
+    this.#waiters.state.releaseAll()
+    this.#waiters.events.releaseAll()
+    this.state.close()
   }
 
-  async *stateDigest({ signal }: SnapshotMoment): AsyncGenerator<Uint8Array, void> {
-    yield* await this.encode(signal, copyingSmallValues)
+  #resume(index: number): void {
+    this.#use(this.activation)
+    this.#announce(index)
   }
 
-  /** The chunks of a snapshot. No entry may be applied until they are there. */
-  encode(
-    signal?: AbortSignal,
-    adapt = (numbers: ObjectNumbers): ObjectNumbers => numbers,
-  ): Promise<Uint8Array[]> {
-    const contents = {
-      activation: this.#activation,
-      nowMs: this.#nowMs,
-      keys: this.#keys.records,
-      state: this.#state,
-    }
-    const run = (): Promise<Uint8Array[]> =>
-      encodeContents(contents, adapt(this.#newNumbering()), signal)
-    // One at a time: the numbers are stored on the objects.
-    const encoded = this.#encoding.then(run)
-    this.#encoding = encoded.then(noop, noop)
-    return encoded
-  }
-
-  async restore(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    const { activation, nowMs, keys, state } = await decodeContents(chunks)
-    this.#use(activation)
-    this.#nowMs = nowMs
-    this.#keys = new IdempotencyKeys(keys)
-    this.#state = state
+  #announce(index: number): void {
+    this.#waiters.state.set(index)
+    this.#waiters.events.set(this.ledger.events.lastIndex)
   }
 
   #applyEntry(committed: CommittedEntry): Uint8Array {
     let entry: Entry
     try {
-      entry = decodeEntry(committed.payload)
+      entry = decodeEntry(committed.payload, this.activation)
     } catch (error) {
       return encodeFailure('ERR_COMMAND_INVALID', messageOf(error))
     }
-    this.#nowMs = Math.max(this.#nowMs, timeOf(committed.payload))
-    if (entry.kind === 'activation') return this.#activate(entry)
+    if (this.#isChecking) this.#check(committed)
+    this.ledger.nowMs = Math.max(this.ledger.nowMs, timeOf(committed.payload))
+    switch (entry.kind) {
+      case 'command':
+        return this.#call(entry, committed)
+      case 'timer':
+        return this.#fire(entry.timer, committed)
+      case 'activation':
+        return this.#activate(entry, committed)
+      case 'check':
+        return encodeResult(null)
+    }
+  }
+
+  #check({ index, payload }: CommittedEntry): void {
+    const check = checkOf(payload)
+    if (check === null) return
+    this.#checkedCount = check.count
+    if (!this.ledger.results.contradicts(check)) return
+    throw new Error(
+      `a command before entry ${index} gave other results on this replica than on the leader that ran it. Either version ${this.activation.version} of the state machine was edited, or it is not deterministic; deploy its original code again, and make the change in a new version`,
+    )
+  }
+
+  #call(entry: CommandEntry, committed: CommittedEntry): Uint8Array {
     const { key, tokens } = entry
     if (key === null) return this.#refusal(entry, committed) ?? this.#run(entry, committed)
-    const keyed = { key, call: callBytes(tokens), keysMax: this.#activation.keysMax }
-    const reply = this.#keys.once(keyed, () => {
+    const keyed = { key, call: callBytes(tokens), keysMax: this.activation.keysMax }
+    const reply = this.ledger.keys.once(keyed, () => {
       const refusal = this.#refusal(entry, committed)
       return { reply: refusal ?? this.#run(entry, committed), hasRun: refusal === null }
     })
@@ -155,109 +211,60 @@ export class TypedMachine implements StateMachine {
     return encodeFailure('ERR_IDEMPOTENCY_KEY_REUSED', message)
   }
 
-  #refusal({ name, fence }: CommandCall, { term }: CommittedEntry): Uint8Array | null {
+  #fire(timer: TimerId, committed: CommittedEntry): Uint8Array {
+    const call = this.ledger.timers.take(timer, this.ledger.nowMs)
+    if (call === null) return encodeResult(null)
+    return this.#refusal({ ...call, fence: 0 }, committed) ?? this.#run(call, committed)
+  }
+
+  #refusal(
+    { name, fence }: Pick<CommandCall, 'name' | 'fence'>,
+    { term }: CommittedEntry,
+  ): Uint8Array | null {
     if (!this.#commandNames.has(name)) return this.#unknown('command', name)
     if (fence === 0 || fence === term) return null
     const message = `${name} was fenced to term ${fence}, and reached the log in term ${term}; it was not applied`
     return encodeFailure('ERR_FENCED', message)
   }
 
-  #run({ name, input }: CommandCall, committed: CommittedEntry): Uint8Array {
-    const command = this.#running?.commands.get(name)
-    if (command === undefined) {
-      const { version } = this.#activation
-      throw new Error(
-        `the log holds the command ${name}, which this node's definition of version ${version} lacks; deploy a definition that has it`,
-      )
-    }
-    let result: unknown
-    try {
-      result = command(this.#state, input, new EntryContext(committed, this.#nowMs))
-    } catch (error) {
-      // Another replica may have more stack or memory, and would go on where this one has stopped.
-      if (isExhaustion(error)) throw error
-      return encodeRejection(error)
-    }
-    try {
-      return encodeResult(synchronous(result))
-    } catch (error) {
-      return encodeFailure('ERR_RESULT_GONE', `${name} was applied, but ${messageOf(error)}`)
-    }
+  #run({ name, input }: Pick<CommandCall, 'name' | 'input'>, entry: CommittedEntry): Uint8Array {
+    const handler = this.#running?.commands.get(name)
+    if (handler !== undefined) return runCommand(this.state, { name, handler, input }, entry)
+    throw new Error(
+      `the log holds the command ${name}, which this node's definition of version ${this.activation.version} lacks; deploy a definition that has it`,
+    )
   }
 
-  #activate({ from, to }: ActivationChange): Uint8Array {
-    const before = this.#activation.version
-    if (isSameActivation(from, this.#activation) && to.version >= Math.max(1, before)) {
+  #activate({ from, to }: ActivationChange, committed: CommittedEntry): Uint8Array {
+    const before = this.activation.version
+    if (isSameActivation(from, this.activation) && to.version >= Math.max(1, before)) {
+      versionFor(this.code, to)
+      if (to.version > before) {
+        this.migrate(to.version, committed)
+        this.ledger.results.restart()
+        this.#checkedCount = this.ledger.results.newest.count
+      }
       this.#use(to)
-      if (before === 0) this.#state = initialState(this.#running)
-      else this.#migrate(before, to.version)
     }
-    return encodeResult(this.#activation)
+    return encodeResult(this.activation)
   }
 
-  #migrate(from: number, to: number): void {
-    for (const { version, migrate } of this.code.versions) {
-      if (version <= from || version > to) continue
-      this.#state = checkedState(migrate(this.#state), `migrate of version ${version}`)
-    }
-  }
-
-  /** @throws ERR_APPLY_FAULT when this node lacks the version. */
   #use(activation: Activation): void {
-    const { version } = activation
-    const running = this.code.versions.find((each) => each.version === version) ?? null
-    if (running === null && version > 0) {
-      const known = this.code.versions.map((each) => each.version).join(', ')
-      const remedy =
-        version > this.code.newest.version
-          ? 'deploy the version that the other nodes run'
-          : `add the definition of version ${version} as previous`
-      const message = `the partition's data needs version ${version} of its state machine, and this node has ${known}; ${remedy}`
-      throw new ClustorError('ERR_APPLY_FAULT', message, { fields: { version } })
-    }
-    this.#running = running
-    this.#activation = activation
+    this.#running = versionFor(this.code, activation)
     this.#commandNames = new Set(activation.commands)
+    this.ledger.activation = activation
+  }
+
+  #answerEngine(query: EngineQuery | null): Uint8Array | Promise<Uint8Array> {
+    if (query?.kind === 'events') return encodeResult(this.ledger.events.page(query.after))
+    if (query?.kind !== 'wait') return encodeResult(this.activation)
+    const waiters = query.of === 'events' ? this.#waiters.events : this.#waiters.state
+    return waiters.next(query.seen).then(encodeResult)
   }
 
   #unknown(what: 'command' | 'query', name: string): Uint8Array {
-    const { version } = this.#activation
+    const { version } = this.activation
     const message = `the partition runs version ${version} of its state machine without the ${what} ${name}; a new ${what} is available once every replica is running and has it`
     return encodeFailure('ERR_COMMAND_UNKNOWN', message)
   }
 }
-
-const noop = (): void => undefined
-
-function synchronous(result: unknown): unknown {
-  if (!isThenable(result)) return result
-  // Its rejection must not end the process.
-  result.then(undefined, noop)
-  throw new TypeError('it returned a promise; commands and queries must be synchronous')
-}
-
-function checkedState(state: unknown, source: string): unknown {
-  if (typeof state === 'object' && state !== null && !isThenable(state)) return state
-  throw new TypeError(`${source} returned ${describeValue(state)}; return the state as an object`)
-}
-
-/** Partitions must not share a constant that `initial` returns. */
-const initialState = (version: MachineVersion | null): unknown =>
-  readValue(writeValue([], checkedState(version?.initial(), 'initial'), 'state'), 0, Infinity)
-
-/** In the log, an `initial` that fails stops every replica. @throws ERR_INVALID_ARGUMENT */
-export function assertInitialState({ newest }: MachineCode): void {
-  try {
-    initialState(newest)
-  } catch (cause) {
-    const message = `the definition's initial state is invalid: ${messageOf(cause)}`
-    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
-  }
-}
-
-const isExhaustion = (error: unknown): boolean =>
-  isError(error) &&
-  error.name === 'RangeError' &&
-  /^(Maximum call stack size exceeded|Array buffer allocation failed|Out of memory)/.test(
-    error.message,
-  )

@@ -20,15 +20,20 @@ export function readValue(tokens: readonly Token[], start: number, bytesMax: num
   return reader.finish()
 }
 
+/** References from this number on name objects outside the value. Encoded bytes never have them. */
+export const externalNumbers = 2 ** 40
+
 /** Builds a value from tokens that come a part at a time. */
 export class ValueReader {
   readonly #root: unknown[] = []
   readonly #frames: Frame[] = [{ tag: tags.array, container: this.#root, left: 1, key: null }]
   /** By their numbers, for references. */
   readonly #objects: object[] = []
+  readonly #external: readonly object[]
   #bytesLeft: number
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, external: readonly object[] = []) {
+    this.#external = external
     this.#bytesLeft = bytesMax
   }
 
@@ -70,7 +75,11 @@ export class ValueReader {
       case tags.date:
         return this.#numbered(new Date(Number(argument)))
       case tags.reference: {
-        const object = this.#objects[countOf(argument)]
+        const number = countOf(argument)
+        const object =
+          number < externalNumbers
+            ? this.#objects[number]
+            : this.#external[number - externalNumbers]
         if (object === undefined) throw malformed('a reference to nothing')
         return object
       }

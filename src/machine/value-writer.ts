@@ -1,12 +1,18 @@
 import { types } from 'node:util'
 
-import { ObjectTable } from './object-numbers.js'
+import { copyingSmallValues, ObjectTable } from './object-numbers.js'
 import type { ObjectNumbers } from './object-numbers.js'
-import { tags } from './tokens.js'
+import { isReference, tags } from './tokens.js'
 import type { Token } from './tokens.js'
 
 /** A value that would not be the same after decoding. The message names the place and the remedy. */
 export class UnsupportedValue extends Error {}
+
+/** Encoding has stopped at a limit. */
+export class ValueTooLarge extends RangeError {}
+
+/** A Map or Set of a transaction has this property, since it is a proxy and lacks the internal type. */
+export const viewedCollection = Symbol('viewed collection')
 
 /** A container whose items are being written. */
 interface Frame {
@@ -26,6 +32,17 @@ interface WriterOptions {
   readonly depthMax: number
 }
 
+interface ValueOptions extends Partial<Omit<WriterOptions, 'name'>> {
+  readonly bytesMax?: number
+}
+
+const noOptions: ValueOptions = {}
+/** `writeValue` looks at its limit after each such part. */
+const sliceBytes = 256 * 1024
+const unsharedBytesMax = 16 * 1024 * 1024
+/** A sparse array has millions of these. */
+const holeToken: Token = [tags.hole]
+const undefinedToken: Token = [tags.undefined]
 const pieceBytes = 1024 * 1024
 /** What a token is counted as, besides its text or bytes. */
 const tokenBytes = 16
@@ -34,18 +51,41 @@ const checkedArrayLengthMax = 256
 const hole = Symbol('hole')
 const noItems: readonly unknown[] = []
 
-/** Appends the tokens of a small value. @throws UnsupportedValue */
+/** Appends the tokens of a value in one go. @throws UnsupportedValue, ValueTooLarge */
 export function writeValue(
   tokens: Token[],
   value: unknown,
   name: string,
-  depthMax = Infinity,
+  options: ValueOptions = noOptions,
 ): Token[] {
+  const { bytesMax = Infinity, depthMax = Infinity } = options
   const token = scalarToken(value)
+  let writer: ValueWriter | null = null
+  let counted = tokens.length
   if (token !== undefined) tokens.push(token)
-  else
-    new ValueWriter(value, { name, numbers: new ObjectTable(), depthMax }).write(tokens, Infinity)
+  else {
+    const numbers = options.numbers ?? new ObjectTable()
+    writer = new ValueWriter(value, { name, numbers, depthMax })
+  }
+  for (let bytes = 0, isComplete = false; !isComplete;) {
+    isComplete = writer?.write(tokens, sliceBytes) ?? true
+    while (counted < tokens.length) bytes += leastBytesOf(tokens[counted++] as Token)
+    if (bytes > bytesMax) throw new ValueTooLarge(`${name} has more than ${bytesMax} bytes`)
+  }
   return tokens
+}
+
+/** The tokens of a value as they would be if it shared no small objects. Replicas may differ in that: see `copyingSmallValues`. */
+export function withoutSharing(tokens: readonly Token[], value: unknown): readonly Token[] {
+  if (!tokens.some(isReference)) return tokens
+  const numbers = copyingSmallValues(new ObjectTable())
+  return writeValue([], value, 'value', { numbers, bytesMax: unsharedBytesMax })
+}
+
+/** A lower bound of a token's encoding, so that nothing is refused that would fit. */
+function leastBytesOf(token: Token): number {
+  if (typeof token === 'string') return 1 + token.length
+  return typeof token === 'object' && token !== null ? 1 + token.length : 1
 }
 
 /** Turns a value into tokens, a part at a time. The value must not change until the last part is written. */
@@ -82,7 +122,7 @@ export class ValueWriter {
   }
 
   #objectToken(value: unknown): Token {
-    if (value === hole) return [tags.hole]
+    if (value === hole) return holeToken
     if (typeof value !== 'object' || value === null) throw this.#unsupported(`a ${typeof value}`)
     const number = this.#options.numbers.visit(value)
     if (number >= 0) return [tags.reference, number]
@@ -157,7 +197,7 @@ function scalarToken(value: unknown): Token | undefined {
     case 'boolean':
       return value
     case 'undefined':
-      return [tags.undefined]
+      return undefinedToken
     case 'bigint':
       return [tags.bigint, value.toString(16)]
     case 'object':
@@ -174,13 +214,15 @@ const builtIns = new Map<string, readonly [number, (value: object) => boolean]>(
     [tags.object, (value) => Object.getPrototypeOf(Object.getPrototypeOf(value)) === null],
   ],
   ['Array', [tags.array, Array.isArray]],
-  ['Map', [tags.map, types.isMap]],
-  ['Set', [tags.set, types.isSet]],
+  ['Map', [tags.map, (value) => types.isMap(value) || isViewed(value)]],
+  ['Set', [tags.set, (value) => types.isSet(value) || isViewed(value)]],
   ['Date', [tags.date, types.isDate]],
   ['Buffer', [tags.buffer, types.isUint8Array]],
   ['Uint8Array', [tags.uint8Array, types.isUint8Array]],
   ['ArrayBuffer', [tags.arrayBuffer, types.isArrayBuffer]],
 ])
+
+const isViewed = (value: object): boolean => Reflect.get(value, viewedCollection) === true
 
 function tagOf(value: object): number | undefined {
   const prototype: unknown = Object.getPrototypeOf(value)

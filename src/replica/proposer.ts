@@ -3,7 +3,7 @@ import type { Applier } from '../apply/applier.js'
 import { encodeProposal, encodeRefused } from '../apply/command.js'
 import type { SessionStamp } from '../apply/command.js'
 import { frozen } from '../apply/fence.js'
-import { stampProposal } from '../apply/state-machine.js'
+import { extendProposal, stampProposal } from '../apply/state-machine.js'
 import type { Stamping, StateMachine, StateRoom } from '../apply/state-machine.js'
 import { viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
@@ -147,9 +147,12 @@ export class Proposer {
   }
 
   /** Also on a follower, which may be elected before its queue is emptied. */
-  #encode(payload: Uint8Array, stamp: SessionStamp | null): Uint8Array {
-    const bytes = encodeProposal(payload, stamp)
+  #encode(given: Uint8Array, stamp: SessionStamp | null): Uint8Array {
     const machine = this.#options.machine as Stamping
+    const extended = machine[extendProposal]?.(given) ?? given
+    const fits = extended === given || extended.length <= proposalLimitBytes(this.#options.settings)
+    const payload = fits ? extended : given
+    const bytes = encodeProposal(payload, stamp)
     machine[stampProposal]?.(viewOf(bytes, bytes.length - payload.length, bytes.length))
     return bytes
   }

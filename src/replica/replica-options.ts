@@ -39,6 +39,8 @@ export interface ReplicaOptions<Machine extends StateMachine> {
   readonly onSnapshotFailed?: (error: ClustorError) => void
   /** Whether the gate `histories` is open; closed by default. */
   readonly usesHistories?: () => boolean
+  /** Whether the gate `machine-storage` is open. */
+  readonly usesMachineStorage?: () => boolean
   /** The voters of the configuration before the first entry of the log, the same on every replica and at every start;
    *  who joined or left later is in the log. */
   readonly voters: readonly ReplicaId[]

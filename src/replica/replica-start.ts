@@ -36,6 +36,10 @@ export async function restoreMachine(
 
 async function fill(machine: StateMachine, snapshot: StoredSnapshot): Promise<void> {
   const { index } = snapshot
+  if (!snapshot.hasMachineState) {
+    const message = `the state machine's files end before entry ${index}, up to which they were durable, and the snapshot holds no copy of them; the replica needs one from a peer or a backup`
+    throw new ClustorError('ERR_SNAPSHOT_CORRUPT', message, { fields: { index } })
+  }
   if (machine.restore === undefined) {
     const message = `the log starts after a snapshot of entry ${index}, and the state machine has no method restore`
     throw new ClustorError('ERR_SNAPSHOT_UNSUPPORTED', message, { fields: { index } })

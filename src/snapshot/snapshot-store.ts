@@ -179,8 +179,10 @@ export class SnapshotStore {
     { signal, onVerified }: TakeOptions = {},
   ): Promise<StoredSnapshot> {
     const { files, owner, keys, nowMs } = this.#options
-    const name = snapshotName(source.index, source.term)
-    if (this.#newest?.name === name && !this.isDamaged) return this.#newest
+    const copyName = snapshotName(source.index, source.term)
+    const name = source.machineState === null ? snapshotName(source.index, 0) : copyName
+    const newest = this.#newest
+    if (newest !== null && [name, copyName].includes(newest.name) && !this.isDamaged) return newest
     // Its name may be that of a damaged one, or of one that is being installed meanwhile.
     const directory = this.#successor
     await files.makeDirectory(this.#snapshots)
@@ -191,7 +193,7 @@ export class SnapshotStore {
       const written = await this.#openIn(directory)
       await written.verify(onVerified)
       return await this.#oneAtATime(async () => {
-        if ((this.#newest?.index ?? 0) > written.index) throw overtaken(written)
+        if ((this.#newest?.name ?? '') > written.name) throw overtaken(written)
         if (this.#newest?.name === name && !this.isDamaged) throw overtaken(written)
         const snapshot = await this.#succeed(written)
         await this.#authorize(snapshot)

@@ -25,7 +25,8 @@ export interface SnapshotSource {
   readonly term: number
   /** What the replica knows beside its log, and what the state machine gives. */
   readonly replicaState: Bytes
-  readonly machineState: Bytes
+  /** Null if the machine has made its own files durable instead. */
+  readonly machineState: Bytes | null
 }
 
 /** Writes a snapshot into a directory of its own, its manifest last: a directory with a manifest is whole. */
@@ -49,7 +50,7 @@ export async function writeSnapshot(
   const writer = new ChunkWriter(directory, files, new ChunkCipher(key), id)
   await writer.write(source.replicaState, context.signal)
   const replicaChunks = writer.chunks.length
-  await writer.write(source.machineState, context.signal)
+  await writer.write(source.machineState ?? [], context.signal)
   const body: ManifestBody = {
     ...versions,
     manifest_id: id,
@@ -64,6 +65,7 @@ export async function writeSnapshot(
       `${markers.cluster}=${owner.cluster}`,
       `${markers.partition}=${owner.partition}`,
       `${markers.replicaChunks}=${replicaChunks}`,
+      ...(source.machineState === null ? [`${markers.machineState}=external`] : []),
     ],
     encryption: { dek_epoch: activeDek, iv_salt: toHex(salt) },
     ap_pane_digest: null,

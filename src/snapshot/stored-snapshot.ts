@@ -31,6 +31,7 @@ export const markers = {
   cluster: 'cluster',
   partition: 'partition',
   replicaChunks: 'replica-chunks',
+  machineState: 'machine-state',
 }
 
 /** A whole snapshot on disk. Its first chunks are the replica's own state, the others the state machine's. */
@@ -57,7 +58,13 @@ export class StoredSnapshot {
   }
 
   get name(): string {
-    return snapshotName(this.index, this.term)
+    return snapshotName(this.index, this.hasMachineState ? this.term : 0)
+  }
+
+  /** False if the machine has the state in files of its own. Such a snapshot is of no use to anybody else. Its name has the term 0,
+   *  so that a copy of the same entry can succeed it like any newer snapshot. */
+  get hasMachineState(): boolean {
+    return markerOf(this.manifest, markers.machineState) === undefined
   }
 
   get bytes(): number {

@@ -1,4 +1,4 @@
-import type { ClustorError } from '../base/errors.js'
+import type { ClustorError, ErrorCode } from '../base/errors.js'
 import type { LoggerOptions } from 'pino'
 import { loadOptional } from './optional-package.js'
 
@@ -28,13 +28,37 @@ export async function createLogger(
   return pino(options, output)
 }
 
-/** Tells problems to a function and to a logger, whichever there is. */
+/** Failures that do not end by themselves, besides those that stop a replica. */
+const lastingCodes: readonly ErrorCode[] = [
+  'ERR_DISK_FULL',
+  'ERR_GATE_CLOSED',
+  'ERR_INVALID_RETURN_VALUE',
+  'ERR_JOB_FAILED',
+  'ERR_MIGRATION_FAILED',
+  'ERR_SNAPSHOT_CORRUPT',
+  'ERR_SNAPSHOT_UNSUPPORTED',
+  'ERR_TIMER_FAILED',
+]
+
+/** Tells problems to a function and to a logger, whichever there is. Without either, serious ones go to standard error. */
 export function problemTeller(
   tell: ((error: ClustorError) => void) | undefined,
   logger: Logger | undefined,
 ): (error: ClustorError) => void {
+  if (tell === undefined && logger === undefined) return seriousProblemPrinter()
   return (error) => {
     tell?.(error)
     logger?.warn({ code: error.code, ...error.fields }, error.message)
+  }
+}
+
+/** A problem that repeats is printed once. */
+function seriousProblemPrinter(): (error: ClustorError) => void {
+  let last = ''
+  return ({ code, effect, message }) => {
+    const isSerious = effect === 'fault' || effect === 'defect' || lastingCodes.includes(code)
+    if (!isSerious || message === last) return
+    last = message
+    console.error(`clustor: ${code}: ${message}`)
   }
 }

@@ -1,17 +1,28 @@
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
 import { Readable } from 'node:stream'
+import { setTimeout as pause } from 'node:timers/promises'
 import { inspect, isDeepStrictEqual } from 'node:util'
 
+import type { SnapshotMoment } from '../apply/state-machine.js'
 import { ClustorError, messageOf } from '../base/errors.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { invalidArgument } from '../base/values.js'
 import { checkedCode } from '../machine/definition.js'
-import { decodeEntry, decodeQuery, encodeActivation, stampEntry } from '../machine/entries.js'
-import type { CommandCall } from '../machine/entries.js'
+import {
+  decodeEntry,
+  decodeQuery,
+  encodeActivation,
+  encodeEngineEntry,
+  stampEntry,
+} from '../machine/entries.js'
+import type { CommandCall, EngineQuery } from '../machine/entries.js'
 import { createHandle } from '../machine/handle.js'
 import type { AnyDefinition, MachineHandle } from '../machine/handle.js'
 import { offerOf } from '../machine/machine-code.js'
 import type { MachineCode } from '../machine/machine-code.js'
-import { decodeReply } from '../machine/replies.js'
+import { decodeReply, encodeResult } from '../machine/replies.js'
 import { packTokens } from '../machine/tokens.js'
 import { TypedMachine } from '../machine/typed-machine.js'
 import { writeValue } from '../machine/value-writer.js'
@@ -21,7 +32,8 @@ import { watchAmbientInput, withoutAmbientInput } from './ambient-input.js'
 export interface CheckedMachine<
   Definition extends AnyDefinition,
 > extends MachineHandle<Definition> {
-  /** Moves `context.now` forward. It begins at 2000-01-01T00:00:00Z and otherwise stands still. */
+  /** Moves `context.now` forward. It begins at 2000-01-01T00:00:00Z and otherwise stands still. Timers that become due fire,
+   *  each at its own time, before the next call. */
   advanceTime(durationMs: number): void
   /** Migrates to a definition whose `previous` is this one, directly or through others. Use the returned handle from then on. */
   upgrade<Next extends AnyDefinition>(next: Next): Promise<CheckedMachine<Next>>
@@ -39,8 +51,8 @@ export async function checkMachine<Definition extends AnyDefinition>(
   const code = checkedCode(definition)
   if (typeof scenario !== 'function') throw invalidArgument('scenario', scenario, 'a function')
   const replicas = new Replicas(code)
-  await replicas.activate(code, 'initial')
   try {
+    await replicas.activate(code, 'initial')
     await scenario(handleOf(code, replicas))
   } finally {
     await replicas.finish()
@@ -66,46 +78,55 @@ function handleOf<Definition extends AnyDefinition>(
   }
 }
 
+/** Timers that one `advanceTime` may fire: a timer that schedules itself without a delay would never end. */
+const firingsMax = 10_000
+/** A feed looks this often. A long poll would not outlive its replica, which an upgrade replaces. */
+const pollMs = 5
+
 /** Two replicas that keep running, and one that is restored from its own snapshot after every entry. */
 class Replicas {
   #machines: readonly [TypedMachine, TypedMachine, TypedMachine]
+  /** Of the databases; made when the first one is needed. */
+  #directory: string | null = null
+  #machineCount = 0
   #nowMs = Date.UTC(2000, 0)
   #index = 0
   #queue: Promise<unknown> = Promise.resolve()
   #failure: ClustorError | null = null
 
   constructor(code: MachineCode) {
-    this.#machines = [new TypedMachine(code), new TypedMachine(code), new TypedMachine(code)]
+    this.#machines = [this.#create(code), this.#create(code), this.#create(code)]
   }
 
   advanceTime(durationMs: number): void {
     if (!Number.isSafeInteger(durationMs) || durationMs < 0) {
       throw invalidArgument('durationMs', durationMs, 'a whole number from 0')
     }
-    this.#nowMs += durationMs
+    const nowMs = (this.#nowMs += durationMs)
+    // The next call, or the end of the scenario, reports a failure.
+    this.#step('a timer', () => this.#fireTimers(nowMs)).catch(() => undefined)
   }
 
   activate(code: MachineCode, what: string): Promise<unknown> {
+    const nowMs = this.#nowMs
     return this.#step(what, async () => {
       const [first, second, third] = this.#machines
       this.#machines = [
-        await copyOf(first, code),
-        await copyOf(second, code),
-        await copyOf(third, code),
+        await this.#replace(first, code),
+        await this.#replace(second, code),
+        await this.#replace(third, code),
       ]
       const from = first.activation
-      const payload = encodeActivation({ from, to: offerOf(code).at(-1) ?? from })
-      stampEntry(payload, this.#nowMs)
-      return this.#apply(payload)
+      return this.#apply(encodeActivation({ from, to: offerOf(code).at(-1) ?? from }), nowMs)
     })
   }
 
   command(payload: Uint8Array): Promise<Uint8Array> {
-    stampEntry(payload, this.#nowMs)
-    const { name, input } = decodeEntry(payload) as CommandCall
+    const nowMs = this.#nowMs
+    const { name, input } = decodeEntry(payload, {}) as CommandCall
     return this.#step(`command ${describeCall(name, input)}`, async () => {
       const before = stateBytes(this.#machines[0])
-      const reply = await this.#apply(payload)
+      const reply = await this.#apply(payload, nowMs)
       const failure = failureOf(reply)
       if (failure?.code === 'ERR_RESULT_GONE') throw failure
       if (failure !== null && !before.equals(stateBytes(this.#machines[0]))) {
@@ -113,43 +134,99 @@ class Replicas {
           `it changed the state and then threw "${failure.message}"; check first, then change`,
         )
       }
+      await this.#fireTimers(nowMs)
       return reply
     })
   }
 
-  query(request: Uint8Array): Promise<Uint8Array> {
+  async query(request: Uint8Array): Promise<Uint8Array> {
     const { name, input } = decodeQuery(request)
+    if (name === null && (input as EngineQuery | null)?.kind === 'wait') {
+      await pause(pollMs)
+      return this.#step('a feed', () =>
+        this.#lookForChange(input as EngineQuery & { kind: 'wait' }),
+      )
+    }
     return this.#step(`query ${describeCall(name ?? 'version', input)}`, () => {
       const [machine, , restored] = this.#machines
+      const ask = (asked: TypedMachine): Uint8Array => asked.query(request) as Uint8Array
       const before = stateBytes(machine)
-      const reply = machine.query(request)
+      const reply = ask(machine)
       if (!before.equals(stateBytes(machine))) throw new Error('it changed the state')
       const failure = failureOf(reply)
       if (failure?.code === 'ERR_INVALID_RETURN_VALUE') throw failure
-      // A query may read the clock, since no other replica has to agree with it.
-      if (watchAmbientInput(() => machine.query(request)).used !== null) return reply
-      assertSame('result', [reply, machine.query(request), restored.query(request)])
+      // A query may read the clock, since no other replica has to agree with it. SQL can do so unseen.
+      if (machine.state.isOnDisk || watchAmbientInput(() => ask(machine)).used !== null)
+        return reply
+      assertSame('result', [reply, ask(machine), ask(restored)])
       return reply
     })
   }
 
   async finish(): Promise<void> {
     await this.#queue
-    if (this.#failure !== null) throw this.#failure
+    for (const machine of this.#machines) machine.close()
+    if (this.#directory !== null) rmSync(this.#directory, { recursive: true, force: true })
+    const failure = this.#failure
+    this.#failure ??= new ClustorError('ERR_CLOSED', 'the scenario of checkMachine has ended')
+    if (failure !== null) throw failure
   }
 
-  async #apply(payload: Uint8Array): Promise<Uint8Array> {
+  #lookForChange({ of }: { readonly of: 'state' | 'events' }): Uint8Array {
+    return encodeResult(of === 'state' ? this.#index : this.#machines[0].ledger.events.lastIndex)
+  }
+
+  async #fireTimers(untilMs: number): Promise<void> {
+    for (let count = 0; count < firingsMax; count++) {
+      const { timers } = this.#machines[0].ledger
+      const [timer] = timers.due(untilMs, 1)
+      if (timer === undefined) return
+      const reply = await this.#apply(encodeEngineEntry({ kind: 'timer', timer }), timers.nextDueMs)
+      const failure = failureOf(reply)
+      if (failure !== null) throw new Error(`the timer ${timer.command} failed: ${failure.message}`)
+    }
+    throw new Error(`more than ${firingsMax} timers were due in a row; advance the time in steps`)
+  }
+
+  async #apply(payload: Uint8Array, nowMs: number): Promise<Uint8Array> {
+    stampEntry(payload, nowMs)
     const batch = [{ index: asIndex(++this.#index), term: asTerm(1), payload }]
     const replies = this.#machines.flatMap((each) => withoutAmbientInput(() => each.apply(batch)))
-    assertSame('state', this.#machines.map(stateBytes))
-    assertSame('result', replies)
     const [first, second, third] = this.#machines
-    const restored = await copyOf(third, third.code)
-    if (!isDeepStrictEqual(restored.state, first.state)) {
+    const states = first.state.isOnDisk
+      ? await Promise.all(this.#machines.map((each) => bytesOf(each.stateDigest(this.#moment))))
+      : this.#machines.map(stateBytes)
+    assertSame('state', states)
+    assertSame('result', replies)
+    assertSame('timer or event', this.#machines.map(resultHash))
+    const restored = await this.#replace(third, third.code)
+    this.#machines = [first, second, restored]
+    if (!isDeepStrictEqual(restored.state.memory.state, first.state.memory.state)) {
       throw new Error('a snapshot does not preserve the state; keep only plain data in it')
     }
-    this.#machines = [first, second, restored]
     return replies[0] ?? new Uint8Array(0)
+  }
+
+  get #moment(): SnapshotMoment {
+    return { index: asIndex(this.#index), signal: new AbortController().signal }
+  }
+
+  /** Closes a machine. @returns one that is restored from its snapshot. */
+  async #replace(machine: TypedMachine, code: MachineCode): Promise<TypedMachine> {
+    const snapshot = await bytesOf(machine.snapshot(this.#moment))
+    const copy = this.#create(code)
+    await copy.restore(Readable.from([snapshot]))
+    machine.close()
+    if (machine.context !== undefined) rmSync(machine.context.directory, { recursive: true })
+    return copy
+  }
+
+  #create(code: MachineCode): TypedMachine {
+    if (code.newest.openDisk === null) return new TypedMachine(code)
+    this.#directory ??= mkdtempSync(path.join(tmpdir(), 'clustor-check-'))
+    const directory = path.join(this.#directory, String(this.#machineCount++))
+    mkdirSync(directory)
+    return new TypedMachine(code, { partition: 'checked', directory })
   }
 
   /** One at a time, in call order. After a failure the replicas are of no use. */
@@ -170,14 +247,17 @@ class Replicas {
   }
 }
 
-async function copyOf(machine: TypedMachine, code: MachineCode): Promise<TypedMachine> {
-  const copy = new TypedMachine(code)
-  await copy.restore(Readable.from(await machine.encode()))
-  return copy
+async function bytesOf(chunks: AsyncIterable<Uint8Array>): Promise<Buffer> {
+  const all: Uint8Array[] = []
+  for await (const chunk of chunks) all.push(chunk)
+  return Buffer.concat(all)
 }
 
-/** Unlike a deep comparison, the bytes also show the order of keys and which objects are shared. */
-const stateBytes = ({ state }: TypedMachine): Buffer => packTokens(writeValue([], state, 'state'))
+/** Of a state in memory. Unlike a deep comparison, the bytes also show the order of keys and which objects are shared. */
+const stateBytes = ({ state }: TypedMachine): Buffer =>
+  packTokens(writeValue([], state.memory.state, 'state'))
+
+const resultHash = ({ ledger }: TypedMachine): Buffer => packTokens([ledger.results.newest.hash])
 
 function assertSame(what: string, [first, second, restored]: readonly Uint8Array[]): void {
   const differs = (other?: Uint8Array): boolean =>

@@ -6,7 +6,7 @@ import test from 'ava'
 import { integerBetween, SeededRandom } from '../../src/base/random.js'
 import { inactive } from '../../src/machine/machine-code.js'
 import { objectStamps } from '../../src/machine/object-numbers.js'
-import { decodeContents, encodeContents } from '../../src/machine/state-snapshot.js'
+import { decodeContents, encodeContents, splitFormat } from '../../src/machine/state-snapshot.js'
 import { packTokens, unpackTokens } from '../../src/machine/tokens.js'
 import { readValue } from '../../src/machine/value-reader.js'
 import { writeValue } from '../../src/machine/value-writer.js'
@@ -20,7 +20,8 @@ async function throughSnapshot<State>(state: State, numbering = objectStamps()):
   const contents = { activation: inactive, nowMs: 0, keys: new Map<string, string>(), state }
   const bytes = Buffer.concat(await encodeContents(contents, numbering(), undefined))
   const chunks = [bytes.subarray(0, 3), bytes.subarray(3, 70_001), bytes.subarray(70_001)]
-  return (await decodeContents(Readable.from(chunks))).state as State
+  const { format, rest } = await splitFormat(Readable.from(chunks))
+  return (await decodeContents(format!, rest)).state as State
 }
 
 const leaves: readonly unknown[] = [

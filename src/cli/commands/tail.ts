@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { decodeCommand } from '../../key-value/codec.js'
 import { decodeExtendedCommand } from '../../key-value/extended-commands.js'
+import { describeEntry } from '../../machine/describe-entry.js'
 import { connect } from '../connect.js'
 import type { CommandContext } from '../context.js'
 import type { ClientFlags } from '../flags.js'
@@ -50,8 +51,10 @@ async function tail(flags: TailFlags, context: CommandContext): Promise<void> {
   }
 }
 
-/** An entry for people: key-value commands decoded, other payloads as they are. */
+/** An entry for people: key-value and typed commands decoded, other payloads as they are. */
 export function describeChange({ index, term, payload }: Change): Record<string, unknown> {
+  const typed = describeEntry(payload)
+  if (typed !== null) return { index, term, ...typed }
   const command = decodeCommand(payload)
   if (command === null) return { index, term, ...describeOther(payload) }
   const { kind, key } = command

@@ -1,5 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
+import { gateClosedText } from '../../control-plane/gates.js'
 import { codeOf } from '../../machine/definition.js'
 import { encodeActivation } from '../../machine/entries.js'
 import type { MachineAccess } from '../../machine/handle.js'
@@ -11,6 +12,7 @@ import {
 } from '../../machine/machine-code.js'
 import type { Activation, Offer } from '../../machine/machine-code.js'
 import { rehearseMigration } from '../../machine/rehearsal.js'
+import { Timekeeper } from '../../machine/timekeeper.js'
 import { TypedMachine } from '../../machine/typed-machine.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
@@ -27,6 +29,8 @@ export interface ActivationPorts {
   readonly replica: (partition: string) => Replica | undefined
   /** Its name in `machines`; undefined for a partition that the program has opened itself. */
   readonly kindOf: (partition: string) => string | undefined
+  /** Whether the gate `machine-storage` is open. */
+  readonly mayUseStorage: () => boolean
   readonly peers: () => readonly PeerStatus[]
   readonly call: (address: string, request: ControlMap) => Promise<ControlMap>
   readonly accessTo: (partition: string) => MachineAccess
@@ -57,7 +61,11 @@ export class Activations {
   }
 
   opened(replica: Replica): void {
-    if (typedMachineOf(replica) === undefined) return
+    const machine = typedMachineOf(replica)
+    if (machine === undefined) return
+    if (machine.code.newest.storage !== undefined) {
+      new Timekeeper(machine, replica, this.#ports.onProblem).start()
+    }
     this.#tracked.add({ replica, settledAt: '', notBeforeMs: 0 })
     if (!this.#isLooking)
       this.#ports.tasks.every('activate machine versions', lookMs, () => this.#look())
@@ -85,10 +93,12 @@ export class Activations {
     const answers = await Promise.all(others.map((id) => this.#offerOf(id, replica.name)))
     // A silent replica keeps a partition as it is, but does not keep a new one from starting.
     const silent = from.version === 0 ? [] : [[from]]
-    const offers = [
-      offerOf(machine.code),
-      ...answers.flatMap((offer) => (offer ? [offer] : silent)),
-    ]
+    const isUsable = ({ storage }: Activation): boolean =>
+      storage === undefined || storage === from.storage || this.#ports.mayUseStorage()
+    const own = offerOf(machine.code).filter(isUsable)
+    if (own.length === 0)
+      throw new ClustorError('ERR_GATE_CLOSED', gateClosedText('machine-storage'))
+    const offers = [own, ...answers.flatMap((offer) => (offer ? [offer] : silent))]
     if (2 * offers.length <= others.length + 1) return false
     const to = commonActivation(from, offers)
     if (!isSameActivation(from, to) && (await this.#canMigrate(replica, machine, from, to))) {
@@ -111,7 +121,7 @@ export class Activations {
           state === 'connected' ? `${id}:${connects}` : id,
         )
         .join()
-      const at = `${replica.leadingTerm} ${connections}`
+      const at = `${replica.leadingTerm} ${connections} ${this.#ports.mayUseStorage()}`
       if (tracked.settledAt === at) continue
       tracked.notBeforeMs = Infinity
       const end = (isSettled: boolean): void => {
@@ -134,7 +144,7 @@ export class Activations {
     const failure = await rehearseMigration(machine, to, (take) => replica.betweenBatches(take))
     if (failure === null) return true
     const partition = replica.name
-    const message = `partition ${partition} stays at version ${from.version}, because its migration to version ${to.version} failed on a copy of the state: ${failure.message}`
+    const message = `partition ${partition} stays at version ${from.version}, because its migration to version ${to.version} failed in a rehearsal: ${failure.message}`
     const details = { cause: failure, fields: { partition } }
     this.#ports.onProblem(new ClustorError('ERR_MIGRATION_FAILED', message, details))
     return false

@@ -9,7 +9,8 @@ import { activationOf } from '../../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineQueryOptions } from '../../machine/handle.js'
 import { createReplicated, leadershipLost } from '../../machine/leader-job.js'
 import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
-import { assertInitialState, TypedMachine } from '../../machine/typed-machine.js'
+import { assertInitialState } from '../../machine/new-state.js'
+import { TypedMachine } from '../../machine/typed-machine.js'
 import type { Replica } from '../../replica/replica.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { PeerTransport } from '../../transport/peer/transport.js'
@@ -67,6 +68,7 @@ export class TypedPartitions {
       ...ports,
       replica: (name) => this.#replica(name),
       kindOf: (name) => authority.partition(name)?.machine,
+      mayUseStorage: () => authority.mayUse('machine-storage'),
       peers: () => transport.status(),
       accessTo: (name) => machineAccessOf(forwarder.client, name),
     })

@@ -69,6 +69,7 @@ export function createReplica<Machine extends StateMachine>(
     voters: founders,
     history: () => ({ clusterId: members.clusterId, created, epoch: register.epoch }),
     usesHistories: () => host.ports.mayUse('histories'),
+    usesMachineStorage: () => host.ports.mayUse('machine-storage'),
     ...stored,
     backup: backupOf(name, created, register, host),
     onBackupFailed: (error) => host.ports.onProblem(backupFailed(name, error)),

@@ -13,6 +13,7 @@ import { refillTime, UploadClock } from '../../snapshot/backup/upload-times.js'
 import { countProgress } from '../../snapshot/progress.js'
 import type { Progress } from '../../snapshot/progress.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import { sliceBatch } from '../../wal/frames.js'
 import type { FrameBatch } from '../../wal/replica-log.js'
 import { asClustorError } from '../stop-errors.js'
@@ -21,6 +22,8 @@ import { asClustorError } from '../stop-errors.js'
 export interface BackupParts {
   readonly backup: PartitionBackup
   readonly store: SnapshotStore
+  /** The newest snapshot, which is taken now unless it holds the machine's state. */
+  readonly copy: () => Promise<StoredSnapshot>
   /** The leader ships. */
   isLeader(): boolean
   appliedIndex(): LogIndex
@@ -46,6 +49,8 @@ export interface BackupStatus {
 const pieceBytesMax = 8 * 1024 * 1024
 /** The listing is checked every few rounds, and less often the more objects it has. */
 const audit = { roundsMin: 3, objectsPerRound: 500 }
+/** A machine that keeps its own files is copied this often, which bounds the log that a restore replays. */
+const baseIntervalMs = 24 * 3_600_000
 /** How long a requested backup waits for the entries in the leader's log to be applied. */
 const applyWait = { pauseMs: 10, pausesMax: 500 }
 
@@ -59,6 +64,8 @@ export class BackupShipper {
   #roundsUntilAudit = 0
   /** The last entry of the newest snapshot that is there. */
   #snapshotIndex = 0
+  /** About when it was taken, by the wall clock; 0 without one. */
+  #snapshotMs = 0
   /** The last entry without which the backup is not whole; null when it is. */
   #wholeAt: LogIndex | null = null
   #shipping: Promise<void> | null = null
@@ -179,7 +186,9 @@ export class BackupShipper {
     // The log comes first, for a snapshot takes long, unless only the snapshot has what is missing.
     if (shipped + 1 < this.#parts.firstIndex()) await this.#shipSnapshot()
     await this.#shipLog(shipped)
-    await this.#shipSnapshot()
+    const { store } = this.#parts
+    const isBaseOld = store.nowMs() - this.#snapshotMs >= baseIntervalMs
+    if (isBaseOld || store.newest?.hasMachineState === true) await this.#shipSnapshot()
     await this.#markWhole()
   }
 
@@ -195,6 +204,8 @@ export class BackupShipper {
     }
     this.#wholeAt = wholeMs === null ? (this.#wholeAt ?? this.#parts.lastIndex()) : null
     this.#snapshotIndex = snapshots.at(-1)?.index ?? 0
+    const following = pieces.find(({ lastIndex }) => lastIndex >= this.#snapshotIndex)
+    this.#snapshotMs = snapshots.length === 0 ? 0 : (following?.storedMs ?? 0)
     this.#clock.noteStored(pieces)
     const gaps = unrecordedGaps(listing).filter((gap) => this.#needsRepair(gap, listing))
     const lost = { firstIndex: last + 1, lastIndex: this.#shippedIndex ?? 0 }
@@ -262,13 +273,15 @@ export class BackupShipper {
 
   async #shipSnapshot(): Promise<void> {
     const { backup, store } = this.#parts
-    const { newest } = store
+    const { newest: found } = store
     // Another member's snapshot of the same entry has other bytes, and must not be written over.
-    if (newest === null || newest.index <= this.#snapshotIndex) return
+    if (found === null || found.index <= this.#snapshotIndex) return
+    const newest = found.hasMachineState ? found : await this.#parts.copy()
     const release = store.pin(newest)
     try {
       await backup.putSnapshot(newest, this.#count('shipping the snapshot', 'bytes', newest.bytes))
       this.#snapshotIndex = newest.index
+      this.#snapshotMs = store.nowMs()
     } catch (error) {
       if (asClustorError(error).code === 'ERR_SNAPSHOT_CORRUPT') store.noteDamage(newest)
       throw error

@@ -17,8 +17,9 @@ export function createSnapshots<Machine extends StateMachine>(
 ): Snapshots | null {
   const { snapshots: store, machine, log, settings } = options
   if (store === undefined) return null
-  return new Snapshots(
-    { store, machine, applier, log, settings, shipper: createShipper(options, { applier, loop }) },
+  const shipper = createShipper(options, { applier, loop, copy: () => snapshots.copy() })
+  const snapshots: Snapshots = new Snapshots(
+    { store, machine, applier, log, settings, shipper },
     {
       ...ports,
       describeApplied: () => loop.describeApplied(),
@@ -26,6 +27,7 @@ export function createSnapshots<Machine extends StateMachine>(
       noteSnapshot: (snapshot) => loop.noteSnapshot(snapshot),
       compactBefore: (index) => loop.compactBefore(index),
       beforeCut: async () => options.beforeCut?.(),
+      maySync: () => options.usesMachineStorage?.() ?? true,
       disk: options.disk,
       machineFailed: (error) => options.onSnapshotFailed?.(snapshotFailed(options.name, error)),
       isLogFull: () => loop.diskError !== null,
@@ -40,16 +42,22 @@ export function createSnapshots<Machine extends StateMachine>(
       failed: (replica) => loop.input({ kind: 'snapshot-failed', replica }),
     },
   )
+  return snapshots
 }
 
 function createShipper<Machine extends StateMachine>(
   { backup, onBackupFailed, snapshots: store, log, settings }: ReplicaOptions<Machine>,
-  { applier, loop }: { readonly applier: Applier; readonly loop: ReplicaLoop },
+  {
+    applier,
+    loop,
+    copy,
+  }: Pick<BackupParts, 'copy'> & { readonly applier: Applier; readonly loop: ReplicaLoop },
 ): BackupShipper | null {
   if (backup === undefined || store === undefined) return null
   const parts: BackupParts = {
     backup,
     store,
+    copy,
     isLeader: () => loop.role === 'leader',
     appliedIndex: () => applier.appliedIndex,
     firstIndex: () => log.status().firstIndex,

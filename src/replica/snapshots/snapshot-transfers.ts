@@ -29,6 +29,9 @@ interface Hold {
   release: (() => void) | null
 }
 
+/** A disk that had no room for a copy is not filled again at once. */
+const copyRetryMs = 10_000
+
 /** Snapshots on their way: to this replica, and from it to others. */
 export class SnapshotTransfers {
   readonly #store: SnapshotStore
@@ -38,6 +41,9 @@ export class SnapshotTransfers {
   readonly rate: SendRate
   readonly #stallMs: number
   readonly #holds = new Set<Hold>()
+  /** Takes a snapshot that holds the machine's state. */
+  readonly #copy: () => Promise<unknown>
+  #nextCopyMs = 0
   #nowMs = 0
 
   constructor(
@@ -47,7 +53,9 @@ export class SnapshotTransfers {
       snapshotBytesPerSecondMax,
     }: Pick<ReplicaSettings, 'snapshotStallMs' | 'snapshotBytesPerSecondMax'>,
     ports: TransferPorts,
+    copy: () => Promise<unknown>,
   ) {
+    this.#copy = copy
     this.#store = store
     this.#ports = ports
     this.#installation = new Installation(store, ports)
@@ -152,8 +160,20 @@ export class SnapshotTransfers {
     return lag > 0 && lag <= hold.lagMax
   }
 
+  /** A copy takes longer than a request may, so the replica asks again. The status tells of a failure. */
+  #beginCopy(): void {
+    if (this.#nowMs < this.#nextCopyMs) return
+    this.#copy().catch(() => {
+      this.#nextCopyMs = this.#nowMs + copyRetryMs
+    })
+  }
+
   async #find(contentHash: string | null): Promise<StoredSnapshot> {
     const { newest } = this.#store
+    if (contentHash === null && newest?.hasMachineState === false) {
+      this.#beginCopy()
+      throw unavailable("with the machine's state yet: one is being taken")
+    }
     // Listing checks every manifest again, which holds up the event loop for a large state.
     if (newest !== null && [null, newest.manifest.content_hash].includes(contentHash)) return newest
     const all = await this.#store.list()

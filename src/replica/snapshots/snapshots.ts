@@ -1,5 +1,4 @@
 import type { Applier } from '../../apply/applier.js'
-import { snapshotChunks } from '../../apply/machine-output.js'
 import type { SnapshotMoment, StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
@@ -11,7 +10,9 @@ import { withDiskCode } from '../../snapshot/disk-error.js'
 import { countProgress } from '../../snapshot/progress.js'
 import type { Progress } from '../../snapshot/progress.js'
 import type { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import type { StoredSnapshot } from '../../snapshot/stored-snapshot.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
+import { assertCapturable, captureMachine } from './capture-machine.js'
 import { summaryOf, verifySnapshots } from './inspect-snapshots.js'
 import type { SnapshotSummary, SnapshotVerdict } from './inspect-snapshots.js'
 import { LogCutter } from './log-cutter.js'
@@ -44,6 +45,8 @@ export interface SnapshotPorts extends TransferPorts, CutPorts {
   noteSnapshot(snapshot: SnapshotDescription): void
   /** Whether the log waits for space. */
   isLogFull(): boolean
+  /** Whether a snapshot may leave the state in the machine's own files. */
+  maySync?(): boolean
   readonly disk: ReplicaDisk | undefined
   /** A snapshot failed because of the state machine's code. */
   machineFailed?(error: ClustorError): void
@@ -91,6 +94,8 @@ const restMs = 10_000
 const retryMs = 10_000
 /** Between two cuts without a new snapshot, while something holds the log back or the disk is short. */
 const recutMs = 2_000
+/** After a copy, so that whoever has asked for it still finds it to be the newest snapshot. */
+const copyKeptMs = 5_000
 
 /** Takes snapshots of one replica when it is time, and cuts its log behind them. */
 export class Snapshots {
@@ -114,6 +119,8 @@ export class Snapshots {
   /** While something else streams the machine's state. */
   #reading: Promise<unknown> | null = null
   #recutting: Promise<void> | null = null
+  #copying: Promise<StoredSnapshot> | null = null
+  #isCopyWanted = false
   #nextLookMs = 0
   #nextTakeMs = 0
   #nextCutMs = 0
@@ -140,7 +147,7 @@ export class Snapshots {
     this.#ports = ports
     this.#startMs = parts.store.nowMs()
     this.#shipper = parts.shipper
-    this.transfers = new SnapshotTransfers(parts.store, parts.settings, ports)
+    this.transfers = new SnapshotTransfers(parts.store, parts.settings, ports, () => this.copy())
     const diskState = (): DiskState => this.#diskState
     this.#cutter = new LogCutter({ ...parts, transfers: this.transfers, diskState }, ports)
     this.#scrub = new SnapshotScrub(parts.store)
@@ -181,6 +188,14 @@ export class Snapshots {
     })
     await this.#taking
     return this.status()
+  }
+
+  /** @internal The newest snapshot, which is taken now unless it holds the machine's state. @throws as `create`. */
+  copy(): Promise<StoredSnapshot> {
+    return (this.#copying ??= this.#copy().finally(() => {
+      this.#copying = null
+      this.#isCopyWanted = false
+    }))
   }
 
   /** @internal Runs work that reads the machine's state while no snapshot is taken: a machine may support only one stream at a time.
@@ -279,6 +294,17 @@ export class Snapshots {
       this.#recutting,
       this.#shipper?.close(),
     ])
+  }
+
+  async #copy(): Promise<StoredSnapshot> {
+    this.#isCopyWanted = true
+    for (;;) {
+      const { newest } = this.#store
+      if (newest?.hasMachineState === true) return newest
+      // The first round may join a snapshot that has begun without a copy.
+      await this.create()
+      this.#nextTakeMs = this.#nextLookMs + copyKeptMs
+    }
   }
 
   #isDue(): boolean {
@@ -383,11 +409,9 @@ export class Snapshots {
     }
   }
 
-  /** Everything that must be of one moment. The machine's first chunk is taken here: a generator runs only then. */
+  /** Everything that must be of one moment. */
   async #capture(machine: StateMachine, at: SnapshotMoment) {
-    if (machine.snapshot === undefined) throw unsupported()
-    if (machine.restore === undefined && machine.durableIndex === undefined) throw notRestorable()
-    if (at.index === 0) throw nothingApplied()
+    assertCapturable(machine, at)
     if (this.#ports.isLogFull() && at.index > this.#log.status().durableIndex) throw aheadOfLog()
     const applied = this.#ports.describeApplied()
     const { sessions, skipped, fence } = this.#applier
@@ -398,9 +422,12 @@ export class Snapshots {
       fence,
       sessions: sessions.records(),
     }
-    const chunks = snapshotChunks(machine.snapshot(at))
-    const first = await chunks.next()
-    const machineState = rest(first, chunks, this.#count('writing the snapshot', null))
+    const isCopyDamaged = this.#store.isDamaged && this.#store.newest?.hasMachineState === true
+    const maySync = !this.#isCopyWanted && !isCopyDamaged && this.#ports.maySync?.() === true
+    const machineState = await captureMachine(machine, at, {
+      maySync,
+      onPiece: this.#count('writing the snapshot', null),
+    })
     return { applied, replicaState: encoded(state), machineState }
   }
 
@@ -436,38 +463,8 @@ function* encoded(state: ReplicaState): Generator<Uint8Array, void, undefined> {
   yield* encodeReplicaState(state)
 }
 
-async function* rest(
-  first: IteratorResult<Uint8Array, unknown>,
-  chunks: AsyncIterator<Uint8Array>,
-  onPiece: (bytes: number) => void,
-): AsyncGenerator<Uint8Array, void, undefined> {
-  try {
-    for (let next = first; next.done !== true; next = await chunks.next()) {
-      onPiece(next.value.length)
-      yield next.value
-    }
-  } finally {
-    await chunks.return?.()
-  }
-}
-
-const unsupported = (): ClustorError =>
-  new ClustorError(
-    'ERR_SNAPSHOT_UNSUPPORTED',
-    'the state machine has no method snapshot, so its log is kept whole',
-  )
-
-const notRestorable = (): ClustorError =>
-  new ClustorError(
-    'ERR_SNAPSHOT_UNSUPPORTED',
-    'the state machine has snapshot() but no restore(), so it could not start from a snapshot; add restore()',
-  )
-
 const aheadOfLog = (): ClustorError =>
   new ClustorError(
     'ERR_DISK_FULL',
     'the state machine has applied entries that the full disk did not take, and a snapshot must not be ahead of its log: make space, or restart this node',
   )
-
-const nothingApplied = (): ClustorError =>
-  new ClustorError('ERR_SNAPSHOT_UNAVAILABLE', 'nothing is applied yet: there is no state to keep')

@@ -1,0 +1,24 @@
+// npm run build:sqlite: compiles better-sqlite3, which `npm install` leaves out because that takes minutes.
+// With --quick it is not optimized, which is enough for the tests and takes under a minute.
+
+import { spawnSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import path from 'node:path'
+import { packageRoot } from './steps.mjs'
+
+const modules = path.join(packageRoot, 'node_modules')
+const prefix = path.resolve(process.execPath, '../..')
+const hasHeaders = existsSync(path.join(prefix, 'include/node/node.h'))
+const flags = process.argv.includes('--quick') ? { CFLAGS: '-O0', CXXFLAGS: '-O0' } : {}
+const words = ['rebuild', '--release', '--jobs=max', '--loglevel=error']
+
+const run = spawnSync(
+  process.execPath,
+  [
+    path.join(modules, 'node-gyp/bin/node-gyp.js'),
+    ...words,
+    ...(hasHeaders ? [`--nodedir=${prefix}`] : []),
+  ],
+  { cwd: path.join(modules, 'better-sqlite3'), env: { ...process.env, ...flags }, stdio: 'inherit' },
+)
+process.exitCode = run.status ?? 1

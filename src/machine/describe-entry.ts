@@ -1,0 +1,53 @@
+/** The entries of a typed machine as JSON, for people. */
+import { inspect } from 'node:util'
+
+import { decodeEntry, timeOf } from './entries.js'
+import type { Entry } from './entries.js'
+
+/** @returns null for the payload of another kind of machine. */
+export function describeEntry(payload: Uint8Array): Record<string, unknown> | null {
+  let entry: Entry
+  try {
+    entry = decodeEntry(payload, { storage: 'memory' })
+  } catch {
+    return null
+  }
+  return { time: new Date(timeOf(payload)).toISOString(), ...fieldsOf(entry) }
+}
+
+function fieldsOf(entry: Entry): Record<string, unknown> {
+  switch (entry.kind) {
+    case 'command': {
+      const { name, input, key, fence } = entry
+      return {
+        command: name,
+        input: asJson(input, new Set()),
+        ...(key !== null && { idempotencyKey: key }),
+        ...(fence > 0 && { fence }),
+      }
+    }
+    case 'timer': {
+      const { command, key } = entry.timer
+      return { timer: command, ...(key.startsWith('=') && { key: key.slice(1) }) }
+    }
+    case 'activation':
+      return { activation: entry.to }
+    case 'check':
+      return { check: 'results' }
+  }
+}
+
+/** What JSON lacks becomes text, or a list. An object that came before is not repeated: it may be part of a cycle. */
+function asJson(value: unknown, seen: Set<object>): unknown {
+  if (typeof value === 'bigint') return inspect(value)
+  if (typeof value === 'number' && !Number.isFinite(value)) return inspect(value)
+  if (typeof value !== 'object' || value === null || value instanceof Date) return value
+  if (value instanceof Uint8Array) return { base64: Buffer.from(value).toString('base64') }
+  if (value instanceof ArrayBuffer) return asJson(new Uint8Array(value), seen)
+  if (seen.has(value)) return '[repeated]'
+  seen.add(value)
+  if (Symbol.iterator in value) {
+    return Array.from(value as Iterable<unknown>, (item) => asJson(item, seen))
+  }
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, asJson(item, seen)]))
+}

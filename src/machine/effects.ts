@@ -1,0 +1,93 @@
+import { refuseUnknown } from '../options/check.js'
+import { invalidArgument, isPosition } from '../base/values.js'
+import type { ScheduleOptions } from './command-context.js'
+import { checkedKey, inputDepthMax } from './entries.js'
+import type { Fingerprint } from './fingerprint.js'
+import type { Ledger } from './ledger.js'
+import { timerBytesMax, timersMax } from './timers.js'
+import type { TimerChange } from './timers.js'
+import { packTokens } from './tokens.js'
+import type { Token } from './tokens.js'
+import { withoutSharing, writeValue } from './value-writer.js'
+
+/** Replicas must agree on these limits, so they are part of the format. */
+const valueLimits = { depthMax: inputDepthMax, bytesMax: 1024 * 1024 }
+const effectsMax = 10_000
+const effectBytesMax = 8 * 1024 * 1024
+
+/** The timers and events of one command. They are copied when they are asked for, and take effect only if the command returns. */
+export class Effects {
+  readonly #ledger: Ledger
+  readonly #fingerprint: Fingerprint
+  readonly #timers: TimerChange[] = []
+  readonly #events: Buffer[] = []
+  #bytes = 0
+
+  constructor(ledger: Ledger, fingerprint: Fingerprint) {
+    this.#ledger = ledger
+    this.#fingerprint = fingerprint
+  }
+
+  schedule(command: string, input: unknown, options: ScheduleOptions): void {
+    const { activation, nowMs, timers } = this.#ledger
+    if (!activation.commands.includes(command)) {
+      throw new TypeError(`cannot schedule ${command}: the partition has no such command`)
+    }
+    refuseUnknown('schedule', options, ['afterMs', 'atMs', 'key'])
+    const key = options.key === undefined ? null : checkedKey('key', options.key)
+    const call = { dueMs: dueMsOf(options, nowMs), tokens: encode([command], input, 'input') }
+    this.#count([key, call.dueMs, ...call.tokens], packTokens(call.tokens).length)
+    const isFull =
+      timers.table.records.size + this.#timers.length >= timersMax ||
+      timers.table.bytes + this.#bytes > timerBytesMax
+    if (isFull) {
+      throw new RangeError(
+        `cannot schedule ${command}: a partition holds at most ${timersMax} timers, of ${timerBytesMax} bytes together; cancel some`,
+      )
+    }
+    this.#timers.push({ key, call })
+  }
+
+  cancel(key: string): void {
+    this.#count([checkedKey('key', key)], 0)
+    this.#timers.push({ key, call: null })
+  }
+
+  emit(event: unknown): void {
+    const tokens = encode([], event, 'event')
+    const bytes = packTokens(tokens)
+    this.#count(tokens, bytes.length)
+    this.#events.push(bytes)
+  }
+
+  commit(): void {
+    for (const change of this.#timers) this.#ledger.timers.change(change)
+    for (const event of this.#events) this.#ledger.events.add(event)
+  }
+
+  #count(fact: readonly Token[], bytes: number): void {
+    const count = this.#timers.length + this.#events.length
+    if (count >= effectsMax || this.#bytes + bytes > effectBytesMax) {
+      throw new RangeError(
+        `a command may have at most ${effectsMax} timers and events, of ${effectBytesMax} bytes together; split it`,
+      )
+    }
+    this.#bytes += bytes
+    this.#fingerprint.add(fact)
+  }
+}
+
+function encode(head: readonly Token[], value: unknown, name: string): readonly Token[] {
+  return [...head, ...withoutSharing(writeValue([], value, name, valueLimits), value)]
+}
+
+function dueMsOf({ afterMs, atMs }: ScheduleOptions, nowMs: number): number {
+  if ((afterMs === undefined) === (atMs === undefined)) {
+    throw new TypeError('schedule needs either afterMs or atMs')
+  }
+  const [name, given] = atMs === undefined ? ['afterMs', afterMs] : ['atMs', atMs]
+  const wholeMs = typeof given === 'number' && given >= 0 ? Math.ceil(given) : NaN
+  const dueMs = wholeMs + (atMs === undefined ? nowMs : 0)
+  if (isPosition(dueMs)) return dueMs
+  throw invalidArgument(name, given, 'a finite number of milliseconds from 0')
+}

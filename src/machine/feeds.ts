@@ -1,0 +1,127 @@
+/** The caller's side of `events` and `live`. Both pull: a node keeps nothing for a reader between two polls, so any node can take the
+ *  next one. */
+import { setTimeout as pause } from 'node:timers/promises'
+
+import { ClustorError } from '../base/errors.js'
+import { encodeEngineQuery } from './entries.js'
+import type { EngineQuery } from './entries.js'
+import type { EventPage } from './event-log.js'
+import type { MachineAccess } from './handle.js'
+import { decodeReply } from './replies.js'
+import { unpackTokens } from './tokens.js'
+import { readValue } from './value-reader.js'
+
+/** How to end a feed. */
+export interface LiveOptions {
+  /** Ends the iteration with ERR_ABORTED. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Where a feed of events begins. */
+export interface EventsOptions extends LiveOptions {
+  /** The `index` of the last event that the reader has, or 0. Default: it begins with the oldest event that is retained. */
+  readonly after?: number | undefined
+}
+
+/** What a command has emitted. */
+export interface MachineEvent<Event = unknown> {
+  readonly event: Event
+  /** A partition numbers its events from 1, without gaps. This is not the position of the command in the log. */
+  readonly index: number
+}
+
+type Queries = Pick<MachineAccess, 'query'>
+
+const retryMs = 100
+/** A live query runs at most this often, however fast the state changes. */
+const liveIntervalMs = 50
+
+export async function* followEvents(
+  access: Queries,
+  { after: start, signal }: EventsOptions,
+): AsyncGenerator<MachineEvent, void> {
+  for (let after = start ?? null; ;) {
+    const page = (await askEngine(access, { kind: 'events', after }, signal)) as EventPage
+    after = page.after
+    for (const bytes of page.events) {
+      if (signal?.aborted === true) throw aborted(signal)
+      yield { event: readValue(unpackTokens(bytes), 0, bytes.length), index: ++after }
+    }
+    if (page.events.length === 0) await nextChange(access, { of: 'events', seen: after }, signal)
+  }
+}
+
+export async function* followQuery(
+  access: Queries,
+  { name, request }: { readonly name: string; readonly request: Uint8Array },
+  { signal }: LiveOptions,
+): AsyncGenerator<unknown, void> {
+  let last: Uint8Array | null = null
+  for (let seen: number | null = null; ;) {
+    // The query begins after this answer, so it sees at least the state that the number stands for.
+    seen = await nextChange(access, { of: 'state', seen }, signal)
+    const nextMs = performance.now() + liveIntervalMs
+    const reply = await persistently(access, request, signal)
+    if (last === null || Buffer.compare(last, reply) !== 0) yield decodeReply(reply, name)
+    last = reply
+    if (performance.now() < nextMs) await pause(nextMs - performance.now())
+  }
+}
+
+async function nextChange(
+  access: Queries,
+  { of, seen }: { readonly of: 'state' | 'events'; readonly seen: number | null },
+  signal: AbortSignal | undefined,
+): Promise<number> {
+  for (;;) {
+    const value = await askEngine(access, { kind: 'wait', of, seen }, signal)
+    if (value !== seen) return value as number
+  }
+}
+
+async function askEngine(
+  access: Queries,
+  query: EngineQuery,
+  signal: AbortSignal | undefined,
+): Promise<unknown> {
+  const answer = decodeReply(await persistently(access, encodeEngineQuery(query), signal), 'feed')
+  // An earlier release answers every such query with its activation.
+  if (typeof answer === 'number' || !('commands' in (answer as object))) return answer
+  const message = 'the node runs a release without events and live queries; upgrade every node'
+  throw new ClustorError('ERR_VERSION_MISMATCH', message)
+}
+
+/** Repeats a query through elections and outages. */
+async function persistently(
+  access: Queries,
+  request: Uint8Array,
+  signal: AbortSignal | undefined,
+): Promise<Uint8Array> {
+  for (;;) {
+    try {
+      return await unlessAborted(() => access.query(request, { signal }), signal)
+    } catch (error) {
+      if (signal?.aborted === true) throw aborted(signal)
+      if (!(error instanceof ClustorError) || !error.retryable) throw error
+    }
+    await pause(retryMs)
+  }
+}
+
+/** A poll that a replica in this process has begun to answer no longer listens to the signal. */
+function unlessAborted<Value>(
+  start: () => Promise<Value>,
+  signal: AbortSignal | undefined,
+): Promise<Value> {
+  if (signal === undefined) return start()
+  signal.throwIfAborted()
+  return new Promise((resolve, reject) => {
+    const work = start()
+    const abort = (): void => reject(aborted(signal))
+    signal.addEventListener('abort', abort)
+    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort))
+  })
+}
+
+const aborted = (signal: AbortSignal): ClustorError =>
+  new ClustorError('ERR_ABORTED', 'the caller aborted the feed', { cause: signal.reason })

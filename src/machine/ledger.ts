@@ -1,0 +1,63 @@
+import { EventLog } from './event-log.js'
+import { IdempotencyKeys } from './idempotency-keys.js'
+import { inactive } from './machine-code.js'
+import type { Activation } from './machine-code.js'
+import { RecordTable } from './records.js'
+import type { RecordChange, TableName } from './records.js'
+import { ResultChain } from './result-chain.js'
+import type { ResultCheck } from './result-chain.js'
+import { Timers } from './timers.js'
+
+/** The part of a ledger that has a fixed size. A machine without a storage has only the first two fields. */
+export interface LedgerHeader {
+  readonly activation: Activation
+  readonly nowMs: number
+  readonly results?: ResultCheck
+  readonly lastTimerSerial?: number
+  readonly lastEventIndex?: number
+}
+
+/** A ledger as plain data. */
+export type LedgerContents = LedgerHeader & Partial<Record<TableName, Map<string, string>>>
+
+export const emptyLedger: LedgerContents = { activation: inactive, nowMs: 0 }
+
+/** Everything that a typed machine replicates, except the user's state. */
+export class Ledger {
+  activation: Activation
+  nowMs: number
+  readonly keys: IdempotencyKeys
+  readonly timers: Timers
+  readonly events: EventLog
+  readonly results: ResultChain
+
+  constructor(contents: LedgerContents, onChange: (change: RecordChange) => void) {
+    const table = (name: TableName): RecordTable =>
+      new RecordTable(name, contents[name] ?? new Map<string, string>(), onChange)
+    this.activation = contents.activation
+    this.nowMs = contents.nowMs
+    this.keys = new IdempotencyKeys(table('keys'))
+    this.timers = new Timers(table('timers'), contents.lastTimerSerial ?? 0)
+    this.events = new EventLog(table('events'), contents.lastEventIndex ?? 0)
+    this.results = new ResultChain(contents.results ?? { count: 0, hash: 0 })
+  }
+
+  get header(): LedgerHeader {
+    const { activation, nowMs } = this
+    if (activation.storage === undefined) return { activation, nowMs }
+    return {
+      activation,
+      nowMs,
+      results: this.results.newest,
+      lastTimerSerial: this.timers.lastSerial,
+      lastEventIndex: this.events.lastIndex,
+    }
+  }
+
+  /** It shares the tables. */
+  get contents(): LedgerContents {
+    const contents = { ...this.header, keys: this.keys.table.records }
+    if (this.activation.storage === undefined) return contents
+    return { ...contents, timers: this.timers.table.records, events: this.events.table.records }
+  }
+}

@@ -1,0 +1,35 @@
+/** Checks of what `initial` and `migrate` return. */
+import { isThenable } from '../apply/machine-output.js'
+import { ClustorError, messageOf } from '../base/errors.js'
+import { describeValue } from '../base/values.js'
+import { Fingerprint } from './fingerprint.js'
+import type { MachineCode } from './machine-code.js'
+import { inMemoryDirectory } from './storage.js'
+import { readValue } from './value-reader.js'
+import { writeValue } from './value-writer.js'
+
+const anyContext = { now: 0, random: Math.random }
+
+export function checkedState(state: unknown, source: string): unknown {
+  if (typeof state === 'object' && state !== null && !isThenable(state)) return state
+  throw new TypeError(`${source} returned ${describeValue(state)}; return the state as an object`)
+}
+
+/** Partitions must not share a constant that `initial` returns. */
+export const copyOfState = (state: unknown, source: string): unknown =>
+  readValue(writeValue([], checkedState(state, source), 'state'), 0, Infinity)
+
+/** In the log, an `initial` that fails stops every replica. @throws ERR_INVALID_ARGUMENT */
+export function assertInitialState({ newest }: MachineCode): void {
+  const disk = newest.openDisk?.(inMemoryDirectory)
+  try {
+    disk?.begin()
+    if (disk === undefined) copyOfState(newest.initial(), 'initial')
+    else disk.write(newest.initial, { context: anyContext, fingerprint: new Fingerprint() })
+  } catch (cause) {
+    const message = `the definition's initial state is invalid: ${messageOf(cause)}`
+    throw new ClustorError('ERR_INVALID_ARGUMENT', message, { cause })
+  } finally {
+    disk?.close()
+  }
+}

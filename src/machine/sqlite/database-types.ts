@@ -1,0 +1,46 @@
+/* eslint-disable @typescript-eslint/no-explicit-any -- A row without an annotation must be usable, as it is in JavaScript. */
+
+/** A prepared statement in a query. Parameters are bound as by the driver. A row is a plain object, and a blob a Buffer. */
+export interface ReadonlySqlStatement<Row = any> {
+  /** The first row, or undefined. */
+  get(...parameters: unknown[]): Row | undefined
+  all(...parameters: unknown[]): Row[]
+  /** The rows one at a time. It ends with the command or query. */
+  iterate(...parameters: unknown[]): IterableIterator<Row>
+}
+
+/** A prepared statement in a command. */
+export interface SqlStatement<Row = any> extends ReadonlySqlStatement<Row> {
+  /** `lastInsertRowid` is 0 until this command has inserted a row. */
+  run(...parameters: unknown[]): { changes: number; lastInsertRowid: number }
+}
+
+/** The database as a query sees it. */
+export interface ReadonlySqlDatabase {
+  /** Prepares one statement. Statements are cached by their text. */
+  prepare<Row = any>(sql: string): ReadonlySqlStatement<Row>
+}
+
+/** The database as a command sees it, inside the command's transaction. */
+export interface SqlDatabase extends ReadonlySqlDatabase {
+  prepare<Row = any>(sql: string): SqlStatement<Row>
+  /** Runs statements without parameters. */
+  exec(sql: string): void
+}
+
+/** What a `Database` of better-sqlite3 and a `DatabaseSync` of `node:sqlite` have in common. */
+export interface SqliteConnection {
+  prepare(sql: string): {
+    run(...parameters: any[]): { changes: number | bigint; lastInsertRowid: number | bigint }
+    get(...parameters: any[]): unknown
+    all(...parameters: any[]): unknown[]
+    iterate(...parameters: any[]): Iterable<unknown>
+  }
+  exec(sql: string): unknown
+  function(
+    name: string,
+    options: { deterministic: boolean; varargs: boolean },
+    implementation: (...values: any[]) => any,
+  ): unknown
+  close(): unknown
+}

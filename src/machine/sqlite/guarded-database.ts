@@ -1,0 +1,134 @@
+import { messageOf } from '../../base/errors.js'
+import { isBytes } from '../../base/values.js'
+import type { Fingerprint } from '../fingerprint.js'
+import { StorageFault } from '../storage.js'
+import type { SqlDatabase, SqliteConnection, SqlStatement } from './database-types.js'
+import { isLocalFailure } from './sql-errors.js'
+import { assertAllowed } from './sql-rules.js'
+
+type DriverStatement = ReturnType<SqliteConnection['prepare']>
+
+/** One command or query. */
+interface Use {
+  /** Null in a query. */
+  readonly fingerprint: Fingerprint | null
+  readonly iterators: Iterator<unknown>[]
+  fault: StorageFault | null
+}
+
+const statementsMax = 500
+
+/** Gives the user's code a connection that follows the rules of a state machine, and behaves alike with both drivers. */
+export class GuardedDatabase {
+  readonly #connection: SqliteConnection
+  readonly #statements = new Map<string, SqlStatement>()
+  readonly #database: SqlDatabase = Object.freeze({
+    prepare: (sql: string) => this.#statements.get(sql) ?? this.#prepare(sql),
+    exec: (sql: string) => {
+      assertAllowed(sql)
+      this.#guard(() => this.#connection.exec(sql))
+    },
+  })
+  #use: Use | null = null
+
+  constructor(connection: SqliteConnection) {
+    this.#connection = connection
+  }
+
+  /** @param fingerprint null for a query. @throws StorageFault, even if the code has caught it; what the code throws. */
+  lend<Value>(code: (database: SqlDatabase) => Value, fingerprint: Fingerprint | null): Value {
+    const use: Use = { fingerprint, iterators: [], fault: null }
+    this.#use = use
+    try {
+      const value = code(this.#database)
+      if (use.fault === null) return value
+    } catch (error) {
+      if (use.fault === null) throw error
+    } finally {
+      this.#use = null
+      for (const iterator of use.iterators) iterator.return?.()
+    }
+    throw use.fault
+  }
+
+  #prepare(sql: string): SqlStatement {
+    assertAllowed(sql)
+    const prepared = this.#guard(() => this.#connection.prepare(sql))
+    const isWrite = /^\s*(INSERT|UPDATE|DELETE|REPLACE)\b/i.test(sql)
+    const call = <Value>(parameters: unknown[], run: (use: Use) => Value): Value =>
+      this.#guard((use) => {
+        const value = run(use)
+        if (isWrite) use.fingerprint?.add(parameters.map(bindingsOf))
+        return value
+      })
+    const statement: SqlStatement = Object.freeze({
+      get: (...given: unknown[]) => call(given, () => plainRow(prepared.get(...given))),
+      all: (...given: unknown[]) => call(given, () => prepared.all(...given).map(plainRow)),
+      // A statement of its own, since the cached one may be used meanwhile.
+      iterate: (...given: unknown[]) =>
+        call(given, (use) => this.#rows(use, this.#connection.prepare(sql), given)),
+      run: (...given: unknown[]) =>
+        call(given, (use) => {
+          const { changes, lastInsertRowid } = prepared.run(...given)
+          if (isWrite) use.fingerprint?.addWrite(null, Number(changes))
+          return { changes: Number(changes), lastInsertRowid: Number(lastInsertRowid) }
+        }),
+    })
+    if (this.#statements.size >= statementsMax) this.#statements.clear()
+    this.#statements.set(sql, statement)
+    return statement
+  }
+
+  #rows(use: Use, statement: DriverStatement, given: unknown[]): IterableIterator<unknown> {
+    const source = statement.iterate(...given)[Symbol.iterator]()
+    use.iterators.push(source)
+    const rows: IterableIterator<unknown> = {
+      [Symbol.iterator]: () => rows,
+      next: () => {
+        const next = this.#guard(() => source.next())
+        return next.done === true ? finished : { done: false, value: plainRow(next.value) }
+      },
+      return: () => {
+        source.return?.()
+        return finished
+      },
+    }
+    return rows
+  }
+
+  #guard<Value>(run: (use: Use) => Value): Value {
+    const use = this.#use
+    if (use === null) throw new TypeError('the database was used outside a command or query')
+    // SQLite may have rolled the transaction back, and would commit the next statement by itself.
+    if (use.fault !== null) throw use.fault
+    try {
+      return run(use)
+    } catch (cause) {
+      if (use.fingerprint === null || !isLocalFailure(cause)) throw cause
+      use.fault = new StorageFault(`its database failed: ${messageOf(cause)}`, { cause })
+      throw use.fault
+    }
+  }
+}
+
+const finished = Object.freeze({ done: true, value: undefined } as const)
+
+/** Named parameters come in an object, whose order does not count. */
+function bindingsOf(parameter: unknown): unknown {
+  const isNamed = typeof parameter === 'object' && parameter !== null && !isBytes(parameter)
+  if (!isNamed) return parameter
+  return Object.entries(parameter)
+    .filter(([, value]) => typeof value !== 'object' || isBytes(value))
+    .sort(([a], [b]) => (a < b ? -1 : 1))
+}
+
+/** `node:sqlite` gives rows without a prototype, and blobs as Uint8Array. */
+function plainRow(row: unknown): unknown {
+  if (row === undefined || Object.getPrototypeOf(row) !== null) return row
+  return Object.fromEntries(
+    Object.entries(row as object).map(([name, value]: [string, unknown]) => [
+      name,
+      isBytes(value) ? Buffer.from(value.buffer, value.byteOffset, value.length) : value,
+    ]),
+  )
+}

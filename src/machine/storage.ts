@@ -1,0 +1,78 @@
+/** Where a typed machine keeps its state, and what the engine needs from such a place. */
+import type { CommandContext } from './command-context.js'
+import type { Fingerprint } from './fingerprint.js'
+import type { RecordChange } from './records.js'
+
+export type StorageKind = 'memory' | 'sqlite'
+
+/** What `memory()` returns. */
+export interface MemoryStorage {
+  readonly kind: 'memory'
+}
+
+/** What `sqlite()` returns. */
+export interface SqliteStorage {
+  readonly kind: 'sqlite'
+}
+
+/** Keeps the state of a typed machine in memory, as plain data. Commands are transactions, and queries cannot write. */
+export const memory = (): MemoryStorage => memoryStorage
+
+const memoryStorage: MemoryStorage = Object.freeze({ kind: 'memory' })
+
+/** How each result of `sqlite()` opens a partition's database. Programs without SQLite do not load that code. */
+export const diskStorages = new WeakMap<object, (directory: string) => DiskStore>()
+
+/** Undefined for anything that neither `memory` nor `sqlite` returned. */
+export function kindOfStorage(storage: unknown): StorageKind | undefined {
+  if (storage === memoryStorage) return 'memory'
+  return diskStorages.has(storage as object) ? 'sqlite' : undefined
+}
+
+/** What one transaction runs with. */
+export interface WriteScope {
+  readonly context: Pick<CommandContext, 'now' | 'random'>
+  /** Receives the values that are written. */
+  readonly fingerprint: Fingerprint
+}
+
+/** A failure of this replica's disk or memory. It stops the replica, since other replicas would not reject the same command. */
+export class StorageFault extends Error {}
+
+/** The state of one partition. What a function gets is valid only until it returns. */
+export interface Store {
+  read<Value>(query: (state: unknown) => Value): Value
+  /** Keeps the function's changes if it returns, and none of them if it throws. @throws what it throws; StorageFault */
+  write<Value>(command: (state: unknown) => Value, scope: WriteScope): Value
+}
+
+/** What the engine stores beside the user's tables. */
+export interface SavedState {
+  readonly header: Uint8Array
+  /** In the order in which they were set. */
+  readonly records: Iterable<RecordChange>
+}
+
+/** A state in files of its own. `write` and `save` are called between `begin` and `commit`. */
+export interface DiskStore extends Store {
+  /** Null until the first commit. */
+  load(): SavedState | null
+  begin(): void
+  save(change: RecordChange): void
+  /** Atomic, but not durable. */
+  commit(header: Uint8Array): void
+  /** Does nothing outside a transaction. */
+  rollback(): void
+  /** Replaces the header, and makes it and all earlier commits durable. */
+  sync(header: Uint8Array): void
+  /** The files as of the first chunk, which is empty. */
+  copy(signal: AbortSignal): AsyncIterable<Uint8Array>
+  /** Bytes that equal states have in common, as of the first chunk, which is empty. */
+  digest(signal: AbortSignal): AsyncIterable<Uint8Array>
+  /** Replaces everything with a copy; without bytes, with an empty state. A crash leaves the old state, the new one, or none. */
+  replace(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<void>
+  close(): void
+}
+
+/** In place of a directory: a store that only runs `write`, and leaves no files. */
+export const inMemoryDirectory = ':memory:'
