@@ -58,6 +58,8 @@ function simulations(seed) {
     nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js'),
     // Fixed seeds: a rare fault that a new seed finds must not fail an unrelated change.
     nodeJob('sim:world', world, '--seeds', 25, '--jobs', 1),
+    // From this seed on, the typed partition draws timers and events.
+    nodeJob('sim:world-timers', world, '--seeds', 2, '--first-seed', 1_000_000, '--jobs', 1),
     nodeJob(
       'sim:world-crash-points',
       world,

@@ -5,7 +5,7 @@ import { Client } from '../../../src/client.js'
 import type { MachineHandle } from '../../../src/machine/handle.js'
 import { eventually, Violation } from '../../campaign/violation.js'
 import { wasNotApplied } from '../../history/recorder.js'
-import { tally } from './program.js'
+import { drawsTimers, tally, timedTally } from './program.js'
 import { currentWorld } from './runtime/world.js'
 
 export const typedPartition = 'tally'
@@ -73,5 +73,32 @@ export class TypedClient {
     if (lost.length > 0) fail(`${lost.length} acknowledged writes are missing or changed`)
     if (new Set(ids).size < ids.length) fail('a command ran twice')
     if (ids.some((id) => this.#refused.has(id))) fail('a command ran although it was refused')
+    if (drawsTimers()) await verifyTimersAndEvents(this.#session!.client, ids, fail)
   }
+}
+
+/** Each id was emitted at its position, and its timer has either fired once or was cancelled. */
+async function verifyTimersAndEvents(
+  client: Client,
+  ids: readonly number[],
+  fail: (problem: string) => never,
+): Promise<void> {
+  const handle = await eventually(`${typedPartition} is readable`, () =>
+    client.machine(typedPartition, timedTally),
+  )
+  const ended = await eventually(`the timers of ${typedPartition} fire`, async () => {
+    const found = await handle.queries.ended(undefined, { timeoutMs })
+    if (!ids.every((id) => found.includes(id))) throw new Error('a timer has not fired')
+    return found
+  })
+  if (new Set(ended).size < ended.length) fail('a timer fired twice, or although it was cancelled')
+  const events = await eventually(`the events of ${typedPartition} are readable`, async () => {
+    const found: unknown[] = []
+    const signal = AbortSignal.timeout(timeoutMs)
+    for await (const { event } of handle.events({ after: 0, signal })) {
+      if (found.push(event) === ids.length) break
+    }
+    return found
+  })
+  if (events.some((event, at) => event !== ids[at])) fail('an event is missing or repeated')
 }

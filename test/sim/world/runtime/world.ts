@@ -18,6 +18,7 @@ export const currentWorld = (): World | null => running
 
 /** Machines, their disks and the network between them, on one virtual clock. A run is a function of its seed. */
 export class World {
+  readonly seed: number
   readonly random: SeededRandom
   readonly scheduler: Scheduler
   readonly network = new Network(this)
@@ -43,6 +44,7 @@ export class World {
   }
 
   private constructor(seed: number) {
+    this.seed = seed
     this.random = new SeededRandom(seed)
     this.main = new SimulatedProcess(new Machine(this, 'main'), 0)
     this.scheduler = new Scheduler(this.main)
