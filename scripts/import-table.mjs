@@ -22,13 +22,13 @@ export const rooms = {
   native: { pure: false, imports: ['base'], packages: ['node-gyp-build'] },
   wal: {
     pure: false,
-    imports: ['base', 'config', 'os', 'native'],
+    imports: ['base', 'options', 'config', 'os', 'native'],
     importsTypes: ['raft'],
     importsFiles: ['src/raft/entry-range.ts'],
   },
   snapshot: {
     pure: false,
-    imports: ['base', 'config', 'os', 'wal'],
+    imports: ['base', 'options', 'config', 'os', 'wal'],
     packages: ['canonicalize', '@aws-sdk/client-s3'],
   },
   security: {
@@ -40,7 +40,7 @@ export const rooms = {
   },
   transport: {
     pure: false,
-    imports: ['base', 'config', 'os', 'security'],
+    imports: ['base', 'options', 'config', 'os', 'security'],
     importsTypes: ['raft'],
     // A snapshot message holds a configuration, whose bytes are those of the codec of the room that it belongs to.
     importsFiles: ['src/raft/entry-range.ts', 'src/raft/membership-codec.ts'],
@@ -73,12 +73,12 @@ export const rooms = {
   },
   replica: {
     pure: false,
-    imports: ['base', 'config', 'raft', 'flow', 'wal', 'snapshot', 'transport', 'apply'],
+    imports: ['base', 'options', 'config', 'raft', 'flow', 'wal', 'snapshot', 'transport', 'apply'],
     importsTypes: ['native'],
   },
   'key-value': {
     pure: false,
-    imports: ['base', 'apply', 'transport'],
+    imports: ['base', 'options', 'apply', 'transport'],
     packages: ['msgpackr', 'sorted-btree'],
   },
   machine: {
@@ -93,7 +93,7 @@ export const rooms = {
   },
   client: {
     pure: false,
-    imports: ['base', 'config', 'flow', 'os', 'security', 'transport', 'key-value', 'machine'],
+    imports: ['base', 'options', 'config', 'flow', 'os', 'security', 'transport', 'key-value', 'machine'],
     importsTypes: ['control-plane'],
     // Only types: what a node says of itself.
     importsFiles: ['src/replica/node-status.ts'],
@@ -103,6 +103,7 @@ export const rooms = {
     pure: false,
     imports: [
       'base',
+      'options',
       'config',
       'raft',
       'flow',
@@ -131,7 +132,7 @@ export const rooms = {
   },
   testing: {
     pure: false,
-    imports: ['base', 'config', 'options', 'machine', 'client', 'node'],
+    imports: ['base', 'config', 'machine', 'client', 'node'],
     importsTypes: ['apply'],
   },
   cli: {

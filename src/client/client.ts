@@ -20,6 +20,13 @@ import { createHandle, untilActive } from '../machine/handle.js'
 import type { AnyDefinition, MachineAccess, MachineHandle } from '../machine/handle.js'
 import type { PlainNodeStatus, PlainPartitionStatus } from '../replica/node-status.js'
 import type { CallOptions, ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
+import {
+  callKeys,
+  checkQueryOptions,
+  harmfulInProposals,
+  proposalKeys,
+} from '../transport/wire/call-options.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 import { followIdentity } from '../security/credentials.js'
 import {
   epochTarget,
@@ -84,6 +91,9 @@ export interface StatusOptions extends CallOptions {
   /** Absent: the node as a whole. */
   readonly partition?: string | undefined
 }
+
+const subscribeKeys = keysOf<SubscribeOptions>({ from: 0, history: 0, signal: 0 })
+const statusKeys = keysOf<StatusOptions>({ partition: 0, timeoutMs: 0, signal: 0 })
 
 interface PartitionAccess {
   readonly route: Route
@@ -181,6 +191,7 @@ export class Client {
     payload: Payload,
     options: ProposalOptions = {},
   ): Promise<Proposed> {
+    warnUnknown('propose', options, proposalKeys, harmfulInProposals)
     return this.#propose(partition, Buffer.from(payloadBytes(payload, 'payload')), options)
   }
 
@@ -188,6 +199,7 @@ export class Client {
    *  @throws (by rejection) ERR_TIMEOUT, ERR_ABORTED, ERR_BUSY, ERR_CLOSED, ERR_TOO_LARGE, ERR_INVALID_ARGUMENT,
    *  ERR_INVALID_RETURN_VALUE, and what the state machine throws. */
   async query(name: string, payload: Payload, options: QueryOptions = {}): Promise<Uint8Array> {
+    checkQueryOptions('query', options)
     return this.#query(name, copyBytes(payloadBytes(payload, 'request')), options)
   }
 
@@ -197,8 +209,10 @@ export class Client {
    *  endpoint has had a leader for ten seconds; ERR_CLUSTER_MISMATCH; ERR_ABORTED; ERR_CLOSED. */
   subscribe(
     partition: string,
-    { from, history, signal }: SubscribeOptions = {},
+    options: SubscribeOptions = {},
   ): AsyncGenerator<SubscriptionEntry, void> {
+    warnUnknown('subscribe', options, subscribeKeys)
+    const { from, history, signal } = options
     if (this.#closed !== null) throw clientClosed()
     const cursor = {
       partition,
@@ -219,6 +233,7 @@ export class Client {
     partition: string,
     options: CallOptions = {},
   ): Promise<PartitionHistory | undefined> {
+    warnUnknown('history', options, callKeys)
     const { payload } = await this.#access(partition).requests.send(
       { partition, write: (writer, tag) => writeStatus(writer, tag, 'leader') },
       options,
@@ -238,7 +253,9 @@ export class Client {
   ): Promise<Status>
   // eslint-disable-next-line @typescript-eslint/unified-signatures -- The default of the type parameter differs.
   status<Status = PlainNodeStatus | PlainPartitionStatus>(options?: StatusOptions): Promise<Status>
-  async status({ partition, ...options }: StatusOptions = {}): Promise<unknown> {
+  async status(given: StatusOptions = {}): Promise<unknown> {
+    warnUnknown('status', given, statusKeys)
+    const { partition, ...options } = given
     const of = partition === undefined ? 'node' : 'partition'
     const { payload } = await this.#anyQueue.send(
       { partition: partition ?? '', write: (writer, tag) => writeStatus(writer, tag, of) },
@@ -255,6 +272,7 @@ export class Client {
     operation: Operation,
     options: CallOptions = {},
   ): Promise<unknown> {
+    warnUnknown('operate', options, callKeys)
     const on = partition === null ? 'cluster' : 'partition'
     const { payload } = await this.#anyQueue.send(
       {
@@ -291,8 +309,10 @@ export class Client {
   async machine<Definition extends AnyDefinition>(
     partition: string,
     definition: Definition,
-    { timeoutMs = this.#context.options.requestTimeoutMs, signal }: CallOptions = {},
+    options: CallOptions = {},
   ): Promise<MachineHandle<Definition>> {
+    warnUnknown('machine', options, callKeys)
+    const { timeoutMs = this.#context.options.requestTimeoutMs, signal } = options
     const code = checkedCode(definition)
     const access = machineAccessOf(this, partition)
     await untilActive(access, { timeoutMs, signal })

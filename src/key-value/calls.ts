@@ -90,14 +90,3 @@ export function checkedLeaseId(lease: unknown): number {
   if (isPosition(id) && id > 0) return id
   throw invalidArgument('lease', lease, 'a lease or its id')
 }
-
-/** Refuses a misspelt property, which would otherwise drop a condition or a TTL without notice. */
-export function assertProperties(value: unknown, name: string, known: readonly string[]): void {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw invalidArgument(name, value, `an object with ${known.join(', ')}`)
-  }
-  const unknown = Object.keys(value).find((property) => !known.includes(property))
-  if (unknown === undefined) return
-  const message = `${name} has the unknown property "${unknown}"; it takes ${known.join(', ')}`
-  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { argument: name } })
-}

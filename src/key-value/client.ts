@@ -1,6 +1,12 @@
 import { checkedPosition, payloadBytes } from '../base/values.js'
+import { keysOf, refuseUnknown, warnUnknown } from '../options/check.js'
+import {
+  checkQueryOptions,
+  harmfulInProposals,
+  proposalKeys,
+} from '../transport/wire/call-options.js'
 import type { ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
-import { assertProperties, checkedLeaseId, checkedTtl, hasCode, runCommand } from './calls.js'
+import { checkedLeaseId, checkedTtl, hasCode, runCommand } from './calls.js'
 import type { PartitionCalls } from './calls.js'
 import { assertKey, decodeAnswer, decodeResult, encodeCommand, encodeQuery } from './codec.js'
 import type { KeyRange, KeyValueCommand, KeyValueResult, KeyValueRow } from './codec.js'
@@ -12,6 +18,8 @@ import { Lease } from './lease.js'
 import type { LeaseOptions } from './lease.js'
 import { acquire, queuePrefix, tryAcquire } from './lock.js'
 import type { Lock, LockOptions } from './lock.js'
+import { checkPutOptions, checkRange } from './option-keys.js'
+import type { PutOptions } from './option-keys.js'
 import { list, scan, unexpected } from './scan.js'
 import type { Listing, Scan, ScanOptions } from './scan.js'
 import { putStep, transactionCommand } from './transaction.js'
@@ -19,8 +27,18 @@ import type { Expiry, Transaction, TransactionResult } from './transaction.js'
 import { Watch } from './watch.js'
 import type { WatchOptions } from './watch.js'
 
-/** How a key is written. */
-export interface PutOptions extends ProposalOptions, Expiry {}
+export type { PutOptions }
+
+const scanKeys = keysOf<ScanOptions>({
+  timeoutMs: 0,
+  signal: 0,
+  routingEpoch: 0,
+  history: 0,
+  consistency: 0,
+  limit: 0,
+  consistent: 0,
+})
+const leaseKeys = keysOf<LeaseOptions>({ ttlMs: 0, keepAlive: 0, timeoutMs: 0, signal: 0 })
 
 /** The calls under a client, for the thread of a node to serve. Not public. */
 export let callsOf: (client: KeyValueClient) => PartitionCalls
@@ -41,13 +59,21 @@ export class KeyValueClient {
 
   /** Sets a key. It expires only if this call gives it a TTL or a lease. */
   put(key: string, value: Uint8Array | string, options: PutOptions = {}): Promise<KeyValueResult> {
+    try {
+      checkPutOptions('put', options)
+    } catch (error) {
+      return rejection(error)
+    }
     if (expires(options)) return this.#putExpiring({ key, value }, null, options)
     return this.#change(() => ({ kind: 'put', key, value: bytesOf(value) }), options)
   }
 
   /** Removes a key; one that is not there is no error: previousVersion is 0 then. */
   delete(key: string, options: ProposalOptions = {}): Promise<KeyValueResult> {
-    return this.#change(() => ({ kind: 'delete', key }), options)
+    return this.#change(() => {
+      refuseUnknown('delete', options, proposalKeys, 'for a condition, use compareAndSet with null')
+      return { kind: 'delete', key }
+    }, options)
   }
 
   /** Sets a key, or removes it with null, if it has the expected version (0: if it is not there). The result's outcome
@@ -58,6 +84,11 @@ export class KeyValueClient {
     value: Uint8Array | string | null,
     options: PutOptions = {},
   ): Promise<KeyValueResult> {
+    try {
+      checkPutOptions('compareAndSet', options)
+    } catch (error) {
+      return rejection(error)
+    }
     if (value !== null && expires(options)) {
       return this.#putExpiring({ key, value }, { expectedVersion }, options)
     }
@@ -70,6 +101,7 @@ export class KeyValueClient {
   /** A key with its value and version, or null. */
   get(key: string, options: QueryOptions = {}): Promise<KeyValueRow | null> {
     try {
+      checkQueryOptions('get', options)
       return this.#calls.query(encodeQuery({ kind: 'get', key }), options).then(rowOf)
     } catch (error) {
       return rejection(error)
@@ -79,16 +111,25 @@ export class KeyValueClient {
   /** The rows of a range in the order of their keys, fetched page by page. They show one moment, the scan's `version`, unless the
    *  leader changes meanwhile: see the option `consistent`. */
   scan(range: KeyRange = {}, options: ScanOptions = {}): Scan {
+    checkRange('scan', range)
+    checkQueryOptions('scan', options, scanKeys)
     return scan(this.#calls, range, options)
   }
 
   /** All rows of a range at one moment, in memory. It begins again if the leader changes meanwhile. */
-  list(range: KeyRange = {}, options: Omit<ScanOptions, 'consistent'> = {}): Promise<Listing> {
+  async list(
+    range: KeyRange = {},
+    options: Omit<ScanOptions, 'consistent'> = {},
+  ): Promise<Listing> {
+    checkRange('list', range)
+    checkQueryOptions('list', options, scanKeys)
     return list(this.#calls, range, options)
   }
 
   /** How many keys a range holds. */
   async count(range: KeyRange = {}, options: QueryOptions = {}): Promise<number> {
+    checkRange('count', range)
+    checkQueryOptions('count', options)
     const request = encodeQuery({ kind: 'count', range })
     const answer = decodeAnswer(await this.#calls.query(request, options))
     if (answer.kind !== 'count') throw unexpected(answer)
@@ -106,6 +147,7 @@ export class KeyValueClient {
     transaction: Transaction,
     options: ProposalOptions = {},
   ): Promise<TransactionResult> {
+    warnUnknown('transaction', options, proposalKeys, harmfulInProposals)
     const command = transactionCommand(transaction)
     const { status, version, results } = await runCommand(this.#calls, command, options)
     return { succeeded: status === 'done', version, results }
@@ -114,18 +156,20 @@ export class KeyValueClient {
   /** Grants a lease for keys to share, and keeps it alive. @throws (by rejection) ERR_GATE_CLOSED until the cluster is upgraded. */
   async lease(options: LeaseOptions): Promise<Lease> {
     const ttlMs = checkedTtl((options as Partial<LeaseOptions> | undefined)?.ttlMs)
-    assertProperties(options, 'options', ['ttlMs', 'keepAlive', 'timeoutMs', 'signal'])
+    refuseUnknown('lease', options, leaseKeys)
     return Lease.grant(this.#calls, { kind: 'grant', ttlMs }, options)
   }
 
   /** Starts the TTL of any lease again. @returns that TTL in milliseconds. @throws (by rejection) ERR_LEASE_EXPIRED */
   async renewLease(id: number, options: ProposalOptions = {}): Promise<number> {
+    warnUnknown('renewLease', options, proposalKeys)
     const command = { kind: 'renew', lease: checkedLeaseId(id) } as const
     return (await runCommand(this.#calls, command, options)).detail
   }
 
   /** Ends any lease and deletes its keys. @returns false if there was no such lease. */
   async revokeLease(id: number, options: ProposalOptions = {}): Promise<boolean> {
+    refuseUnknown('revokeLease', options, proposalKeys)
     try {
       await runCommand(this.#calls, { kind: 'revoke', lease: checkedLeaseId(id) }, options)
       return true
@@ -137,11 +181,13 @@ export class KeyValueClient {
 
   /** A lease with its keys and remaining time, or null. */
   async leaseInfo(id: number, options: QueryOptions = {}): Promise<LeaseInfo | null> {
+    checkQueryOptions('leaseInfo', options)
     return this.#describe(checkedLeaseId(id), options)
   }
 
   /** The TTL or lease of a key; null if it has neither, or does not exist. */
   async timeToLive(key: string, options: QueryOptions = {}): Promise<LeaseInfo | null> {
+    checkQueryOptions('timeToLive', options)
     assertKey(key)
     return this.#describe(key, options)
   }

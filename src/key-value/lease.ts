@@ -2,6 +2,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
+import { warnUnknown } from '../options/check.js'
+import { callKeys } from '../transport/wire/call-options.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import { abortedBy, hasCode, historyOf, onAbort, runCommand } from './calls.js'
 import type { PartitionCalls } from './calls.js'
@@ -85,7 +87,9 @@ export class Lease {
   }
 
   /** Starts the TTL again. @throws (by rejection) ERR_LEASE_EXPIRED, ERR_HISTORY_CHANGED, and as Client.propose. */
-  async renew({ signal, timeoutMs }: CallOptions = {}): Promise<void> {
+  async renew(given: CallOptions = {}): Promise<void> {
+    warnUnknown('renew', given, callKeys)
+    const { signal, timeoutMs } = given
     const sentAtMs = performance.now()
     const options = { signal, timeoutMs, history: this.history }
     try {
@@ -98,7 +102,9 @@ export class Lease {
   }
 
   /** Aborts `signal`, then ends the lease and deletes its keys. A lease that has ended already is no error. */
-  async revoke({ signal, timeoutMs }: CallOptions = {}): Promise<void> {
+  async revoke(given: CallOptions = {}): Promise<void> {
+    warnUnknown('revoke', given, callKeys)
+    const { signal, timeoutMs } = given
     this.#end(new ClustorError('ERR_ABORTED', `lease ${this.id} was given up by its holder`))
     const options = { signal, timeoutMs, history: this.history }
     try {

@@ -4,8 +4,10 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
 import { invalidArgument } from '../base/values.js'
+import { keysOf, refuseUnknown, warnUnknown } from '../options/check.js'
+import { callKeys } from '../transport/wire/call-options.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
-import { abortedBy, assertProperties, checkedTtl, hasCode, onAbort, runCommand } from './calls.js'
+import { abortedBy, checkedTtl, hasCode, onAbort, runCommand } from './calls.js'
 import type { PartitionCalls } from './calls.js'
 import { assertKey } from './codec.js'
 import { queuePrefixBytesMax, ticketKey } from './extended-commands.js'
@@ -26,6 +28,7 @@ export interface LockOptions {
   readonly signal?: AbortSignal | undefined
 }
 
+const lockKeys = keysOf<LockOptions>({ ttlMs: 0, value: 0, timeoutMs: 0, signal: 0 })
 const ttlMsDefault = 10_000
 const retryMs = 100
 
@@ -62,7 +65,9 @@ export class Lock {
   }
 
   /** Replaces the value of the holder's key. @throws (by rejection) ERR_LOCK_LOST, and as Client.propose. */
-  async update(value: Uint8Array | string, { signal, timeoutMs }: CallOptions = {}): Promise<void> {
+  async update(value: Uint8Array | string, options: CallOptions = {}): Promise<void> {
+    warnUnknown('update', options, callKeys)
+    const { signal, timeoutMs } = options
     const { key, lease } = this
     const { status } = await runCommand(
       this.#calls,
@@ -79,7 +84,9 @@ export class Lock {
 
   /** Aborts `signal`, then lets the next contender in. A lock that was lost is no error. */
   release(options: CallOptions = {}): Promise<void> {
-    return this.lease.revoke(options)
+    const { signal } = this
+    const isLost = signal.aborted && !hasCode(signal.reason, 'ERR_ABORTED')
+    return isLost ? leave(this.lease) : this.lease.revoke(options)
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -126,7 +133,7 @@ export async function tryAcquire(
 
 /** A signal whose reason is the error for the caller. */
 function limitWaiting(options: LockOptions): Disposable & { readonly signal: AbortSignal } {
-  assertProperties(options, 'options', ['ttlMs', 'value', 'timeoutMs', 'signal'])
+  refuseUnknown('lock', options, lockKeys)
   const { signal, timeoutMs = Infinity } = options
   if (!(timeoutMs > 0)) throw invalidArgument('timeoutMs', timeoutMs, 'a positive number')
   const ended = new AbortController()
@@ -189,7 +196,8 @@ async function contend(
 const leave = (lease: Lease): Promise<void> =>
   lease.revoke({ timeoutMs: 1_000 }).catch(() => undefined)
 
-/** Reports how many contenders are ahead, until the lock's signal aborts. @throws ERR_LOCK_LOST when its key is deleted. */
+/** Reports how many contenders are ahead, until the lock's signal aborts. It watches only its predecessor and itself, so a release
+ *  wakes one contender. @throws ERR_LOCK_LOST when its key is deleted. */
 async function followQueue(
   calls: PartitionCalls,
   prefix: string,
@@ -200,15 +208,12 @@ async function followQueue(
   for (;;) {
     try {
       const listing = await list(calls, range, { history: lease.history, signal })
-      const keys = new Set(listing.rows.map((row) => row.key))
-      const report = (): void => {
-        if (!keys.has(key)) throw lost(key)
-        onPlace(keys.size - 1)
-      }
-      report()
-      for await (const change of new Watch(calls, range, { after: listing, signal })) {
-        if (change.type === 'delete') keys.delete(change.key)
-        if (change.isLast) report()
+      const keys = listing.rows.map((row) => row.key)
+      if (keys.at(-1) !== key) throw lost(key)
+      onPlace(keys.length - 1)
+      const near = { from: keys.at(-2) ?? key, to: range.to }
+      for await (const change of new Watch(calls, near, { after: listing, signal })) {
+        if (change.type === 'delete') break
       }
     } catch (error) {
       if (signal.aborted) return

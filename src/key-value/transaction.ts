@@ -1,7 +1,8 @@
 /** Transactions as programs write them, and their translation into commands. */
 import { ClustorError } from '../base/errors.js'
 import { checkedPosition, invalidArgument, payloadBytes } from '../base/values.js'
-import { assertProperties, checkedLeaseId, checkedTtl } from './calls.js'
+import { refuseUnknown } from '../options/check.js'
+import { checkedLeaseId, checkedTtl } from './calls.js'
 import { assertKey, assertValue } from './codec.js'
 import { keyWrittenTwice, operationsMax, operators } from './extended-commands.js'
 import type {
@@ -50,7 +51,7 @@ export interface TransactionResult {
 
 /** @throws ERR_INVALID_ARGUMENT; ERR_TOO_LARGE. */
 export function transactionCommand(transaction: Transaction): TransactionCommand {
-  assertProperties(transaction, 'the transaction', ['if', 'then', 'else'])
+  refuseUnknown('the transaction', transaction, ['if', 'then', 'else'])
   return {
     kind: 'transaction',
     comparisons: listOf(transaction.if, 'if').map(comparisonOf),
@@ -72,7 +73,7 @@ function listOf<Item>(items: readonly Item[] | undefined, name: string): readonl
 function comparisonOf(condition: Condition, position: number): Comparison {
   const name = `if[${position}]`
   const subject = oneOf(condition, name, ['version', 'value', 'exists'])
-  assertProperties(condition, name, ['key', subject, ...(subject === 'exists' ? [] : ['is'])])
+  refuseUnknown(name, condition, ['key', subject, ...(subject === 'exists' ? [] : ['is'])])
   const { key } = condition
   assertKey(key)
   if ('exists' in condition) {
@@ -101,7 +102,7 @@ function branchOf(operations: readonly KeyOperation[] | undefined, name: string)
 
 function stepOf(operation: KeyOperation, name: string): Step {
   const kind = oneOf(operation, name, ['put', 'delete', 'get'])
-  assertProperties(operation, name, kind === 'put' ? ['put', 'value', 'ttlMs', 'lease'] : [kind])
+  refuseUnknown(name, operation, kind === 'put' ? ['put', 'value', 'ttlMs', 'lease'] : [kind])
   if ('put' in operation) return putStep(operation.put, operation.value, operation)
   const key = 'get' in operation ? operation.get : operation.delete
   assertKey(key)

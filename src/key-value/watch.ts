@@ -2,12 +2,14 @@ import { ClustorError } from '../base/errors.js'
 import { Fifo } from '../base/fifo.js'
 import type { PartitionHistory } from '../base/history.js'
 import { checkedPosition, invalidArgument } from '../base/values.js'
-import { abortedBy, assertProperties, hasCode, historyOf, onAbort } from './calls.js'
+import { keysOf, refuseUnknown } from '../options/check.js'
+import { abortedBy, hasCode, historyOf, onAbort } from './calls.js'
 import type { PartitionCalls } from './calls.js'
 import { assertKey } from './codec.js'
 import type { KeyRange } from './codec.js'
 import { decodeChanges, encodeExtendedQuery } from './extended-queries.js'
 import type { ChangePage } from './extended-queries.js'
+import { rangeKeys } from './option-keys.js'
 import { pollMs } from './watchers.js'
 
 /** A version, with the history in which it is valid: a listing, a finished scan, or an earlier watch. */
@@ -36,6 +38,7 @@ export type KeyChange =
   | (ChangeBase & { readonly type: 'put'; readonly value: Uint8Array })
   | (ChangeBase & { readonly type: 'delete'; readonly value: null })
 
+const watchKeys = keysOf<WatchOptions>({ after: 0, timeoutMs: 0, signal: 0 })
 const timeoutMsDefault = 30_000
 const attemptMsMax = 60_000
 /** A watch reads ahead of its consumer up to this, and at most one page more. */
@@ -61,7 +64,7 @@ export class Watch implements AsyncIterableIterator<KeyChange, undefined>, Watch
 
   /** @throws ERR_INVALID_ARGUMENT; ERR_TOO_LARGE. */
   constructor(calls: PartitionCalls, target: string | KeyRange, options: WatchOptions) {
-    assertProperties(options, 'options', ['after', 'timeoutMs', 'signal'])
+    refuseUnknown('watch', options, watchKeys)
     const { after, timeoutMs = timeoutMsDefault, signal } = options
     if (!(timeoutMs > 0)) throw invalidArgument('timeoutMs', timeoutMs, 'a positive number')
     const start = after instanceof Object ? after : { version: after, history: undefined }
@@ -202,7 +205,7 @@ function rangeOf(target: string | KeyRange): KeyRange {
     assertKey(target)
     return { from: target, to: `${target}\0` }
   }
-  assertProperties(target, 'range', ['prefix', 'from', 'to'])
+  refuseUnknown('the range of watch', target, rangeKeys)
   const { prefix, from, to } = target
   for (const bound of [prefix, from, to]) if (bound !== undefined) assertKey(bound)
   if (from === undefined || to === undefined || from < to) return { ...target }

@@ -2,7 +2,7 @@ import { types } from 'node:util'
 
 import type { MachineContext, StateMachine } from '../apply/state-machine.js'
 import { ClustorError } from '../base/errors.js'
-import { refuseUnknown } from '../options/check.js'
+import { keysOf, refuseUnknown } from '../options/check.js'
 import { invalidArgument } from '../base/values.js'
 import type { CommandContext } from './command-context.js'
 import type { Handler, MachineCode, MachineVersion } from './machine-code.js'
@@ -100,10 +100,17 @@ export type DeepReadonly<Value> = Value extends Primitive | Date | Uint8Array | 
 
 type Primitive = string | number | bigint | boolean
 
-const optionNames = [
-  ...['storage', 'initial', 'commands', 'queries', 'version', 'previous', 'migrate'],
-  ...['idempotencyKeysMax', 'checkResults'],
-]
+const optionNames = keysOf<MemoryMachineOptions<unknown, unknown, unknown, unknown>>({
+  storage: 0,
+  initial: 0,
+  commands: 0,
+  queries: 0,
+  version: 0,
+  previous: 0,
+  migrate: 0,
+  idempotencyKeysMax: 0,
+  checkResults: 0,
+})
 const keysMaxDefault = 100_000
 const keysMaxLimit = 1_000_000
 const codes = new WeakMap<object, MachineCode>()

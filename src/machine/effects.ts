@@ -1,4 +1,4 @@
-import { refuseUnknown } from '../options/check.js'
+import { keysOf, refuseUnknown } from '../options/check.js'
 import { invalidArgument, isPosition } from '../base/values.js'
 import type { ScheduleOptions } from './command-context.js'
 import { checkedKey, inputDepthMax } from './entries.js'
@@ -10,6 +10,7 @@ import { packTokens } from './tokens.js'
 import type { Token } from './tokens.js'
 import { withoutSharing, writeValue } from './value-writer.js'
 
+const scheduleKeys = keysOf<ScheduleOptions>({ afterMs: 0, atMs: 0, key: 0 })
 /** Replicas must agree on these limits, so they are part of the format. */
 const valueLimits = { depthMax: inputDepthMax, bytesMax: 1024 * 1024 }
 const effectsMax = 10_000
@@ -33,7 +34,7 @@ export class Effects {
     if (!activation.commands.includes(command)) {
       throw new TypeError(`cannot schedule ${command}: the partition has no such command`)
     }
-    refuseUnknown('schedule', options, ['afterMs', 'atMs', 'key'])
+    refuseUnknown('schedule', options, scheduleKeys)
     const key = options.key === undefined ? null : checkedKey('key', options.key)
     const call = { dueMs: dueMsOf(options, nowMs), tokens: encode([command], input, 'input') }
     this.#count([key, call.dueMs, ...call.tokens], packTokens(call.tokens).length)

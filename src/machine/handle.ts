@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
-import { refuseUnknown } from '../options/check.js'
+import { keysOf, refuseUnknown, warnUnknown } from '../options/check.js'
 import { checkedPosition, invalidArgument } from '../base/values.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import type { Consistency } from '../transport/wire/client-service.js'
@@ -85,8 +85,15 @@ export interface MachineAccess {
 }
 
 const activeLookMs = 20
-const commandOptions = ['timeoutMs', 'signal', 'idempotencyKey', 'fence']
-const queryOptions = ['timeoutMs', 'signal', 'consistency']
+const commandOptions = keysOf<CommandOptions>({
+  timeoutMs: 0,
+  signal: 0,
+  idempotencyKey: 0,
+  fence: 0,
+})
+const queryOptions = keysOf<MachineQueryOptions>({ timeoutMs: 0, signal: 0, consistency: 0 })
+const liveOptions = keysOf<LiveOptions>({ signal: 0 })
+const eventsOptions = keysOf<EventsOptions>({ after: 0, signal: 0 })
 const noOptions = {}
 
 export function createHandle<Definition extends AnyDefinition>(
@@ -110,19 +117,22 @@ export function createHandle<Definition extends AnyDefinition>(
   const live =
     (name: string) =>
     (input: unknown, options: LiveOptions = noOptions): AsyncGenerator<unknown, void> => {
-      assertOptions(name, options, ['signal'])
+      assertOptions(name, options, liveOptions)
       return followQuery(access, { name, request: encodeQuery(name, input) }, options)
     }
   return {
     live: Object.fromEntries([...newest.queries.keys()].map((name) => [name, live(name)])),
     events: (options: EventsOptions = noOptions) => {
-      refuseUnknown('events', options, ['after', 'signal'])
+      refuseUnknown('events', options, eventsOptions)
       if (options.after !== undefined) checkedPosition(options.after, 'after')
       return followEvents(access, options)
     },
     commands: Object.fromEntries([...newest.commands.keys()].map((name) => [name, command(name)])),
     queries: Object.fromEntries([...newest.queries.keys()].map((name) => [name, query(name)])),
-    version: async (options = {}) => (await activationOf(access, options)).version,
+    version: async (options = {}) => {
+      warnUnknown('version', options, queryOptions)
+      return (await activationOf(access, options)).version
+    },
   } as MachineHandle<Definition>
 }
 

@@ -1,5 +1,6 @@
 /** The lifetime of a node in a server process (docs/guide/production.md). */
 import { ClustorError } from '../base/errors.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 import { clearLastError, writeLastError } from './last-error.js'
 import type { Node } from './node.js'
 import { setAside } from './replicas/copies.js'
@@ -46,10 +47,19 @@ type Ending =
   | { readonly kind: 'restart'; readonly task: Parameters<NodeRun['restart']>[0] }
   | { readonly kind: 'failed'; readonly error: unknown }
 
+const runKeys = keysOf<RunNodeOptions>({
+  dataDir: 0,
+  stopped: 0,
+  open: 0,
+  setAside: 0,
+  onRejoin: 0,
+})
+
 /** Runs a node until it is told to stop. A node that was left behind has its data set aside, and joins its cluster again.
  *  An error that ends it is kept in the data directory, for `clustor why`.
  *  @throws what `open`, `start` or a task throws, and the error given to `fail`. */
 export async function runNode(options: RunNodeOptions): Promise<void> {
+  warnUnknown('runNode', options, runKeys)
   const open: RunNodeOptions['open'] = async (run) => {
     const program = await options.open(run)
     await clearLastError(options.dataDir)

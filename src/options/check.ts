@@ -20,7 +20,7 @@ export function refuseUnknown(
   if (!isObject(options)) {
     throw invalidArgument(`the options argument of ${call}`, options, `an object${suffix}`)
   }
-  const key = Object.keys(options).find((each) => !known.includes(each))
+  const key = Object.keys(options).find((each) => isUnknown(options, each, known))
   if (key !== undefined) throw unknownOption(`${describe(call, key, known)}${suffix}`, key)
 }
 
@@ -39,8 +39,7 @@ export function warnUnknown(
     return
   }
   for (const key in options) {
-    if (known.includes(key) || !Object.hasOwn(options, key)) continue
-    if (Reflect.get(options, key) === undefined) continue
+    if (!isUnknown(options, key, known)) continue
     if (Object.hasOwn(harmful, key)) {
       throw unknownOption(`${call} has no option ${key}; ${harmful[key]}`, key)
     }
@@ -54,7 +53,8 @@ const warningsMax = 1_000
 const keyLengthMax = 64
 const warned = new Set<string>()
 
-function warnOnce(message: string): void {
+/** For an argument that a released call ignores. */
+export function warnOnce(message: string): void {
   if (warned.has(message) || warned.size >= warningsMax) return
   warned.add(message)
   process.emitWarning(message, { type: 'ClustorWarning', code: 'CLUSTOR_UNKNOWN_OPTION' })
@@ -62,6 +62,9 @@ function warnOnce(message: string): void {
 
 const isObject = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
+
+const isUnknown = (options: object, key: string, known: readonly string[]): boolean =>
+  !known.includes(key) && Object.hasOwn(options, key) && Reflect.get(options, key) !== undefined
 
 function describe(call: string, key: string, known: readonly string[]): string {
   const shown = key.slice(0, keyLengthMax)

@@ -13,6 +13,9 @@ import type { Payload } from '../base/values.js'
 import { entryKinds } from '../raft/entry-range.js'
 import type { EntryKind } from '../raft/entry-range.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
+import { warnUnknown } from '../options/check.js'
+import { harmfulInProposals } from '../transport/wire/call-options.js'
+import { optionKeys } from './replica-api.js'
 import type { ReplicaLoop } from './loop.js'
 import { tooLarge } from './proposals.js'
 import type { ProposalRequest, ProposalWaiter, ProposeResult } from './proposals.js'
@@ -53,6 +56,7 @@ export class Proposer {
   /** See Replica.propose. */
   propose(payload: Payload, options: ProposeOptions): Promise<ProposeResult> {
     return new Promise((resolve, reject) => {
+      warnUnknown('propose', options, optionKeys.propose, harmfulInProposals)
       this.proposeBatch([payloadBytes(payload, 'payload')], options, { resolve, reject })
     })
   }
@@ -65,7 +69,13 @@ export class Proposer {
     }
     const { stopError } = this.#loop
     if (stopError !== null) throw copyWith(stopError, 'not-applied')
-    if (this.#options.forward !== undefined) return this.#options.forward(payload, options)
+    // The client checks the other options.
+    const {
+      forward: _forward,
+      session: _session,
+      ...others
+    } = options as ForwardOptions & { session?: null }
+    if (this.#options.forward !== undefined) return this.#options.forward(payload, others)
     throw new ClustorError('ERR_INVALID_ARGUMENT', 'this replica has no node to forward through')
   }
 

@@ -2,7 +2,9 @@
 import type { SessionOwner, SessionStamp } from '../apply/command.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
+import { keysOf } from '../options/check.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
+import type { ReadOptions } from './read-gate.js'
 
 /** A call that rests on an index or version that was read earlier. */
 export interface HistoryOptions extends CallOptions {
@@ -48,6 +50,22 @@ export interface SubscribeOptions {
   /** How long to wait for entries while this replica has no leader, before ERR_NO_LEADER. Default: requestTimeoutMs. May be Infinity. */
   readonly leaderTimeoutMs?: number | undefined
   readonly signal?: AbortSignal | undefined
+}
+
+/** The keys that each call accepts. */
+export const optionKeys = {
+  propose: keysOf<ProposeOptions>({
+    timeoutMs: 0,
+    signal: 0,
+    history: 0,
+    session: 0,
+    tenant: 0,
+    forward: 0,
+  }),
+  openSession: keysOf<SessionOptions>({ timeoutMs: 0, signal: 0, owner: 0 }),
+  read: keysOf<ReadOptions>({ timeoutMs: 0, signal: 0, anywhere: 0, forward: 0, readGate: 0 }),
+  readAt: keysOf<HistoryOptions>({ timeoutMs: 0, signal: 0, history: 0 }),
+  subscribe: keysOf<SubscribeOptions>({ from: 0, history: 0, leaderTimeoutMs: 0, signal: 0 }),
 }
 
 /** The members of a replica that programs may use. */

@@ -81,7 +81,7 @@ export interface ReplicaOptions<Machine extends StateMachine> {
    *  @param asked null for this process itself. */
   sessionOwner?(asked: SessionOwner): SessionOwner
   /** Carries a proposal to the leader; absent: this replica cannot forward. */
-  forward?(payload: Payload, options: ForwardOptions): Promise<ForwardedResult>
+  forward?(payload: Payload, options: Omit<ForwardOptions, 'forward'>): Promise<ForwardedResult>
   /** Joins the network; called once. */
   connect(
     receive: (message: PeerMessage) => void,

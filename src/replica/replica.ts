@@ -14,6 +14,8 @@ import { entryKinds } from '../raft/entry-range.js'
 import type { MembershipChangeResult } from '../raft/membership-change.js'
 import { decodeMembershipChange } from '../raft/membership-codec.js'
 import type { MembershipChange, MembershipConfiguration } from '../raft/membership.js'
+import { warnUnknown } from '../options/check.js'
+import { callKeys } from '../transport/wire/call-options.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import type { KeyRing } from '../wal/key-ring.js'
 import { ReplicaLoop } from './loop.js'
@@ -41,6 +43,7 @@ import type {
   SessionOptions,
   SubscribeOptions,
 } from './replica-api.js'
+import { optionKeys } from './replica-api.js'
 import type { ReplicaLink, ReplicaOptions } from './replica-options.js'
 import { applierState } from './replica-start.js'
 import { createSnapshots } from './snapshots/create-snapshots.js'
@@ -171,6 +174,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   /** Opens an exactly-once session in the replicated state; it survives leader changes and restarts.
    *  @throws as `propose`. */
   async openSession(options: SessionOptions = {}): Promise<Session> {
+    warnUnknown('openSession', options, optionKeys.openSession)
     const { sessionsMax, sessionResultsMax } = this.#options.settings
     const limits = { sessionsMax, answersMax: sessionResultsMax }
     const asked = options.owner ?? null
@@ -193,6 +197,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   /** Forgets a session and its answers. @throws as `propose`. */
   async closeSession(session: LogIndex, options: CallOptions = {}): Promise<void> {
+    warnUnknown('closeSession', options, callKeys)
     const id = this.#proposer.sessionIds.internal(checkedPosition(session, 'session'))
     const bytes = encodeSessionCommand({ kind: 'close-session', session: id })
     await this.#proposer.add(entryKinds.session, bytes, options)
@@ -200,6 +205,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   /** Lets the partition refuse all writes with ERR_FROZEN, or take them again. @throws ERR_FENCE_EPOCH; as `propose`. */
   async changeFence(change: FenceChange, options: CallOptions = {}): Promise<Fence> {
+    warnUnknown('changeFence', options, callKeys)
     checkedPosition(change.epoch, 'epoch')
     const bytes = encodeSessionCommand(change)
     return (await this.#proposer.add(entryKinds.session, bytes, options)).result as Fence
@@ -214,6 +220,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     change: MembershipChange,
     options: CallOptions = {},
   ): Promise<MembershipConfiguration> {
+    warnUnknown('changeMembership', options, callKeys)
     const bytes = membershipPayload(change)
     assertMembers(change, (id) => this.#options.addressOf(id) !== null)
     const { payloadBytesMax } = this.#options.settings
@@ -255,6 +262,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     query: (machine: Machine, appliedIndex: LogIndex) => Value,
     options: ReadOptions = {},
   ): Promise<Awaited<Value>> {
+    warnUnknown('read', options, optionKeys.read)
     return this.#reader.read(query, options)
   }
 
@@ -273,6 +281,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     query: (machine: Machine, appliedIndex: LogIndex) => Value,
     options: HistoryOptions = {},
   ): Promise<Awaited<Value>> {
+    warnUnknown('readAt', options, optionKeys.readAt)
     return this.#reader.readAt(index, query, options)
   }
 
@@ -329,6 +338,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   /** The applied proposals from an index on (default: the first one of the log), then those to come. @throws as `changes`. */
   subscribe(options: SubscribeOptions = {}): AsyncGenerator<Change, void, undefined> {
+    warnUnknown('subscribe', options, optionKeys.subscribe)
     return changes(this.subscriptions.local(options))
   }
 

@@ -1,4 +1,5 @@
 import { ClustorError } from '../base/errors.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 import { AppendQueue, type Appended, type AppendedRange } from './append-queue.js'
 import { KeyRing } from './key-ring.js'
 import { closedError, LogDriver, type PendingWrite } from './log-driver.js'
@@ -20,6 +21,7 @@ export interface ReadOptions {
   readonly to?: number | undefined
 }
 
+const readKeys = keysOf<ReadOptions>({ from: 0, to: 0 })
 /** Where no Raft runs there is one term. */
 const onlyTerm = 1
 
@@ -86,6 +88,7 @@ export class DurableLog {
    *  @throws (while iterating) ERR_INDEX_COMPACTED below the first entry; ERR_INDEX_OUT_OF_RANGE above the last durable
    *  one; ERR_LOG_CORRUPT; ERR_CLOSED when the log is closed meanwhile. */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
+    warnUnknown('read', options, readKeys)
     const { firstIndex, durableIndex } = this.#driver.closed
       ? { firstIndex: 1, durableIndex: 1 } // The walk itself refuses.
       : this.#driver.stats()

@@ -1,6 +1,7 @@
 import type { ClustorError } from '../base/errors.js'
 import { loadAddon, type NativeDumpItem, type NativeVerifyReport } from '../native/addon.js'
 import { toClustorError } from '../native/native-error.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 import { currentLogDirectory } from './current-log.js'
 import { withKeys, type KeyRing } from './key-ring.js'
 import type { RecoveryReport } from './log-report.js'
@@ -58,12 +59,15 @@ export interface DumpOptions extends InspectOptions {
 /** How many items one native call brings. */
 const dumpItemsPerCall = 512
 
+const inspectKeys = keysOf<InspectOptions>({ walDirectory: 0, keys: 0 })
+
 /** Reads a log directory and judges it. Changes nothing, takes no lock.
  *  @throws ERR_IO and its kin when files cannot be read; what is wrong *in* them is in the verdict. */
 export async function verifyDirectory(
   directory: string,
   options: InspectOptions = {},
 ): Promise<VerifyReport> {
+  warnUnknown('verifyDirectory', options, inspectKeys)
   return toVerifyReport(await nativeReport(directory, options))
 }
 
@@ -83,6 +87,7 @@ export async function statsDirectory(
   directory: string,
   options: InspectOptions = {},
 ): Promise<DirectoryStats> {
+  warnUnknown('statsDirectory', options, inspectKeys)
   const report = await nativeReport(directory, options)
   const { recovery } = report
   return {
@@ -98,12 +103,16 @@ export async function statsDirectory(
   }
 }
 
+const dumpKeys = keysOf<DumpOptions>({ walDirectory: 0, keys: 0, from: 0 })
+
 /** Walks through everything in the files of a log, one block in memory at a time. A file that does not verify yields an
  *  item of type `invalid`, and the walk goes on with the next file. Changes nothing, takes no lock. */
 export async function* dumpDirectory(
   directory: string,
-  { walDirectory, keys: ring, from = 0 }: DumpOptions = {},
+  options: DumpOptions = {},
 ): AsyncGenerator<DumpItem, void, undefined> {
+  warnUnknown('dumpDirectory', options, dumpKeys)
+  const { walDirectory, keys: ring, from = 0 } = options
   try {
     const next = await withKeys(ring, (keys) =>
       loadAddon().dumpDirectory(
@@ -128,8 +137,10 @@ export async function* dumpDirectory(
 export async function proveEntry(
   directory: string,
   index: number,
-  { walDirectory, keys: ring }: InspectOptions = {},
+  options: InspectOptions = {},
 ): Promise<EntryProof> {
+  warnUnknown('proveEntry', options, inspectKeys)
+  const { walDirectory, keys: ring } = options
   try {
     const proof = await withKeys(ring, (keys) =>
       loadAddon().proveDirectory(

@@ -1,5 +1,6 @@
 import { ClustorError, messageOf } from '../base/errors.js'
 import type { NativeKeys } from '../native/addon.js'
+import { keysOf as optionKeysOf, warnUnknown } from '../options/check.js'
 import { readKeyFile } from './key-file.js'
 import { HeldKeys, type KeyRingKeys } from './keys.js'
 
@@ -31,7 +32,9 @@ export class KeyRing {
   #source: KeySource | null
   readonly #allowPlain: boolean
 
-  private constructor(source: KeySource, { allowPlain = false }: KeyRingOptions) {
+  private constructor(source: KeySource, options: KeyRingOptions) {
+    warnUnknown('KeyRing', options, optionKeysOf<KeyRingOptions>({ allowPlain: 0 }))
+    const { allowPlain = false } = options
     this.#source = source
     this.#allowPlain = allowPlain
   }

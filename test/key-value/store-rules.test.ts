@@ -447,5 +447,7 @@ test('a watch fails instead of skipping changes when a wrapper restores a snapsh
 test('a misspelt option of a lease is refused', async (t) => {
   const options = { ttlMs: 1_000, keepalive: false }
 
-  await t.throwsAsync(new Bench().store.lease(options), { message: /unknown property "keepalive"/ })
+  await t.throwsAsync(new Bench().store.lease(options), {
+    message: /no option keepalive .did you mean keepAlive/,
+  })
 })

@@ -11,6 +11,7 @@ import { createReplicated, leadershipLost } from '../../machine/leader-job.js'
 import type { LeadershipAccess, Replicated } from '../../machine/leader-job.js'
 import { assertInitialState } from '../../machine/new-state.js'
 import { TypedMachine } from '../../machine/typed-machine.js'
+import { keysOf, warnUnknown } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { PeerTransport } from '../../transport/peer/transport.js'
@@ -50,6 +51,7 @@ export interface TypedPartitionPorts {
 /** What is behind each handle, for a node in a thread of its own. */
 export const accessOfHandle = new WeakMap<object, MachineAccess & LeadershipAccess>()
 
+const replicateKeys = keysOf<ReplicateOptions>({ timeoutMs: 0, signal: 0, replicas: 0, machine: 0 })
 const retryMs = 20
 /** A partition that this node does not hold may be moved to it. */
 const absentMs = 100
@@ -90,6 +92,7 @@ export class TypedPartitions {
     options: ReplicateOptions,
   ): Promise<Replicated<Definition>> {
     readPartitionName(name, 'replicate')
+    warnUnknown('replicate', options, replicateKeys)
     const code = checkedCode(definition)
     const kinds = this.#kindsOf(definition, options.machine)
     assertInitialState(code)
@@ -223,7 +226,8 @@ async function untilDone(
         `partition ${partition} is not ready after ${timeoutMs} ms: ${obstacle}`,
       ),
     )
-  const timer = timeoutMs === undefined ? undefined : setTimeout(timeOut, timeoutMs)
+  // A longer timeout would fire at once.
+  const timer = (timeoutMs ?? Infinity) < 2 ** 31 ? setTimeout(timeOut, timeoutMs) : undefined
   const failed = (error: unknown): false => {
     if (!(error instanceof ClustorError) || !error.retryable) throw error
     obstacle = error.message

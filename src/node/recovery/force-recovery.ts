@@ -14,6 +14,7 @@ import { openReplicaLog } from '../../wal/native-replica-log.js'
 import { persist } from '../../wal/replica-log.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
 import { newestForcedOf } from '../members/log-epoch.js'
+import { keysOf, refuseUnknown } from '../../options/check.js'
 import { withDirectoryOwner } from './directory-owner.js'
 import { endReplacement } from '../replicas/copies.js'
 import { inspectSurvivor, lastTermOf, usesGate } from '../replicas/survivor.js'
@@ -39,6 +40,8 @@ export interface ForceOptions extends Pick<InspectOptions, 'keys'> {
 const skippedIndexesMax = 10_000_000
 const entriesPerWriteMax = 65_536
 
+const forceKeys = keysOf<ForceOptions>({ keys: 0, epochBefore: 0, lastIndexBefore: 0 })
+
 /** Makes a replica that is not running the only voter of its partition, in a new epoch, after a majority is permanently lost. Everything
  *  in its log counts as committed from then on. One write of the log does it: a crash leaves the old state or the new one.
  *  With `lastIndexBefore` more writes may follow; after a crash among them the replica is in the new epoch, and another call completes it.
@@ -52,6 +55,7 @@ export function forceRecovery(
   directory: string,
   options: ForceOptions = {},
 ): Promise<ForcedRecovery> {
+  refuseUnknown('forceRecovery', options, forceKeys)
   const dataDir = path.dirname(path.resolve(directory))
   return withDirectoryOwner(directory, () => forceReplica(dataDir, directory, options))
 }

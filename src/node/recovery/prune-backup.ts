@@ -19,6 +19,7 @@ import {
 import type { CreationFate, DeletionSteps, Retention } from '../../snapshot/backup/retention.js'
 import type { LongWork } from '../../snapshot/progress.js'
 import type { KeyRing } from '../../wal/key-ring.js'
+import { keysOf, refuseUnknown } from '../../options/check.js'
 import { replayControl } from './control-backup.js'
 
 /** What to keep. With both limits, whatever either of them needs is kept; with neither, seven days. */
@@ -51,6 +52,16 @@ export interface PrunedPartition {
   readonly damage: string | null
 }
 
+const pruneKeys = keysOf<PruneOptions>({
+  keepMs: 0,
+  keepSnapshots: 0,
+  cluster: 0,
+  partition: 0,
+  dryRun: 0,
+  keys: 0,
+  onDeleted: 0,
+  signal: 0,
+})
 const keepMsDefault = 7 * 24 * 60 * 60 * 1000
 /** Objects that are deleted at the same time. */
 const deletesMax = 16
@@ -63,6 +74,7 @@ export async function pruneBackup(
   place: string,
   options: PruneOptions = {},
 ): Promise<readonly PrunedPartition[]> {
+  refuseUnknown('pruneBackup', options, pruneKeys)
   const { keys, signal, cluster, partition } = options
   const retention = retentionOf(options)
   const archive = await openArchive(place)

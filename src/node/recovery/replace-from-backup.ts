@@ -6,6 +6,7 @@ import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { isHeldBy } from '../../control-plane/wanted-members.js'
 import { verifyDirectory } from '../../wal/inspect.js'
+import { keysOf, refuseUnknown } from '../../options/check.js'
 import { swapIn } from '../replicas/copies.js'
 import { noteOrigin } from '../replicas/copy-origin.js'
 import { forceRecovery, forceReplica } from './force-recovery.js'
@@ -36,12 +37,27 @@ export interface StoppedMember {
   readonly others: readonly Survivor[]
 }
 
+const replaceKeys = keysOf<ReplaceOptions>({
+  from: 0,
+  cluster: 0,
+  keys: 0,
+  retainLogMs: 0,
+  index: 0,
+  atMs: 0,
+  onProgress: 0,
+  signal: 0,
+  to: 0,
+  partition: 0,
+  created: 0,
+})
+
 /** Goes back to a backup with a partition of a cluster that goes on under its name. The node whose data directory it is becomes the only
  *  voter of that partition, in a new epoch, and the other members replace their copies when they meet it (docs/guide/backup.md).
  *
  *  What was there is removed nowhere. Interrupted, it may be called again.
  *  @throws ERR_LOCKED while the node runs; ERR_INVALID_ARGUMENT when the directory is no member's; as `restoreBackup`. */
 export async function replaceFromBackup(options: ReplaceOptions): Promise<ReplacedPartition> {
+  refuseUnknown('replaceFromBackup', options, replaceKeys)
   const { to, partition, keys } = options
   const { cluster, replica, others } = await inspectMember(options)
   const directory = path.join(to, partition)

@@ -24,6 +24,7 @@ import type { LogIdentity } from '../../wal/log-settings.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'
 import { persist } from '../../wal/replica-log.js'
 import type { FrameBatch, ReplicaLog } from '../../wal/replica-log.js'
+import { keysOf, warnUnknown } from '../../options/check.js'
 import { prepareDataDirectory } from '../common/data-directory.js'
 import { withDirectoryOwner } from './directory-owner.js'
 import { findBackup } from './find-backup.js'
@@ -64,11 +65,27 @@ export interface RestoredPartition {
   readonly warnings: readonly string[]
 }
 
+const restoreKeys = keysOf<RestoreOptions>({
+  from: 0,
+  cluster: 0,
+  keys: 0,
+  retainLogMs: 0,
+  index: 0,
+  atMs: 0,
+  onProgress: 0,
+  signal: 0,
+  to: 0,
+  partition: 0,
+  created: 0,
+  newCluster: 0,
+})
+
 /** Makes the data directory of a node that begins a cluster of its own with the state of a partition. The old members belong to
  *  another cluster and another epoch: they cannot join. The partition appears whole or not at all.
  *  @throws ERR_BACKUP_INCOMPLETE when the backup does not reach there; ERR_INVALID_ARGUMENT when the partition is there already;
  *  ERR_SNAPSHOT_CORRUPT, ERR_SNAPSHOT_REFUSED, ERR_KEY_UNKNOWN_EPOCH; what archive and file system say. */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoredPartition> {
+  warnUnknown('restoreBackup', options, restoreKeys)
   const { partition, to, keys, newCluster: cluster } = options
   const directory = path.join(to, partition)
   assertMissing(directory)

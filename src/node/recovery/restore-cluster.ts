@@ -10,6 +10,7 @@ import type { History } from '../../snapshot/backup/histories.js'
 import { controlName, isBackupDamage } from '../../snapshot/backup/partition-backup.js'
 import { prepareDataDirectory } from '../common/data-directory.js'
 import { readRestoredCluster, writeRestoredCluster } from '../members/restored-cluster.js'
+import { keysOf, warnUnknown } from '../../options/check.js'
 import { planCluster } from './cluster-plan.js'
 import type { ClusterBackup, ClusterPlan, ClusterTarget } from './cluster-plan.js'
 import { replayControl } from './control-backup.js'
@@ -31,12 +32,29 @@ export interface ClusterRestore {
   readonly warnings: readonly string[]
 }
 
+const restoreKeys = keysOf<RestoreClusterOptions>({
+  from: 0,
+  cluster: 0,
+  keys: 0,
+  retainLogMs: 0,
+  index: 0,
+  atMs: 0,
+  onProgress: 0,
+  signal: 0,
+  to: 0,
+  partition: 0,
+  newCluster: 0,
+  skipMissing: 0,
+  withoutControl: 0,
+})
+
 /** Makes the data directory of a node that founds a new cluster with the partitions that existed at `atMs`, by default at the end of
  *  the backup. A node refuses to start in it until the restore is complete; if it is interrupted, call it again.
  *  With `partition`, it adds that one partition to what earlier calls have restored there.
  *  @throws ERR_BACKUP_INCOMPLETE naming the partitions that cannot be restored; ERR_INVALID_ARGUMENT if the directory holds a node or
  *  one of the partitions; as `restoreBackup`. */
 export async function restoreCluster(options: RestoreClusterOptions): Promise<ClusterRestore> {
+  warnUnknown('restoreCluster', options, restoreKeys)
   const { to } = options
   assertValid(options)
   const plan = planCluster(await readClusterBackup(options), options)
@@ -114,9 +132,10 @@ async function restorePartitions(
   plan: ClusterPlan,
   options: RestoreClusterOptions,
 ): Promise<ClusterRestore['partitions']> {
+  const { skipMissing: _skipMissing, withoutControl: _withoutControl, ...source } = options
   const restored: ClusterRestore['partitions'][number][] = []
   for (const { name: partition, created } of plan.partitions) {
-    restored.push({ partition, ...(await restoreBackup({ ...options, partition, created })) })
+    restored.push({ partition, ...(await restoreBackup({ ...source, partition, created })) })
   }
   return restored
 }

@@ -205,7 +205,8 @@ export class BackupShipper {
     this.#wholeAt = wholeMs === null ? (this.#wholeAt ?? this.#parts.lastIndex()) : null
     this.#snapshotIndex = snapshots.at(-1)?.index ?? 0
     const following = pieces.find(({ lastIndex }) => lastIndex >= this.#snapshotIndex)
-    this.#snapshotMs = snapshots.length === 0 ? 0 : (following?.storedMs ?? 0)
+    this.#snapshotMs =
+      snapshots.length === 0 ? 0 : (following?.storedMs ?? this.#parts.store.nowMs())
     this.#clock.noteStored(pieces)
     const gaps = unrecordedGaps(listing).filter((gap) => this.#needsRepair(gap, listing))
     const lost = { firstIndex: last + 1, lastIndex: this.#shippedIndex ?? 0 }

@@ -1,5 +1,6 @@
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { KeyRing } from '../../wal/key-ring.js'
+import { keysOf, warnUnknown } from '../../options/check.js'
 import { openArchive } from './archive.js'
 import { chooseLine, earliestOf, highestIndexOf, lastIndexOf, planRestore } from './catalogue.js'
 import { describeGap, gapsOf, unrecordedGaps } from './gaps.js'
@@ -37,11 +38,14 @@ interface ListOptions extends Pick<LongWork, 'signal'> {
   readonly includeControl?: boolean | undefined
 }
 
+const listKeys = keysOf<ListOptions>({ signal: 0, includeControl: 0 })
+
 /** Lists what a place holds, from its names and manifests. @throws as `openArchive`; what the archive says. */
 export async function listBackup(
   place: string,
   options: ListOptions = {},
 ): Promise<readonly BackupContents[]> {
+  warnUnknown('listBackup', options, listKeys)
   const { signal } = options
   const archive = await openArchive(place)
   const owners = await partitionsOf(archive, signal)
@@ -55,12 +59,15 @@ interface VerifyOptions extends LongWork, ListOptions {
   readonly keys?: KeyRing | undefined
 }
 
+const verifyKeys = keysOf<VerifyOptions>({ signal: 0, includeControl: 0, onProgress: 0, keys: 0 })
+
 /** Reads and checks every byte, and reports every object that is missing between the first and the last entry of a history.
  *  @throws as `listBackup`. */
 export async function verifyBackup(
   place: string,
   options: VerifyOptions = {},
 ): Promise<readonly BackupContents[]> {
+  warnUnknown('verifyBackup', options, verifyKeys)
   const { keys, signal } = options
   const archive = await openArchive(place)
   const verdicts: BackupContents[] = []

@@ -1,4 +1,5 @@
 import type { PartitionHistory } from '../../base/history.js'
+import { keysOf, warnOnce, warnUnknown } from '../../options/check.js'
 import type { Consistency } from './client-service.js'
 
 /** How a remote call may end early. */
@@ -33,4 +34,34 @@ export interface QueryOptions extends RoutedOptions {
   /** `linearizable` (the default) sees every write that was acknowledged before the query began; `local` asks any one of
    *  the given endpoints for what it has applied. */
   readonly consistency?: Consistency | undefined
+}
+
+export const callKeys = keysOf<CallOptions>({ timeoutMs: 0, signal: 0 })
+export const proposalKeys = keysOf<ProposalOptions>({
+  timeoutMs: 0,
+  signal: 0,
+  routingEpoch: 0,
+  history: 0,
+  exactlyOnce: 0,
+  tenant: 0,
+})
+export const queryKeys = keysOf<QueryOptions>({
+  timeoutMs: 0,
+  signal: 0,
+  routingEpoch: 0,
+  history: 0,
+  consistency: 0,
+})
+
+/** Ignoring it would apply a repeated proposal twice. */
+export const harmfulInProposals = {
+  idempotencyKey: 'only the commands of defineMachine have it',
+} as const
+
+/** @param known for a call that takes more than `QueryOptions`. */
+export function checkQueryOptions(call: string, options: QueryOptions, known = queryKeys): void {
+  warnUnknown(call, options, known)
+  const consistency: unknown = options.consistency ?? 'local'
+  if (consistency === 'local' || consistency === 'linearizable') return
+  warnOnce(`${call} takes the consistency 'linearizable' or 'local', and ignores any other`)
 }

@@ -1,7 +1,7 @@
 # The first block is a module. The others are one program, which runs on a cluster of one node.
 type_next
 cat >main.js <<'JS'
-import { defineMachine, Node } from 'clustor'
+import { defineMachine, memory, Node } from 'clustor'
 import { bank } from './bank.mjs'
 const [nodeId, dataDir, requestId] = ['n1', 'data', 'request-1']
 const members = { n1: { listen: '127.0.0.1:26021', clientListen: '127.0.0.1:26031' } }

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { ConnectionOptions } from 'node:tls'
-import { HttpClient } from 'clustor/service'
+import { HttpClient, keysOf, warnUnknown } from 'clustor/service'
 import type { HttpResponse } from 'clustor/service'
 import type { RelayedCode } from '../base/error-codes.js'
 import { CaxtonError } from '../base/errors.js'
@@ -45,6 +45,16 @@ type Body =
       readonly force?: boolean | undefined
     }
 
+const clientKeys = keysOf<ClientOptions>({ servers: 0, apiKey: 0, tls: 0 })
+const requestKeys = keysOf<RequestOptions>({
+  key: 0,
+  messageId: 0,
+  conversationId: 0,
+  timeoutMs: 0,
+  signal: 0,
+})
+/** Ignoring it would let a repeated message take effect twice. */
+const harmfulKeys = { idempotencyKey: 'use messageId' }
 const defaultTimeoutMs = 60_000
 /** Lets the node report a timeout first, since it can tell that the message was accepted. */
 const graceMs = 2_000
@@ -63,7 +73,9 @@ export class CaxtonClient {
   readonly #queued = new Map<string, string>()
   #current = 0
 
-  constructor({ servers, apiKey = process.env.CAXTON_API_KEY, tls }: ClientOptions = {}) {
+  constructor(options: ClientOptions = {}) {
+    warnUnknown('CaxtonClient', options, clientKeys)
+    const { servers, apiKey = process.env.CAXTON_API_KEY, tls } = options
     const given = servers ?? (process.env.CAXTON_SERVER ?? '127.0.0.1:8080').split(',')
     this.#servers = given.map((server) => (server.includes('://') ? server : `http://${server}`))
     const isValid = (server: string): boolean => /^https?:/.test(server) && URL.canParse(server)
@@ -149,6 +161,7 @@ export class CaxtonClient {
 
   /** The rows of the response, with a `reset` before those of each retry. */
   async *#rows(route: string, message: Body, options: RequestOptions): AsyncGenerator<Row> {
+    warnUnknown('a message', options, requestKeys, harmfulKeys)
     const { timeoutMs = defaultTimeoutMs, signal } = options
     const end = performance.now() + timeoutMs
     const after = 'receiver' in message ? this.#queued.get(message.conversation_id) : undefined

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { createInterface } from 'node:readline'
 import { setTimeout } from 'node:timers/promises'
-import { HttpClient } from 'clustor/service'
+import { HttpClient, keysOf, warnUnknown } from 'clustor/service'
 import type { HttpResponse } from 'clustor/service'
 import type { ErasureReport } from '../core/erasure-report.js'
 import type { ErrorCode } from '../core/errors.js'
@@ -83,6 +83,25 @@ export interface ReadOptions {
   readonly consistency?: 'linearizable' | 'local' | `after:${number}`
 }
 
+const clientKeys = keysOf<ClientOptions>({
+  endpoints: 0,
+  tenant: 0,
+  apiKey: 0,
+  tls: 0,
+  timeoutMs: 0,
+})
+const readKeys = keysOf<ReadOptions>({
+  stream: 0,
+  streamPrefix: 0,
+  type: 0,
+  fromVersion: 0,
+  after: 0,
+  before: 0,
+  direction: 0,
+  limit: 0,
+  consistency: 0,
+})
+
 export interface EventPage {
   readonly events: readonly StoredEvent[]
   /** Pass it as `after` to read on, or as `before` when reading backward. */
@@ -124,6 +143,7 @@ export class CratonClient {
   #endpoints: readonly string[]
 
   constructor(options: ClientOptions) {
+    warnUnknown('CratonClient', options, clientKeys)
     this.#options = options
     this.#endpoints = options.endpoints
     this.#transport = new HttpClient(options.tls)
@@ -429,6 +449,7 @@ function unreachable(endpoint: string, error: unknown): CratonError {
 }
 
 function query(options: ReadOptions): string {
+  warnUnknown('read', options, readKeys)
   const { stream, type, after, origin, before, direction, limit, consistency, annotate } = options
   const renamed = { stream_prefix: options.streamPrefix, from_version: options.fromVersion }
   const all = {

@@ -1,0 +1,62 @@
+import { readdirSync } from 'node:fs'
+import path from 'node:path'
+import test from 'ava'
+import { packageRoot, readProjectFile } from './project.js'
+
+/** Types whose keys another list covers. */
+const checkedOtherwise: Readonly<Record<string, readonly string[]>> = {
+  'by the table of src/config': [
+    ...['clustor ClientOptions', 'clustor NodeOptions', 'clustor ThreadNodeOptions'],
+    ...['clustor LogOptions', 'clustor OpenLogOptions', 'clustor RewriteOptions'],
+    ...['clustor RetiredOptions', 'clustor TestClusterOptions', 'clustor AdminOptions'],
+  ],
+  'as part of a checked type': [
+    ...['clustor MachineOptions', 'clustor SqliteMachineOptions', 'clustor RoutedOptions'],
+    ...['clustor ForwardOptions', 'caxton SendOptions'],
+  ],
+}
+
+/** Their calls still ignore unknown keys. Do not add to this list. */
+const unchecked = [
+  ...['clustor AdministrationOptions', 'clustor AdminRouteOptions', 'clustor EventOptions'],
+  ...['clustor GateOptions', 'clustor InputOptions', 'clustor LegacyAccessOptions'],
+  ...['clustor ProcessClusterOptions', 'clustor ProcessOptions', 'clustor RunOptions'],
+  ...['clustor SharedPortOptions', 'clustor ThreadPartitionOptions', 'clustor UnitOptions'],
+  ...['clustor UntilOptions', 'caxton DeployOptions', 'caxton FetchOptions'],
+  'caxton HarnessOptions',
+]
+
+const products = ['craton', 'ceptra', 'caxton']
+
+const filesBelow = (folder: string): string[] =>
+  readdirSync(path.join(packageRoot, folder), { recursive: true, encoding: 'utf8' })
+    .filter((name) => !/(^|\/)(dist|test|node_modules)\//.test(name))
+    .map((name) => path.join(folder, name))
+
+const namesIn = (owner: string, file: string, pattern: RegExp): string[] =>
+  [...readProjectFile(file).matchAll(pattern)].map(([, name]) => `${owner} ${name}`)
+
+/** The API reference lists the engine's exported types, and those that they refer to. */
+const exported = new Set([
+  ...filesBelow('docs/reference/api').flatMap((file) =>
+    namesIn('clustor', file, /^#+ (\w+Options) (?:interface|type)/gm),
+  ),
+  ...products.flatMap((name) => namesIn(name, `src/services/${name}/index.ts`, /(\w+Options)\b/g)),
+])
+
+const listed = new Set(
+  filesBelow('src')
+    .filter((file) => file.endsWith('.ts'))
+    .flatMap((file) => {
+      const owner = /^src\/services\/(\w+)/.exec(file)?.[1] ?? 'clustor'
+      return namesIn(owner, file, /[kK]eysOf<\s*(\w+)/g)
+    }),
+)
+
+test('every exported options type of the four packages has a list of its keys, or is named here', (t) => {
+  const named = [...Object.values(checkedOtherwise).flat(), ...unchecked]
+
+  const withoutList = [...exported].filter((name) => !listed.has(name))
+
+  t.deepEqual(withoutList.sort(), named.sort())
+})
