@@ -1,8 +1,9 @@
 // Run in three terminals: node counter.mjs n1, node counter.mjs n2, node counter.mjs n3
 import { setTimeout } from 'node:timers/promises'
-import { defineMachine, Node } from 'clustor'
+import { defineMachine, memory, Node } from 'clustor'
 
 const counter = defineMachine({
+  storage: memory(),
   initial: () => ({ total: 0 }),
   commands: { add: (state, amount) => (state.total += amount) },
   queries: { total: (state) => state.total },

@@ -1,7 +1,8 @@
-import { defineMachine } from 'clustor'
+import { defineMachine, memory } from 'clustor'
 
 /** Every replica applies the same movements in the same order, so nobody can sell the last piece twice. */
 export const stock = defineMachine({
+  storage: memory(),
   initial: () => new Map<string, number>(),
   commands: {
     /** Pieces come in, or leave when `pieces` is negative. */
