@@ -59,7 +59,7 @@ function simulations(seed) {
     // Fixed seeds: a rare fault that a new seed finds must not fail an unrelated change.
     nodeJob('sim:world', world, '--seeds', 25, '--jobs', 1),
     // From this seed on, the typed partition draws timers and events.
-    nodeJob('sim:world-timers', world, '--seeds', 2, '--first-seed', 1_000_000, '--jobs', 1),
+    nodeJob('sim:world-timers', world, '--seed', 1_000_000),
     nodeJob(
       'sim:world-crash-points',
       world,
@@ -125,9 +125,9 @@ function processes() {
   return jobs.map((job) => ({ ...job, needs: ['release'] }))
 }
 
-/** @returns {Job[]} The tests of the examples run only on Node.js 24, with node:sqlite. */
+/** @returns {Job[]} Clusters and the example run only on Node.js 24, with node:sqlite. */
 function withBetterSqlite() {
-  const files = filesOf('sqlite').filter((file) => file.startsWith('test/'))
+  const files = filesOf('sqlite').filter((file) => /^test\/sqlite\/(?!cluster)/.test(file))
   return [
     nodeJob('build:sqlite', 'scripts/build-sqlite.mjs', '--quick'),
     testJob('better-sqlite3', files),

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto'
 
 import type { CommittedEntry } from '../apply/state-machine.js'
-import type { Effects } from './effects.js'
 import { seedOf } from './entries.js'
 
 /** When a timer fires. Give either `afterMs` or `atMs`. */
@@ -31,6 +30,8 @@ export interface CommandContext {
   /** Publishes a copy of a value to the readers of `events`. Needs a `storage`. */
   readonly emit: (event: unknown) => void
 }
+
+type Effects = Pick<CommandContext, 'schedule' | 'cancel' | 'emit'>
 
 /** The random source is SHA-256 of the leader's seed and a counter. It costs nothing unless it is used. */
 export class EntryContext implements CommandContext {

@@ -6,7 +6,6 @@ import { ClustorError } from '../base/errors.js'
 import { encodeEngineQuery } from './entries.js'
 import type { EngineQuery } from './entries.js'
 import type { EventPage } from './event-log.js'
-import type { MachineAccess } from './handle.js'
 import { decodeReply } from './replies.js'
 import { unpackTokens } from './tokens.js'
 import { readValue } from './value-reader.js'
@@ -30,7 +29,9 @@ export interface MachineEvent<Event = unknown> {
   readonly index: number
 }
 
-type Queries = Pick<MachineAccess, 'query'>
+interface Queries {
+  readonly query: (request: Uint8Array, options: LiveOptions) => Promise<Uint8Array>
+}
 
 const retryMs = 100
 /** A live query runs at most this often, however fast the state changes. */

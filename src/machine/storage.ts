@@ -1,5 +1,4 @@
 /** Where a typed machine keeps its state, and what the engine needs from such a place. */
-import type { CommandContext } from './command-context.js'
 import type { Fingerprint } from './fingerprint.js'
 import type { RecordChange } from './records.js'
 
@@ -31,7 +30,7 @@ export function kindOfStorage(storage: unknown): StorageKind | undefined {
 
 /** What one transaction runs with. */
 export interface WriteScope {
-  readonly context: Pick<CommandContext, 'now' | 'random'>
+  readonly context: { readonly now: number; readonly random: () => number }
   /** Receives the values that are written. */
   readonly fingerprint: Fingerprint
 }

@@ -7,9 +7,10 @@ import { Readable } from 'node:stream'
 
 import { asIndex } from '../../src/base/ids.js'
 import { syncState } from '../../src/index.js'
+import { checkedCode } from '../../src/machine/definition.js'
 import { encodeQuery } from '../../src/machine/entries.js'
 import { decodeReply } from '../../src/machine/replies.js'
-import type { TypedMachine } from '../../src/machine/typed-machine.js'
+import { TypedMachine } from '../../src/machine/typed-machine.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { loneReplica } from '../machine/fixtures/replica.js'
 import { testNeeding } from '../support/needs.js'
@@ -77,7 +78,7 @@ testNeeding(neededDriver, hasDriver, title, async (t) => {
 
   const found = new Set<number>()
   for (const image of images) {
-    const machine = shop({ partition: 'p', directory: image }) as TypedMachine
+    const machine = new TypedMachine(checkedCode(shop), { partition: 'p', directory: image })
     const index = machine.durableIndex!()
     found.add(index)
     if (index < 5) machine.apply(source.log.slice(index))

@@ -67,7 +67,7 @@ export function refuse(draft: Draft, what: string): never {
 
 /** The traps that all views have in common. */
 export abstract class ProxyDraft<Target extends object> extends Draft<Target> {
-  readonly view: object = new Proxy(this.target, this as ProxyHandler<Target>)
+  readonly view: object = new Proxy(this.target, this)
 
   abstract set(target: Target, key: string | symbol, value: unknown): boolean
 
