@@ -58,8 +58,6 @@ function simulations(seed) {
     nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js'),
     // Fixed seeds: a rare fault that a new seed finds must not fail an unrelated change.
     nodeJob('sim:world', world, '--seeds', 25, '--jobs', 1),
-    // From this seed on, the typed partition draws timers and events.
-    nodeJob('sim:world-timers', world, '--seed', 1_000_000),
     nodeJob(
       'sim:world-crash-points',
       world,

@@ -45,9 +45,8 @@ export const timedTally = defineMachine({
   },
 })
 
-/** Seeds from this one on run `timedTally`. Its entries would change the traces of the recorded seeds below it. */
-const timedSeedMin = 1_000_000
-export const drawsTimers = (): boolean => currentWorld()!.seed >= timedSeedMin
+/** Odd seeds run `timedTally`, and even ones the machine without a storage. */
+export const drawsTimers = (): boolean => currentWorld()!.seed % 2 === 1
 
 const openNode = Node.open.bind(Node)
 
