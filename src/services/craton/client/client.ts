@@ -100,6 +100,8 @@ const readKeys = keysOf<ReadOptions>({
   direction: 0,
   limit: 0,
   consistency: 0,
+  annotate: 0,
+  origin: 0,
 })
 
 export interface EventPage {
