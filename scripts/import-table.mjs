@@ -93,7 +93,17 @@ export const rooms = {
   },
   client: {
     pure: false,
-    imports: ['base', 'options', 'config', 'flow', 'os', 'security', 'transport', 'key-value', 'machine'],
+    imports: [
+      'base',
+      'options',
+      'config',
+      'flow',
+      'os',
+      'security',
+      'transport',
+      'key-value',
+      'machine',
+    ],
     importsTypes: ['control-plane'],
     // Only types: what a node says of itself.
     importsFiles: ['src/replica/node-status.ts'],
