@@ -145,7 +145,8 @@ export class CaxtonClient {
 
   /** Cancels an invocation; with `force` it gets no chance to compensate. Needs the role `operator`. @throws ERR_NO_INVOCATION */
   async cancel(id: string, options: Deadline & { readonly force?: boolean } = {}): Promise<void> {
-    await this.#json('/v1/invocations/cancel', { id, force: options.force }, options)
+    const { force, ...deadline } = options
+    await this.#json('/v1/invocations/cancel', { id, force }, deadline)
   }
 
   /** Closes the connections. Idle ones do not keep a process alive, so this is optional. */
