@@ -27,7 +27,7 @@ const patternsBySet = {
     /\/craton\/test\/process\/(refusals|sessions|sql|start|tables)\./,
     /\/ceptra\/test\/process\/(boot|five-minutes|flood|partitions|runbook|settings|sinks)\./,
     /\/caxton\/test\/process\/(agents|controls|five-minutes|flood|foreign-modules|libraries)\./,
-    /\/caxton\/test\/process\/(mcp|remote|security)\./,
+    /\/caxton\/test\/process\/(mcp|remote|runbook|security)\./,
   ],
   /** CI, stage 3: all other process tests. */
   process: [/\/process\//],
