@@ -4,7 +4,7 @@ import type { AgentLogs } from '../observe/agent-logs.js'
 import type { Call } from '../sandbox/protocol.js'
 import { splitAddress } from '../state/address.js'
 import { indexOf } from '../state/journal.js'
-import type { RetryEntry, Step } from '../state/journal.js'
+import type { AnswerEntry, RetryEntry, Step } from '../state/journal.js'
 import type { Agent, Message, RetryPolicy, Waiting } from '../state/types.js'
 import { attemptCall } from './attempt.js'
 import type { AttemptPorts, SentCall } from './attempt.js'
@@ -182,6 +182,7 @@ export class StepRunner {
     const isNeeded = (): boolean => !signal.aborted && !isAnswered()
     if (!isNeeded()) return true
     const { retry, task } = this.#stepOf(step) ?? {}
+    const attempt = (retry?.attempt ?? 0) + 1
     const entry = await attemptCall(call, {
       ports: this.#ports,
       agent,
@@ -192,12 +193,14 @@ export class StepRunner {
       signal,
       isAnswered,
       key: keyOf(log.start.seed, step, call),
-      attempt: (retry?.attempt ?? 0) + 1,
+      attempt,
       previews: this.#previews,
       catchUp: () => log.catchUp(),
       task: { id: task, record: (id) => this.#recordTask(step, id) },
     })
     if (entry === null || !isNeeded()) return true
+    if (this.#isCancelling(log.read()))
+      return (await this.#record([hideFailure(entry, attempt)])) === null
     if (entry.kind === 'retry') this.#logRetry(entry)
     return (await this.#record([entry])) === null
   }
@@ -214,4 +217,12 @@ export class StepRunner {
     const line = `message ${message.message_id}: ${what}; attempt ${attempt + 1} follows in ${seconds} s`
     this.#ports.logs.add(agent.name, [line], splitAddress(address).key)
   }
+}
+
+/** Leaves a failed step open, so that a pending cancellation is thrown there. An agent that saw the failure would begin to
+ *  compensate, and the cancellation would refuse that call. */
+function hideFailure(entry: AnswerEntry | RetryEntry, attempt: number): AnswerEntry | RetryEntry {
+  if (entry.kind === 'retry' || entry.outcome !== 'failed') return entry
+  const reason = 'it failed while the turn was being cancelled'
+  return { kind: 'retry', step: entry.step, attempt, reason, due: entry.at }
 }

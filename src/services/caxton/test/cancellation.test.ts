@@ -1,0 +1,34 @@
+import test from 'ava'
+import { until } from './support/commands.js'
+import { newGate, OneNode } from './support/one-node.js'
+import type { Reply } from './support/one-node.js'
+
+const node = new OneNode()
+test.before(async (t) => {
+  t.timeout(300_000)
+  await node.open()
+})
+test.after.always(() => node.close())
+
+const cancel = (id: string): Promise<Reply> => node.http('/v1/invocations/cancel', { id })
+
+test('a request that fails during a cancellation does not cost the turn its compensation', async (t) => {
+  const gate = newGate()
+  const seen = await node.deploy(
+    'declined',
+    `try { if (!(await post('/charge')).ok) throw new Error('declined') }
+     catch (error) { await post('/undo', error.name); throw error }`,
+    ({ path }) => (path === '/charge' ? gate.opened.then(() => 402) : 'ok'),
+  )
+  const asked = node.ask('declined/1')
+  await until(() => seen.length === 1)
+
+  await cancel('declined/1')
+  gate.open()
+
+  t.regex(JSON.stringify(await asked), /was cancelled/)
+  t.deepEqual(
+    seen.map(({ path, body }) => `${path} ${body}`),
+    ['/charge ', '/undo CancelledError'],
+  )
+})
