@@ -8,16 +8,19 @@ import type { CallEntry } from '../state/journal.js'
 const targetCharactersMax = 300
 const excerptCharactersMax = 240
 
-export type CallDescription = Pick<CallEntry, 'target' | 'digest' | 'excerpt'>
+export type CallDescription = Pick<CallEntry, 'target' | 'digest' | 'excerpt' | 'contentDigest'>
 
 export function describeCall(call: Call): CallDescription {
   const [target, content] = partsOf(call)
+  const whole = content + (call.op === 'fetch' ? (call.base64 ?? '') : '')
+  const excerpt = shorten(content)
   // How long a call is retried or awaited does not change what it does.
   const request = { ...call, id: undefined, retry: undefined, timeoutMs: undefined }
   return {
     target: target.length <= targetCharactersMax ? target : `${shorten(target)} ${hash(target)}`,
     digest: hash(JSON.stringify(request)),
-    excerpt: content === '' ? undefined : shorten(content),
+    excerpt: excerpt === '' ? undefined : excerpt,
+    contentDigest: excerpt === whole ? undefined : hash(whole),
   }
 }
 

@@ -107,13 +107,16 @@ function cancellation({ now, waiting, open, running }: Situation): Action {
 }
 
 /** An SDK takes the cancellation for a broken connection, and sends the request again. */
-function repeatsCancelledCall({ target, excerpt }: Step['call'], { journal }: Waiting): boolean {
+function repeatsCancelledCall(made: Step['call'], { journal }: Waiting): boolean {
   const { steps, isCancelled } = indexOf(journal)
   return (
     isCancelled &&
     steps.some(
       ({ call, answer }) =>
-        answer?.outcome === 'cancelled' && call.target === target && call.excerpt === excerpt,
+        answer?.outcome === 'cancelled' &&
+        call.target === made.target &&
+        call.excerpt === made.excerpt &&
+        call.contentDigest === made.contentDigest,
     )
   )
 }

@@ -13,6 +13,8 @@ export interface CallEntry {
   readonly digest: string
   /** The beginning and the end of the request's content, for operators. */
   readonly excerpt?: string | undefined
+  /** A hash of the content alone, where the excerpt does not show all of it. */
+  readonly contentDigest?: string | undefined
   /** When a sleep ends or a wait times out. */
   readonly due?: number | undefined
 }

@@ -32,3 +32,27 @@ test('a request that fails during a cancellation does not cost the turn its comp
     ['/charge ', '/undo CancelledError'],
   )
 })
+
+const bodies = {
+  long: `'x'.repeat(200) + action + 'x'.repeat(200)`,
+  binary: `new Uint8Array([255, ...new TextEncoder().encode(action)])`,
+}
+
+for (const [name, body] of Object.entries(bodies)) {
+  test(`a compensation with a ${name} body is not taken for a repetition of the cancelled request`, async (t) => {
+    const seen = await node.deploy(
+      name,
+      `const call = (action) => fetch(url('/rpc'), { method: 'POST', body: ${body} })
+         .then(({ status }) => status, ({ name }) => name)
+       return [await call('book'), await call('book'), await call('undo')]`,
+      ({ body }) =>
+        body.includes('book') ? { status: 503, headers: { 'retry-after': '3600' } } : 'ok',
+    )
+    const asked = node.ask(`${name}/1`)
+    await until(() => seen.length === 1)
+
+    await cancel(`${name}/1`)
+
+    t.deepEqual(await asked, ['CancelledError', 'CancelledError', 200])
+  })
+}
