@@ -92,7 +92,7 @@ export class AgentLoop {
   #hasRun = false
   #hasMore = false
   /** Of the turn that waits for its calls. */
-  #interruption: AbortController | undefined
+  #interruption: { readonly message: string; readonly controller: AbortController } | undefined
   /** The same in format 3. */
   #invocation: InvocationRun | undefined
   /** The timers as they were when their firing was last proposed. */
@@ -113,8 +113,8 @@ export class AgentLoop {
   /** Something may have changed: mail, a turn that was applied, a lease. */
   wake(): void {
     this.#woken = true
-    if (this.#interruption !== undefined && !this.#isCurrent(this.#find()))
-      this.#interruption.abort()
+    if (this.#interruption !== undefined && !this.#mayCommit(this.#interruption.message))
+      this.#interruption.controller.abort()
     this.#invocation?.wake()
     // In a later microtask, so that all that one batch of entries brought is seen together.
     this.#working ??= Promise.resolve().then(() => this.#work())
@@ -155,7 +155,7 @@ export class AgentLoop {
 
   end(): void {
     this.#isEnded = true
-    this.#interruption?.abort()
+    this.#interruption?.controller.abort()
     this.#invocation?.wake()
   }
 
@@ -210,6 +210,13 @@ export class AgentLoop {
   #isCurrent(instance: Instance | undefined): boolean {
     if (instance !== this.#instance || instance?.agent.epoch !== this.#epoch) return false
     return nodeOf(instance.agent, this.#key) === this.#ports.node
+  }
+
+  /** A cancelled message has left its mailbox. */
+  #mayCommit(id: string): boolean {
+    const instance = this.#find()
+    const isThere = instance?.mailbox.some(({ message }) => message.message_id === id) === true
+    return isThere && this.#isCurrent(instance)
   }
 
   /** Whether a turn may begin now; if not, the entry that is waited for wakes the loop. */
@@ -359,14 +366,14 @@ export class AgentLoop {
   ): Promise<Served | null> {
     const id = message.message_id
     let hasBegun: Promise<boolean> | undefined
-    this.#interruption = new AbortController()
+    this.#interruption = { message: id, controller: new AbortController() }
     const turn: OpenTurn = {
       agent,
       address: this.#address,
       sandbox: this.#address,
       message,
       scope: { message: id, seed: origin.seed },
-      signal: this.#interruption.signal,
+      signal: this.#interruption.controller.signal,
       read: () => this.#journalOf(id),
       mayCall: async () => {
         if (hasBegun === undefined) return (hasBegun = this.#begin(id, origin))

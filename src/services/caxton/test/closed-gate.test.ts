@@ -82,3 +82,25 @@ test('an agent gets the new rules with its next deployment, and a turn in flight
   t.deepEqual(await held, ['old', 503, false])
   t.deepEqual(await node.ask('old/after', 'after'), ['new', 200, true])
 })
+
+test('an agent of an earlier release handles its next message when a sleeping turn is cancelled', async (t) => {
+  t.timeout(300_000)
+  const node = new OneNode()
+  await node.open()
+  t.teardown(() => node.close())
+  node.limitFormat(2)
+  const seen = await node.deploy(
+    'old',
+    `if (content === 'doze') await Promise.all([new Promise((done) => setTimeout(done, 864e5)), post('/')])
+     return content`,
+  )
+  node.openGates()
+  const dozing = node.ask('old', 'doze')
+  const journal = (): unknown => node.host.machine.residents.get('old')?.mailbox[0]?.answers
+  await until(() => seen.length === 1 && JSON.stringify(journal()).includes('status'))
+
+  await node.http('/v1/invocations/cancel', { id: 'old' })
+
+  t.regex(JSON.stringify(await dozing), /was cancelled/)
+  t.is(await node.ask('old', 'next'), 'next')
+})
