@@ -5,6 +5,7 @@ import type { ExecutionContext } from 'ava'
 
 import { asIndex } from '../../src/base/ids.js'
 import { defineMachine, memory, syncState } from '../../src/index.js'
+import { assertCapturable } from '../../src/replica/snapshots/capture-machine.js'
 import { sqlite } from '../../src/sqlite.js'
 import type { SqliteConnection } from '../../src/sqlite.js'
 import { checkMachine } from '../../src/testing.js'
@@ -151,6 +152,32 @@ test('a copy and a digest show one moment, while commands go on', async (t) => {
     before,
   )
   t.notDeepEqual(await digestOf(target.machine.stateDigest(at(3))), before)
+})
+
+test('no snapshot is taken of an entry that the database is ahead of', async (t) => {
+  const before = open(t)
+  for (const item of ['tea', 'jam']) await before.commands.order(item)
+  before.machine.close()
+
+  const { machine } = open(t, before.directory)
+
+  t.throws(() => assertCapturable(machine, at(2)), { code: 'ERR_SNAPSHOT_UNAVAILABLE' })
+  t.notThrows(() => assertCapturable(machine, at(3)))
+})
+
+test('a database is copied if its connections read integers as BigInts', async (t) => {
+  const withBigInts = (file: string): SqliteConnection => {
+    const connection: SqliteConnection & { defaultSafeIntegers?: () => unknown } = connect(file)
+    connection.defaultSafeIntegers?.()
+    return connection
+  }
+  const source = open(t, undefined, defineShop(withBigInts))
+  const target = open(t)
+  await source.commands.order('tea')
+
+  await target.machine.restore(source.machine.snapshot(at(2)), at(2))
+
+  t.deepEqual(await target.queries.items(), ['tea'])
 })
 
 test('a full disk stops the replica even if the command catches the error, and loses nothing', async (t) => {

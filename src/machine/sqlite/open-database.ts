@@ -155,8 +155,11 @@ export class OpenDatabase {
 
   /** Moves all commits into the main file. @returns false if a reader is in the way. */
   checkpoint(): boolean {
-    const row = this.#writer.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get() as { busy: number }
-    return row.busy === 0
+    const row = this.#writer.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get() as {
+      busy: number | bigint
+    }
+    // The user's connection may read integers as BigInts.
+    return Number(row.busy) === 0
   }
 
   close(): void {

@@ -9,6 +9,8 @@ export function assertCapturable(machine: StateMachine, at: SnapshotMoment): voi
   if (machine.snapshot === undefined) throw unsupported()
   if (machine.restore === undefined && machine.durableIndex === undefined) throw notRestorable()
   if (at.index === 0) throw nothingApplied()
+  // After a start its files are ahead of the replay. With the lower index stored, the next start would apply entries twice.
+  if (machine[syncState] !== undefined && durableIndexOf(machine) > at.index) throw stillReplaying()
 }
 
 /** Between two batches. The machine's first chunk is taken here: a generator runs only then.
@@ -62,4 +64,10 @@ const notDurable = (durableIndex: number, index: number): ClustorError =>
     'ERR_INVALID_RETURN_VALUE',
     `the state machine's durableIndex() is ${durableIndex} after syncState at entry ${index}; store that index with the state`,
     { fields: { method: 'durableIndex' } },
+  )
+
+const stillReplaying = (): ClustorError =>
+  new ClustorError(
+    'ERR_SNAPSHOT_UNAVAILABLE',
+    "the state machine's files hold entries that the replica has not reached since its start; try again when it has caught up",
   )
