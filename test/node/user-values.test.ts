@@ -221,6 +221,25 @@ test('a durableIndex() that returns no index keeps the partition from opening', 
   await t.throwsAsync(start(t, machine), invalidReturn)
 })
 
+test('durableIndex() may return a BigInt, text, or -1 for nothing', async (t) => {
+  let durable: unknown = -1
+  const applied: string[] = []
+  const apply = (batch: CommittedBatch) =>
+    batch.map(({ payload }) => applied.push(Buffer.from(payload).toString()))
+  const { partition, reopen } = await start(t, () => ({ apply, durableIndex: () => durable }))
+  const { index } = await partition.propose('a')
+  await partition.propose('b')
+
+  const replayed: string[] = []
+  for (durable of [BigInt(index), String(index), -1]) {
+    applied.length = 0
+    await (await reopen()).read(() => null)
+    replayed.push(applied.join(''))
+  }
+
+  t.deepEqual(replayed, ['b', 'b', 'ab'])
+})
+
 test('a query() that returns no bytes fails that query alone', async (t) => {
   let answer: unknown
   const { client } = await start(t, () => ({ ...echo(), query: () => answer }))
