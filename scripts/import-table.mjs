@@ -33,7 +33,7 @@ export const rooms = {
   },
   security: {
     pure: false,
-    imports: ['base', 'config', 'os'],
+    imports: ['base', 'options', 'config', 'os'],
     importsTypes: ['telemetry'],
     importsFiles: ['src/telemetry/optional-package.ts'],
     packages: ['@peculiar/x509', 'reflect-metadata'],
@@ -105,8 +105,8 @@ export const rooms = {
       'machine',
     ],
     importsTypes: ['control-plane'],
-    // Only types: what a node says of itself.
-    importsFiles: ['src/replica/node-status.ts'],
+    // Two tables without behaviour: what a node says of itself, and the arguments of its calls.
+    importsFiles: ['src/replica/node-status.ts', 'src/control-plane/call-arguments.ts'],
     packages: ['msgpackr'],
   },
   node: {
@@ -136,13 +136,13 @@ export const rooms = {
   },
   service: {
     pure: false,
-    imports: ['base', 'config', 'os', 'security'],
+    imports: ['base', 'options', 'config', 'os', 'security'],
     importsFiles: ['src/transport/plain-connections.ts'],
     packages: ['commander', 'csv-parse', 'iconv-lite', 'string-width'],
   },
   testing: {
     pure: false,
-    imports: ['base', 'config', 'machine', 'client', 'node'],
+    imports: ['base', 'options', 'config', 'machine', 'client', 'node'],
     importsTypes: ['apply'],
   },
   cli: {

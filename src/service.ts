@@ -2,7 +2,7 @@
 export { printable } from './base/control-characters.js'
 export { shellWord } from './base/shell-word.js'
 export { didYouMeanKey } from './base/near-miss.js'
-export { parseBytes, parseDuration } from './config/units.js'
+export { parseBytes, parseDuration } from './service/quantities.js'
 export type { UnitOptions } from './config/units.js'
 export { replaceFile } from './os/replace-file.js'
 export type { CallGuard, GuardedCall } from './security/call-guard.js'

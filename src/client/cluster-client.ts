@@ -14,6 +14,7 @@ import type {
 import type { Comparison } from '../control-plane/comparison.js'
 import type { Override } from '../control-plane/overrides.js'
 import type { Operation } from '../transport/wire/client-service.js'
+import { checkClusterRequest } from './cluster-requests.js'
 
 type Request<Call extends AdministrationCall> = Parameters<ClusterAdministration[Call]>[0]
 type Send = (operation: Operation, timeoutMs: number) => Promise<unknown>
@@ -148,6 +149,7 @@ export class ClusterClient implements ClusterAdministration {
   }
 
   async #ask<Answer>(call: AdministrationCall, request: object = {}): Promise<Answer> {
+    checkClusterRequest(call, request)
     // A node of the cluster made it.
     return (await this.#send(
       { ...definedFields(request), operation: call },
@@ -155,10 +157,11 @@ export class ClusterClient implements ClusterAdministration {
     )) as Answer
   }
 
-  #change<Answer>(call: AdministrationCall, request: AdministrationOptions): Promise<Answer> {
+  async #change<Answer>(call: AdministrationCall, request: AdministrationOptions): Promise<Answer> {
+    checkClusterRequest(call, request)
     const { idempotencyKey = randomUUID(), timeoutMs = longTimeoutMs } = request
     const operation = { ...definedFields(request), idempotencyKey, timeoutMs, operation: call }
-    return this.#send(operation, timeoutMs + answerMs) as Promise<Answer>
+    return (await this.#send(operation, timeoutMs + answerMs)) as Answer
   }
 }
 

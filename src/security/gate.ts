@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import type { Server, Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { ClustorError } from '../base/errors.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 import type { CallGuard, GuardedCall } from './call-guard.js'
 import { forbidden } from './call-guard.js'
 import type { Credentials } from './credentials.js'
@@ -32,6 +33,15 @@ export interface GateRequest {
   readonly headers: IncomingHttpHeaders
 }
 
+const gateKeys = keysOf<GateOptions>({
+  credentials: 0,
+  guard: 0,
+  localRole: 0,
+  anonymousRole: 0,
+  isCertificateOptional: 0,
+  legacy: 0,
+})
+
 /** A caller without credentials who gets no role. */
 export const anybody: Caller = { name: 'anybody', role: 'none' }
 
@@ -40,6 +50,7 @@ export class Gate {
   readonly #options: GateOptions
 
   constructor(options: GateOptions) {
+    warnUnknown('Gate', options, gateKeys)
     this.#options = options
   }
 

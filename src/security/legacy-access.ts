@@ -1,5 +1,6 @@
 import type { X509Certificate } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
+import { keysOf, warnUnknown } from '../options/check.js'
 import type { Reason } from '../telemetry/explanations.js'
 import type { Admitted } from './admission.js'
 import { identityOf, namesOf } from './certificate.js'
@@ -21,6 +22,7 @@ export interface LegacyAccessOptions {
   readonly roleOf: (identity: Identity | null) => CallerRole
 }
 
+const accessKeys = keysOf<LegacyAccessOptions>({ setting: 0, value: 0, isUpgraded: 0, roleOf: 0 })
 const namesMax = 10
 
 /** Keeps a program's former access rules in force until the operator switches, and reports who depends on them. Revocations and
@@ -31,6 +33,7 @@ export class LegacyAccess {
   readonly #dependents = new Set<string>()
 
   constructor(options: LegacyAccessOptions) {
+    warnUnknown('LegacyAccess', options, accessKeys)
     this.#options = options
   }
 

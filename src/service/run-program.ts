@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { keysOf, warnUnknown } from '../options/check.js'
 import { escapeConsole } from './terminal.js'
 
 /** How a program reports a failure, and what it parses. */
@@ -9,9 +10,12 @@ export interface RunOptions {
   readonly words?: readonly string[]
 }
 
+const runKeys = keysOf<RunOptions>({ describe: 0, words: 0 })
+
 /** Runs the command line of a process. A command that throws sets exit code 1. A reader that closes standard output, such as
  *  `head`, ends the process without an error; a closed standard error is ignored. Terminals get control characters escaped. */
 export async function runProgram(program: Command, options: RunOptions): Promise<void> {
+  warnUnknown('runProgram', options, runKeys)
   const fail = (error: unknown): void => {
     console.error(options.describe(error))
     process.exitCode = 1

@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import net from 'node:net'
 import tls from 'node:tls'
+import { keysOf, warnUnknown } from '../options/check.js'
 import type { Credentials, ListenerTls } from '../security/credentials.js'
 import { isTlsHandshake, peek } from '../transport/plain-connections.js'
 
@@ -18,6 +19,8 @@ export interface SharedPortOptions {
   readonly onPostgres?: (socket: net.Socket, startTls: (() => void) | null) => void
 }
 
+const portKeys = keysOf<SharedPortOptions>({ credentials: 0, tls: 0, onHttp: 0, onPostgres: 0 })
+
 /** One port for plain HTTP, HTTPS and optionally PostgreSQL, told apart by their first bytes. It serves the newest certificate. */
 export class SharedPort {
   readonly server: net.Server
@@ -27,6 +30,7 @@ export class SharedPort {
   readonly #sockets = new Set<net.Socket>()
 
   constructor(options: SharedPortOptions) {
+    warnUnknown('SharedPort', options, portKeys)
     this.#options = options
     const { credentials } = options
     if (credentials !== undefined) {

@@ -6,6 +6,7 @@ import path from 'node:path'
 import { Client } from '../client/client.js'
 import { ClustorError } from '../base/errors.js'
 import { localSocketOf } from '../node/serve/local-listener.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 import { Layout } from './layout.js'
 import type { Hosts } from './layout.js'
 import { PortRanges } from './port-ranges.js'
@@ -53,6 +54,14 @@ interface Progress {
   readonly durableIndex: number
 }
 
+const clusterKeys = keysOf<ProcessClusterOptions>({
+  names: 0,
+  owner: 0,
+  parentDirectory: 0,
+  directory: 0,
+  engineDirectory: 0,
+  hosts: 0,
+})
 /** How much of a process's standard error a failed test prints. */
 const loggedCharactersMax = 2_000
 
@@ -66,6 +75,7 @@ export class ProcessCluster extends Layout {
 
   /** Makes a directory and draws twelve ports for each node, so that tests can run side by side. */
   static async prepare(options: ProcessClusterOptions = {}): Promise<PreparedCluster> {
+    warnUnknown('ProcessCluster.prepare', options, clusterKeys)
     const { names = ['n1', 'n2', 'n3'], parentDirectory = tmpdir() } = options
     const ports = await PortRanges.draw(names.length)
     const directory =

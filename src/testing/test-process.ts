@@ -4,6 +4,7 @@ import { EventEmitter, once } from 'node:events'
 import { finished } from 'node:stream/promises'
 
 import { ClustorError } from '../base/errors.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 
 export interface ProcessOptions {
   readonly cwd?: string | undefined
@@ -21,6 +22,7 @@ export interface Ended {
   readonly stderr: string
 }
 
+const processKeys = keysOf<ProcessOptions>({ cwd: 0, env: 0, echo: 0 })
 const streams = ['stdout', 'stderr'] as const
 
 /** A child process whose output is kept, so that a test can wait for it without a race, and is told when it waits in vain. */
@@ -33,6 +35,7 @@ export class TestProcess {
 
   /** @param command the program and its arguments. */
   static start(command: readonly string[], options: ProcessOptions = {}): TestProcess {
+    warnUnknown('TestProcess', options, processKeys)
     const [program = '', ...words] = command
     return new TestProcess(spawn(program, words, { cwd: options.cwd, env: options.env }), options)
   }

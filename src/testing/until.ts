@@ -1,6 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 
 export interface UntilOptions {
   /** What is waited for, for the error. Default: the source of the function. */
@@ -9,13 +10,17 @@ export interface UntilOptions {
   readonly timeoutMs?: number
 }
 
+const untilKeys = keysOf<UntilOptions>({ what: 0, timeoutMs: 0 })
+
 /** Calls a function until it returns something other than false, null or undefined, and resolves with that.
  *  A call that throws counts as false: a node that is still starting refuses connections.
  *  @throws (rejects) ERR_TIMEOUT, whose cause is the last error that the function threw. */
 export async function until<Value>(
   look: () => Value | Promise<Value>,
-  { what = String(look), timeoutMs = 90_000 }: UntilOptions = {},
+  options: UntilOptions = {},
 ): Promise<Exclude<Value, false | null | undefined>> {
+  warnUnknown('until', options, untilKeys)
+  const { what = String(look), timeoutMs = 90_000 } = options
   const endMs = performance.now() + timeoutMs
   let cause: unknown
   for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, 100)) {

@@ -31,7 +31,8 @@ export class ClusterProcesses extends KeyValueNodes {
     const plan = { founderCount: 3, joinerCount: 0, program: 'cluster-node.js', ...given }
     const length = plan.founderCount + plan.joinerCount
     const names = Array.from({ length }, (_, at) => `n${at + 1}`)
-    const prepared = await ClusterProcesses.prepare({ ...given, directory, names })
+    const network = given.hosts === undefined ? {} : { hosts: given.hosts }
+    const prepared = await ClusterProcesses.prepare({ ...network, directory, names })
     const cluster = new ClusterProcesses(prepared, options, { hosts: prepared.ports, ...plan })
     const founders = cluster.names.slice(0, plan.founderCount)
     try {

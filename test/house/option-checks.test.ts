@@ -14,16 +14,16 @@ const checkedOtherwise: Readonly<Record<string, readonly string[]>> = {
     ...['clustor MachineOptions', 'clustor SqliteMachineOptions', 'clustor RoutedOptions'],
     ...['clustor ForwardOptions', 'caxton SendOptions'],
   ],
+  "by commander, as a command's flags": ['clustor EventOptions', 'clustor InputOptions'],
 }
 
 /** Their calls still ignore unknown keys. Do not add to this list. */
 const unchecked = [
-  ...['clustor AdministrationOptions', 'clustor AdminRouteOptions', 'clustor EventOptions'],
-  ...['clustor GateOptions', 'clustor InputOptions', 'clustor LegacyAccessOptions'],
-  ...['clustor ProcessClusterOptions', 'clustor ProcessOptions', 'clustor RunOptions'],
-  ...['clustor SharedPortOptions', 'clustor ThreadPartitionOptions', 'clustor UnitOptions'],
-  ...['clustor UntilOptions', 'caxton DeployOptions', 'caxton FetchOptions'],
-  'caxton HarnessOptions',
+  // Fastify takes them, and has more options than the type names.
+  'clustor AdminRouteOptions',
+  // They are read inside the sandbox, which has no process to warn.
+  'caxton FetchOptions',
+  'clustor ThreadPartitionOptions',
 ]
 
 const products = ['craton', 'ceptra', 'caxton']

@@ -3,6 +3,8 @@ import type { ExecutionContext } from 'ava'
 import { test } from '../sim/world/virtual-test.js'
 import { Client } from '../../src/client.js'
 import { KeyValueMachine } from '../../src/index.js'
+import { parseBytes } from '../../src/service.js'
+import { until } from '../../src/testing/until.js'
 import { LoopbackCluster } from '../cluster/loopback-cluster.js'
 import { counter } from '../machine/fixtures/counter.js'
 
@@ -30,6 +32,7 @@ test('an option is refused if the call deletes, or if ignoring it gives a wrong 
   const lease = await store.lease({ ttlMs: 60_000 })
   const refused = (message: RegExp, call: Promise<unknown>) =>
     t.throwsAsync(call, { code: 'ERR_INVALID_ARGUMENT', message })
+  const dryRun = { partition: 'default', dryRun: 'yes' }
   const keyed = { idempotencyKey: 'k' } as never
 
   await refused(/start; use from/, store.list({ start: 'a', end: 'b' } as never))
@@ -39,6 +42,7 @@ test('an option is refused if the call deletes, or if ignoring it gives a wrong 
   await refused(/ttlMs/, store.put('a', 'v', 1_000 as never))
   await refused(/use lease/, store.put('a', 'v', { leaseId: lease.id } as never))
   await refused(/\{ lease \}/, store.put('a', 'v', lease))
+  await refused(/deletePartition has no option dryRun/, client.cluster.deletePartition(dryRun))
   await refused(/idempotencyKey/, client.propose('default', 'x', keyed))
   await refused(/idempotencyKey/, cluster.partition('n1').propose('x', keyed))
 
@@ -49,7 +53,7 @@ test('an option is refused if the call deletes, or if ignoring it gives a wrong 
 })
 
 test('a released call warns once of any other unknown option, and works', async (t) => {
-  const { cluster, store } = await start(t)
+  const { cluster, client, store } = await start(t)
   const warnings: unknown[] = []
   const emitWarning = process.emitWarning.bind(process)
   process.emitWarning = (warning) => warnings.push(warning)
@@ -58,11 +62,17 @@ test('a released call warns once of any other unknown option, and works', async 
   for (const value of ['a', 'b']) await store.put('key', value, { timeout: 5 } as never)
   const row = await store.get('key', { consistency: 'stale' } as never)
   await cluster.node('n1').replicate('counter', counter, { timeoutMs: Infinity })
+  await client.cluster.members({ partition: 'default', timeout: '5s' } as never)
+  await until(() => true, { timeout: 5 } as never)
+  t.is(parseBytes('1KB', { binery: true } as never), 1_000)
 
   t.is(Buffer.from(row!.value).toString(), 'b')
   t.deepEqual(warnings, [
     'put has no option timeout (did you mean timeoutMs?); it is ignored',
     "get takes the consistency 'linearizable' or 'local', and ignores any other",
+    'members has no option timeout (did you mean timeoutMs?); it is ignored',
+    'until has no option timeout (did you mean timeoutMs?); it is ignored',
+    'parseBytes has no option binery (did you mean binary?); it is ignored',
   ])
 })
 

@@ -2,6 +2,7 @@ import { buffer } from 'node:stream/consumers'
 import { Readable } from 'node:stream'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { keysOf, warnUnknown } from 'clustor/service'
 import { deploy } from '../api/agents.js'
 import { CaxtonError } from '../base/errors.js'
 import { readApp } from '../cli/app-files.js'
@@ -20,6 +21,8 @@ import { localNodeId, startLocalNode } from './local-node.js'
 import type { LocalNode } from './local-node.js'
 import { bringForward, nextDueOf, skipPauses } from './time-travel.js'
 
+const harnessKeys = keysOf<HarnessOptions>({ fetch: 0, timeoutMs: 0 })
+const deployKeys = keysOf<DeployOptions>({ name: 0, hosts: 0, env: 0 })
 const pollMs = 2
 
 /** It changes the state only through the log, except for the times at which retries and timers are due. */
@@ -39,6 +42,7 @@ export class LocalHarness implements Harness {
   }
 
   static async start(options: HarnessOptions): Promise<LocalHarness> {
+    warnUnknown('startHarness', options, harnessKeys)
     const harness = new LocalHarness(options)
     const at = Date.now()
     const node = { id: localNodeId, api: '', cluster: '', version, startedAt: at } as const
@@ -50,7 +54,9 @@ export class LocalHarness implements Harness {
     return harness
   }
 
-  async deploy(source: string | URL, { env, ...flags }: DeployOptions = {}): Promise<void> {
+  async deploy(source: string | URL, options: DeployOptions = {}): Promise<void> {
+    warnUnknown('deploy', options, deployKeys)
+    const { env, ...flags } = options
     const isFileUrl = String(source).startsWith('file:')
     const agents = await readApp(isFileUrl ? fileURLToPath(source) : String(source), flags)
     const { pool, delivery } = await this.#current()
