@@ -15,6 +15,7 @@ const deletingCalls: readonly AdministrationCall[] = [
   'rebuildReplicas',
   'removeNode',
   'replaceNode',
+  'rollBackPartition',
 ]
 
 /** @throws ERR_INVALID_ARGUMENT for an unknown key of a call that deletes. Other calls warn of it. */

@@ -2,7 +2,10 @@ import { setTimeout as delay } from 'node:timers/promises'
 
 import type { MachineFactory, StateMachine } from '../apply/state-machine.js'
 import type { ClustorError } from '../base/errors.js'
-import type { ClusterAdministration } from '../control-plane/administration.js'
+import { checkClusterRequest } from '../client/cluster-requests.js'
+import { administrationCalls } from '../control-plane/administration.js'
+import type { AdministrationCall, ClusterAdministration } from '../control-plane/administration.js'
+import { warnUnknown } from '../options/check.js'
 import { readName, readPartitionName } from '../config/settings.js'
 import type { KeyValueClient } from '../key-value/client.js'
 import type { AnyDefinition } from '../machine/handle.js'
@@ -32,6 +35,7 @@ import type { NodeParts } from './open.js'
 /** A process of the cluster: it listens for its peers and for clients, and holds partitions. */
 export class Node {
   readonly #parts: NodeParts
+  readonly #cluster: ClusterAdministration
   #closing: Promise<void> | null = null
 
   /** Opens a node: checks every option, proves that the directory is writable, listens.
@@ -49,6 +53,7 @@ export class Node {
 
   private constructor(parts: NodeParts) {
     this.#parts = parts
+    this.#cluster = checkingRequests(parts.cluster.operations)
   }
 
   get nodeId(): string {
@@ -105,6 +110,7 @@ export class Node {
     options: { readonly stateMachine: MachineFactory<Machine>; readonly retain?: Retain },
   ): Promise<Partition<Machine>> {
     readPartitionName(name, 'openPartition')
+    warnUnknown('openPartition', options, ['stateMachine', 'retain'])
     return this.#parts.opener.open(name, options)
   }
 
@@ -145,7 +151,7 @@ export class Node {
 
   /** What people and programs ask of the cluster: nodes, members, leaderships, partitions. */
   get cluster(): ClusterAdministration {
-    return this.#parts.cluster.operations
+    return this.#cluster
   }
 
   /** The feeds of `_control`, and what a program keeps there: warm-ups, barriers, cutovers. Needs `machines`. */
@@ -233,4 +239,17 @@ export class Node {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }
+}
+
+/** The same calls, which first check the keys of their request. */
+function checkingRequests(operations: ClusterAdministration): ClusterAdministration {
+  const calls = (Object.keys(administrationCalls) as AdministrationCall[]).map((name) => {
+    const call = operations[name].bind(operations) as (request: unknown) => Promise<unknown>
+    const checked = async (request: unknown): Promise<unknown> => {
+      checkClusterRequest(name, request)
+      return await call(request)
+    }
+    return [name, checked]
+  })
+  return Object.fromEntries(calls) as ClusterAdministration
 }

@@ -23,7 +23,7 @@ const unchecked = [
   'clustor AdminRouteOptions',
   // They are read inside the sandbox, which has no process to warn.
   'caxton FetchOptions',
-  'clustor ThreadPartitionOptions',
+  'caxton WaitOptions',
 ]
 
 const products = ['craton', 'ceptra', 'caxton']

@@ -72,6 +72,7 @@ test('a rollback that is refused changes nothing', async (t) => {
   for (const more of [
     { index: undefined },
     { index: -1 },
+    { at: 5 },
     { partition: '_control' },
     { partition: 'typo' },
   ])

@@ -12,6 +12,7 @@ import { problemTeller } from '../../telemetry/logger.js'
 import type { Logger } from '../../telemetry/logger.js'
 import type { ReplicateOptions } from '../machines/typed-partitions.js'
 import type { NodeStatus } from '../../replica/node-status.js'
+import { keysOf, warnUnknown } from '../../options/check.js'
 import { ThreadCalls } from './thread-calls.js'
 import { replicateInThread } from './thread-machines.js'
 import { ThreadPartition } from './thread-partition.js'
@@ -72,8 +73,10 @@ export class ThreadNode {
   /** As `Node.openPartition`, with a machine of the module. */
   async openPartition<Machine extends StateMachine>(
     name: string,
-    { stateMachine = 'stateMachine' }: ThreadPartitionOptions = {},
+    options: ThreadPartitionOptions = {},
   ): Promise<ThreadPartition<Machine>> {
+    warnUnknown('openPartition', options, keysOf<ThreadPartitionOptions>({ stateMachine: 0 }))
+    const { stateMachine = 'stateMachine' } = options
     await this.#calls.call('node', 'openPartition', [name, stateMachine])
     return new ThreadPartition(name, this.#calls)
   }
