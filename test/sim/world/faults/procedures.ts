@@ -11,11 +11,12 @@ import { anyOf } from '../../../campaign/plan.js'
 import { NotApplicable } from '../../../campaign/step-context.js'
 import { eventually, expect, Violation } from '../../../campaign/violation.js'
 import type { FaultContext } from '../fault-context.js'
-import { divergingMachines } from '../program.js'
+import { divergingMachines, drawsTimers } from '../program.js'
 import { typedPartition } from '../typed-clients.js'
 
 /** One replica's state diverges, and `clustor rebuild` must replace that replica and no other. */
 export async function rebuild({ operator, nodes, node, machine }: FaultContext): Promise<void> {
+  if (drawsTimers()) throw new NotApplicable('a machine with a storage stops when it diverges')
   await operator.resumeDrained()
   divergingMachines.add(machine)
   await operator.typed.verify()
