@@ -138,14 +138,24 @@ export class Replica {
     return this.#partition.snapshots.status()
   }
 
-  /** Removes the applied entries of the replicated log: a snapshot takes their place. */
+  /** Removes the applied entries of the replicated log: a snapshot takes their place.
+   *  @throws unavailable while the engine keeps older entries or an older snapshot for another node. */
   async forgetEntries(): Promise<void> {
     const { snapshots } = this.#partition
     const { index } = this.log.durable
+    const isHeld = (): boolean => snapshots.transfers.neededFrom < index
+    if (isHeld()) throw snapshotHeld()
     // A snapshot that was already being taken may be too old.
     if ((await snapshots.create()).index < index) await snapshots.create()
     await snapshots.compact()
     await this.log.state.deleteReplacedFiles()
+    if (isHeld()) throw snapshotHeld()
+    if ((await snapshots.list()).every((snapshot) => snapshot.index >= index)) return
+    // The engine deletes a snapshot that it has sent only when it takes another, and that needs a new entry.
+    const command = { time: new Date().toISOString(), tenant: 1, events: [], padding: '' }
+    for (const payload of encodeCommand(command, randomUUID()))
+      await this.#partition.propose(payload, { forward: true }).catch(() => undefined)
+    throw snapshotHeld()
   }
 
   /** Replicates a command. @throws ERR_NOT_LEADER and what else the engine says. */
@@ -217,3 +227,9 @@ export function toCratonError(error: unknown): CratonError {
   }
   return new CratonError(code, error.message, fields, { cause: error })
 }
+
+const snapshotHeld = (): CratonError =>
+  new CratonError(
+    'unavailable',
+    'it keeps an older snapshot for a node that is catching up, and deletes it afterwards',
+  )

@@ -4,6 +4,8 @@ import test from 'ava'
 import { readRevocations } from 'clustor'
 import { until } from 'clustor/testing'
 import { countRemovals } from '../../core/removals.js'
+import { partitionName } from '../../store/aside.js'
+import { patiently } from '../campaign/checks.js'
 import { LocalNode } from './local-node.js'
 
 const erased = { code: 'erased' }
@@ -100,6 +102,25 @@ test('a job names every folder that may still hold the key', async (t) => {
       `node 1 may have the key in ${folders.join(' and ')} of its data directory; delete that`,
     ],
   })
+})
+
+test('a job waits for a snapshot that is kept for another node', async (t) => {
+  const node = await LocalNode.start(t)
+  const { replica } = node.services
+  const { snapshots } = await replica.node.whenOpen(partitionName)
+  await node.append('ann')
+  const { index: sent } = await snapshots.create()
+  const pieces = await snapshots.transfers.serve(replica.status().replica, null)
+  pieces.close()
+
+  const { job } = await node.client.erase('ann')
+  await snapshots.create()
+
+  await until(async () => /older snapshot/.test((await node.client.job(job)).waits_for.join()))
+  // Ends the time for which the engine keeps it.
+  snapshots.transfers.tick(Number.MAX_SAFE_INTEGER)
+  await until(async () => (await node.client.job(job)).state === 'done', patiently)
+  t.false((await snapshots.list()).some(({ index }) => index === sent))
 })
 
 test('a node does not serve while the removals that it carries are unreadable', async (t) => {
