@@ -72,7 +72,9 @@ export class Keeper {
     const wanted = new Map(this.#wanted.map((each) => [each.name, each]))
     const { held, isOpen } = this.#ports
     for (const name of this.#failures.keys()) {
-      if (!wanted.has(name) && !Object.hasOwn(held(), name)) this.#failures.delete(name)
+      // A replica retries its repair by itself.
+      const isOver = wanted.has(name) ? isOpen(name) : !Object.hasOwn(held(), name)
+      if (isOver) this.#failures.delete(name)
     }
     for (const [name, created] of Object.entries(held())) {
       if (wanted.get(name)?.created === created) continue
@@ -100,12 +102,12 @@ export class Keeper {
   }
 
   async #open(partition: ControlPartition, note: () => Promise<void>): Promise<void> {
-    const { machines, trash, open } = this.#ports
+    const { machines, trash, isOpen, open } = this.#ports
     const machine = machines[partition.machine]
     if (machine === undefined) throw unknownMachine(partition, machines)
     await note()
     await trash.restore(partition)
-    await open(partition, machine)
+    if (!isOpen(partition.name)) await open(partition, machine)
   }
 
   async #drop(creation: Creation): Promise<void> {
