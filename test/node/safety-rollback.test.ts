@@ -101,6 +101,22 @@ test('of two rollbacks at once at most one succeeds, and a repetition completes 
   t.is(await cluster.count('default'), 55)
 })
 
+test('a rollback is not repeated without the node that may have completed the first one', async (t) => {
+  const { cluster, request } = await backedUp(t)
+  const lastVersion = await cluster.fill('default', 'not backed up', 5)
+  await cluster.node('n1').cluster.rollBackPartition(request)
+  await cluster.stop('n1')
+  const again = () => cluster.node('n2').cluster.rollBackPartition(request)
+
+  await t.throwsAsync(again(), { message: /not rolled back, because too few .* \(n1: / })
+
+  await cluster.run('n1')
+  await until(again)
+  t.true((await cluster.fill('default', 'new', 1)) > lastVersion)
+  await cluster.untilVoters('default', 3)
+  t.is(await cluster.count('default'), 51)
+})
+
 test('lock tokens and terms keep growing across forced recoveries and rollbacks', async (t) => {
   const { cluster, request } = await backedUp(t)
   const termOf = (name: string): number => cluster.node(name).partition('default')!.status().term

@@ -1,4 +1,6 @@
 /** Rolls a partition of a running cluster back to its backup (docs/explanation/replica-loss.md, "A rollback"). */
+import path from 'node:path'
+
 import { ClustorError, messageOf } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
@@ -15,6 +17,7 @@ import { swapIn } from '../replicas/copies.js'
 import type { Creation } from '../replicas/copies.js'
 import { noteOrigin } from '../replicas/copy-origin.js'
 import { abandoned } from '../replicas/findings.js'
+import { inspectSurvivor } from '../replicas/survivor.js'
 import { forceReplica } from './force-recovery.js'
 import { restoreTo, staging } from './restore-backup.js'
 
@@ -38,7 +41,7 @@ interface Position {
   /** That of its log, or the one that it has promised to wait for. */
   readonly epoch: number
   readonly lastIndex: number
-  /** Of its configuration; none while its replica does not run. */
+  /** Of its configuration; none unless its replica runs on a complete log. */
   readonly voterSets: readonly (readonly ReplicaId[])[]
 }
 
@@ -98,8 +101,8 @@ export class Rollbacks {
     const { cluster, nodeId: node, dataDir, backupTo: from } = config
     if (from === null) throw noBackup(node)
     const before = await this.#askHolders(plan, { call: 'epoch' })
-    if (!this.#isMajority(plan, before)) throw unreachable(partition, before)
     const epochBefore = Math.max(...[...before.positions.values()].map(({ epoch }) => epoch))
+    if (!this.#isEnough(plan, epochBefore, before)) throw unreachable(partition, before)
     const { index: wanted, atMs, retainLogMs } = request
     const { keys } = host
     const source = { from, cluster, partition, created, index: wanted, atMs, retainLogMs, keys }
@@ -107,11 +110,12 @@ export class Rollbacks {
       const identity = { cluster, partition, replica: members.self }
       const restored = await restoreTo({ ...source, signal }, staged, identity)
       const left = await this.#askHolders(plan, { call: 'leave-epoch', epoch: epochBefore })
-      if (!this.#isMajority(plan, left)) throw interrupted(partition, left)
+      if (!this.#isEnough(plan, epochBefore, left)) throw interrupted(partition, left)
       const ends = [...left.positions.values()].map(({ lastIndex }) => lastIndex)
       const lastIndexBefore = Math.max(restored.lastIndexOfBackup, ...ends)
       const { epoch } = await forceReplica(dataDir, staged, { keys, epochBefore, lastIndexBefore })
       const replica = this.#replica(plan)
+      if (this.#positionOf(replica).epoch !== epochBefore + 1) throw overtaken(partition)
       replica.restart(async () => {
         await noteOrigin(dataDir, partition, { clusterId: members.clusterId, created })
         await swapIn(dataDir, partition, staged)
@@ -138,45 +142,54 @@ export class Rollbacks {
     return { positions, failures: failures.sort() }
   }
 
-  /** The holders that did not answer must be unable to commit anything, whichever of them vote. */
-  #isMajority({ voterCount }: RollbackPlan, { positions, failures }: Round): boolean {
-    const voterSets = [...positions.values()].flatMap((position) => position.voterSets)
+  /** The holders that did not answer must be unable to commit anything. If nobody knows who votes in the latest epoch, any of them
+   *  may be its only voter: the coordinator of an interrupted rollback. */
+  #isEnough({ voterCount }: RollbackPlan, latest: number, { positions, failures }: Round): boolean {
+    const voterSets = [...positions.values()]
+      .filter(({ epoch }) => epoch === latest)
+      .flatMap((position) => position.voterSets)
     return (
       positions.has(this.#ports.members.self) &&
-      2 * failures.length < voterCount &&
+      (voterSets.length === 0 ? failures.length === 0 : 2 * failures.length < voterCount) &&
       voterSets.every((ids) => 2 * ids.filter((id) => positions.has(id)).length > ids.length)
     )
   }
 
   /** Promises never to run in that epoch again. A replica does so only once, so of two rollbacks at most one gets a majority. */
   async #leave(replica: HostedReplica, epoch: number): Promise<Position> {
-    const { name, created } = replica.spec
-    if (this.#positionOf(replica).epoch > epoch) {
-      const message = `another rollback or a recovery of ${name} has begun meanwhile`
-      throw new ClustorError('ERR_MEMBERSHIP_REFUSED', message, { fields: { partition: name } })
-    }
-    await this.#ports.host.logs.noteEpoch(name, created, epoch + 1)
-    const [position, running] = [this.#positionOf(replica), replica.running]
+    const { host, config } = this.#ports
+    const [{ name, created }, position] = [replica.spec, this.#positionOf(replica)]
+    if (position.epoch > epoch) throw overtaken(name)
+    const noted = host.logs.noteEpoch(name, created, epoch + 1)
+    const { running } = replica
     replica.replace(abandoned(name, epoch + 1))
-    await replica.closed
-    return { ...position, lastIndex: running?.replica.status().lastIndex ?? 0 }
+    await Promise.all([noted, replica.closed])
+    const end =
+      running?.replica.status() ??
+      (await inspectSurvivor(path.join(config.dataDir, name), { keys: host.keys }).catch(
+        () => null,
+      ))
+    return { ...position, lastIndex: end?.lastIndex ?? 0 }
   }
 
   #positionOf({ spec: { name, created }, running }: HostedReplica): Position {
     const { epoch = firstEpoch, epochMin = 0 } = this.#ports.host.logs.get(name, created) ?? {}
-    const { configuration, lastIndex = 0 } = running?.replica.status() ?? {}
-    const halves = configuration ? [configuration.incoming, configuration.outgoing] : []
+    const status = running?.replica.status()
+    const isCurrent = status?.abstains === false && status.lastIndex > 0
+    const halves = isCurrent ? [status.configuration.incoming, status.configuration.outgoing] : []
     return {
       epoch: Math.max(epoch, epochMin, running?.register.epoch ?? 0),
-      lastIndex,
+      lastIndex: status?.lastIndex ?? 0,
       voterSets: halves.filter((ids) => ids.length > 0),
     }
   }
 
+  /** One that is being opened does not know its epoch yet. */
   #replica({ name, created }: Creation): HostedReplica {
     const replica = this.#ports.host.lifecycleOf(name)
-    if (replica?.spec.created === created && replica.state.kind !== 'closing') return replica
-    const message = `${this.#ports.config.nodeId} has not opened ${name}`
+    const isSettled = replica?.state.kind !== 'opening' && replica?.state.kind !== 'closing'
+    if (replica?.spec.created === created && isSettled) return replica
+    const message = `${this.#ports.config.nodeId} has not opened ${name} yet`
     throw new ClustorError('ERR_UNAVAILABLE', message, { fields: { partition: name } })
   }
 }
@@ -185,6 +198,13 @@ const noBackup = (node: string): ClustorError =>
   new ClustorError(
     'ERR_INVALID_ARGUMENT',
     `${node} has no backupTo. Set it, or stop the nodes and use clustor backup restore --as replace`,
+  )
+
+const overtaken = (partition: string): ClustorError =>
+  new ClustorError(
+    'ERR_MEMBERSHIP_REFUSED',
+    `another rollback or a recovery of ${partition} has begun meanwhile`,
+    { fields: { partition } },
   )
 
 const unreachable = (partition: string, { failures }: Round): ClustorError =>
