@@ -83,6 +83,7 @@ export interface SubscribeOptions {
   readonly from?: number | undefined
   /** The `history` of the entry that `from` follows. In another history the subscription fails with ERR_HISTORY_CHANGED. */
   readonly history?: PartitionHistory | undefined
+  /** Aborting it ends the subscription with ERR_ABORTED. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -325,6 +326,7 @@ export class Client {
     return this.#closed
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }

@@ -18,6 +18,7 @@ import { olderLeader } from './extended-queries.js'
 export interface PartitionCalls {
   /** The payload must not change until the promise is settled. */
   propose(payload: Uint8Array, options: ProposalOptions): Promise<{ readonly result: Uint8Array }>
+  /** Sends an encoded query to the partition, and resolves with the encoded answer. */
   query(request: Uint8Array, options: QueryOptions): Promise<Uint8Array>
   /** Without it, watches and leases cannot tell a partition from a later one of the same name. */
   history?(options: CallOptions): Promise<PartitionHistory | undefined>

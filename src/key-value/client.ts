@@ -53,6 +53,7 @@ export class KeyValueClient {
     callsOf = (client) => client.#calls
   }
 
+  /** Wraps the calls of one partition; programs get an instance from `keyValue`. */
   constructor(calls: PartitionCalls) {
     this.#calls = calls
   }

@@ -53,8 +53,11 @@ export interface KeyValueResult {
 /** A range of keys in ascending order (UTF-16 code units, as JavaScript compares strings): `prefix`, or from
  *  (inclusive, default the first) to (exclusive, default none). */
 export interface KeyRange {
+  /** Only keys that start with this; `from` and `to` narrow the range further. */
   readonly prefix?: string
+  /** The inclusive lower bound. Default: the first key. */
   readonly from?: string
+  /** The exclusive upper bound. Default: none. */
   readonly to?: string
 }
 
@@ -64,8 +67,11 @@ export type KeyValueQuery =
   | { readonly kind: 'count'; readonly range: KeyRange }
 
 export interface KeyValueRow {
+  /** At most 1,024 bytes in UTF-8. */
   readonly key: string
+  /** At most 1 MiB; always bytes, even if it was written as a string. */
   readonly value: Uint8Array
+  /** The log index of the last write to the key. */
   readonly version: number
 }
 

@@ -9,6 +9,7 @@ import type { WatchOptions } from './watch.js'
 
 /** The candidate that leads an election. */
 export interface Leader {
+  /** The value that the candidate published with `campaign`, such as its address. */
   readonly value: Uint8Array
   /** The fencing token of its leadership. */
   readonly token: number

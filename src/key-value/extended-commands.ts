@@ -69,6 +69,7 @@ export type ExtendedCommand =
 
 /** What one operation of a transaction did. */
 export interface OperationResult {
+  /** The key that the operation read, wrote or deleted. */
   readonly key: string
   /** The key's version before the operation; 0: it did not exist. */
   readonly previousVersion: number

@@ -58,9 +58,11 @@ export interface RowPage {
 export interface LeaseInfo {
   /** Null for a key with a TTL of its own. */
   readonly id: number | null
+  /** The full time to live as granted, in milliseconds. */
   readonly ttlMs: number
   /** By the clock of the node that answered. A leader change can make it longer. */
   readonly remainingMs: number
+  /** The keys that are deleted when it ends, sorted. */
   readonly keys: readonly string[]
 }
 

@@ -2,7 +2,9 @@ import { ClustorError } from '../base/errors.js'
 
 /** What a key-value machine needs from the node that runs it. Nothing here may decide what `apply` does to the replicated state. */
 export interface KeyValueHost {
+  /** Whether this replica currently leads the partition. */
   leads(): boolean
+  /** The last entry applied on this replica, including entries that the machine never sees. */
   appliedIndex(): number
   /** Proposes on this replica, without forwarding. */
   propose(payload: Uint8Array): Promise<unknown>

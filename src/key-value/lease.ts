@@ -10,6 +10,7 @@ import type { PartitionCalls } from './calls.js'
 import type { ExtendedCommand } from './extended-commands.js'
 
 export interface LeaseOptions extends CallOptions {
+  /** How long the lease lasts without a renewal: whole milliseconds, from 100 ms to 10 years. */
   readonly ttlMs: number
   /** True unless given: the lease is renewed in the background until it is revoked or lost. */
   readonly keepAlive?: boolean | undefined
@@ -33,8 +34,11 @@ const delayMsMax = 2 ** 31 - 1
 
 /** A lease that this process holds. Its keys are deleted when it is revoked, or a TTL after its last renewal. */
 export class Lease {
+  /** Assigned by the cluster; pass it, or the lease itself, as the `lease` of a put. */
   readonly id: number
+  /** How long the lease lasts after its grant or last renewal, in milliseconds. */
   readonly ttlMs: number
+  /** The partition history in which `id` is valid; undefined if the node reports none. */
   readonly history: PartitionHistory | undefined
   readonly #calls: PartitionCalls
   readonly #ended = new AbortController()
@@ -114,6 +118,7 @@ export class Lease {
     }
   }
 
+  /** Calls `revoke` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.revoke()
   }

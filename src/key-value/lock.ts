@@ -89,6 +89,7 @@ export class Lock {
     return isLost ? leave(this.lease) : this.lease.revoke(options)
   }
 
+  /** Calls `release` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.release()
   }

@@ -37,6 +37,7 @@ const countedRowsMax = 20_000
  *  Commands and queries are the bytes of codec.ts, extended-commands.ts and extended-queries.ts. Bytes that are no command are refused
  *  before they are proposed; if they stand in the log nevertheless, their outcome is `refused`, on every replica. */
 export class KeyValueMachine implements StateMachine {
+  /** The name shown as `machine` in the partition's status. */
   readonly kind = 'key-value'
   readonly #store = new Store()
   readonly #views = new Views()
@@ -49,6 +50,7 @@ export class KeyValueMachine implements StateMachine {
     return this.#store.rows.count
   }
 
+  /** The estimated memory used by keys, values and leases. */
   get stateBytes(): number {
     return this.#store.rows.bytes + this.#store.leases.bytes
   }
@@ -78,6 +80,7 @@ export class KeyValueMachine implements StateMachine {
     if (neededBytes > heldBytes) throw stateFull(rows, bytesLeft)
   }
 
+  /** Runs committed commands in order, and returns one encoded result for each. */
   apply(batch: CommittedBatch): readonly Uint8Array[] {
     const store = this.#store
     const before = store.version
@@ -97,6 +100,7 @@ export class KeyValueMachine implements StateMachine {
     return results
   }
 
+  /** Answers an encoded query; bytes that are not a query get an encoded refusal. */
   query(request: Uint8Array): Uint8Array | Promise<Uint8Array> {
     const query = decodeQuery(request)
     if (query?.kind === 'count') return countInPages(this.#store.rows, query.range)
@@ -135,6 +139,7 @@ export class KeyValueMachine implements StateMachine {
     return this.#store.rows.countPage(range, Infinity).count
   }
 
+  /** Streams the state as of this call; later writes do not affect the stream. */
   snapshot({ signal }: SnapshotMoment): AsyncIterable<Uint8Array> {
     const store = this.#store
     const mayExtend = store.isExtended || this.#host.gateRefusal() === null
@@ -146,6 +151,7 @@ export class KeyValueMachine implements StateMachine {
     return writeSnapshot(this.#store.rows.copy(), signal, this.#store.leaseRecords())
   }
 
+  /** Discards the current state, then loads the snapshot. */
   async restore(chunks: AsyncIterable<Uint8Array>, at?: { readonly index: number }): Promise<void> {
     // The old rows go first: both together may be more than memory holds.
     this.#views.clear()

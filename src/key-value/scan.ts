@@ -26,8 +26,11 @@ export interface Scan extends AsyncGenerator<KeyValueRow, void> {
 
 /** The rows of a range at one moment. Pass it to `watch` as `after` to get every later change. */
 export interface Listing {
+  /** In ascending key order, at most `limit` of them. */
   readonly rows: readonly KeyValueRow[]
+  /** The version of the store at which all rows were read. */
   readonly version: number
+  /** The partition history in which `version` is valid; undefined if the node reports none. */
   readonly history: PartitionHistory | undefined
 }
 

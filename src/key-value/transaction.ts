@@ -35,8 +35,11 @@ export type KeyOperation =
 
 /** Runs `then` if all conditions hold, and `else` otherwise. Operations run in order; a branch may write a key only once. */
 export interface Transaction {
+  /** At most 128 conditions; without any, `then` runs. */
   readonly if?: readonly Condition[]
+  /** At most 128 operations to run if all conditions hold. Default: none. */
   readonly then?: readonly KeyOperation[]
+  /** At most 128 operations to run if any condition fails. Default: none. */
   readonly else?: readonly KeyOperation[]
 }
 

@@ -14,7 +14,9 @@ import { pollMs } from './watchers.js'
 
 /** A version, with the history in which it is valid: a listing, a finished scan, or an earlier watch. */
 export interface WatchPosition {
+  /** The watch delivers the changes after it; undefined is rejected with ERR_INVALID_ARGUMENT. */
   readonly version: number | undefined
+  /** In any other history the watch fails with ERR_HISTORY_CHANGED. Default: the current one. */
   readonly history?: PartitionHistory | undefined
 }
 
@@ -23,10 +25,12 @@ export interface WatchOptions {
   readonly after?: number | WatchPosition | undefined
   /** How long to go on without reaching a leader, before ERR_TIMEOUT. Default 30 s; may be Infinity. */
   readonly timeoutMs?: number | undefined
+  /** Aborting it closes the watch, and the loop over it throws ERR_ABORTED. */
   readonly signal?: AbortSignal | undefined
 }
 
 interface ChangeBase {
+  /** The full key that was written or deleted, including any watched prefix. */
   readonly key: string
   /** The changes of one transaction or expiry share a version. */
   readonly version: number
@@ -93,6 +97,7 @@ export class Watch implements AsyncIterableIterator<KeyChange, undefined>, Watch
     return next === undefined ? this.#fetched : next.version - 1
   }
 
+  /** The partition history in which `version` is valid; may be undefined before `ready`. */
   get history(): PartitionHistory | undefined {
     return this.#history
   }
@@ -112,6 +117,7 @@ export class Watch implements AsyncIterableIterator<KeyChange, undefined>, Watch
     return { done: true, value: undefined }
   }
 
+  /** Closes the watch; a `for await` loop calls it when it exits early. */
   return(): Promise<IteratorResult<KeyChange, undefined>> {
     this.close()
     return Promise.resolve({ done: true, value: undefined })
@@ -125,10 +131,12 @@ export class Watch implements AsyncIterableIterator<KeyChange, undefined>, Watch
     this.#end()
   }
 
+  /** Returns the watch itself, so all loops over it share one position. */
   [Symbol.asyncIterator](): this {
     return this
   }
 
+  /** Calls `close` at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.close()
   }

@@ -6,6 +6,7 @@ import type { Consistency } from './client-service.js'
 export interface CallOptions {
   /** From now on; the option requestTimeoutMs unless given. */
   readonly timeoutMs?: number | undefined
+  /** Aborting it rejects the call with ERR_ABORTED; a write already sent may still be applied. */
   readonly signal?: AbortSignal | undefined
 }
 

@@ -36,8 +36,11 @@ export interface Replies {
 
 /** A proposal that was applied. */
 export interface SubscriptionEntry {
+  /** The position in the log; to resume after this entry, subscribe from `index + 1`. */
   readonly index: LogIndex
+  /** The Raft term in which the leader appended the entry. */
   readonly term: Term
+  /** The bytes that were proposed. */
   readonly payload: Uint8Array
   /** The history that `index` belongs to: store it with a cursor, and pass both to `subscribe`. Nodes of earlier releases send none. */
   readonly history?: PartitionHistory
@@ -53,7 +56,9 @@ export interface Subscriber {
 
 /** Something that an operator asks of one node: its name, and what else it needs. */
 export interface Operation {
+  /** The name of the call, such as `drainNode`. */
   readonly operation: string
+  /** The arguments of the call, by name. */
   readonly [argument: string]: unknown
 }
 
