@@ -21,6 +21,7 @@ export interface NativeKeys {
 export interface NativeAnchor {
   /** Number of the block, from 1 on; 0: none was written. */
   readonly block: number
+  /** That block's checksum, which detects a different block with the same number. */
   readonly checksum: number
   /** The oldest index that was kept; 0: not known. */
   readonly firstIndex: number
@@ -198,32 +199,54 @@ export interface NativeVerifyReport {
 
 /** One thing in the files of a log (native/wal/offline/inspect.h, DumpItem). */
 export interface NativeDumpItem {
+  /** What the item describes; numeric fields that do not apply to the type are 0. */
   readonly type: 'segment' | 'block' | 'entry' | 'hard-state' | 'truncate' | 'ledger' | 'invalid'
+  /** The sequence number of the item's segment; for `ledger`, the record's `segment_seq`. */
   readonly segment: number
+  /** The byte offset in the segment file, or for `ledger` in the ledger file. */
   readonly offset: number
+  /** The stored size of the item, including a block's padding. */
   readonly bytes: number
+  /** The number of the block that it is in or refers to; for `segment`, its first block. */
   readonly block: number
+  /** For `segment`, its base index; for `block`, its first entry; for `entry`, its index. */
   readonly firstIndex: number
+  /** For `block`: the last index of the log after that block. */
   readonly lastIndex: number
+  /** For `block`: the number of entries in it. */
   readonly entryCount: number
+  /** The Raft term of an `entry` or `hard-state`; for `ledger`, it depends on `kind`. */
   readonly term: number
+  /** For `entry`, its index; for `hard-state`, the commit index; for `truncate`, the first index
+   *  removed; for `ledger`, it depends on `kind`. */
   readonly index: number
+  /** For `hard-state`: the replica voted for in `term`; 0 for none. */
   readonly vote: number
+  /** For `entry`, the entry kind; for `ledger`, the record type (docs/reference/wal-ledger.md). */
   readonly kind: number
+  /** When a `segment` was created or a `ledger` record written, in ms since 1970. */
   readonly timestampMs: number
+  /** For `entry`: the size of its payload, without the frame. */
   readonly payloadBytes: number
+  /** For `invalid`, the reason; for `segment`, its encoding, cipher and owner; otherwise empty. */
   readonly detail: string
 }
 
 /** What `rewriteDirectory` did (native/wal/offline/rewrite.h). */
 export interface NativeRewriteReport {
+  /** The oldest entry in the rewritten log. */
   readonly firstIndex: number
+  /** The newest entry in the rewritten log. */
   readonly lastIndex: number
+  /** The number of blocks copied into the new segments. */
   readonly blocks: number
+  /** The number of segment files in the old log. */
   readonly segmentsBefore: number
+  /** The number of segment files in the rewritten log. */
   readonly segmentsAfter: number
   /** The oldest of the new segments. */
   readonly firstSegment: number
+  /** The size of the copied blocks, including padding. */
   readonly bytesWritten: number
   /** The newest block: it replaces an anchor that is kept elsewhere. */
   readonly anchor: NativeAnchor
@@ -231,11 +254,17 @@ export interface NativeRewriteReport {
 
 /** What `salvageDirectory` found and saved (native/wal/offline/salvage.h). */
 export interface NativeSalvageReport {
+  /** The cluster name in the new log's identity, copied from the damaged log. */
   readonly cluster: string
+  /** The partition name in the new log's identity, copied from the damaged log. */
   readonly partition: string
+  /** The replica id in the new log's identity, copied from the damaged log. */
   readonly replica: number
+  /** The oldest entry in the new log. */
   readonly firstIndex: number
+  /** The newest entry that was saved; below `firstIndex` if none was. */
   readonly lastIndex: number
+  /** The number of valid blocks copied into the new log. */
   readonly blocks: number
   /** Where the log broke off; null when it was whole. */
   readonly loss: {
@@ -252,6 +281,7 @@ export interface NativeSalvageReport {
     readonly firstIndex: number
     readonly lastIndex: number
   }[]
+  /** The total number of entries in `strays`. */
   readonly strayEntries: number
 }
 

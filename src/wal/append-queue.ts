@@ -8,12 +8,15 @@ import { writeBytesMax, type LogSettings } from './log-settings.js'
 
 /** Where an appended entry stands. */
 export interface Appended {
+  /** The position that the log assigned to the entry; pass it to `read` as `from`. */
   readonly index: number
 }
 
 /** Where the entries of a batch stand, both ends included. */
 export interface AppendedRange {
+  /** The index assigned to the first payload; the others follow without gaps. */
   readonly firstIndex: number
+  /** The index assigned to the last payload. */
   readonly lastIndex: number
 }
 

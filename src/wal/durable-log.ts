@@ -179,6 +179,7 @@ export class DurableLog {
     return this.#closing
   }
 
+  /** Calls `close` at the end of an `await using` block. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }

@@ -13,6 +13,7 @@ import type { RecoveredLog } from './replica-log.js'
 export interface VerifyReport {
   /** Null when the log would open; else the error that opening it would throw. */
   readonly verdict: ClustorError | null
+  /** The log's owner, as recorded in `identity.json`. */
   readonly identity: {
     readonly cluster: string
     readonly partition: string
@@ -21,21 +22,29 @@ export interface VerifyReport {
   }
   /** Whether a process has the log open; a tail that grows meanwhile is no finding. */
   readonly locked: boolean
+  /** What opening the log would find; nothing has been repaired. */
   readonly recovery: RecoveryReport
 }
 
 /** How the bytes of a log are used. */
 export interface DirectoryStats {
+  /** What `verifyDirectory` would report, from the same scan. */
   readonly verify: VerifyReport
+  /** The number of segment files that belong to the log. */
   readonly segmentCount: number
+  /** The number of entries, counted as far as they verify. */
   readonly entryCount: number
   /** Frames in blocks: entries, and the hard state that every segment repeats. */
   readonly frameBytes: number
   /** Zeros that align blocks. */
   readonly paddingBytes: number
+  /** The number of valid records in the durability ledger. */
   readonly ledgerRecords: number
+  /** Ledger records that fail verification: torn by a crash, or corrupt. */
   readonly ledgerRecordsBad: number
+  /** The sequence number of the newest segment. */
   readonly tailSegment: number
+  /** The byte offset in that segment at which the valid blocks end. */
   readonly tailOffset: number
 }
 

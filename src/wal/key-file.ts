@@ -28,11 +28,17 @@ const othersMaskOfRoot = 0o037
 
 /** What a key file holds, without its keys. */
 export interface KeyFileSummary {
+  /** The key file's path, as the caller gave it. */
   readonly path: string
+  /** The version of the key-encryption key: 1 in a new file, and unchanged by rotation. */
   readonly kekVersion: number
+  /** The epochs for which the file holds a data encryption key. */
   readonly dekEpochs: readonly number[]
+  /** The epochs for which the file holds an authentication (MAC) key. */
   readonly macEpochs: readonly number[]
+  /** The epoch of the encryption key that the file selects for new data. */
   readonly activeDek: number
+  /** The epoch of the authentication key that the file selects for new data. */
   readonly activeMac: number
 }
 

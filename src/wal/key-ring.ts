@@ -76,6 +76,7 @@ export class KeyRing {
     this.#source = null
   }
 
+  /** Calls `dispose`, which zeroes the keys, at the end of a `using` block. */
   [Symbol.dispose](): void {
     this.dispose()
   }

@@ -8,6 +8,7 @@ export const readChunkBytes = 1024 * 1024
 
 /** One entry of the log. */
 export interface LogEntry {
+  /** The entry's position in the log, as `append` returned it. */
   readonly index: number
   /** A view into a chunk of at most 1 MiB that nobody else uses; keeping it keeps the chunk. */
   readonly payload: Uint8Array

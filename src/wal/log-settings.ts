@@ -12,7 +12,9 @@ import type { Stall } from './stall-watch.js'
 
 /** Whose log a directory holds; written into identity.json and compared at every open. */
 export interface LogIdentity {
+  /** A non-empty cluster name; `local` in the default identity. */
   readonly cluster: string
+  /** A non-empty partition name; `log` in the default identity. */
   readonly partition: string
   /** Numeric replica id, at least 1. */
   readonly replica: number

@@ -4,6 +4,7 @@ import { guarded } from './guarded.js'
 
 /** How far the verification of a log has come while it is opened. */
 export interface OpenProgress {
+  /** Bytes verified so far; equal to `bytesTotal` once verification is complete. */
   readonly bytesDone: number
   /** Bytes of all segments; known from the first call on. */
   readonly bytesTotal: number

@@ -10,7 +10,9 @@ const pathMax = 53
 /** That an entry is part of a segment: its bytes, and the way from them to the root of the segment's Merkle tree
  *  (docs/reference/wal-integrity.md, "Merkle tree"). Plain JSON: it can be kept and sent as it is. */
 export interface EntryProof {
+  /** The version of the proof format, currently 1. */
   readonly format: typeof proofFormat
+  /** The sequence number of the segment that holds the entry. */
   readonly segment: number
   /** Of the entry. */
   readonly index: number
@@ -28,10 +30,13 @@ export interface EntryProof {
 
 /** What a proof proves. */
 export interface ProvenEntry {
+  /** The entry's position in the log, read from its frame. */
   readonly index: number
+  /** The Raft term recorded in the entry's frame. */
   readonly term: number
   /** 0 for entries of callers; others belong to a replica. */
   readonly kind: number
+  /** The entry's bytes, without the frame around them. */
   readonly payload: Uint8Array
 }
 

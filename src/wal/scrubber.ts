@@ -28,9 +28,11 @@ export interface ScrubPorts {
 
 /** What a scrubber has done, for people and metrics. */
 export interface ScrubStatus {
+  /** Whether background verification is suspended; initially the option `scrubPaused`. */
   readonly paused: boolean
   /** How long ago the piece of the log that was verified longest ago was verified, at most. Opening verifies everything. */
   readonly coverageAgeMs: number
+  /** Bytes verified since the log was opened, by background and requested passes. */
   readonly verifiedBytes: number
   /** How often the whole log was verified since it was opened. */
   readonly passes: number
@@ -40,7 +42,9 @@ export interface ScrubStatus {
 
 /** A pass that was asked for. */
 export interface ScrubReport {
+  /** The number of bytes that this pass read and verified. */
   readonly bytes: number
+  /** The elapsed time of the whole pass. */
   readonly durationMs: number
 }
 
