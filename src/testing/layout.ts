@@ -15,7 +15,9 @@ export interface Hosts {
 
 /** Where the nodes of a cluster listen and keep their data, whatever runs them. */
 export class Layout {
+  /** The directory that holds each node's data directory. */
   readonly directory: string
+  /** The names of all nodes, running or not. */
   readonly names: readonly string[]
   readonly #hosts: Hosts
 
@@ -25,6 +27,7 @@ export class Layout {
     this.#hosts = hosts
   }
 
+  /** The client address of every node, running or not, in the order of `names`. */
   get endpoints(): readonly string[] {
     return this.names.map((name) => this.endpoint(name))
   }
@@ -49,6 +52,7 @@ export class Layout {
     )
   }
 
+  /** The path `directory/name`; the call does not create it. */
   dataDir(name: string): string {
     return path.join(this.directory, name)
   }

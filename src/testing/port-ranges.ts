@@ -17,22 +17,27 @@ export class PortRanges implements Hosts {
     this.#firstPorts = firstPorts
   }
 
+  /** The first of a node's twelve ports. Nodes count from 0; an unknown node gives 0. */
   firstPort(node: number): number {
     return this.#firstPorts[node] ?? 0
   }
 
+  /** The loopback address with the node's first port, as `host:port`. */
   clientAddress(node: number): string {
     return `127.0.0.1:${this.firstPort(node)}`
   }
 
+  /** The loopback address with the node's second port, as `host:port`. */
   peerAddress(node: number): string {
     return `127.0.0.1:${this.firstPort(node) + 1}`
   }
 
+  /** The current Node.js executable, with no extra arguments. */
   launcher(): ReturnType<Hosts['launcher']> {
     return { program: process.execPath, before: [] }
   }
 
+  /** Assigns the node a new range of free ports. */
   async move(node: number): Promise<void> {
     this.#firstPorts[node] = await freePortRange(portsPerNode)
   }

@@ -16,9 +16,11 @@ import { until } from './until.js'
 
 /** The test that a cluster ends with; the context of an ava test is one. */
 export interface TestOwner {
+  /** Registers a function to run when the test ends; the cluster removes itself in it. */
   teardown(end: () => Promise<void>): void
   /** When this is false at the end, `log` gets the standard error of the processes. */
   readonly passed?: boolean
+  /** Receives the end of each process's standard error if the test failed. */
   log?(text: string): void
 }
 
@@ -40,9 +42,13 @@ export interface ProcessClusterOptions {
 
 /** The directory and ports of a cluster that has no processes yet. */
 export interface PreparedCluster extends ProcessClusterOptions {
+  /** The node names, in the order of their port ranges. */
   readonly names: readonly string[]
+  /** The directory that holds each node's data directory. */
   readonly directory: string
+  /** Whether `prepare` created the directory, in which case `remove` deletes it. */
   readonly isTemporary: boolean
+  /** Twelve loopback ports for each node, which were free when they were chosen. */
   readonly ports: PortRanges
 }
 
@@ -83,6 +89,7 @@ export class ProcessCluster extends Layout {
     return { ...options, names, directory, isTemporary: options.directory === undefined, ports }
   }
 
+  /** Takes the result of `prepare`, and registers `remove` with its owner. Starts no process. */
   constructor(prepared: PreparedCluster) {
     super(prepared.directory, prepared.names, prepared.hosts ?? prepared.ports)
     this.#prepared = prepared
@@ -150,6 +157,7 @@ export class ProcessCluster extends Layout {
     return this.#started.map((each) => (each.name === name ? each.process.stderr : '')).join('')
   }
 
+  /** Whether the newest process of this name is alive; false if none was started. */
   isRunning(name: string): boolean {
     return this.#newest(name)?.isRunning ?? false
   }

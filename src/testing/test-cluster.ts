@@ -79,6 +79,7 @@ export class TestCluster extends Layout {
     return node
   }
 
+  /** Whether the cluster has opened this node, and `stop` has not been called for it since. */
   isOpen(name: string): boolean {
     return this.#open.has(name)
   }
@@ -97,6 +98,8 @@ export class TestCluster extends Layout {
     return until(() => this.names.find(leads), { what: `a leader of ${partition}` })
   }
 
+  /** Closes a node without draining it, and keeps its data. @throws ERR_CLOSED if it is not
+   *  open. */
   async stop(name: string): Promise<void> {
     const node = this.node(name)
     this.#open.delete(name)
@@ -109,6 +112,7 @@ export class TestCluster extends Layout {
     await rm(this.directory, { recursive: true, force: true })
   }
 
+  /** Calls `remove`, which deletes the data, at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.remove()
   }

@@ -7,6 +7,7 @@ import { ClustorError } from '../base/errors.js'
 import { keysOf, warnUnknown } from '../options/check.js'
 
 export interface ProcessOptions {
+  /** The working directory. Default: that of this process. */
   readonly cwd?: string | undefined
   /** The whole environment. Default: that of this process. */
   readonly env?: NodeJS.ProcessEnv
@@ -18,7 +19,9 @@ export interface ProcessOptions {
 export interface Ended {
   /** Null when a signal ended it. */
   readonly code: number | null
+  /** The complete standard output, decoded as UTF-8. */
   readonly stdout: string
+  /** The complete standard error, plus the message of any spawn error. */
   readonly stderr: string
 }
 
@@ -27,6 +30,7 @@ const streams = ['stdout', 'stderr'] as const
 
 /** A child process whose output is kept, so that a test can wait for it without a race, and is told when it waits in vain. */
 export class TestProcess {
+  /** The underlying process, for its `pid`, standard input or IPC channel. */
   readonly child: ChildProcess
   readonly #printed = { stdout: '', stderr: '' }
   readonly #messages: unknown[] = []
@@ -62,14 +66,17 @@ export class TestProcess {
     for (const event of ['message', 'exit', 'close']) child.on(event, changed)
   }
 
+  /** True until the process exits or a signal ends it; also true while it is paused. */
   get isRunning(): boolean {
     return this.child.exitCode === null && this.child.signalCode === null
   }
 
+  /** All standard output received so far, decoded as UTF-8. */
   get stdout(): string {
     return this.#printed.stdout
   }
 
+  /** All standard error received so far, plus the message of any spawn error. */
   get stderr(): string {
     return this.#printed.stderr
   }
