@@ -17,7 +17,9 @@ import type { ReplicaState } from './snapshots/replica-state.js'
 
 /** A snapshot whose state the machine has. */
 export interface RestoredSnapshot {
+  /** The snapshot's last entry, and the membership at that entry. */
   readonly description: SnapshotDescription
+  /** The replica's own part of the snapshot, such as its sessions and fence. */
   readonly state: ReplicaState
 }
 

@@ -8,9 +8,13 @@ import { ClustorError } from '../base/errors.js'
 
 /** One file of a snapshot. `digest` is that of the plain bytes. */
 export interface ManifestChunk {
+  /** The manifest's id and the chunk's position from 0, as in `ID-0000`. */
   readonly chunk_id: string
+  /** The byte offset of the chunk in the snapshot's unencrypted data. */
   readonly offset: number
+  /** The chunk's size in bytes, before encryption. */
   readonly len: number
+  /** SHA-256 of the unencrypted bytes, in hexadecimal with the prefix `0x`. */
   readonly digest: string
 }
 
@@ -18,25 +22,38 @@ export interface ManifestChunk {
 export interface ManifestBody {
   /** UUID version 7: it says when the snapshot was taken. */
   readonly manifest_id: string
+  /** A format version; clustor always writes 1. */
   readonly version_id: number
+  /** The program that wrote the snapshot: always `clustor`, without a version number. */
   readonly producer_version: string
+  /** The writer's format version; clustor always writes 1. */
   readonly emit_version: number
-  /** The last entry that the snapshot covers, and its term. */
+  /** The last entry that the snapshot covers. */
   readonly base_index: number
+  /** The term of the entry at `base_index`. */
   readonly base_term: number
+  /** Always `Full`: clustor writes no delta snapshots. */
   readonly snapshot_kind: 'Full'
+  /** Always null, because a full snapshot has no parent. */
   readonly delta_parent_manifest_id: null
+  /** Always 0, because a full snapshot depends on no other. */
   readonly delta_chain_length: 0
+  /** The data files in order: the replica's own state first, then the state machine's. */
   readonly chunks: readonly ManifestChunk[]
   /** `name=value`: what this project adds. */
   readonly logical_markers: readonly string[]
+  /** The data key's epoch (0 if unencrypted), and the salt for deriving the chunk key. */
   readonly encryption: { readonly dek_epoch: number; readonly iv_salt: string }
+  /** Part of the published format; clustor always writes null. */
   readonly ap_pane_digest: null
+  /** Part of the published format; clustor always leaves it empty. */
   readonly dedup_shards: readonly never[]
+  /** Part of the published format; clustor always leaves it empty. */
   readonly commit_epoch_vector: readonly never[]
 }
 
 export interface SnapshotManifest extends ManifestBody {
+  /** SHA-256 of the manifest's canonical JSON without this field and `signature`, as `0x…`. */
   readonly content_hash: string
   /** Ed25519, hexadecimal; null of a node without keys. */
   readonly signature: string | null

@@ -2,7 +2,9 @@
 export interface Progress {
   /** `writing the snapshot` */
   readonly step: string
+  /** What `done` and `total` count. */
   readonly unit: 'bytes' | 'entries'
+  /** The amount completed in the current step, in `unit`. */
   readonly done: number
   /** Null when it is not known beforehand. */
   readonly total: number | null
@@ -10,6 +12,7 @@ export interface Progress {
 
 /** What every call takes that may run for long. */
 export interface LongWork {
+  /** Called synchronously as each step of the work advances. */
   readonly onProgress?: ((progress: Progress) => void) | undefined
   /** Ends the call, which rejects with the reason. */
   readonly signal?: AbortSignal | undefined

@@ -36,7 +36,9 @@ export const markers = {
 
 /** A whole snapshot on disk. Its first chunks are the replica's own state, the others the state machine's. */
 export class StoredSnapshot {
+  /** The path of the directory that holds the manifest and the chunk files. */
   readonly directory: string
+  /** The parsed `manifest.json`, whose hash was checked when the snapshot was opened. */
   readonly manifest: SnapshotManifest
   readonly #files: Files
   readonly #cipher: ChunkCipher
@@ -53,10 +55,12 @@ export class StoredSnapshot {
     return asIndex(this.manifest.base_index)
   }
 
+  /** The term of the entry at `index`. */
   get term(): Term {
     return asTerm(this.manifest.base_term)
   }
 
+  /** The directory name, `INDEX-TERM`, zero-padded so that names sort by index. */
   get name(): string {
     return snapshotName(this.index, this.hasMachineState ? this.term : 0)
   }
@@ -67,10 +71,12 @@ export class StoredSnapshot {
     return markerOf(this.manifest, markers.machineState) === undefined
   }
 
+  /** The total size of the chunks, before encryption. */
   get bytes(): number {
     return bytesOf(this.manifest)
   }
 
+  /** When the snapshot was taken, in ms since 1970. */
   get takenMs(): number {
     return takenMsOf(this.manifest)
   }

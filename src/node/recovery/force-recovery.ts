@@ -22,9 +22,11 @@ import type { Survivor } from '../replicas/survivor.js'
 
 /** What forcing made of a survivor. */
 export interface ForcedRecovery {
+  /** The new epoch: the current time in ms, or the previous epoch plus 1 if that is higher. */
   readonly epoch: number
   /** Where its log says that the replica is the only voter. */
   readonly index: LogIndex
+  /** The new Raft term, higher than any that the replica had seen. */
   readonly term: Term
 }
 

@@ -28,8 +28,9 @@ export interface PruneOptions extends Pick<LongWork, 'signal'> {
   readonly keepMs?: number | undefined
   /** This many snapshots of each partition stay, with the log after them; at least 1. */
   readonly keepSnapshots?: number | undefined
-  /** Only this cluster, or only this partition; by default all. */
+  /** Prunes only the backups of this cluster. Default: all clusters. */
   readonly cluster?: string | undefined
+  /** Prunes only the backups of this partition. Default: all partitions. */
   readonly partition?: string | undefined
   /** Delete nothing, and report what would be deleted. */
   readonly dryRun?: boolean | undefined
@@ -40,7 +41,9 @@ export interface PruneOptions extends Pick<LongWork, 'signal'> {
 }
 
 export interface PrunedPartition {
+  /** The name of the cluster that wrote the backup. */
   readonly cluster: string
+  /** The name of the partition whose backup was pruned. */
   readonly partition: string
   /** The keys of the objects that were deleted, or would be. */
   readonly deleted: readonly string[]

@@ -30,8 +30,11 @@ export interface ReplacedPartition extends RestoredPartition {
 
 /** A member of a cluster, as its data directory tells. */
 export interface StoppedMember {
+  /** The name of the cluster that the data directory belongs to. */
   readonly cluster: string
+  /** The node's name, from its option `nodeId`. */
   readonly node: string
+  /** The node's numeric id, used on disk and on the wire. */
   readonly replica: ReplicaId
   /** The other partitions that continue from this node's copy: none once the gate `histories` is open. */
   readonly others: readonly Survivor[]

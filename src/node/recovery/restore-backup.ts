@@ -37,7 +37,9 @@ export interface RestoreSource extends RestoreTarget, LongWork {
   readonly from: string
   /** Of the cluster that was backed up. */
   readonly cluster: string
+  /** The partition's name in the backup, which the restored copy keeps. */
   readonly partition: string
+  /** Required for an encrypted backup; the restored files use the same key ring. */
   readonly keys?: KeyRing | undefined
   /** Which creation of the name, as `_control` numbers them. By default the one that existed at the time. */
   readonly created?: number | undefined
@@ -55,7 +57,9 @@ export interface RestoreOptions extends RestoreSource {
 }
 
 export interface RestoredPartition {
+  /** The path of the restored partition's directory. */
   readonly directory: string
+  /** The last entry of the snapshot that was used; 0 if only the log was restored. */
   readonly snapshotIndex: number
   /** The last entry of the backup that is there again. */
   readonly index: number

@@ -27,6 +27,7 @@ export interface RestoreClusterOptions
 }
 
 export interface ClusterRestore {
+  /** The result for each partition that this call restored. */
   readonly partitions: readonly (RestoredPartition & { readonly partition: string })[]
   /** What was lost or left out, in sentences. Those of the partitions are included. */
   readonly warnings: readonly string[]

@@ -4,6 +4,7 @@ import type { Finding } from './findings.js'
 
 /** A partition whose log this node has lost, and how far it is back. */
 export interface LogRepair {
+  /** The name of the partition whose local replica is being replaced. */
   readonly partition: string
   /** What was found. */
   readonly damage: string
@@ -19,7 +20,9 @@ export interface LogRepair {
 
 /** What a repair or a rollback has set aside. */
 export interface DamagedFiles {
+  /** The path of the directory that now holds the files. */
   readonly directory: string
+  /** The total size of the files that were set aside. */
   readonly bytes: number
 }
 

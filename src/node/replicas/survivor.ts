@@ -17,17 +17,23 @@ import { peersFileOf, readPeersFile } from '../members/peers-file.js'
 
 /** What a replica that is not running has, as far as its own files tell. */
 export interface Survivor {
+  /** The partition's directory, as passed to `inspectSurvivor`. */
   readonly directory: string
+  /** The cluster name recorded in the log's `identity.json`. */
   readonly cluster: string
+  /** The partition name recorded in the log's `identity.json`. */
   readonly partition: string
+  /** The replica id recorded in the log's `identity.json`. */
   readonly replica: ReplicaId
   /** Whether a process has the log open: what is said here may be old by now. */
   readonly locked: boolean
+  /** The newest epoch in the replica's files: 1 at first, raised by each forced recovery. */
   readonly epoch: number
   /** The newest term that the replica has heard of. */
   readonly term: Term
   /** Known to be committed: the lower bound, for the commit index is written with the next entries. */
   readonly commitIndex: LogIndex
+  /** The newest entry in the log, whether or not it was committed. */
   readonly lastIndex: LogIndex
   /** Of the last entry; without entries that of the snapshot, else 0. */
   readonly lastTerm: Term

@@ -42,6 +42,7 @@ export interface BackupStatus {
   readonly index: LogIndex | null
   /** Of the round that is under way; null between two. */
   readonly progress: Progress | null
+  /** The message of the last backup failure; null after a success or a loss of leadership. */
   readonly lastError: string | null
 }
 

@@ -6,15 +6,21 @@ import { asClustorError } from '../stop-errors.js'
 
 /** One snapshot on disk. */
 export interface SnapshotSummary {
+  /** The manifest's UUID; empty in a verdict on a damaged manifest. */
   readonly id: string
-  /** The last entry that it covers, and its term. */
+  /** The last entry that the snapshot covers. */
   readonly index: LogIndex
+  /** The term of the entry at `index`. */
   readonly term: Term
   /** Milliseconds since 1970. */
   readonly takenMs: number
+  /** The total size of the chunks, before encryption. */
   readonly bytes: number
+  /** The number of data files, excluding the manifest. */
   readonly chunkCount: number
+  /** Whether the manifest has a signature; a node without keys writes none. */
   readonly signed: boolean
+  /** Whether the chunks are encrypted, so that reading them requires keys. */
   readonly encrypted: boolean
 }
 

@@ -27,8 +27,11 @@ export interface InstallationPorts {
 export interface TransferStatus {
   /** The last entry that it covers. */
   readonly index: number
+  /** The id of the replica that sends the snapshot. */
   readonly from: ReplicaId
+  /** How much of the snapshot has arrived, measured before encryption. */
   readonly bytes: number
+  /** The size of the whole snapshot, before encryption. */
   readonly totalBytes: number
   /** Why it pauses; null while chunks come. */
   readonly lastError: string | null

@@ -25,7 +25,9 @@ export interface ReplicaState {
   readonly former: readonly ReplicaId[]
   /** Entries of the log that were not given to the state machine. */
   readonly skipped: readonly LogIndex[]
+  /** Whether the partition was frozen at the snapshot's index, and its fence epoch. */
   readonly fence: Fence
+  /** The open exactly-once sessions with their stored answers, ordered by id. */
   readonly sessions: readonly SessionRecord[]
 }
 

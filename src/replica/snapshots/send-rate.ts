@@ -18,6 +18,7 @@ export class SendRate {
     for (const goOn of this.#waiting.splice(0)) goOn()
   }
 
+  /** Adds the allowance for the elapsed time, and wakes waiting senders if it is positive. */
   tick(nowMs: number): void {
     const elapsedMs = nowMs - (this.#nowMs ?? nowMs)
     this.#nowMs = nowMs

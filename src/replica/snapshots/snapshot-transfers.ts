@@ -38,6 +38,7 @@ export class SnapshotTransfers {
   readonly #ports: TransferPorts
   readonly #installation: Installation
   readonly #offers: Offers
+  /** Limits all outgoing transfers of this replica together (option snapshotBytesPerSecondMax). */
   readonly rate: SendRate
   readonly #stallMs: number
   readonly #holds = new Set<Hold>()
@@ -79,6 +80,7 @@ export class SnapshotTransfers {
     return asIndex(Math.min(Number.MAX_SAFE_INTEGER, ...[...this.#holds].map(({ index }) => index)))
   }
 
+  /** Advances the rate limit and the timeouts of transfers; the replica calls it. */
   tick(nowMs: number): void {
     this.#nowMs = nowMs
     this.rate.tick(nowMs)
@@ -141,6 +143,7 @@ export class SnapshotTransfers {
     }
   }
 
+  /** Ends the incoming transfer, and releases senders that wait for the rate limit. */
   close(): void {
     this.rate.close()
     this.#installation.close()

@@ -56,9 +56,11 @@ export interface SnapshotPorts extends TransferPorts, CutPorts {
 export interface SnapshotStatus {
   /** The last entry that the newest snapshot covers; 0 without one. */
   readonly index: LogIndex
-  /** When it was taken, milliseconds since 1970, and how old it is; null without one. */
+  /** When the newest snapshot was taken, in ms since 1970; null without one. */
   readonly takenMs: number | null
+  /** The time since the newest snapshot was taken; null without one. */
   readonly ageMs: number | null
+  /** The size of the newest snapshot before encryption; 0 without one. */
   readonly bytes: number
   /** Whether one is being taken. */
   readonly taking: boolean
@@ -82,6 +84,7 @@ export interface SnapshotStatus {
 export interface Compaction {
   /** The first entry that is there. */
   readonly firstIndex: LogIndex
+  /** How much the log's files shrank on disk; 0 if they did not. */
   readonly freedBytes: number
   /** As in the status. */
   readonly keepsLog: string
@@ -229,11 +232,13 @@ export class Snapshots {
     )
   }
 
+  /** Summarizes the snapshots on disk, newest first, omitting those with an invalid manifest. */
   async list(): Promise<readonly SnapshotSummary[]> {
     const found = await this.#store.list()
     return found.map(summaryOf)
   }
 
+  /** Reads every snapshot in full, newest first, and reports any damage in its verdict. */
   async verify(): Promise<readonly SnapshotVerdict[]> {
     const total = (await this.list()).reduce((sum, { bytes }) => sum + bytes, 0)
     const verdicts = await verifySnapshots(this.#store, this.#count('verifying snapshots', total))
@@ -241,6 +246,7 @@ export class Snapshots {
     return verdicts
   }
 
+  /** Reports the newest snapshot, any work in progress, and the state of the backup. */
   status(): SnapshotStatus {
     const { newest } = this.#store
     const takenMs = newest?.takenMs ?? null

@@ -10,6 +10,7 @@ import { bucketRemedy, openBucket } from './bucket-archive.js'
 
 /** Objects by key. An object is there as a whole or not at all. Every call may fail with ERR_BACKUP_UNAVAILABLE. */
 export interface Archive {
+  /** Stores an object atomically, replacing any object with the same key. */
   put(key: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void>
   /** Null when there is no such object. */
   get(key: string, signal?: AbortSignal): Promise<Buffer | null>

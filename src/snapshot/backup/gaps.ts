@@ -4,7 +4,9 @@ import type { Catalogue } from './catalogue.js'
 
 /** Consecutive log entries; both ends are included. */
 export interface IndexRange {
+  /** The lowest log index in the range. */
   readonly firstIndex: number
+  /** The highest log index in the range; equal to `firstIndex` for a single entry. */
   readonly lastIndex: number
 }
 

@@ -18,8 +18,11 @@ const attemptsMax = 3
 
 /** What a backup has of one partition. */
 export interface BackupContents {
+  /** The name of the cluster that wrote the backup. */
   readonly cluster: string
+  /** The name of the partition that was backed up. */
   readonly partition: string
+  /** The number of stored snapshots in the partition's current history. */
   readonly snapshots: number
   /** The first entry that can be restored; 0 if there is none. */
   readonly firstIndex: number
@@ -56,6 +59,7 @@ export async function listBackup(
 }
 
 interface VerifyOptions extends LongWork, ListOptions {
+  /** Required to verify an encrypted backup. */
   readonly keys?: KeyRing | undefined
 }
 
