@@ -3,15 +3,21 @@ import type { HttpError } from './http-error.js'
 
 /** What scripts of the older form get when nobody can decide for the cluster: the body of a 503. */
 export interface CpUnavailableResponse {
+  /** The same value for every ERR_CONTROL_UNAVAILABLE, whatever its cause. */
   readonly reason: 'CacheExpired'
+  /** The suggested delay before a retry; at least 250. */
   readonly retry_after_ms: number
+  /** Further fields with constant values, kept for older scripts. */
   readonly [field: string]: unknown
 }
 
 /** … and when there is too much to do: the body of a 429. */
 export interface ThrottleEnvelope {
+  /** The bottleneck, as in `Throttle.reason`; `WALDevice` if the error names none. */
   readonly reason: unknown
+  /** The suggested delay before a retry; 1,000 if the error gives none. */
   readonly retry_after_ms: unknown
+  /** The backlog, credits and status codes, under the names that older scripts expect. */
   readonly [field: string]: unknown
 }
 

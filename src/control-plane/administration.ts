@@ -6,11 +6,15 @@ import type { Override } from './overrides.js'
 
 /** A node, as `nodes list` shows it. */
 export interface NodeRow {
+  /** The node's name, from its option `nodeId`. */
   readonly node: string
+  /** The node's numeric id, used on disk and on the wire. */
   readonly replica: number
   /** `drained`: leads nothing. `leaving`: goes as soon as every partition can do without it. */
   readonly state: 'active' | 'drained' | 'leaving'
+  /** The `host:port` at which other nodes reach it. */
   readonly listen: string
+  /** The `host:port` at which clients reach it; empty without a client port. */
   readonly clientListen: string
   /** What it may lose together with others of the same name; empty when nobody said. */
   readonly zone: string
@@ -20,20 +24,27 @@ export interface NodeRow {
 
 /** One replica of a partition, as its leader sees it. */
 export interface MemberRow {
+  /** The name of the replica's node; null if the leader does not know it. */
   readonly node: string | null
+  /** The numeric id of the replica's node. */
   readonly replica: number
+  /** A `learner` receives the log but does not vote. */
   readonly role: 'leader' | 'voter' | 'learner'
   /** Entries that it has not acknowledged. */
   readonly lagEntries: number
+  /** Whether the leader has heard from it recently; always true for the leader itself. */
   readonly isActive: boolean
 }
 
 /** A partition, as `partitions list` shows it. */
 export interface PartitionRow {
+  /** The partition's name, which is unique in the cluster. */
   readonly partition: string
   /** Null for a partition that the program opens itself. */
   readonly machine: string | null
+  /** The name of the leader's node; null if none is known. */
   readonly leader: string | null
+  /** The number of voting replicas; without a leader, the last recorded number of replicas. */
   readonly voters: number
   /** Names of the nodes that are to hold it. */
   readonly nodes: readonly string[]
@@ -47,7 +58,10 @@ export interface PartitionRow {
 
 /** How far an upgrade is. */
 export interface UpgradeReport {
+  /** The version that every node should run; empty if no version is known. */
   readonly to: string
+  /** Each node's version (null if unknown), whether it responds, and how many partitions it
+   *  leads. */
   readonly nodes: readonly {
     readonly node: string
     readonly version: string | null
@@ -67,6 +81,7 @@ export interface UpgradeReport {
 
 /** The keys of a node, as `keys status` shows them. */
 export interface KeyRow {
+  /** The name of the node that holds these keys. */
   readonly node: string
   /** The epoch that it writes with; 0 without keys, null when it cannot tell. */
   readonly active: number | null
@@ -83,11 +98,14 @@ export type RoleTable = Readonly<Record<string, Role>>
 export interface AdministrationOptions {
   /** A repetition with the same key has no second effect, and hears the first answer, for a day. */
   readonly idempotencyKey?: string | undefined
+  /** How long to wait. Default: 10 minutes for calls that wait for other nodes to finish, such
+   *  as `drainNode`; a single decision waits at most 10 seconds. */
   readonly timeoutMs?: number | undefined
 }
 
 /** Which override is meant. */
 export interface OverrideRequest extends AdministrationOptions {
+  /** The run-time setting to override, such as `snapshotBytesPerSecondMax`. */
   readonly name: string
   /** Absent: on every node. */
   readonly node?: string | undefined
@@ -97,6 +115,7 @@ export interface OverrideRequest extends AdministrationOptions {
 
 /** Which state of a partition's backup to go back to. It needs `index`, `atMs` or both. */
 export interface RollbackRequest extends AdministrationOptions {
+  /** The name of the partition to roll back; other partitions are not affected. */
   readonly partition: string
   /** The last entry that is kept. */
   readonly index?: number | undefined
@@ -121,6 +140,7 @@ export interface RolledBack {
 /** The calls. Any node takes them, and passes them on to the one that can answer.
  *  All throw ERR_CONTROL_UNAVAILABLE when nobody can decide within the time; retrying is safe. */
 export interface ClusterAdministration {
+  /** Lists the cluster's nodes, from the local state of the node that answers. */
   nodes(): Promise<readonly NodeRow[]>
   /** Invites a node that was started with `join: 'invitation'`; resolves with its row when it belongs to the cluster.
    *  @param address where it listens for other nodes. @throws ERR_NODE_UNKNOWN when no such node answers there. */
@@ -133,6 +153,7 @@ export interface ClusterAdministration {
   ): Promise<void>
   /** The node hands over what it leads and leads nothing, until it is resumed. */
   drainNode(request: { readonly node: string } & AdministrationOptions): Promise<void>
+  /** Reverses `drainNode`: the node may lead partitions again. */
   resumeNode(request: { readonly node: string } & AdministrationOptions): Promise<void>
   /** Hands the leadership of a partition over: to a node, or to the one that has most of the log.
    *  @returns the new leader. @throws as transferLeadership. */
@@ -147,7 +168,9 @@ export interface ClusterAdministration {
     readonly partition: string
     readonly timeoutMs?: number
   }): Promise<readonly MemberRow[]>
+  /** Lists the partitions with their leaders and placement. */
   partitions(): Promise<readonly PartitionRow[]>
+  /** Reports the key epochs that each node holds, and the one that it writes with. */
   keys(): Promise<readonly KeyRow[]>
   /** Waits until every node holds the same keys under an epoch, then lets all of them write with it.
    *  @param request.epoch by default the newest that a node holds.
@@ -155,6 +178,7 @@ export interface ClusterAdministration {
   activateKeys(
     request?: { readonly epoch?: number } & AdministrationOptions,
   ): Promise<{ readonly epoch: number }>
+  /** Returns the roles assigned with `setRole`, by certificate name. */
   roles(): Promise<RoleTable>
   /** Gives a name in a certificate, `DNS:…` or `URI:…`, a role on every node; `none` takes it away. */
   setRole(

@@ -2,7 +2,9 @@
 
 /** What one replica answered. */
 export interface ReplicaDigest {
+  /** The name of the node that holds the replica. */
   readonly node: string
+  /** False for a learner, whose state does not count toward the majority. */
   readonly isVoter: boolean
   /** SHA-256 in hex; null if the replica was not compared. */
   readonly digest: string | null
@@ -12,8 +14,11 @@ export interface ReplicaDigest {
 
 /** The replicas of a partition, compared at one index. */
 export interface Comparison {
+  /** The name of the partition that was compared. */
   readonly partition: string
+  /** The log index at which every replica computed its digest. */
   readonly index: number
+  /** One row for each replica, including those that could not be compared. */
   readonly replicas: readonly ReplicaDigest[]
   /** The nodes with the state that a majority of the voters has; empty without such a state. */
   readonly majority: readonly string[]

@@ -6,8 +6,11 @@ const warmupStates = ['Pending', 'Replaying', 'Ready', 'Expired'] as const
 
 /** How far one replica has prepared a bundle: a new version of whatever its state machine runs. */
 export interface Warmup {
+  /** The name of the partition whose replica is warming up. */
   readonly partition: string
+  /** The program's identifier for the new version; a barrier must be waiting for it. */
   readonly bundle: string
+  /** Set by the program; only `Ready` counts toward a barrier. */
   readonly state: (typeof warmupStates)[number]
   /** The last entry of the partition that the bundle has read. */
   readonly checkpointIndex: number
@@ -17,6 +20,7 @@ export interface Warmup {
 
 /** A warm-up as `_control` holds it. */
 export interface WarmupRecord extends Warmup {
+  /** The name of the node that reported it. */
   readonly node: string
   /** By the clock of the leader of `_control`, in ms since 1970. */
   readonly updatedAtMs: number
@@ -26,7 +30,9 @@ export interface WarmupRecord extends Warmup {
 export interface Barrier {
   /** A barrier replaces the one of the same id. */
   readonly id: string
+  /** The program's identifier for the version to activate; warm-ups must use the same one. */
   readonly bundle: string
+  /** The names of the partitions that must be warm; at least one. */
   readonly partitions: readonly string[]
   /** The `readyRatio` that a replica needs, above 0 and at most 1. */
   readonly threshold: number
@@ -44,6 +50,8 @@ export interface RaisedBarrier extends Barrier {
 
 /** A barrier with what the records say about it. */
 export interface BarrierStatus extends Barrier {
+  /** `Ready` while all partitions are warm, `Expired` after the deadline, and `Passed` after
+   *  `passBarrier`; otherwise `Pending`. */
   readonly state: 'Pending' | 'Ready' | 'Expired' | 'Passed'
   /** The partitions that are not warm, sorted. */
   readonly missing: readonly string[]
@@ -59,10 +67,13 @@ export interface Cutover {
 
 /** Where a partition is. */
 export interface Routing {
+  /** The partition's name, which is unique in the cluster. */
   readonly partition: string
+  /** Increases when the partition's placement changes, and at every cutover. */
   readonly routingEpoch: number
   /** Its term; 0 on a node that does not hold it. */
   readonly term: number
+  /** The names of the nodes assigned to hold the partition. */
   readonly members: readonly string[]
   /** Null when this node knows none. */
   readonly leader: string | null
@@ -76,11 +87,13 @@ export interface FeedViews {
   routing(): readonly Routing[]
   /** Every gate that this node knows, and whether the cluster uses it. */
   features(): readonly { readonly gate: string; readonly isEnabled: boolean }[]
+  /** The latest record for each node, partition and bundle that a barrier waits for. */
   warmups(): readonly WarmupRecord[]
   /** The oldest first. */
   barriers(): readonly BarrierStatus[]
   /** Where the nodes answer HTTP, as far as they have said so. */
   urls(): Readonly<Record<string, string>>
+  /** The latest cutover; epoch 1 with no routes before the first one. */
   cutover(): Cutover
 }
 

@@ -3,6 +3,7 @@ import { readCount, readRecord, readWord } from './known-member.js'
 
 /** Where an override applies. */
 export interface OverrideScope {
+  /** The run-time setting that is overridden, such as `snapshotBytesPerSecondMax`. */
   readonly name: string
   /** Null: on every node. */
   readonly node: string | null
@@ -12,8 +13,11 @@ export interface OverrideScope {
 
 /** What is asked for; `_control` adds the times. */
 export interface NewOverride extends OverrideScope {
+  /** The setting's value while the override lasts, already parsed and validated. */
   readonly value: string | number
+  /** Who set it; for a remote call, the caller's identity. */
   readonly author: string
+  /** Why it was set: one line of at most 500 characters. */
   readonly reason: string
   /** Present for one that ends when this run of its node's process does. */
   readonly process?: string

@@ -17,12 +17,15 @@ export type CreditHint = 'Recover' | 'Hold' | 'Shed'
 
 /** What a partition takes at the moment. */
 export interface Credits {
-  /** What waits for its answer. */
+  /** The number of accepted proposals that are not yet answered. */
   readonly waitingEntries: number
+  /** The size of the accepted proposals that are not yet answered. */
   readonly waitingBytes: number
-  /** What is taken besides before more is refused. */
+  /** How many more proposals the leader accepts before it rejects them. */
   readonly entryCredits: number
+  /** How many more bytes the leader accepts before it rejects proposals. */
   readonly byteCredits: number
+  /** `Recover` with at least 75% of the capacity free, `Hold` with at least 25%, else `Shed`. */
   readonly creditHint: CreditHint
   /** Entries that get done in a second; 0 before that is known. */
   readonly entriesPerSecond: number
@@ -32,6 +35,7 @@ export interface Credits {
 
 /** What a refusal for overload says: the fields of ERR_BUSY, and of the answer 429. */
 export interface Throttle extends Credits {
+  /** The slowest stage of the write path, or the limit that the caller has reached. */
   readonly reason: ThrottleReason
   /** When to come back. */
   readonly retryAfterMs: number

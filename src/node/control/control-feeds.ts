@@ -37,10 +37,12 @@ export class ControlFeeds implements FeedViews {
     this.#ports = ports
   }
 
+  /** False until this node's copy of `_control` records the founding of the cluster. */
   get hasBegun(): boolean {
     return this.#ports.authority.state.version > 0
   }
 
+  /** The placement and known leader of each partition, sorted by name. */
   routing(): readonly Routing[] {
     const { state } = this.#control
     const rows = state.partitions.map((each): Routing => {
@@ -51,6 +53,7 @@ export class ControlFeeds implements FeedViews {
     return rows.sort((a, b) => (a.partition < b.partition ? -1 : 1))
   }
 
+  /** Every gate that this node knows, and whether the cluster has enabled it. */
   features(): ReturnType<FeedViews['features']> {
     const {
       control,
@@ -61,15 +64,18 @@ export class ControlFeeds implements FeedViews {
     return members.knownGates.map((gate) => ({ gate, isEnabled: gates.includes(gate) }))
   }
 
+  /** The latest record for each node, partition and bundle that a barrier waits for. */
   warmups(): readonly WarmupRecord[] {
     return feedsOf(this.#control.state).warmups
   }
 
+  /** Every barrier, oldest first, with its state evaluated by this node's clock. */
   barriers(): readonly BarrierStatus[] {
     const { state } = this.#control
     return feedsOf(state).barriers.map((barrier) => judgeBarrier(state, barrier, Date.now()))
   }
 
+  /** The URL that each current node has published with `announce`, by node name. */
   urls(): Readonly<Record<string, string>> {
     const { state } = this.#control
     const told = Object.entries(feedsOf(state).urls)
@@ -78,6 +84,7 @@ export class ControlFeeds implements FeedViews {
     )
   }
 
+  /** The latest cutover; epoch 1 with no routes before the first one. */
   cutover(): Cutover {
     return feedsOf(this.#control.state).cutover
   }
