@@ -4,6 +4,7 @@ import { Refused } from './refusal.js'
 
 /** Freezes or thaws a partition. */
 export interface FenceChange {
+  /** `freeze` makes the partition reject writes; `thaw` makes it accept them again. */
   readonly kind: 'freeze' | 'thaw'
   /** Of the freeze that begins, larger than all before it, or of the one that ends; 0: the next one, or whichever there is. */
   readonly epoch: number
@@ -13,6 +14,7 @@ export interface FenceChange {
 export interface Fence {
   /** Of the newest freeze; 0 before the first one. */
   readonly epoch: number
+  /** True while the partition rejects writes with ERR_FROZEN. */
   readonly isFrozen: boolean
 }
 

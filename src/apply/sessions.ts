@@ -19,6 +19,7 @@ export const resultGone = Symbol('result gone')
 export interface Answer {
   /** Where the proposal was applied; a retry is answered with the same index. */
   readonly index: LogIndex
+  /** What the state machine returned; undefined until it has run. */
   result: unknown
 }
 
@@ -37,10 +38,15 @@ export type Evaluation =
 
 /** A session as data, for snapshots. */
 export interface SessionRecord {
+  /** The session's id, as its stamps carry it. */
   readonly session: LogIndex
+  /** A hash of the name of the caller that may use it; null if any caller may. */
   readonly owner: SessionOwner
+  /** The most unacknowledged answers that the session may keep. */
   readonly answersMax: number
+  /** The last entry that used the session; the session with the lowest one expires first. */
   readonly lastUsedIndex: LogIndex
+  /** The sequence number of the last applied proposal; 0 before the first. */
   readonly lastSequence: number
   /** Of the last `answers.length` sequences. */
   readonly answers: readonly Readonly<Answer>[]

@@ -3,8 +3,11 @@ import type { LogIndex, Term } from '../base/ids.js'
 /** One committed entry as a state machine sees it: the proposer's bytes and where they stand in the log.
  *  `payload` is a view: copy what is kept, or the memory of the whole batch stays alive with it. */
 export interface CommittedEntry {
+  /** The position in the log; internal entries leave gaps between the indexes a machine sees. */
   readonly index: LogIndex
+  /** The Raft term in which the leader appended the entry. */
   readonly term: Term
+  /** The proposed bytes, as a view into the batch; copy them to keep them. */
   readonly payload: Uint8Array
 }
 

@@ -34,7 +34,9 @@ export const effects = {
 export type Effect = keyof typeof effects
 
 interface CodeRow {
+  /** The class of the failure, which determines whether and where to retry. */
   readonly effect: Effect
+  /** Whether a call that failed with this code may succeed when retried. */
   readonly retryable: boolean
   /** What the code means to a caller; docs/reference/errors.md repeats every row. */
   readonly meaning: string
@@ -197,7 +199,9 @@ export type ErrorCode = keyof typeof errorCodes
 
 /** What an error carries besides its code and message. */
 export interface ErrorDetails {
+  /** Whether the operation may still take effect. Default: `not-applied`. */
   readonly outcome?: Outcome
+  /** The underlying error, exposed as the standard `Error.cause`. */
   readonly cause?: unknown
   /** Values a caller may branch on or print: path, errno, syscall, segment, offset, index, leaderHint. */
   readonly fields?: Readonly<Record<string, unknown>>
@@ -205,14 +209,18 @@ export interface ErrorDetails {
 
 /** The one error class of the package: branch on `code`, never on the message. */
 export class ClustorError extends Error {
+  /** Identifies the failure; branch on it instead of the message. See docs/reference/errors.md. */
   readonly code: ErrorCode
+  /** Whether a retry may succeed; check `outcome` before repeating a write. */
   readonly retryable: boolean
   /** What the failure leaves behind: the class of its code. */
   readonly effect: Effect
   /** `unknown` when the operation may still take effect; `not-applied` when it certainly did not. */
   readonly outcome: Outcome
+  /** Details that depend on the code, such as `path` or `leaderHint`; empty if there are none. */
   readonly fields: Readonly<Record<string, unknown>>
 
+  /** Derives `effect` and `retryable` from the code. */
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause })
     this.name = 'ClustorError'

@@ -16,20 +16,29 @@ export interface NumberRow<Group extends string = string> {
 
 /** An option whose value is one of a few words. */
 export interface ChoiceRow<Choice extends string = string, Group extends string = string> {
+  /** Distinguishes this row from numeric and boolean options. */
   readonly kind: 'choice'
+  /** The component that the option configures, such as `log` or `transport`. */
   readonly group: Group
+  /** The value used when the option is not set; one of `choices`. */
   readonly default: Choice
+  /** Every value that the option accepts. */
   readonly choices: readonly Choice[]
   /** A variable that names the choice as well, in any case; older than the generated name, which wins over it. */
   readonly alias: string | null
+  /** The option's description for users. */
   readonly doc: string
 }
 
 /** An option that is on or off. */
 export interface SwitchRow<Group extends string = string> {
+  /** Distinguishes this row from numeric and choice options. */
   readonly kind: 'switch'
+  /** The component that the option configures, such as `log` or `transport`. */
   readonly group: Group
+  /** The value used when the option is not set. */
   readonly default: boolean
+  /** The option's description for users. */
   readonly doc: string
 }
 

@@ -21,10 +21,15 @@ export type Queries<State = any> = Readonly<Record<string, (state: State, input:
 
 /** What `defineMachine` returns: a factory for the option `machines`, and the source of a handle's types. */
 export interface MachineDefinition<State = any, C = Commands, Q = Queries> {
+  /** Creates a state machine for one replica; the node calls it when it opens a partition. */
   (context?: MachineContext): StateMachine
+  /** The option `version`, or its default: 1, or one more than that of `previous`. */
   readonly version: number
+  /** The function given to `defineMachine` that creates the state of a new partition. */
   readonly initial: () => State
+  /** The command handlers given to `defineMachine`, by name. */
   readonly commands: C
+  /** The query handlers given to `defineMachine`, by name; empty if there are none. */
   readonly queries: Q
 }
 /* eslint-enable @typescript-eslint/no-explicit-any */
@@ -49,7 +54,9 @@ type AllSynchronous<C, Q> = NoInfer<Synchronous<AsynchronousNames<C> | Asynchron
 export interface MachineOptions<State, C, Q, PreviousState> {
   /** The state of a new partition: an object of plain data. */
   readonly initial: () => State
+  /** Synchronous, deterministic handlers by name; each changes the state, or throws to reject. */
   readonly commands: C
+  /** Synchronous handlers by name that read the state without changing it. Default: none. */
   readonly queries?: Q
   /** Raise it when the state's shape or the behaviour of a command changes. Default: 1, or one more than that of `previous`. */
   readonly version?: number
@@ -68,6 +75,7 @@ export interface MemoryMachineOptions<State, C, Q, PreviousState> extends Machin
   Q,
   PreviousState
 > {
+  /** The result of `memory()`; not allowed if `previous` uses SQLite. */
   readonly storage: MemoryStorage
   /** False lets a replica go on although its commands give other results than the log records. Only for recovering from an edit that
    *  was deployed without a new version. Default: true. */
@@ -79,6 +87,7 @@ export interface SqliteMachineOptions<C, Q, PreviousState> extends Omit<
   MemoryMachineOptions<SqlDatabase, C, Q, PreviousState>,
   'storage' | 'initial' | 'migrate'
 > {
+  /** The result of `sqlite()`; moving from another storage requires `migrate`. */
   readonly storage: SqliteStorage
   /** Creates the tables of a new partition. */
   readonly initial: (database: SqlDatabase) => unknown

@@ -24,6 +24,7 @@ export interface EventsOptions extends LiveOptions {
 
 /** What a command has emitted. */
 export interface MachineEvent<Event = unknown> {
+  /** The value that the command passed to `emit`. */
   readonly event: Event
   /** A partition numbers its events from 1, without gaps. This is not the position of the command in the log. */
   readonly index: number

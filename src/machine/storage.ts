@@ -6,11 +6,13 @@ export type StorageKind = 'memory' | 'sqlite'
 
 /** What `memory()` returns. */
 export interface MemoryStorage {
+  /** Marks a state that is kept as plain data in memory. */
   readonly kind: 'memory'
 }
 
 /** What `sqlite()` returns. */
 export interface SqliteStorage {
+  /** Marks a state that is kept in a SQLite database. */
   readonly kind: 'sqlite'
 }
 

@@ -11,6 +11,7 @@ import type { Machines } from './control/keeper.js'
 
 /** A member of the cluster: where the other nodes and where clients reach it, `host:port`. */
 export interface MemberAddresses {
+  /** The `host:port` at which other nodes reach this member. */
   readonly listen: string
   /** May be left out by a node whose own `clientListen` is `none`. */
   readonly clientListen?: string
@@ -95,5 +96,6 @@ export interface ThreadNodeOptions extends Omit<
   /** The module of the state machines: a URL, or a path from the working directory. It exports `machines`, as the option of that name, or
    *  functions that make a machine: `stateMachine`, or others by name. */
   readonly thread: string | URL
+  /** Opens the admin listener, with its built-in routes only. Default: no listener. */
   readonly admin?: Pick<AdminOptions, 'listen'>
 }

@@ -56,6 +56,7 @@ export class Node {
     this.#cluster = checkingRequests(parts.cluster.operations)
   }
 
+  /** This node's name in the cluster, from the option `nodeId`. */
   get nodeId(): string {
     return this.#parts.base.config.nodeId
   }
@@ -216,6 +217,7 @@ export class Node {
     return this.#parts.partition(name)
   }
 
+  /** Reports this node's addresses, peers and partitions, without contacting other nodes. */
   status(): NodeStatus {
     return this.#parts.status()
   }
@@ -236,6 +238,7 @@ export class Node {
     return this.#closing
   }
 
+  /** Calls `close`, without `drain`, at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }

@@ -10,6 +10,7 @@ export type StopMode = 'drain' | 'halt'
 
 /** An open node, and whatever a program runs around it. */
 export interface NodeProgram {
+  /** The open node; `runNode` drains it on shutdown, and reopens it if it is left behind. */
   readonly node: Pick<Node, 'whenLeftBehind' | 'drain'>
   /** Waits for the cluster and begins to serve. A rejection ends `runNode` with that error. */
   start(): Promise<void>

@@ -9,11 +9,17 @@ export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
 /** What a leader knows of one replica. */
 export interface ProgressStatus {
+  /** The numeric id of the replica that this row describes. */
   readonly id: ReplicaId
+  /** `probe`: one append at a time. `replicate`: pipelined. `snapshot`: waiting for a transfer. */
   readonly state: ProgressState
+  /** The last entry known to match the leader's log. */
   readonly matchIndex: LogIndex
+  /** The first entry that the leader will send next. */
   readonly nextIndex: LogIndex
+  /** Appends sent to the replica and not yet acknowledged. */
   readonly inflightMessages: number
+  /** The size of the entries in those appends. */
   readonly inflightBytes: number
   /** The index of the snapshot that is on its way; 0 for none. */
   readonly pendingSnapshotIndex: LogIndex

@@ -2,7 +2,9 @@ import type { ReplicaId } from '../base/ids.js'
 
 /** The voters of a partition. `outgoing` is the second half of a joint configuration, empty otherwise. */
 export interface VoterSets {
+  /** The current voters; in a joint configuration, those after the change. */
   readonly incoming: readonly ReplicaId[]
+  /** In a joint configuration, the voters before the change; otherwise empty. */
   readonly outgoing: readonly ReplicaId[]
 }
 
@@ -21,6 +23,7 @@ export interface MembershipConfiguration extends VoterSets {
 
 /** What happens to one replica. An update changes nothing here: it replicates the `context` of its change. */
 export interface ReplicaChange {
+  /** The action; `add-voter` also promotes a learner, and `add-learner` also demotes a voter. */
   readonly kind: 'add-voter' | 'add-learner' | 'remove' | 'update'
   /** 0 is ignored. */
   readonly id: ReplicaId
@@ -34,6 +37,7 @@ export type MembershipTransition = 'auto' | 'joint-implicit' | 'joint-explicit' 
 /** A change of membership, the content of an entry of kind membership. Without changes, and with transition auto, it
  *  leaves a joint configuration. */
 export interface MembershipChange {
+  /** Whether the change goes through a joint configuration, and how that ends. */
   readonly transition: MembershipTransition
   /** Made in this order. */
   readonly changes: readonly ReplicaChange[]

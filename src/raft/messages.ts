@@ -3,7 +3,9 @@ import type { EntryRange } from './entry-range.js'
 import type { SnapshotDescription } from './snapshot-description.js'
 
 interface Envelope {
+  /** The replica id of the sender. */
   readonly from: ReplicaId
+  /** The replica id of the recipient. */
   readonly to: ReplicaId
   /** The sender's term. A pre-vote, and its grant, carry the term that the candidate would campaign in. */
   readonly term: Term
@@ -95,7 +97,9 @@ export interface HeartbeatResponse extends Envelope {
 
 /** InstallSnapshot RPC (Raft §7), stepped when the receiver has the whole of the snapshot. Answered like an append. */
 export interface InstallSnapshot extends Envelope {
+  /** Distinguishes this message from the other Raft messages. */
   readonly kind: 'install-snapshot'
+  /** The snapshot's position and membership; its data is transferred separately. */
   readonly snapshot: SnapshotDescription
 }
 

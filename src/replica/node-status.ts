@@ -5,15 +5,21 @@ import type { PartitionStatus } from './partition-status.js'
 
 /** A node, for people and metrics. */
 export interface NodeStatus {
+  /** The cluster's name, from the option `cluster`. */
   readonly cluster: string
+  /** This node's name, from the option `nodeId`. */
   readonly node: string
+  /** This node's numeric id, used on disk and on the wire. */
   readonly replica: ReplicaId
   /** Where it listens. */
   readonly listen: string
+  /** The `host:port` on which it listens for clients; empty without a client port. */
   readonly clientListen: string
   /** Addresses of the admin listener; none without one. */
   readonly adminListen: readonly string[]
+  /** The state of the connection to each other node. */
   readonly peers: readonly PeerStatus[]
+  /** The partitions that are open or opening here, except internal ones such as `_control`. */
   readonly partitions: readonly PartitionStatus[]
 }
 
@@ -22,7 +28,9 @@ export type PlainPartitionStatus = ReturnType<typeof plainStatus>
 
 /** The status of a node as `Client.status` returns it. */
 export interface PlainNodeStatus extends Omit<NodeStatus, 'peers' | 'partitions'> {
+  /** The connection to each other node, with `lastError` as a message. */
   readonly peers: readonly PlainPeerStatus[]
+  /** As in `NodeStatus`, with the log's errors as plain objects. */
   readonly partitions: readonly PlainPartitionStatus[]
 }
 

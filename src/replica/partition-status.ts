@@ -19,6 +19,7 @@ export interface PeerProgress extends Omit<
 > {
   /** Whether it was heard of in this check-quorum interval or the one before: at the start of an interval nobody has answered yet. */
   readonly recentActive: boolean
+  /** The numeric id of the replica that this row describes. */
   readonly replica: ReplicaId
   /** The node's name; null when it is not configured. */
   readonly node: string | null
@@ -29,6 +30,7 @@ export interface PeerProgress extends Omit<
 
 /** One replica of a partition, for people and metrics. Every call makes a new one. */
 export interface PartitionStatus {
+  /** The partition's name, which is the same on every node. */
   readonly partition: string
   /** The history that its indexes belong to; absent before the replica runs. */
   readonly history?: PartitionHistory
@@ -36,19 +38,25 @@ export interface PartitionStatus {
   readonly machine: string | null
   /** Memory that the state takes, about; null when the machine does not tell. */
   readonly stateBytes: number | null
+  /** The numeric id of the replica that reports. */
   readonly replica: ReplicaId
   /** `stopped`: it takes part in nothing any more; `why` says the reason. */
   readonly role: Role | 'stopped'
+  /** The newest Raft term that this replica knows. */
   readonly term: Term
   /** The leader's node name as far as known. */
   readonly leader: string | null
   /** For how long none has been known here; 0 while one is. */
   readonly leaderlessMs: number
+  /** The last entry that this replica knows to be committed. */
   readonly commitIndex: LogIndex
+  /** The last entry applied on this replica; it may trail `commitIndex`. */
   readonly appliedIndex: LogIndex
   /** On stable storage here, and recorded in the ledger. */
   readonly durableIndex: LogIndex
+  /** The oldest entry still in the local log. */
   readonly firstIndex: LogIndex
+  /** The newest entry in the local log; it may not be durable or committed yet. */
   readonly lastIndex: LogIndex
   /** The term of that entry; absent before the replica runs. */
   readonly lastTerm?: Term
@@ -66,9 +74,9 @@ export interface PartitionStatus {
   readonly quiesced: boolean
   /** Whether it answers linearizable reads by its lease, without asking anybody (option leaseMs). */
   readonly leaseHeld: boolean
-  /** Whether the leader has told that the round trip to this replica is high (option highRoundTripMs), and how often since the
-   *  start that began. */
+  /** Whether the leader reports a high round-trip time to this replica (option highRoundTripMs). */
   readonly highRoundTrip: boolean
+  /** How often `highRoundTrip` has become true since the replica started. */
   readonly highRoundTripCount: number
   /** Election timeouts since the start that were twice the usual ones, because of such a round trip. */
   readonly widenedTimeoutCount: number
@@ -83,11 +91,13 @@ export interface PartitionStatus {
   }
   /** How much more the leader takes at the moment; null elsewhere. */
   readonly flow: Credits | null
+  /** The number of open exactly-once sessions. */
   readonly sessions: number
   /** Whether it takes writes, and the epoch of the newest freeze. */
   readonly fence: Fence
   /** Times this process was stalled for so long that an election timeout would have been its own fault. */
   readonly stalls: number
+  /** The counters and health of this replica's log. */
   readonly log: LogStatus
   /** Why it takes no entries until there is space; null while it does. */
   readonly diskFull: string | null

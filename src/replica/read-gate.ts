@@ -12,6 +12,7 @@ export interface ReadOptions extends CallOptions {
 
 /** What a read saw. */
 export interface LocalRead<Value> {
+  /** What the read function returned. */
   readonly value: Value
   /** The state is that after this entry. */
   readonly appliedIndex: LogIndex

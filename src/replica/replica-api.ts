@@ -26,11 +26,13 @@ export interface ProposeOptions extends HistoryOptions {
 export interface ForwardOptions extends HistoryOptions {
   /** Sends the proposal to the leader, and retries it through leader changes in a session that applies it once. */
   readonly forward: true
+  /** The tenant that the proposal counts against when the leader is overloaded. Default: none. */
   readonly tenant?: string | undefined
 }
 
 /** What a forwarded proposal gives: the same on every node, and as for a remote client. */
 export interface ForwardedResult {
+  /** The log index at which the proposal was applied. */
   readonly index: LogIndex
   /** The bytes that the state machine returned; none for undefined and null, and JSON text for anything else. */
   readonly result: Uint8Array
@@ -49,6 +51,7 @@ export interface SubscribeOptions {
   readonly history?: PartitionHistory | undefined
   /** How long to wait for entries while this replica has no leader, before ERR_NO_LEADER. Default: requestTimeoutMs. May be Infinity. */
   readonly leaderTimeoutMs?: number | undefined
+  /** Aborting it ends the subscription with ERR_ABORTED. */
   readonly signal?: AbortSignal | undefined
 }
 

@@ -65,6 +65,7 @@ export type Partition<Machine extends StateMachine = StateMachine> = Pick<
 
 /** One replica of one partition: log, core, network and state machine, running. */
 export class Replica<Machine extends StateMachine = StateMachine> {
+  /** The partition's name, which is the same on every node. */
   readonly name: string
   readonly subscriptions: Subscriptions
   readonly digests: StateDigests
@@ -380,6 +381,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return this.#loop.idle
   }
 
+  /** Reports the current state of this replica, without contacting other nodes. */
   status(): PartitionStatus {
     const { log, settings, addressOf } = this.#options
     const { proposals, admission, reads, stopError, diskError } = this.#loop

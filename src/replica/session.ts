@@ -6,12 +6,14 @@ import { invalidArgument, isPosition } from '../base/values.js'
 /** The numbering of an exactly-once session. Give each proposal its own stamp, in the order in which they are to be applied; a proposal that
  *  failed is proposed again with the stamp that it had, before those after it. One user at a time. */
 export class Session {
+  /** Assigned when the session is opened; every stamp carries it. */
   readonly id: LogIndex
   /** Its proposals are refused with ERR_HISTORY_CHANGED in any other history. */
   readonly history: PartitionHistory | null
   #sequence = 0
   #acknowledgedSequence = 0
 
+  /** Starts numbering at 1 for a session that was just opened; it does not open one. */
   constructor(id: LogIndex, history: PartitionHistory | null = null) {
     this.history = history
     this.id = id

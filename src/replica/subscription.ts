@@ -12,7 +12,9 @@ import type { FrameSource } from './frame-source.js'
 
 /** A proposal that was applied. */
 export interface Change {
+  /** The position in the log; to resume after this entry, subscribe from `index + 1`. */
   readonly index: LogIndex
+  /** The Raft term in which the leader appended the entry. */
   readonly term: Term
   /** The proposer's bytes: a view, valid for as long as it is held; it keeps its batch in memory. */
   readonly payload: Uint8Array

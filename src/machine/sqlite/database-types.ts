@@ -4,6 +4,7 @@
 export interface ReadonlySqlStatement<Row = any> {
   /** The first row, or undefined. */
   get(...parameters: unknown[]): Row | undefined
+  /** Reads every row into an array, which is empty if none matches. */
   all(...parameters: unknown[]): Row[]
   /** The rows one at a time. It ends with the command or query. */
   iterate(...parameters: unknown[]): IterableIterator<Row>
@@ -23,6 +24,7 @@ export interface ReadonlySqlDatabase {
 
 /** The database as a command sees it, inside the command's transaction. */
 export interface SqlDatabase extends ReadonlySqlDatabase {
+  /** Prepares one statement, which may write. Statements are cached by their text. */
   prepare<Row = any>(sql: string): SqlStatement<Row>
   /** Runs statements without parameters. */
   exec(sql: string): void
@@ -30,17 +32,21 @@ export interface SqlDatabase extends ReadonlySqlDatabase {
 
 /** What a `Database` of better-sqlite3 and a `DatabaseSync` of `node:sqlite` have in common. */
 export interface SqliteConnection {
+  /** Compiles one SQL statement for repeated use. */
   prepare(sql: string): {
     run(...parameters: any[]): { changes: number | bigint; lastInsertRowid: number | bigint }
     get(...parameters: any[]): unknown
     all(...parameters: any[]): unknown[]
     iterate(...parameters: any[]): Iterable<unknown>
   }
+  /** Runs one or more statements without parameters. */
   exec(sql: string): unknown
+  /** Registers a SQL function; clustor uses it to replace SQLite's time and random functions. */
   function(
     name: string,
     options: { deterministic: boolean; varargs: boolean },
     implementation: (...values: any[]) => any,
   ): unknown
+  /** Closes the connection; clustor calls it when it no longer needs the database. */
   close(): unknown
 }

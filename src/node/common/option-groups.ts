@@ -12,7 +12,10 @@ export function groupOptions(options: Options, group: OptionGroup): Partial<Opti
 /** What stays of a partition's log although snapshots cover it: entries of so many milliseconds, at most so many bytes. Either may be all
  *  that is asked for. */
 export interface Retain {
+  /** Keeps entries up to this age, in milliseconds; if 0 or absent, only `bytes` applies. */
   readonly ms?: number
+  /** Keeps this much log before the newest snapshot; with `ms`, a cap. If 0 or absent, only `ms`
+   *  applies. */
   readonly bytes?: number
 }
 

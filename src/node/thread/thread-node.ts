@@ -36,6 +36,7 @@ export interface ThreadPartitionOptions {
 /** A node that runs in a thread of its own, as the program sees it: a program that blocks its event loop neither loses a leadership nor holds the
  *  others up. Methods are those of `Node`. */
 export class ThreadNode {
+  /** This node's name in the cluster, from the option `nodeId`. */
   readonly nodeId: string
   /** Nodes, members, leaderships and partitions of the cluster. */
   readonly cluster: ClusterAdministration
@@ -113,10 +114,12 @@ export class ThreadNode {
     })
   }
 
+  /** As `Node.closePartition`: pending calls fail with ERR_CLOSED, and the files stay. */
   closePartition(name: string): Promise<void> {
     return this.#calls.call('node', 'closePartition', [name])
   }
 
+  /** As `Node.ready`: resolves when the node has found its cluster and opened its partitions. */
   ready(): Promise<void> {
     return this.#calls.call('node', 'ready', [])
   }
@@ -126,6 +129,7 @@ export class ThreadNode {
     return this.#calls.call('node', 'status', [])
   }
 
+  /** As `Node.drain`: transfers the node's leaderships. Follow it with `close`. */
   drain(): Promise<void> {
     return this.#calls.call('node', 'drain', [])
   }
@@ -136,6 +140,7 @@ export class ThreadNode {
     return this.#closing
   }
 
+  /** Calls `close`, without `drain`, at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close()
   }

@@ -37,6 +37,7 @@ export type AnswerOf<Machine, Name extends keyof Machine> = Awaited<
 /** A partition of a node in a thread of its own: as `Partition`, but what reads call is a method of the machine, by name, since no function
  *  crosses; and whatever is asked takes a moment, `status` and `readLocal` too. */
 export class ThreadPartition<Machine extends StateMachine = StateMachine> {
+  /** The name passed to `openPartition` or `whenOpen`. */
   readonly name: string
   readonly #calls: ThreadCalls
 

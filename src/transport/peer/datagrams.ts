@@ -17,6 +17,7 @@ export interface NodeChannel {
    *  @returns false when it was dropped here: the node is unknown, not connected or too old, or its connection is congested.
    *  @throws ERR_INVALID_ARGUMENT for more than 64 KiB. */
   send(to: string, payload: Uint8Array): boolean
+  /** Stops sending and receiving, and frees the channel's name. Idempotent. */
   close(): void
 }
 

@@ -73,17 +73,23 @@ export interface PeerTransport {
 
 /** What is known of a peer. Counters start at zero with the process. */
 export interface PeerStatus {
+  /** The peer's numeric id, used on disk and on the wire. */
   readonly replica: ReplicaId
   /** The node's name. */
   readonly node: string
+  /** The `host:port` at which this node dials the peer. */
   readonly address: string
   /** `connected`: messages can be sent. `waiting`: the next attempt is due after a pause. */
   readonly state: 'connected' | 'connecting' | 'waiting'
   /** Bytes queued and not yet taken by the operating system. */
   readonly queuedBytes: number
+  /** Replication messages handed to a connection, excluding dropped ones. */
   readonly sentMessages: number
+  /** The encoded size of the messages counted in `sentMessages`. */
   readonly sentBytes: number
+  /** Replication messages received, for all partitions. */
   readonly receivedMessages: number
+  /** All bytes read from the peer, over current and earlier connections. */
   readonly receivedBytes: number
   /** Messages dropped because there was no connection or the queue was full. */
   readonly droppedMessages: number
