@@ -4,7 +4,9 @@ import { helpFor } from '../telemetry/reasons.js'
 
 /** The form of every refusal over HTTP; the command line prints the same with `--json`. */
 export interface HttpError {
+  /** The HTTP status for the error, such as 429 for ERR_BUSY. */
   readonly status: number
+  /** The JSON response body: the error's properties, plus advice in `help`. */
   readonly body: {
     readonly error: {
       readonly code: string

@@ -42,6 +42,7 @@ export async function missingAdminPackage(): Promise<ClustorError | null> {
   }
 }
 
+/** The address of the admin listener when none is configured; loopback only. */
 export const adminListenDefault = '127.0.0.1:26020'
 
 /** How long answers that are under way may still take when the listener closes. */

@@ -8,7 +8,9 @@ export type ShowPage = (about: string) => PageFacts | Promise<PageFacts>
 
 /** What somebody asks in the query box of a page. */
 export interface PageQuestion {
+  /** The `about` of the query box that was used, as the page set it. */
   readonly about: string
+  /** The query as the user typed it. */
   readonly text: string
   /** As of which position; null for now. */
   readonly position: number | null
@@ -39,6 +41,7 @@ export class ConsolePages {
     this.#pages.set(link.name, { link, show, open })
   }
 
+  /** The menu entries in the order they were added, each with its current count. */
   get links(): readonly ShownPage[] {
     return [...this.#pages.values()].map(({ link: { name, key }, open }) =>
       open === undefined ? { name, key } : { name, key, open: open() },

@@ -7,6 +7,7 @@ import { describeCommands, flatten } from './completion.js'
 export const completionScripts = { bash: bashScript, zsh: zshScript, fish: fishScript } as const
 
 export type Shell = keyof typeof completionScripts
+/** The names of the shells for which a completion script exists. */
 export const shells = Object.keys(completionScripts) as Shell[]
 
 /** `clustor/completion`: the script with which a shell completes a program that is built with commander. */

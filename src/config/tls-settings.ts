@@ -5,6 +5,7 @@ import { didYouMean } from '../base/near-miss.js'
 export interface TlsSettings {
   /** Certificate, with those between it and the authority behind it, PEM. */
   readonly certFile: string
+  /** The path of the private key for `certFile`, in PEM format. */
   readonly keyFile: string
   /** The authorities that others' certificates must come from, PEM; two of them while one replaces the other. */
   readonly caFile: string

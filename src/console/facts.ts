@@ -121,6 +121,7 @@ export interface StepFacts {
 
 /** A product's page in the menu. */
 export interface PageLink {
+  /** The label in the menu, which also identifies the page and must be unique. */
   readonly name: string
   /** Behind `g`. */
   readonly key: string
@@ -128,11 +129,13 @@ export interface PageLink {
 
 /** How many things on a page somebody should look at. */
 export interface PageCount {
+  /** Shown beside the page's name in the menu; 0 hides it. */
   readonly count: number
   /** What they are: `alerts firing`. */
   readonly of: string
 }
 
 export interface ShownPage extends PageLink {
+  /** The count shown in the menu; absent if the page was added without one. */
   readonly open?: PageCount
 }

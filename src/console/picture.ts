@@ -21,32 +21,47 @@ export type MarkKind =
 
 /** A mark in a track, from one place of the axis to another; a text alone has no end. */
 export interface Mark {
+  /** Selects the style in which the mark is drawn. */
   readonly kind: MarkKind
+  /** Where the mark starts, in the units of the picture's axis. */
   readonly from: number
+  /** Where the mark ends on the axis; null for a mark without a width. */
   readonly to: number | null
+  /** The mark's label; for `work`, `slow` and `done` also its tooltip. */
   readonly text?: string
   /** Of a pane, a level or a limit: the share of the track's height, from 0 to 1. */
   readonly height?: number
 }
 
 export interface Track {
+  /** The label beside the track; may be empty. */
   readonly name: string
+  /** Smaller text with the label; a leading `✕` marks it as a problem. */
   readonly note: string
+  /** The bars and labels in the track, drawn in this order. */
   readonly marks: readonly Mark[]
 }
 
 /** A message from one track to another. */
 export interface Message {
+  /** The sender: a position on the axis, and an index into `tracks`. */
   readonly from: { readonly at: number; readonly track: number }
+  /** The receiver: a position on the axis, and an index into `tracks`. */
   readonly to: { readonly at: number; readonly track: number }
+  /** True draws the line in the style of a message that did not arrive. */
   readonly isLost: boolean
 }
 
 export interface Picture {
+  /** The axis value at the left edge. */
   readonly from: number
+  /** The axis value at the right edge; it must be greater than `from`. */
   readonly to: number
+  /** The labels of the axis, each with its position. */
   readonly ticks: readonly { readonly at: number; readonly label: string }[]
+  /** The rows of the picture, from top to bottom. */
   readonly tracks: readonly Track[]
+  /** Lines drawn between tracks; may be empty. */
   readonly messages: readonly Message[]
   /** The commit point; null if it is not reached. */
   readonly line: { readonly at: number; readonly says: string } | null

@@ -25,6 +25,8 @@ export interface AdmissionRules {
 
 /** Decides about certificates without an assigned role in place of the engine's rules; see LegacyAccess. */
 export interface LegacyRules {
+  /** Returns the caller for a verified certificate. @param strict the result of the engine's
+   *  rules; null if they reject it. */
   admitCertificate(certificate: X509Certificate, strict: Admitted | null): Admitted
 }
 

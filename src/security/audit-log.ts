@@ -13,11 +13,17 @@ import type { CallerRole } from './identity.js'
 
 /** A call as it is written down, before it is carried out. */
 export interface AuditEntry {
+  /** The caller's name, such as the SPIFFE URI in its certificate, or `local`. */
   readonly caller: string
+  /** The role that the caller had at the time of the call. */
   readonly role: CallerRole
+  /** The name of the call, such as `removeNode`. */
   readonly call: string
+  /** Stored as `{ tooLong }` if their JSON exceeds 4,096 characters. */
   readonly arguments: Readonly<Record<string, unknown>>
+  /** Whether the call was authorized; it does not say whether the call succeeded. */
   readonly decision: 'allowed' | 'refused'
+  /** The break-glass certificate that the caller presented; null if there was none. */
   readonly breakGlass: Pick<BreakGlass, 'scope' | 'ticket' | 'serial'> | null
 }
 
@@ -25,12 +31,15 @@ export interface AuditEntry {
 export interface AuditRecord extends AuditEntry {
   /** SHA-256 of the line before, without its end; of the first line ever: zeros. */
   readonly previous: string
+  /** When the line was written, in ISO 8601 format and UTC. */
   readonly at: string
+  /** The name of the node that wrote the line. */
   readonly node: string
 }
 
 /** What a look at the chain found. */
 export interface AuditVerification {
+  /** The number of non-empty lines in the file, including any after `brokenAt`. */
   readonly lines: number
   /** The number of the first line that does not follow from the one before; null: all do. */
   readonly brokenAt: number | null

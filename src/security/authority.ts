@@ -23,18 +23,25 @@ const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as con
 
 /** A certificate that was made, and where it is. */
 export interface IssuedCertificate {
+  /** The directory to which the certificate was written. */
   readonly directory: string
+  /** The subject alternative names, each with its type, such as `URI:` or `DNS:`. */
   readonly names: readonly string[]
+  /** The serial number in upper-case hexadecimal, without leading zeros. */
   readonly serial: string
+  /** When the certificate expires, in ISO 8601 format and UTC. */
   readonly validUntil: string
+  /** SHA-256 of the certificate, as hexadecimal bytes separated by colons. */
   readonly fingerprint: string
 }
 
 /** What to issue a certificate for. */
 export interface CertificateRequest {
+  /** The owner, written into the certificate as its SPIFFE name. */
   readonly identity: Identity
   /** Host names and addresses that clients without SPIFFE names check: browsers, curl. */
   readonly hosts: readonly string[]
+  /** How long the certificate is valid, counted from the moment it is issued. */
   readonly validMs: number
 }
 
@@ -117,7 +124,9 @@ interface CertificateContent extends Period {
 
 /** A certificate and its private key, as PEM. */
 export interface KeyedCertificate {
+  /** The X.509 certificate as PEM text, not a path. */
   readonly certificate: string
+  /** The unencrypted private key as PEM text; keep it secret. */
   readonly key: string
 }
 

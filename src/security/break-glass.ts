@@ -20,6 +20,7 @@ export const breakGlassScopes = {
 
 export type BreakGlassScope = keyof typeof breakGlassScopes
 
+/** Whether a string is a key of `breakGlassScopes`; case-sensitive. */
 export const isBreakGlassScope = (text: string): text is BreakGlassScope =>
   Object.hasOwn(breakGlassScopes, text)
 
@@ -30,11 +31,15 @@ export const breakGlassSkewMs = 5_000
 
 /** The extraordinary right that a caller brings along. */
 export interface BreakGlass {
+  /** The name of the only cluster that accepts the certificate. */
   readonly cluster: string
+  /** Selects the group of calls that the certificate permits. */
   readonly scope: BreakGlassScope
+  /** The person to whom the certificate was issued. */
   readonly actor: string
   /** Where it is written down why. */
   readonly ticket: string
+  /** The certificate's serial number, by which each node enforces a single use. */
   readonly serial: string
 }
 

@@ -10,8 +10,11 @@ import { scopeOfRiskyOverride } from './risky-overrides.js'
 
 /** A call that somebody makes on a node. */
 export interface GuardedCall {
+  /** The name shown in the audit log and in errors, such as `removeNode`. */
   readonly call: string
+  /** The lowest role that may make the call. */
   readonly needed: CallerRole
+  /** Recorded in the audit log; an audited call fails if their JSON exceeds 4,096 characters. */
   readonly arguments: Readonly<Record<string, unknown>>
 }
 
@@ -101,6 +104,7 @@ export class CallGuard {
     await this.#write(caller, call, 'refused').catch(this.#onProblem)
   }
 
+  /** Waits for pending audit records, then closes the audit log if it was opened. */
   async close(): Promise<void> {
     const opened = await this.#opening?.catch(() => null)
     await opened?.log.close()

@@ -10,10 +10,15 @@ const criticalDays = 7
 
 /** A certificate for people who look after it. */
 export interface CertificateSummary {
+  /** The path from which the certificate was read. */
   readonly file: string
+  /** The subject alternative names, each with its type, such as `URI:` or `DNS:`. */
   readonly names: readonly string[]
+  /** The serial number in upper-case hexadecimal, without leading zeros. */
   readonly serial: string
+  /** The earliest expiry in the certificate's chain, in ISO 8601 format and UTC. */
   readonly validUntil: string
+  /** The days until `validUntil`, rounded down; negative after it. */
   readonly daysLeft: number
   /** WARNING below 30 days, CRITICAL below 7. */
   readonly status: 'OK' | 'WARNING' | 'CRITICAL' | 'EXPIRED'

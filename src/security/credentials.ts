@@ -53,7 +53,9 @@ interface WatchedConnection {
  *  newest, without a restart. */
 export class Credentials {
   static readonly #open = new Set<Credentials>()
+  /** The name of the cluster whose certificates are accepted. */
   readonly cluster: string
+  /** The paths from which the certificate, key and CAs are read and reloaded. */
   readonly files: CredentialFiles
   readonly #onProblem: (error: ClustorError) => void
   readonly #renewed = new Set<() => void>()
@@ -110,6 +112,7 @@ export class Credentials {
     Credentials.#open.add(this)
   }
 
+  /** The certificate currently in use; it changes when a renewed one is loaded. */
   get certificate(): X509Certificate {
     return this.#material.certificate
   }
@@ -262,6 +265,7 @@ export class Credentials {
     return this
   }
 
+  /** Releases one owner's reference; the last one stops checking the files for changes. */
   close(): void {
     this.#owners -= 1
     if (this.#owners > 0) return

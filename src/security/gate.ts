@@ -24,12 +24,15 @@ export interface GateOptions {
   readonly anonymousRole?: CallerRole
   /** Whether a TLS caller without a valid certificate counts as a caller without credentials. By default it is refused. */
   readonly isCertificateOptional?: boolean
+  /** The program's former access rules, applied while they are active. Default: none. */
   readonly legacy?: LegacyAccess | undefined
 }
 
 /** The part of a request that identifies its caller. A protocol without headers passes none. */
 export interface GateRequest {
+  /** The connection, which supplies the client certificate and the local address. */
   readonly socket: Socket
+  /** Checked to reject cross-site browser requests; `{}` for a protocol without headers. */
   readonly headers: IncomingHttpHeaders
 }
 
@@ -49,6 +52,7 @@ export const anybody: Caller = { name: 'anybody', role: 'none' }
 export class Gate {
   readonly #options: GateOptions
 
+  /** Creates the gate for one listener; an unknown option causes a warning. */
   constructor(options: GateOptions) {
     warnUnknown('Gate', options, gateKeys)
     this.#options = options

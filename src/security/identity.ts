@@ -9,7 +9,9 @@ export type CallerRole = (typeof callerRoles)[number]
 
 /** Who calls, by the name that audits and sessions know. */
 export interface Caller {
+  /** A name from its certificate, such as a SPIFFE URI; without one, for example `local`. */
   readonly name: string
+  /** Determines which calls it may make; each role includes the rights of the lower ones. */
   readonly role: CallerRole
   /** What he may do besides, once. */
   readonly breakGlass?: BreakGlass
@@ -39,9 +41,13 @@ export type IdentityKind = keyof typeof identityKinds
 
 /** The owner of a certificate, as its SPIFFE name says it: `spiffe://CLUSTER/KIND/NAME`, of a tenant `…/tenant/TENANT`. */
 export interface Identity {
+  /** The cluster's name, which is the SPIFFE trust domain. */
   readonly cluster: string
+  /** Determines the owner's role; `node` has the role `admin`. */
   readonly kind: IdentityKind
+  /** The name of the node, program or person; it cannot contain `/`. */
   readonly name: string
+  /** The tenant that the owner's writes count against; null if the certificate names none. */
   readonly tenant: string | null
 }
 
@@ -53,8 +59,10 @@ export function parseIdentity(uri: string): Identity | null {
   return isKind(kind) ? { cluster, kind, name, tenant } : null
 }
 
+/** Returns the SPIFFE name of an identity; the inverse of `parseIdentity`. */
 export function formatIdentity({ cluster, kind, name, tenant }: Identity): string {
   return `spiffe://${cluster}/${kind}/${name}${tenant === null ? '' : `/tenant/${tenant}`}`
 }
 
+/** Whether a string is a key of `identityKinds`; case-sensitive. */
 export const isKind = (text: string): text is IdentityKind => Object.hasOwn(identityKinds, text)

@@ -15,6 +15,7 @@ export const accessRules = ['auto', 'strict', 'legacy'] as const
 export interface LegacyAccessOptions {
   /** The name of the program's setting, for the warning. */
   readonly setting: string
+  /** `legacy` keeps the former rules, `strict` drops them, and `auto` follows `isUpgraded`. */
   readonly value: (typeof accessRules)[number]
   /** Whether an earlier release founded the cluster. It is asked on every request. */
   readonly isUpgraded: () => boolean
@@ -32,11 +33,13 @@ export class LegacyAccess {
   /** Callers whom the engine's rules would refuse or restrict. */
   readonly #dependents = new Set<string>()
 
+  /** Creates the rules; pass the instance to a `Gate` as its option `legacy`. */
   constructor(options: LegacyAccessOptions) {
     warnUnknown('LegacyAccess', options, accessKeys)
     this.#options = options
   }
 
+  /** Whether the legacy rules apply now; with `auto`, each read calls `isUpgraded`. */
   get isActive(): boolean {
     const { value, isUpgraded } = this.#options
     return value === 'auto' ? isUpgraded() : value === 'legacy'

@@ -7,12 +7,15 @@ import type { ConnectionOptions } from 'node:tls'
 export interface HttpRequest {
   /** GET by default. */
   readonly method?: string
+  /** Additional request headers; `content-length` is set from `body`. */
   readonly headers?: Readonly<Record<string, string>>
+  /** A string is sent as UTF-8. Default: no body. */
   readonly body?: string | Buffer | undefined
   /** Connects to this Unix socket instead of the URL's host. */
   readonly socketPath?: string | undefined
   /** For https; replaces the client's own. */
   readonly tls?: ConnectionOptions | undefined
+  /** Aborting it cancels the request, including the reading of the response body. */
   readonly signal?: AbortSignal | undefined
   /** How long the server may be silent. */
   readonly timeoutMs?: number | undefined
@@ -25,11 +28,15 @@ export interface HttpRequest {
 
 /** A response whose body must be read once, or destroyed. */
 export interface HttpResponse {
+  /** The HTTP status code; redirects are not followed, and error statuses do not throw. */
   readonly status: number
+  /** The response headers, with lower-case names. */
   readonly headers: http.IncomingHttpHeaders
+  /** The unread response stream; `text` and `json` consume it. */
   readonly body: http.IncomingMessage
   /** @param bytesMax stops reading once this many bytes have arrived. */
   text(bytesMax?: number): Promise<string>
+  /** Reads the whole body and parses it. @throws SyntaxError if it is not JSON. */
   json(): Promise<unknown>
 }
 

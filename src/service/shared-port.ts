@@ -12,6 +12,7 @@ const silentMsMax = 60_000
 export interface SharedPortOptions {
   /** Absent: the port speaks no TLS. */
   readonly credentials: Credentials | undefined
+  /** Overrides the minimum TLS version (default 1.3) and the handling of unverified clients. */
   readonly tls?: ListenerTls
   /** Takes an HTTP connection, plain or after the TLS handshake. */
   readonly onHttp: (socket: net.Socket) => void
@@ -23,12 +24,14 @@ const portKeys = keysOf<SharedPortOptions>({ credentials: 0, tls: 0, onHttp: 0, 
 
 /** One port for plain HTTP, HTTPS and optionally PostgreSQL, told apart by their first bytes. It serves the newest certificate. */
 export class SharedPort {
+  /** The underlying TCP server; `server.address()` gives the bound port after `listen`. */
   readonly server: net.Server
   readonly #options: SharedPortOptions
   /** It never listens, but only a TLS server verifies client certificates. */
   readonly #secure: tls.Server | null = null
   readonly #sockets = new Set<net.Socket>()
 
+  /** Creates the server, which accepts no connections until `listen` is called. */
   constructor(options: SharedPortOptions) {
     warnUnknown('SharedPort', options, portKeys)
     this.#options = options

@@ -6,6 +6,7 @@ export type HealthState = (typeof healthStates)[number]
 
 /** What a check found. */
 export interface Health {
+  /** `ok` and `degraded` keep the node ready for traffic; `unhealthy` does not. */
   readonly status: HealthState
   /** A sentence: why it is not ok, and what helps. */
   readonly message?: string
@@ -18,15 +19,21 @@ export type HealthCheck = () => Health | Promise<Health>
 
 /** One check in the report. */
 export interface CheckReport {
+  /** What the check returned; `unhealthy` if it threw or took longer than a second. */
   readonly status: HealthState
+  /** How long the check took, rounded to 0.1 ms. */
   readonly duration_ms: number
+  /** The check's explanation, or the message of its error; empty if there is none. */
   readonly message: string
 }
 
 /** The answer of `/readyz`; in the words that probes and scripts of the field expect. */
 export interface HealthReport {
+  /** The worst status among the checks that ran; `ok` if none ran. */
   readonly status: HealthState
+  /** The result of each check, by its name. */
   readonly checks: Readonly<Record<string, CheckReport>>
+  /** The `fields` that the checks returned, merged into the report. */
   readonly [field: string]: unknown
 }
 
@@ -44,10 +51,12 @@ export class HealthChecks {
     this.#checks.set(name, check)
   }
 
+  /** Unregisters a check; an unknown name is ignored. */
   remove(name: string): void {
     this.#checks.delete(name)
   }
 
+  /** Whether a check is registered under this name. */
   has(name: string): boolean {
     return this.#checks.has(name)
   }

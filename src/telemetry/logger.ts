@@ -4,8 +4,11 @@ import { loadOptional } from './optional-package.js'
 
 /** The part of a pino logger that clustor uses: fields first, then the sentence. */
 export interface Logger {
+  /** Logs a normal event, with structured data in `fields`. */
   info(fields: object, message: string): void
+  /** Logs a problem; everything that a node reports to `onProblem` is also logged here. */
   warn(fields: object, message: string): void
+  /** Logs a failure, with structured data in `fields`. */
   error(fields: object, message: string): void
 }
 

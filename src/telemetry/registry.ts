@@ -4,10 +4,13 @@ import { loadOptional } from './optional-package.js'
 
 /** The part of prom-client's `Registry` that clustor uses: one of the application's own will do. */
 export interface MetricsRegistry {
+  /** The HTTP `Content-Type` of the text that `metrics` returns. */
   readonly contentType: string
   /** All metrics as Prometheus reads them. */
   metrics(): Promise<string>
+  /** Adds a metric; a node calls it for each of its metrics when it opens. */
   registerMetric(metric: object): void
+  /** Removes a metric by name; a node calls it for each of its metrics when it closes. */
   removeSingleMetric(name: string): void
 }
 

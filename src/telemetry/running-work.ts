@@ -19,7 +19,9 @@ export interface Operation {
 }
 
 export interface OperationStep {
+  /** The step's label in the console. */
   readonly name: string
+  /** `busy`: in progress. `stuck`: blocked. `next`: not started. `done`: finished. */
   readonly state: 'done' | 'busy' | 'stuck' | 'next'
   /** What is said below it. */
   readonly note?: string

@@ -8,7 +8,9 @@ import { TimeReader, finerDigitsOf } from './times.js'
 
 /** The id and the time of a record; null where it has none. */
 export interface EventIdentity {
+  /** The id as a string; null if it is missing, not a string or number, or turned off. */
   readonly id: string | null
+  /** The time in ms since 1970; null if it is missing or turned off. */
   readonly timeMs: number | null
   /** The digits of the time after its milliseconds, unless they are all zero. */
   readonly finerDigits?: string
@@ -16,7 +18,9 @@ export interface EventIdentity {
 
 /** What a command does about a record without an id or a time, in the words of its summary. */
 interface Fallbacks {
+  /** The text of the warning that says what happens to a record without an id. */
   readonly id: string
+  /** The text of the warning that says what happens to a record without a time. */
   readonly time: string
   /** Without times the result would be wrong: refuse a file that seems to have them under another name. */
   readonly needsTime?: boolean
@@ -37,6 +41,7 @@ export class EventFields {
     return [id, time].filter((name) => name !== false)
   }
 
+  /** Use one instance for each file, because it remembers the date order that it infers. */
   constructor(options: EventOptions, fallbacks: Fallbacks, warn: Warn) {
     this.#options = options
     this.#fallbacks = fallbacks

@@ -3,9 +3,11 @@ import { quote } from './records.js'
 
 /** A field that a rule reads. */
 export interface ExpectedField {
+  /** The property names that lead to the field, outermost first. */
   readonly path: readonly string[]
   /** Its absence is foreseen, and not worth a warning. */
   readonly isOptional: boolean
+  /** True warns if the value is a string, an object or an array. */
   readonly isNumber: boolean
 }
 
@@ -16,6 +18,7 @@ export class FieldCheck {
   /** The fields whose advice has been given. Only the first is shown, and looking for a similar name takes time. */
   readonly #advised = new Set<ExpectedField>()
 
+  /** Takes the fields to check, and the function that receives each finding. */
   constructor(fields: readonly ExpectedField[], warn: Warn) {
     this.#fields = fields.map((field) => ({
       ...field,
@@ -24,6 +27,7 @@ export class FieldCheck {
     this.#warn = warn
   }
 
+  /** Warns about each missing or non-numeric field of one record, without rejecting it. */
   check(payload: unknown, place: Place): void {
     for (const field of this.#fields) {
       let [outer, value, name]: [unknown, unknown, string] = [null, payload, '']

@@ -42,6 +42,7 @@ const rowBytesMax = 1024 * 1024
  *  The first three yield as many records as have arrived, so a pipe that pauses is not waited for. With `onError: 'stop'` they yield
  *  the records before a malformed one and then throw ERR_MALFORMED_LINE. */
 export class InputFile {
+  /** The path as it was given; `-` stands for standard input. */
   readonly name: string
   readonly #options: InputOptions
   readonly #settings: InputSettings

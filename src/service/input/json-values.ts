@@ -18,10 +18,12 @@ export class JsonSplitter implements Splitter {
   #isInString = false
   #isEscaped = false
 
+  /** Takes the size limit of one value; a longer value is returned as a `BadRecord`. */
   constructor(valueBytesMax: number) {
     this.#value = new BoundedBytes(valueBytesMax)
   }
 
+  /** Returns the values that this chunk completes, and buffers an unfinished one. */
   push(chunk: Buffer): Framed[] {
     const values: Framed[] = []
     let start = 0
@@ -48,6 +50,7 @@ export class JsonSplitter implements Splitter {
     return values
   }
 
+  /** Returns a fatal `BadRecord` if the input ended inside an array or object, else nothing. */
   end(): Framed[] {
     if (!this.#isInArray && this.#startLine === 0) return []
     this.#lineNumber = this.#startLine === 0 ? this.#lineNumber : this.#startLine

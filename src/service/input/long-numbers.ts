@@ -2,6 +2,7 @@
 import type { Place, Warn } from './records.js'
 
 export interface NumberPolicy {
+  /** Called for each number that is rounded, or kept as a string to preserve its digits. */
   readonly warn: Warn
   /** A fraction with too many digits stays a number, for a command that calculates with it. */
   readonly roundsFractions?: boolean

@@ -27,8 +27,11 @@ export interface EventOptions {
   readonly id?: string | false
   /** The field with the time, likewise; false reads no time. */
   readonly time?: string | false
+  /** The unit of numeric times. Default: inferred from the size; ambiguous values are rejected. */
   readonly timeUnit?: 's' | 'ms' | 'us' | 'ns'
   /** An IANA name or an offset, for times that have no zone. Default: UTC. */
   readonly timeZone?: string
+  /** Whether the day or the month comes first. Default: inferred from an earlier date such as
+   *  13.03.2024; until then, ambiguous dates are rejected. */
   readonly dateOrder?: 'dmy' | 'mdy'
 }

@@ -11,11 +11,13 @@ import { RecordError } from './records.js'
 
 /** A record as one line of text. */
 export interface TextRecord extends Place {
+  /** The line itself for plain text; the record as JSON for other formats. */
   readonly text: string
 }
 
 /** A record with fields. `text` is the JSON of `fields`. */
 export interface ObjectRecord extends TextRecord {
+  /** The parsed JSON object, or the cells of a CSV row by column name. */
   readonly fields: Readonly<Record<string, unknown>>
   /** The JSON as the file has it, before long integers became strings; null for a row of CSV. */
   readonly original: string | null

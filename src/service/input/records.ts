@@ -8,11 +8,13 @@ export interface Place {
 
 /** A record's bytes, without its line end. */
 export interface RawRecord extends Place {
+  /** The record's content, not yet decoded as text. */
   readonly bytes: Buffer
 }
 
 /** A record that cannot be read. */
 export interface BadRecord extends Place {
+  /** The reason as a phrase for the user, such as `longer than 1024 bytes`. */
   readonly problem: string
   /** The records after it cannot be read either. */
   readonly isFatal?: boolean
@@ -22,7 +24,9 @@ export type Framed = RawRecord | BadRecord
 
 /** Cuts chunks of bytes into records. */
 export interface Splitter {
+  /** Returns the records that this chunk completes, and buffers an unfinished one. */
   push(chunk: Buffer): Framed[]
+  /** Ends the input, and returns any remaining record or the problem with it. */
   end(): Framed[]
 }
 
