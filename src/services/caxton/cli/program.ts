@@ -22,7 +22,7 @@ import { examplesOf } from './examples.js'
 export function createProgram(): Command {
   const program = new Command('caxton')
     .description(
-      'Runs agents on a replicated cluster, where each message takes effect exactly once.',
+      'Runs agents on a replicated cluster, where each message changes state exactly once.',
     )
     .version(version, '-V, --version')
     // `cluster upgrade start --version` is not the version of this program.
