@@ -1,4 +1,4 @@
-// The worked examples of docs/vectors.md, in its order.
+// The worked examples of the CEPtra specification; docs/vectors.md lists where ceptra differs.
 import test from 'ava'
 import { judgeShadows } from '../cluster/shadow-gate.js'
 import { ringBudget } from '../engine/budget.js'
