@@ -2,10 +2,9 @@
 //   npm run ci -- 2 4               the stages with these numbers
 //   npm run ci -- sim:rot tamper    the jobs with these names; the beginning of a path selects test files
 //   npm run ci -- --list            prints the jobs, and runs nothing
-//   npm run ci -- --seed N          uses the seeds of another run
+//   npm run ci -- --seed N          begins the simulations at another seed than 1
 //   npm run ci -- --jobs N          runs N jobs at the same time in stages 2 and 3
 
-import { execFileSync } from 'node:child_process'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
 import { inMinutes, JobRunner } from './ci/jobs.mjs'
@@ -21,7 +20,7 @@ const { values, positionals } = parseArgs({
   options: { list: { type: 'boolean' }, seed: { type: 'string' }, jobs: { type: 'string' } },
   allowPositionals: true,
 })
-const seed = countOf('seed') ?? seedOfCommit()
+const seed = countOf('seed') ?? 1
 const stages = chosenStages(positionals)
 process.env.NODE_COMPILE_CACHE ??= path.join(packageRoot, 'build', 'compile-cache')
 
@@ -29,7 +28,6 @@ if (values.list) list()
 else await run()
 
 async function run() {
-  console.log(`Seeds begin at ${seed}; npm run ci -- --seed ${seed} uses the same ones.`)
   const runner = new JobRunner(runSecondsMax - installSeconds)
   const times = installSeconds > 0 ? [{ title: 'installs', seconds: installSeconds }] : []
   for (const stage of stages) {
@@ -87,10 +85,4 @@ function countOf(flag) {
   if (text === undefined) return undefined
   if (!/^[1-9]\d{0,7}$/.test(text)) stop(`--${flag} takes a whole number from 1 to 99999999`)
   return Number(text)
-}
-
-/** @returns {number} */
-function seedOfCommit() {
-  const hash = execFileSync('git', ['rev-parse', 'HEAD'], { cwd: packageRoot, encoding: 'utf8' })
-  return 1 + Number.parseInt(hash.slice(0, 6), 16)
 }

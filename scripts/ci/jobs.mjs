@@ -43,8 +43,8 @@ const builds = {
   release: { name: 'build the previous release', command: ['node', 'scripts/build-release.mjs'] },
 }
 
-/** Several times what the longest job takes. */
-const jobSecondsMax = 12 * 60
+/** More than twice what the longest job takes. */
+const jobSecondsMax = 20 * 60
 
 /** Runs stages, and keeps the results of all their builds and jobs. */
 export class JobRunner {

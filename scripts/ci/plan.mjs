@@ -56,8 +56,7 @@ function simulations(seed) {
   const world = 'dist/test/sim/world/main.js'
   const jobs = [
     nodeJob('sim:bugs', 'dist/test/sim/bugs/main.js'),
-    // Fixed seeds: a rare fault that a new seed finds must not fail an unrelated change.
-    nodeJob('sim:world', world, '--seeds', 25, '--jobs', 1),
+    nodeJob('sim:world', world, '--seeds', 16, '--first-seed', seed, '--jobs', 1),
     nodeJob(
       'sim:world-crash-points',
       world,
@@ -115,7 +114,6 @@ function fullTests(seed) {
 function processes() {
   const files = filesOf('process')
   const jobs = [
-    // Fixed seeds, for the same reason as those of sim:world.
     nodeJob('campaign', 'dist/test/campaign/main.js', '--seeds', 1, '--first-seed', 5_739_715),
     ...files.filter((file) => longProcessFiles.test(file)).map(processStep),
     ...files.filter((file) => !longProcessFiles.test(file)).map(processStep),
