@@ -38,7 +38,7 @@ test('a repeated id is a duplicate only when all that the client sent is the sam
   const untimed = { id: 'timed', subject: 'timed', type: 'T' }
   await client.append({ events: [{ ...untimed, time: '2020-01-01T00:00:00Z' }] })
   await t.throwsAsync(client.append({ events: [untimed] }), { message: /differs in time/ })
-  const cursor = { name: 'billing', from: -1, to: 5 }
+  const cursor = { name: 'billing', from: -1, to: 0 }
   await t.throwsAsync(client.append({ events: [event], cursor }), { code: 'id_conflict' })
   t.is((await client.read({ stream: 'order-1' })).length, 1)
   t.deepEqual(await client.read({ stream: 'customer-1' }), [])
