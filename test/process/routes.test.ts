@@ -38,19 +38,16 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ['POST /v1/revocations', '/v1/revocations', { serial: '0A', untilMs: Date.now() + 60_000 }],
   ['POST /v1/partitions/{partition}:rebuild', '/v1/partitions/default:rebuild'],
   ['POST /v1/partitions/{partition}:repair', '/v1/partitions/default:repair'],
-  [
-    'POST /v1/partitions/{partition}:rollback',
-    '/v1/partitions/default:rollback',
-    { atMs: Date.now() + 3_600_000 },
-  ],
   ['DELETE /v1/nodes/{node}', '/v1/nodes/n3'],
 ]
 
-/** These need keys, a fourth node or a leader that has led for a while: admin-tables.test.ts, members.test.ts and test/admin/cluster-routes.test.ts have them. */
+/** These need keys, a backup, a fourth node or a leader that has led for a while: admin-tables.test.ts, members.test.ts,
+ *  test/node/safety-rollback.test.ts and test/admin/cluster-routes.test.ts have their calls. */
 const elsewhere = [
   'POST /v1/keys/activate',
   'POST /v1/nodes',
   'POST /v1/nodes/{node}:replace',
+  'POST /v1/partitions/{partition}:rollback',
   'POST /v1/partitions/{partition}:transfer',
 ]
 
@@ -67,6 +64,8 @@ test('every changing route of /v1 does its work', async (t) => {
           body: JSON.stringify(body),
         })
 
+  const rollback = await call('POST', '/v1/partitions/default:rollback', { index: 1 })
+  t.regex(rollback.text, /has no backupTo/)
   for (const [route, path, body] of changes) {
     const { status, text } = await call(route, path, body)
     t.true(status === 200 || status === 202, `${route}: ${status} ${text}`)
