@@ -1,7 +1,7 @@
 # The release build of the addon. CMakeLists.txt builds the same sources with warnings as errors, sanitizers and tests.
 # The source list comes from scripts/build-native.cjs: native/sources.txt and every file of native/binding.
 #
-# Two targets, because gyp has no flags for single files: the files that every append or every byte of a recovery goes
+# Two targets, because gyp has no flags for single files: the files that every append, every put or every byte of a recovery goes
 # through are compiled for speed, the rest for size (docs/guide/packaging.md, "Size").
 {
   'variables': {
@@ -12,8 +12,14 @@
       'native/binding/addon.cc',
       'native/binding/completion_queue.cc',
       'native/binding/log_object.cc',
+      'native/binding/row_table_object.cc',
       'native/crypto/aead.cc',
       'native/crypto/block_iv.cc',
+      'native/rows/key_list.cc',
+      'native/rows/key_text.cc',
+      'native/rows/plain_commands.cc',
+      'native/rows/row_arena.cc',
+      'native/rows/row_tree.cc',
       'native/wal/format/frame.cc',
       'native/wal/format/merkle.cc',
       'native/wal/format/segment_cipher.cc',

@@ -17,7 +17,7 @@ const path = require('node:path')
 
 const packageRoot = path.resolve(__dirname, '..')
 const addonPath = path.join(packageRoot, 'build', 'Release', 'clustor.node')
-const addonRooms = ['base', 'os', 'crypto', 'wal', 'binding']
+const addonRooms = ['base', 'os', 'crypto', 'wal', 'rows', 'binding']
 const gypText = "{ 'includes': ['native/clustor.gypi'] }\n"
 
 main()

@@ -6,12 +6,13 @@
 #include "binding/log_object.h"
 #include "binding/open_progress.h"
 #include "binding/repair_functions.h"
+#include "binding/row_table_object.h"
 
 namespace clustor {
 namespace {
 
 // Counted up when a function of the addon changes; the loader compares it with its own.
-constexpr int kInterfaceVersion = 10;
+constexpr int kInterfaceVersion = 11;
 
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   // Node deletes it with the environment.
@@ -29,6 +30,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports.Set("salvageDirectory",
               Napi::Function::New<&SalvageDirectoryJs>(env, "salvageDirectory"));
   exports.Set("runRawBench", Napi::Function::New<&RunRawBenchJs>(env, "runRawBench"));
+  exports.Set("RowTable", RowTableObject::Class(env));
   return exports;
 }
 
