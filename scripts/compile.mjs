@@ -7,6 +7,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { packageRoot, workspaces } from './steps.mjs'
 
+const bundleFolders = ['lib', 'console'].map((name) => path.join(packageRoot, 'dist', name))
 const wanted = process.argv.slice(2)
 const projects = wanted.length > 0 ? wanted : ['.', ...workspaces()]
 for (const project of projects) {
@@ -19,10 +20,12 @@ const run = spawnSync(process.execPath, [compiler, '-b', ...projects], {
   stdio: 'inherit',
 })
 process.exitCode = run.status ?? 1
-if (run.status === 0 && projects.includes('.')) await import('./bundle-console.mjs')
+if (run.status === 0 && projects.includes('.')) {
+  await Promise.all([import('./bundle-engine.mjs'), import('./bundle-console.mjs')])
+}
 
 function removeStale(outputFolder, sourceFolder) {
-  if (!existsSync(outputFolder)) return
+  if (!existsSync(outputFolder) || bundleFolders.includes(outputFolder)) return
   for (const entry of readdirSync(outputFolder, { withFileTypes: true })) {
     const output = path.join(outputFolder, entry.name)
     const source = path.join(sourceFolder, entry.name)

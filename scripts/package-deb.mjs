@@ -85,6 +85,7 @@ function stageFiles(stage, { service, name, source, unit, config, parts, complet
 const enginePart = [
   'package.json',
   'dist/src',
+  'dist/lib',
   'dist/console',
   'build/Release/clustor.node',
   'data',

@@ -23,7 +23,7 @@ import { createKeyFile, DurableLog, KeyRing } from 'clustor/log'
  * @property {import('node:child_process').ChildProcess} [child]
  */
 
-const program = fileURLToPath(new URL('cli/main.js', import.meta.resolve('clustor')))
+const program = fileURLToPath(new URL('../src/cli/main.js', import.meta.resolve('clustor')))
 // On Linux /tmp may be in memory, which the log refuses.
 const parent = process.platform === 'linux' ? '/var/tmp' : os.tmpdir()
 const root = mkdtempSync(path.join(parent, 'clüs tor-'))

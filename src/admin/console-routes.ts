@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { ClustorError } from '../base/errors.js'
-import { fileBesideBundle } from '../native/package-files.js'
+import { consoleFolder } from '../native/package-files.js'
 import { streamEvents } from './event-stream.js'
 import type { AdminReply, AdminRequest } from './http.js'
 import type { PageQuestion } from './pages.js'
@@ -8,9 +8,6 @@ import { parameter, readRoute } from './route.js'
 import type { Route } from './route.js'
 import type { AdminSubject } from './subject.js'
 
-/** Everything that the console loads; nothing of it comes from another host. */
-const consoleFolder = (): URL =>
-  fileBesideBundle('dist/console/') ?? new URL('../../console/', import.meta.url)
 /** The page carries the rest of its policy; browsers take this part from a header only. */
 const policy = "frame-ancestors 'none'"
 

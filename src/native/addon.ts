@@ -2,7 +2,8 @@ import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { ClustorError, messageOf } from '../base/errors.js'
-import { missingPackageAdvice, fileBesideBundle, packageRoot } from './package-files.js'
+import { missingPackageAdvice, prebuildsFolder, packageRoot } from './package-files.js'
+import type { NativeRowsClass } from './rows.js'
 
 /** Keys on their way to the addon, which copies them at once. */
 export interface NativeKeys {
@@ -321,6 +322,7 @@ export interface NativeAddon {
     kind: number,
   ): void
   parseFrames(bytes: Uint8Array): NativeFrameRange
+  readonly RowTable: NativeRowsClass
   verifyDirectory(
     directory: string,
     walDirectory: string,
@@ -353,7 +355,7 @@ export interface NativeAddon {
 }
 
 /** Must equal kInterfaceVersion of native/binding/addon.cc. */
-const interfaceVersion = 10
+const interfaceVersion = 11
 
 let loaded: NativeAddon | null = null
 
@@ -402,11 +404,10 @@ function findAddon(): NativeAddon {
 }
 
 function binaryAdvice(): string {
-  const prebuilds = fileBesideBundle('prebuilds') ?? new URL('../../../prebuilds', import.meta.url)
   const incomplete =
     'node_modules/clustor/prebuilds is missing: if a tool selected the files to deploy, make it include that directory; otherwise '
   return (
-    `${existsSync(prebuilds) ? '' : incomplete}install ${platformPackage()} (npm skips it with --omit=optional, and on other platforms), ` +
+    `${existsSync(prebuildsFolder()) ? '' : incomplete}install ${platformPackage()} (npm skips it with --omit=optional, and on other platforms), ` +
     'or compile the addon: `npm explore clustor -- npm run build:native`, in a checkout `npm run build:native`'
   )
 }

@@ -28,7 +28,7 @@ test('every export and the command have a source file', (t) => {
   const sources = outputs.map((output) =>
     path
       .normalize(output)
-      .replace(/^dist\//, '')
+      .replace(/^dist\/(lib|src)\//, 'src/')
       .replace(/\.js$/, '.ts'),
   )
 

@@ -53,7 +53,7 @@ test('the tarball holds what a user needs and nothing else', (t) => {
     'LICENSE',
     'CHANGELOG.md',
     'docs/explanation/architecture.md',
-    'dist/src/index.js',
+    'dist/lib/index.js',
     'dist/src/index.d.ts',
     'dist/src/cli/main.js',
     `${prebuildFolder}/clustor.glibc.node`,

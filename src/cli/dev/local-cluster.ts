@@ -1,6 +1,6 @@
 import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { packageRoot } from '../package-root.js'
 import { spawnNode, stopNode } from '../../service/node-process.js'
 import { endProcess, processesWith } from './processes.js'
 
@@ -157,7 +157,7 @@ export class LocalCluster {
 /** Tie a node to the process that started it. */
 const parentFlags = ['--ephemeral', '--end-with-stdin'] as const
 
-const commandPath = fileURLToPath(new URL('../main.js', import.meta.url))
+const commandPath = join(packageRoot(), 'dist/src/cli/main.js')
 
 /** A node gets everything by flags; variables of the surrounding shell must not reach into it. */
 function withoutClustorVariables(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {

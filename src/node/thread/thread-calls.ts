@@ -1,7 +1,7 @@
 import { Worker } from 'node:worker_threads'
 
 import { ClustorError, messageOf } from '../../base/errors.js'
-import { fileBesideBundle } from '../../native/package-files.js'
+import { threadScript } from '../../native/package-files.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import { clustorErrorOf, errorOf, Outbox, packed } from './thread-messages.js'
 import type { Callee, Reply, Request } from './thread-messages.js'
@@ -99,9 +99,7 @@ export class ThreadCalls {
 }
 
 function startWorker(data: object): Worker {
-  const script =
-    fileBesideBundle('dist/src/node/thread-main.js') ??
-    new URL('../thread-main.js', import.meta.url)
+  const script = threadScript()
   try {
     return new Worker(script, {
       workerData: data,

@@ -14,7 +14,7 @@ import { installed } from './harness.js'
 import { startS3Server } from './s3-server.js'
 
 const execute = promisify(execFile)
-const clustor = fileURLToPath(new URL('cli/main.js', import.meta.resolve('clustor')))
+const clustor = fileURLToPath(new URL('../src/cli/main.js', import.meta.resolve('clustor')))
 
 /** Three machines as a guide imagines them: each has a loopback address with the usual ports, and a folder for its root. Around them are a
  *  certificate authority, S3, and stand-ins for a key service and a collector of spans. */
