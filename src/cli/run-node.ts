@@ -8,6 +8,7 @@ import type { NodeOptions, NodeProgram, NodeStatus } from '../index.js'
 import { KeyValueMachine, Node, runNode } from '../index.js'
 import type { CommandContext } from './context.js'
 import { assertSelfTest } from './self-test.js'
+import { tuneServerHeap } from './server-heap.js'
 
 /** How the node ends besides by a signal. */
 export interface NodeLifetime {
@@ -75,6 +76,7 @@ async function openProgram(
   return {
     node,
     start: async () => {
+      tuneServerHeap()
       await node.ready()
       sayWhere(node.status(), config, json === true, context)
       watch = sayTroubles(node, logger)
