@@ -50,8 +50,8 @@ export const rooms = {
     pure: false,
     imports: ['base', 'config'],
     importsTypes: ['raft'],
-    // The entry kinds are a table of numbers, not behaviour.
-    importsFiles: ['src/raft/entry-range.ts'],
+    // The entry kinds and the layout of a frame are tables of numbers, not behaviour.
+    importsFiles: ['src/raft/entry-range.ts', 'src/wal/frames.ts'],
     packages: ['msgpackr'],
   },
   telemetry: {
@@ -78,8 +78,8 @@ export const rooms = {
   },
   'key-value': {
     pure: false,
-    imports: ['base', 'options', 'apply', 'transport'],
-    packages: ['msgpackr', 'sorted-btree'],
+    imports: ['base', 'options', 'native', 'apply', 'transport'],
+    packages: ['msgpackr'],
   },
   machine: {
     pure: false,
@@ -243,8 +243,9 @@ export const nativeRooms = {
   os: ['base'],
   crypto: ['base', 'os'],
   wal: ['base', 'os', 'crypto'],
-  binding: ['base', 'os', 'crypto', 'wal'],
+  rows: ['base'],
+  binding: ['base', 'os', 'crypto', 'wal', 'rows'],
   simulation: ['base', 'os', 'wal', 'binding'],
   fuzz: ['base', 'os', 'crypto', 'wal'],
-  test: ['base', 'os', 'crypto', 'wal'],
+  test: ['base', 'os', 'crypto', 'wal', 'rows'],
 }

@@ -2,30 +2,26 @@ import { ClustorError, messageOf } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import { asIndex, asTerm } from '../base/ids.js'
 import { assertNever, invariant } from '../base/invariant.js'
-import { copyBytes, isBytes } from '../base/values.js'
 import { entryKinds } from '../raft/entry-range.js'
 import type { EntryRange, EntryRun } from '../raft/entry-range.js'
 import type { MembershipChangeResult } from '../raft/membership-change.js'
-import { decodeProposal, decodeSessionCommand } from './command.js'
+import { BatchPlan } from './batch-plan.js'
+import type { BatchResults, PlannedEntry, Settler } from './batch-plan.js'
+import { decodeProposal, decodeSessionCommand, envelopeBytesOf } from './command.js'
 import type { SessionStamp } from './command.js'
+import { EntryWalker } from './entry-walker.js'
+import type { EntryBatch } from './entry-walker.js'
 import { changeFence, frozen, noFence } from './fence.js'
 import type { Fence } from './fence.js'
-import { firstResult, isObject, keepResult, repeatedResult } from './kept-result.js'
 import { isThenable } from './machine-output.js'
-import { Refused, refusedAt } from './refusal.js'
-import type { Refusal } from './refusal.js'
-import { resultGone, SessionTable } from './sessions.js'
-import type { Answer } from './sessions.js'
+import type { PackedEntries } from './packed-batch.js'
+import { packedApplyOf } from './packed-methods.js'
+import { Refused } from './refusal.js'
+import { AnswerRun, resultGone, SessionTable } from './sessions.js'
+import type { Answer, Evaluation } from './sessions.js'
 import { SkippedIndexes } from './skipped-indexes.js'
 import type { StateMachine } from './state-machine.js'
 import { TrackedBatch } from './tracked-batch.js'
-
-/** Committed entries to apply, contiguous, with a way to get at each payload. */
-export interface EntryBatch {
-  readonly range: EntryRange
-  /** The envelope bytes of the position-th entry. */
-  payload(position: number): Uint8Array
-}
 
 /** Puts a committed membership change in force, on every replica alike. Called in index order, for each entry of kind
  *  membership, after the entries before it were applied and before the applied index passes it.
@@ -44,15 +40,8 @@ export interface ApplierStart {
   readonly applyMembership?: ApplyMembership
 }
 
-/** Told of every entry, in order, after it was applied: its proposer, if it is here, gets the answer. */
-export type Settle = (
-  index: LogIndex,
-  term: Term,
-  answer: Answer | null,
-  refusal: Refusal | null,
-) => void
-
-/** Feeds committed entries to the state machine, in order and exactly once per session sequence. */
+/** Feeds committed entries to the state machine, in order and exactly once per session sequence. Consecutive
+ *  proposals of one session are one run: the session table looks at the first, and keeps their answers together. */
 export class Applier {
   readonly #machine: StateMachine
   readonly #applyMembership: ApplyMembership | null
@@ -63,6 +52,8 @@ export class Applier {
   #appliedIndex: LogIndex
   #appliedTerm = asTerm(0)
   #busy = false
+  /** The membership entries of the batch that is being applied. */
+  #changes: { readonly entry: PlannedEntry; readonly payload: Uint8Array }[] = []
 
   constructor(machine: StateMachine, start: ApplierStart) {
     this.#machine = machine
@@ -117,91 +108,79 @@ export class Applier {
    *  @throws ERR_APPLY_FAULT when the machine throws, rejects or returns another number of results;
    *  ERR_FORMAT_NEWER, ERR_LOG_CORRUPT or ERR_PROTOCOL when a committed command or membership change cannot be read. The applier is useless afterwards:
    *  the entry was neither applied nor skipped. */
-  apply(batch: EntryBatch, settle: Settle | null): Promise<void> | undefined {
-    const { firstIndex, lastIndex } = batch.range
-    invariant(!this.#busy && firstIndex === this.#appliedIndex + 1, 'P5', {
-      firstIndex,
+  apply(batch: EntryBatch, settler: Settler | null): Promise<void> | undefined {
+    const { range } = batch
+    invariant(!this.#busy && range.firstIndex === this.#appliedIndex + 1, 'P5', {
+      firstIndex: range.firstIndex,
       appliedIndex: this.#appliedIndex,
     })
     this.#busy = true
     const plan = this.#plan(batch)
-    const results = plan.entries.length === 0 ? [] : this.#runMachine(plan, batch.range)
-    if (isThenable(results)) return this.#finishLater(results, plan, batch.range, settle)
-    this.#finish(results, plan, { lastIndex, settle })
+    const results = plan.entries.count === 0 ? [] : this.#runMachine(plan, range)
+    if (results instanceof Promise) {
+      return results.then((settled) => this.#finish(settled, plan, range, settler))
+    }
+    this.#finish(results, plan, range, settler)
     return undefined
   }
 
-  #plan(batch: EntryBatch): Plan {
-    const plan: Plan = {
-      runs: batch.range.runs,
-      first: batch.range.firstIndex,
-      answers: [],
-      entries: new TrackedBatch(),
-      machineAnswers: [],
-      inSession: [],
-      retries: [],
-      membership: [],
-    }
-    let position = 0
+  #plan(batch: EntryBatch): BatchPlan {
+    const plan = BatchPlan.begin(batch.bytes, batch.range.byteLengths.length)
+    const walker = new EntryWalker(batch)
     for (const run of batch.range.runs) {
-      for (let end = position + run.count; position < end; position++) {
-        plan.answers.push(this.#planEntry(plan, run, position, batch))
+      for (const end = walker.index + run.count; walker.index < end;) {
+        if (run.kind !== entryKinds.normal) this.#planOwnEntry(plan, run, walker)
+        else this.#planProposals(plan, run.term, walker, end - walker.index)
       }
     }
     return plan
   }
 
-  #planEntry(
-    plan: Plan,
-    run: EntryRun,
-    position: number,
-    batch: EntryBatch,
-  ): Answer | Refused | null {
-    const index = asIndex(plan.first + position)
-    switch (run.kind) {
-      case entryKinds.normal:
-        return this.#planProposal(plan, run.term, index, batch.payload(position))
-      case entryKinds.session:
-        return this.#runSessionCommand(index, batch.payload(position))
-      case entryKinds.membership:
-        plan.membership.push({ position, payload: batch.payload(position) })
-        return null
-      case entryKinds.noop:
-        return null
-      default:
-        return assertNever(run.kind)
-    }
+  #planOwnEntry(plan: BatchPlan, { kind, term }: EntryRun, walker: EntryWalker): void {
+    const { index } = walker
+    const entry: PlannedEntry = { index, term, outcome: null }
+    if (kind === entryKinds.session)
+      entry.outcome = this.#runSessionCommand(index, walker.payload())
+    if (kind === entryKinds.membership) this.#changes.push({ entry, payload: walker.payload() })
+    plan.steps.push(entry)
+    walker.next()
   }
 
-  #planProposal(plan: Plan, term: Term, index: LogIndex, bytes: Uint8Array): Answer | Refused {
-    const { stamp, payload, refusal } = decodeProposal(bytes)
-    let answer: Answer
-    if (stamp === null) {
-      answer = { index, result: undefined }
-    } else {
-      const evaluation = this.#sessions.evaluate(index, stamp)
-      if (evaluation.kind !== 'apply') {
-        this.#skipped.add(index)
-        if (evaluation.kind !== 'duplicate') return refuse(evaluation, stamp)
-        plan.retries.push(index - plan.first)
-        return evaluation.answer
+  /** Plans the next proposal, and with it those that continue it; `countMax` in all. */
+  #planProposals(plan: BatchPlan, term: Term, walker: EntryWalker, countMax: number): void {
+    const { index } = walker
+    const { stamp, refusal } = decodeProposal(walker.payload())
+    const evaluation = stamp === null ? null : this.#sessions.evaluate(index, stamp)
+    let outcome: PlannedEntry['outcome']
+    if (evaluation === null || evaluation.kind === 'apply') {
+      const answers = evaluation?.answers ?? null
+      const instead = this.#insteadOfResult(index, refusal)
+      if (instead === null) {
+        const count =
+          1 + walker.countFollowing(Math.min(countMax - 1, evaluation?.room ?? Infinity))
+        if (stamp !== null && answers !== null)
+          this.#sessions.extend(stamp.session, answers, count - 1)
+        plan.steps.push({ index, term, count, position: plan.entries.count, answers })
+        walker.take(count, envelopeBytesOf(stamp), term, plan.entries)
+        return
       }
-      answer = evaluation.answer
+      outcome = { answers: answers ?? new AnswerRun(index, 0), position: 0 }
+      outcome.answers.results = [instead]
+    } else {
+      this.#skipped.add(index)
+      outcome =
+        evaluation.kind === 'duplicate' ? evaluation : refuse(evaluation, stamp as SessionStamp)
     }
+    plan.steps.push({ index, term, outcome })
+    walker.next()
+  }
+
+  /** What stands for the result of a proposal that is due but does not run; null if it runs. */
+  #insteadOfResult(index: LogIndex, refusal: Refused | null): Refused | typeof resultGone | null {
     const error = frozen(this.#fence)
-    if (error !== null) this.#skipped.add(index)
-    if (refusal !== null || error !== null) {
-      answer.result = refusal ?? new Refused('ERR_FROZEN', error?.message ?? '', error?.fields)
-      return answer
-    }
-    if (index <= this.#durableIndex) {
-      answer.result = resultGone
-      return answer
-    }
-    plan.entries[plan.entries.length] = { index, term, payload }
-    plan.machineAnswers.push(answer)
-    plan.inSession.push(stamp !== null)
-    return answer
+    if (error === null) return refusal ?? (index <= this.#durableIndex ? resultGone : null)
+    this.#skipped.add(index)
+    return refusal ?? new Refused('ERR_FROZEN', error.message, error.fields)
   }
 
   #runSessionCommand(index: LogIndex, bytes: Uint8Array): Answer | Refused {
@@ -226,123 +205,67 @@ export class Applier {
     }
   }
 
-  #runMachine(plan: Plan, range: EntryRange): readonly unknown[] | Promise<readonly unknown[]> {
-    try {
-      return this.#machine.apply(plan.entries)
-    } catch (error) {
-      throw applyFault(range, plan.entries, error)
-    }
-  }
-
-  async #finishLater(
-    results: PromiseLike<readonly unknown[]>,
-    plan: Plan,
+  #runMachine(
+    { entries, packedResults }: BatchPlan,
     range: EntryRange,
-    settle: Settle | null,
-  ): Promise<void> {
-    let settled: readonly unknown[]
+  ): BatchResults | Promise<BatchResults> {
+    const applyPacked = packedApplyOf(this.#machine)
+    if (applyPacked === undefined) return this.#runListed(entries, range)
     try {
-      settled = await results
+      applyPacked(this.#machine, entries, packedResults)
+      return packedResults
     } catch (error) {
-      throw applyFault(range, plan.entries, error)
+      throw applyFault(range, entries, entries.indexAt(packedResults.count), error)
     }
-    this.#finish(settled, plan, { lastIndex: range.lastIndex, settle })
   }
 
-  /** Its proposer hears of the configuration that is in force then, or why the change had no effect. */
-  #changeMembership(plan: Plan, { position, payload }: PlannedChange): void {
-    if (this.#applyMembership === null) return
-    const index = asIndex(plan.first + position)
-    const result = this.#applyMembership(payload, index)
-    plan.answers[position] =
-      result.kind === 'changed'
-        ? { index, result: result.configuration }
-        : new Refused('ERR_MEMBERSHIP_REFUSED', result.reason)
+  #runListed(entries: PackedEntries, range: EntryRange): BatchResults | Promise<BatchResults> {
+    const batch = new TrackedBatch()
+    for (let at = 0; at < entries.count; at++) batch[at] = entries.at(at)
+    const fail = (error: unknown): never => {
+      throw applyFault(range, entries, batch.reached, error)
+    }
+    let results: ReturnType<StateMachine['apply']>
+    try {
+      results = this.#machine.apply(batch)
+    } catch (error) {
+      return fail(error)
+    }
+    return isThenable(results) ? Promise.resolve(results).catch(fail) : results
   }
 
   #finish(
-    results: readonly unknown[],
-    plan: Plan,
-    end: { readonly lastIndex: LogIndex; readonly settle: Settle | null },
+    results: BatchResults,
+    plan: BatchPlan,
+    range: EntryRange,
+    settler: Settler | null,
   ): void {
-    assertResults(results, plan, end.lastIndex)
-    plan.machineAnswers.forEach((answer, at) => {
-      answer.result = plan.inSession[at] === true ? keepResult(results[at]) : results[at]
-    })
-    if (end.settle !== null) detachAnswers(plan, results)
+    if (results !== plan.packedResults) assertResults(results, plan.entries.count, range)
+    plan.keep(results)
     // Only what has run decides who votes: a change of this batch counts from here on.
-    for (const change of plan.membership) this.#changeMembership(plan, change)
-    this.#appliedIndex = end.lastIndex
-    this.#appliedTerm = plan.runs.at(-1)?.term ?? this.#appliedTerm
+    if (this.#changes.length > 0) this.#changeMembership()
+    this.#appliedIndex = range.lastIndex
+    this.#appliedTerm = range.runs.at(-1)?.term ?? this.#appliedTerm
     this.#busy = false
-    if (end.settle !== null) settleAll(plan, end.settle)
+    if (settler !== null) plan.settle(results, settler)
+    plan.end()
   }
-}
 
-/** A membership entry of a batch. */
-interface PlannedChange {
-  readonly position: number
-  readonly payload: Uint8Array
-}
-
-/** What evaluating a batch found, before the machine ran. */
-interface Plan {
-  readonly runs: readonly EntryRun[]
-  readonly first: LogIndex
-  /** One per entry of the batch. */
-  readonly answers: (Answer | Refused | null)[]
-  /** What the machine gets, and where its results go. */
-  readonly entries: TrackedBatch
-  readonly machineAnswers: Answer[]
-  /** For each of those entries, whether the session table stores its answer. */
-  readonly inSession: boolean[]
-  /** Positions in the batch of the entries that repeat a stored answer. */
-  readonly retries: number[]
-  readonly membership: PlannedChange[]
-}
-
-/** Gives proposers answers of their own, so that they cannot change what the session table stores. */
-function detachAnswers(plan: Plan, results: readonly unknown[]): void {
-  plan.machineAnswers.forEach(({ index }, at) => {
-    const result = results[at]
-    const position = index - plan.first
-    if (plan.inSession[at] === true) {
-      if (isObject(result)) plan.answers[position] = { index, result: firstResult(result) }
-    } else if (isBytes(result)) {
-      plan.answers[position] = { index, result: copyBytes(result) }
-    }
-  })
-  for (const position of plan.retries) {
-    const { index, result } = plan.answers[position] as Answer
-    if (result instanceof Refused) continue
-    plan.answers[position] = { index, result: repeatedResult(result) }
-  }
-}
-
-function settleAll(plan: Plan, settle: Settle): void {
-  let position = 0
-  for (const { term, count } of plan.runs) {
-    for (let end = position + count; position < end; position++) {
-      const answer = plan.answers[position] ?? null
-      const index = asIndex(plan.first + position)
-      const refusal = answer instanceof Refused ? answer : refusalIn(answer)
-      settle(index, term, refusal === null ? (answer as Answer | null) : null, refusal)
+  /** Each proposer hears of the configuration that is in force then, or why the change had no effect. */
+  #changeMembership(): void {
+    for (const { entry, payload } of this.#changes.splice(0)) {
+      const result = this.#applyMembership?.(payload, entry.index)
+      if (result === undefined) continue
+      entry.outcome =
+        result.kind === 'changed'
+          ? { index: entry.index, result: result.configuration }
+          : new Refused('ERR_MEMBERSHIP_REFUSED', result.reason)
     }
   }
-}
-
-/** What the proposer hears instead of a result: the refusal of the leader, or that the result is not kept. */
-function refusalIn(answer: Answer | null): Refusal | null {
-  if (answer?.result instanceof Refused) return refusedAt(answer.result, answer.index)
-  if (answer?.result !== resultGone) return null
-  const { index } = answer
-  const message = `the proposal was applied at index ${index}; its result is no longer stored`
-  return new Refused('ERR_RESULT_GONE', message, { appliedIndex: index }, 'unknown')
 }
 
 function refuse(
-  evaluation:
-    { kind: 'expired' } | { kind: 'window-full' } | { kind: 'gap'; expectedSequence: number },
+  evaluation: Exclude<Evaluation, { kind: 'apply' | 'duplicate' }>,
   { session, sequence, acknowledgedSequence }: SessionStamp,
 ): Refused {
   const fields = { session, sequence }
@@ -370,20 +293,29 @@ function refuse(
   }
 }
 
-function assertResults(results: readonly unknown[], plan: Plan, lastIndex: LogIndex): void {
-  if (Array.isArray(results) && results.length === plan.entries.length) return
+function assertResults(
+  results: unknown,
+  count: number,
+  { firstIndex, lastIndex }: EntryRange,
+): void {
+  if (Array.isArray(results) && results.length === count) return
   const returned = Array.isArray(results) ? `${results.length} results` : 'no array'
   throw new ClustorError(
     'ERR_APPLY_FAULT',
-    `the state machine returned ${returned} for ${plan.entries.length} entries`,
-    { outcome: 'unknown', fields: { firstIndex: plan.first, lastIndex } },
+    `the state machine returned ${returned} for ${count} entries`,
+    { outcome: 'unknown', fields: { firstIndex, lastIndex } },
   )
 }
 
-function applyFault(range: EntryRange, entries: TrackedBatch, cause: unknown): ClustorError {
+/** @param reached the entry that the machine was at, if that is known. */
+function applyFault(
+  { firstIndex, lastIndex }: EntryRange,
+  entries: PackedEntries,
+  reached: LogIndex | null,
+  cause: unknown,
+): ClustorError {
   const reason = messageOf(cause)
-  const { firstIndex, lastIndex } = range
-  const index = entries.length === 1 ? (entries[0]?.index ?? null) : entries.reached
+  const index = entries.count === 1 ? entries.indexAt(0) : reached
   const what =
     index === null ? `entries ${firstIndex} to ${lastIndex}` : `the entry at index ${index}`
   return new ClustorError('ERR_APPLY_FAULT', `the state machine failed on ${what}: ${reason}`, {

@@ -18,15 +18,15 @@
  *    a comparison mark closes session 0, which never exists, and has 16 random bytes at 10
  *    freeze, thaw: 2 fence epoch u64, see fence.ts
  */
-import { allocateBytes, viewOf } from '../base/bytes.js'
+import { viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
-import { readUint32, readUint64, writeUint64 } from '../base/integers.js'
+import { continuesStamp, readUint32, readUint64, writeUint64 } from '../base/integers.js'
 import type { FenceChange } from './fence.js'
-import { decodeRefusal, encodeRefusal } from './refusal.js'
-import type { Refusal, Refused } from './refusal.js'
+import { decodeRefusal } from './refusal.js'
+import type { Refused } from './refusal.js'
 
 /** Where a proposal stands in its session. */
 export interface SessionStamp {
@@ -85,30 +85,40 @@ export const ownerBytes = 16
 /** Bytes that the envelope adds at most to a user's payload. */
 export const envelopeBytesMax = sessionHeaderBytes
 
-export const encodeProposal = (payload: Uint8Array, stamp: SessionStamp | null): Uint8Array =>
-  encodeEnvelope(payload, stamp, 0)
+/** Bytes that the envelope adds to a user's payload. */
+export const envelopeBytesOf = (stamp: SessionStamp | null): number =>
+  stamp === null ? plainHeaderBytes : sessionHeaderBytes
 
-/** A proposal that the leader refuses, in the place of the one that was sent: so its number is used up on every replica alike,
- *  and what follows it in the session goes on. */
-export const encodeRefused = (refusal: Refusal, stamp: SessionStamp): Uint8Array =>
-  encodeEnvelope(encodeRefusal(refusal), stamp, refusedFlag)
-
-function encodeEnvelope(
-  payload: Uint8Array,
+/** Writes what precedes the payload of a proposal.
+ *  @param isRefused the payload is the leader's refusal, in the place of the one that was sent: so its number is used up on every
+ *  replica alike, and what follows it in the session goes on. */
+export function writeEnvelope(
+  bytes: Uint8Array,
+  offset: number,
   stamp: SessionStamp | null,
-  flags: number,
-): Uint8Array {
-  const headerBytes = stamp === null ? plainHeaderBytes : sessionHeaderBytes
-  const bytes = allocateBytes(headerBytes + payload.length)
-  bytes[0] = version
-  bytes[1] = flags | (stamp === null ? 0 : sessionFlag)
-  if (stamp !== null) {
-    writeUint64(bytes, 2, stamp.session)
-    writeUint64(bytes, 10, stamp.sequence)
-    writeUint64(bytes, 18, stamp.acknowledgedSequence)
-  }
-  bytes.set(payload, headerBytes)
-  return bytes
+  isRefused: boolean,
+): void {
+  bytes[offset] = version
+  bytes[offset + 1] = (isRefused ? refusedFlag : 0) | (stamp === null ? 0 : sessionFlag)
+  if (stamp === null) return
+  writeUint64(bytes, offset + 2, stamp.session)
+  writeUint64(bytes, offset + 10, stamp.sequence)
+  writeUint64(bytes, offset + 18, stamp.acknowledgedSequence)
+}
+
+/** Whether the proposal at `words[start, end)` has the envelope of the one at `first`, but for a sequence number that is higher by
+ *  `distance`. The one at `first` must be valid. */
+export function continuesProposal(
+  words: DataView,
+  first: number,
+  start: number,
+  end: number,
+  distance: number,
+): boolean {
+  if (end - start < plainHeaderBytes) return false
+  if (words.getUint16(start) !== words.getUint16(first)) return false
+  if (words.getUint8(first + 1) === 0) return true
+  return end - start >= sessionHeaderBytes && continuesStamp(words, first + 2, start + 2, distance)
 }
 
 /** @throws ERR_FORMAT_NEWER for another version or unknown flags; ERR_LOG_CORRUPT for bytes that end too early. */

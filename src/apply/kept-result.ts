@@ -33,7 +33,7 @@ export function repeatedResult(kept: unknown): unknown {
 }
 
 /** Whether a value can change, unlike a primitive. */
-export const isObject = (value: unknown): value is object =>
+const isObject = (value: unknown): value is object =>
   (typeof value === 'object' && value !== null) || typeof value === 'function'
 
 function copyPlain(value: unknown): unknown {

@@ -5,6 +5,7 @@
  *  that every replica decides alike, whatever its batches and its configuration are. Hence the limits of a session come
  *  from the entry that opened it, and bounds count answers, not their bytes (answers of a batch are not known yet while
  *  the batch is being evaluated). */
+import { Fifo } from '../base/fifo.js'
 import type { LogIndex } from '../base/ids.js'
 import { asIndex } from '../base/ids.js'
 import type { SessionLimits, SessionOwner, SessionStamp } from './command.js'
@@ -15,20 +16,52 @@ export const answersTotalMax = 1_000_000
 /** The result of a proposal that was applied, when nobody knows any more what it was. */
 export const resultGone = Symbol('result gone')
 
-/** The place of an answer: it is filled when the state machine has run, and read by retries from then on. */
+/** What a proposal that was applied is answered with. */
 export interface Answer {
   /** Where the proposal was applied; a retry is answered with the same index. */
   readonly index: LogIndex
-  /** What the state machine returned; undefined until it has run. */
-  result: unknown
+  /** What the state machine returned. */
+  readonly result: unknown
+}
+
+/** Results of a state machine, by position. */
+export interface Results {
+  at(position: number): unknown
+}
+
+const noResults: Results = []
+
+/** The answers to consecutive sequence numbers, which ran at consecutive indexes. */
+export class AnswerRun {
+  readonly index: LogIndex
+  readonly sequence: number
+  count = 1
+  /** Set when the state machine has run, and read by retries from then on. */
+  results: Results
+
+  constructor(index: LogIndex, sequence: number, results = noResults) {
+    this.index = index
+    this.sequence = sequence
+    this.results = results
+  }
+
+  answerAt(position: number): Answer {
+    return { index: asIndex(this.index + position), result: this.results.at(position) }
+  }
+}
+
+/** The place of an answer. Within the batch that runs its proposal it is still empty. */
+export interface StoredAnswer {
+  readonly answers: AnswerRun
+  readonly position: number
 }
 
 /** What to do with a proposal. */
 export type Evaluation =
-  /** Run it and put the result into `answer`. */
-  | { readonly kind: 'apply'; readonly answer: Answer }
+  /** Run it and put the result into `answers`. `extend` can add up to `room` proposals that continue it. */
+  | { readonly kind: 'apply'; readonly answers: AnswerRun; readonly room: number }
   /** It ran before: repeat the answer. */
-  | { readonly kind: 'duplicate'; readonly answer: Answer }
+  | ({ readonly kind: 'duplicate' } & StoredAnswer)
   /** An earlier proposal of the session is missing: `expectedSequence` must come first. */
   | { readonly kind: 'gap'; readonly expectedSequence: number }
   /** The session is not in the table: never opened, closed, or forgotten for want of room. */
@@ -49,7 +82,7 @@ export interface SessionRecord {
   /** The sequence number of the last applied proposal; 0 before the first. */
   readonly lastSequence: number
   /** Of the last `answers.length` sequences. */
-  readonly answers: readonly Readonly<Answer>[]
+  readonly answers: readonly Answer[]
 }
 
 interface Session {
@@ -58,9 +91,9 @@ interface Session {
   lastUsedIndex: LogIndex
   /** The last sequence that ran. */
   lastSequence: number
-  /** Answers of the last sequences; the first `forgottenCount` of the array are not kept any more. */
-  answers: (Answer | null)[]
-  forgottenCount: number
+  /** The answers of the last `keptCount` sequences. The oldest run may begin before them. */
+  readonly runs: Fifo<AnswerRun>
+  keptCount: number
 }
 
 /** The session table of one partition. */
@@ -72,14 +105,17 @@ export class SessionTable {
   static restore(records: readonly SessionRecord[]): SessionTable {
     const table = new SessionTable()
     for (const record of records) {
-      const answers = record.answers.map((answer) => ({ ...answer }))
+      const { answers, lastSequence } = record
+      const runs = new Fifo<AnswerRun>()
+      let sequence = lastSequence - answers.length
+      for (const { index, result } of answers) runs.push(new AnswerRun(index, ++sequence, [result]))
       table.#sessions.set(record.session, {
         owner: record.owner,
         answersMax: record.answersMax,
         lastUsedIndex: record.lastUsedIndex,
-        lastSequence: record.lastSequence,
-        answers,
-        forgottenCount: 0,
+        lastSequence,
+        runs,
+        keptCount: answers.length,
       })
       table.#answerCount += answers.length
     }
@@ -104,8 +140,8 @@ export class SessionTable {
       answersMax: limits.answersMax,
       lastUsedIndex: index,
       lastSequence: 0,
-      answers: [],
-      forgottenCount: 0,
+      runs: new Fifo(),
+      keptCount: 0,
     })
   }
 
@@ -116,7 +152,7 @@ export class SessionTable {
 
   /** Forgets a session. Closing one that is not there has no effect. */
   close(session: LogIndex): void {
-    this.#answerCount -= keptCount(this.#sessions.get(session))
+    this.#answerCount -= this.#sessions.get(session)?.keptCount ?? 0
     this.#sessions.delete(session)
   }
 
@@ -127,13 +163,29 @@ export class SessionTable {
     session.lastUsedIndex = index
     this.#forget(session, stamp.acknowledgedSequence)
     if (stamp.sequence <= session.lastSequence) {
-      return { kind: 'duplicate', answer: answerOf(session, stamp.sequence, index) }
+      return { kind: 'duplicate', ...answerOf(session, stamp.sequence, index) }
     }
     if (stamp.sequence > session.lastSequence + 1) {
       return { kind: 'gap', expectedSequence: session.lastSequence + 1 }
     }
-    if (keptCount(session) >= session.answersMax) return { kind: 'window-full' }
-    return { kind: 'apply', answer: this.#remember(session, index) }
+    if (session.keptCount >= session.answersMax) return { kind: 'window-full' }
+    const answers = new AnswerRun(index, stamp.sequence)
+    session.runs.push(answers)
+    this.#count(session, 1)
+    // Otherwise the next proposal with this acknowledgement makes the session forget the answer of this one.
+    const isContinuable = stamp.acknowledgedSequence < stamp.sequence
+    const room = isContinuable ? session.answersMax - session.keptCount : 0
+    return { kind: 'apply', answers, room }
+  }
+
+  /** Has the effect of `evaluate` for the `count` entries right after an `apply`. They must have its session and acknowledged
+   *  sequence, and the next sequence numbers. */
+  extend(id: LogIndex, answers: AnswerRun, count: number): void {
+    const session = this.#sessions.get(id)
+    if (session === undefined) return
+    answers.count += count
+    session.lastUsedIndex = asIndex(session.lastUsedIndex + count)
+    this.#count(session, count)
   }
 
   /** The table as data, in the order of session ids. Answers must be filled. */
@@ -146,31 +198,28 @@ export class SessionTable {
         answersMax: state.answersMax,
         lastUsedIndex: state.lastUsedIndex,
         lastSequence: state.lastSequence,
-        answers: state.answers.flatMap((answer) => answer ?? []),
+        answers: keptAnswers(state),
       }))
   }
 
-  #remember(session: Session, index: LogIndex): Answer {
-    const answer: Answer = { index, result: undefined }
-    session.answers.push(answer)
-    session.lastSequence += 1
-    this.#answerCount += 1
+  #count(session: Session, count: number): void {
+    session.lastSequence += count
+    session.keptCount += count
+    this.#answerCount += count
     while (this.#answerCount > answersTotalMax && this.#sessions.size > 1) {
       this.#expireLeastRecent(session)
     }
-    return answer
   }
 
   #forget(session: Session, acknowledgedSequence: number): void {
-    const firstKept = session.lastSequence - keptCount(session) + 1
-    const upTo = Math.min(acknowledgedSequence, session.lastSequence)
-    for (let sequence = firstKept; sequence <= upTo; sequence++) {
-      session.answers[session.forgottenCount++] = null
-      this.#answerCount -= 1
-    }
-    if (session.forgottenCount > 64 && session.forgottenCount * 2 > session.answers.length) {
-      session.answers = session.answers.slice(session.forgottenCount)
-      session.forgottenCount = 0
+    const keptCount = Math.max(0, session.lastSequence - acknowledgedSequence)
+    if (keptCount >= session.keptCount) return
+    this.#answerCount -= session.keptCount - keptCount
+    session.keptCount = keptCount
+    const { runs } = session
+    for (let oldest = runs.peek(); oldest !== undefined; oldest = runs.peek()) {
+      if (oldest.sequence + oldest.count > firstKeptSequence(session)) return
+      runs.shift()
     }
   }
 
@@ -187,12 +236,29 @@ export class SessionTable {
   }
 }
 
+const firstKeptSequence = ({ lastSequence, keptCount }: Session): number =>
+  lastSequence - keptCount + 1
+
 /** The kept answer; without a result for a retry whose answer the client has said to have: nobody waits for it. */
-function answerOf(session: Session, sequence: number, index: LogIndex): Answer {
-  const position = session.answers.length - 1 - (session.lastSequence - sequence)
-  return session.answers[position] ?? { index, result: undefined }
+function answerOf(session: Session, sequence: number, index: LogIndex): StoredAnswer {
+  const { runs } = session
+  let [low, high] = [0, sequence < firstKeptSequence(session) ? 0 : runs.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    const answers = runs.at(middle) as AnswerRun
+    const position = sequence - answers.sequence
+    if (position < 0) high = middle
+    else if (position >= answers.count) low = middle + 1
+    else return { answers, position }
+  }
+  return { answers: new AnswerRun(index, sequence), position: 0 }
 }
 
-function keptCount(session: Session | undefined): number {
-  return session === undefined ? 0 : session.answers.length - session.forgottenCount
+function keptAnswers(session: Session): Answer[] {
+  const answers: Answer[] = []
+  for (const run of session.runs) {
+    const first = Math.max(0, firstKeptSequence(session) - run.sequence)
+    for (let at = first; at < run.count; at++) answers.push(run.answerAt(at))
+  }
+  return answers
 }

@@ -88,15 +88,15 @@ export interface StateMachine {
 /** The key of `Stamping`. It is a symbol, since a program's machine may use any name for a method of its own. */
 export const stampProposal = Symbol('stamp proposal')
 
-export const extendProposal = Symbol('extend proposal')
+/** How much longer `stampProposal` may make a proposal. */
+export const stampBytesMax = 8
 
 /** A machine of clustor's own that writes into proposals. */
 export interface Stamping {
-  /** Overwrites bytes of a proposal as it enters the log, with what only the leader may decide, such as the time. Every replica
-   *  applies the changed bytes. It gets the log's own copy, may get a payload that `admit` has not seen, and must not throw. */
-  [stampProposal]?(payload: Uint8Array): void
-  /** Comes before that, and may return a longer payload to take the proposal's place. One beyond the limit is not used. */
-  [extendProposal]?(payload: Uint8Array): Uint8Array
+  /** Changes the proposal `bytes[start, end)` as it enters the log, with what only the leader may decide, such as the time. Every
+   *  replica applies the changed bytes. It gets the log's own copy, may get a payload that `admit` has not seen, and must not throw.
+   *  @returns the new end, at most `endMax`. */
+  [stampProposal]?(bytes: Buffer, start: number, end: number, endMax: number): number
 }
 
 /** What a machine is made with. */

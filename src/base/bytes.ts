@@ -26,3 +26,18 @@ export function placeBytes(target: Uint8Array, offset: number, source: Uint8Arra
   if (length > loopBytesMax) target.set(source, offset)
   else for (let at = 0; at < length; at++) target[offset + at] = source[at] ?? 0
 }
+
+/** `source.copy(target, offset, start, end)`. The caller ensures that the bytes fit. */
+export function placeRange(
+  target: Uint8Array,
+  offset: number,
+  source: Buffer,
+  start: number,
+  end: number,
+): void {
+  if (end - start > loopBytesMax) source.copy(target, offset, start, end)
+  else for (let at = start, to = offset; at < end; at++) target[to++] = source[at] ?? 0
+}
+
+export const wordsOf = (bytes: Uint8Array): DataView =>
+  new DataView(bytes.buffer, bytes.byteOffset, bytes.length)

@@ -16,6 +16,11 @@ export class Fifo<Item> {
     return this.#items[this.#head]
   }
 
+  /** The item so many places after the oldest, or undefined. */
+  at(position: number): Item | undefined {
+    return this.#items[this.#head + position]
+  }
+
   /** Removes and returns the oldest item, or undefined. */
   shift(): Item | undefined {
     if (this.#head === this.#items.length) return undefined

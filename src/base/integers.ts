@@ -23,3 +23,18 @@ export function readUint32(bytes: Uint8Array, offset: number): number {
     (bytes[offset] ?? 0) | ((bytes[offset + 1] ?? 0) << 8) | ((bytes[offset + 2] ?? 0) << 16)
   return low + (bytes[offset + 3] ?? 0) * 2 ** 24
 }
+
+/** Whether the session stamp at `at` comes `distance` sequence numbers after the one at `first`. A stamp is three u64 on the wire and
+ *  in the log: session, sequence and acknowledged sequence. False where the low half of the sequence wraps around. */
+export const continuesStamp = (
+  words: DataView,
+  first: number,
+  at: number,
+  distance: number,
+): boolean =>
+  words.getUint32(at + 8, true) === words.getUint32(first + 8, true) + distance &&
+  words.getInt32(at, true) === words.getInt32(first, true) &&
+  words.getInt32(at + 4, true) === words.getInt32(first + 4, true) &&
+  words.getInt32(at + 12, true) === words.getInt32(first + 12, true) &&
+  words.getInt32(at + 16, true) === words.getInt32(first + 16, true) &&
+  words.getInt32(at + 20, true) === words.getInt32(first + 20, true)

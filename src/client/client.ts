@@ -13,6 +13,7 @@ import type { TlsSettings } from '../config/tls-settings.js'
 import { optionTable } from '../config/options.js'
 import { readOption, resolveGroup } from '../config/resolve.js'
 import { readName } from '../config/settings.js'
+import type { PartitionCalls } from '../key-value/calls.js'
 import { KeyValueClient } from '../key-value/client.js'
 import { checkedCode } from '../machine/definition.js'
 import { typedKind } from '../machine/entries.js'
@@ -49,6 +50,8 @@ import { ClusterClient } from './cluster-client.js'
 import { ClusterIdentity } from './cluster-identity.js'
 import { clientClosed } from './context.js'
 import type { ClientContext } from './context.js'
+import { decodeLater, proposeDecoding } from '../transport/wire/decode-result.js'
+import type { Decoding } from '../transport/wire/decode-result.js'
 import { firstConnection } from './first-connection.js'
 import { Deadlines } from './deadlines.js'
 import { NodePool } from './node-pool.js'
@@ -143,7 +146,7 @@ export class Client {
     machineAccessOf = (client, partition) => {
       const target = machineTarget(partition, typedKind)
       return {
-        propose: (payload, options) => client.#propose(target, payload, options),
+        ...client.#proposing(target),
         query: (request, options) => client.#query(target, request, options),
       }
     }
@@ -299,7 +302,7 @@ export class Client {
   keyValue(partition: string): KeyValueClient {
     const target = machineTarget(partition, 'key-value')
     return new KeyValueClient({
-      propose: (payload, options) => this.#propose(target, payload, options),
+      ...this.#proposing(target),
       query: (request, options) => this.#query(target, request, options),
       history: (options) => this.history(partition, options),
     })
@@ -333,12 +336,28 @@ export class Client {
 
   /** @throws at once, not by rejection, for a closed client and a name that is none. */
   #propose(partition: string, payload: Uint8Array, options: ProposalOptions): Promise<Proposed> {
+    const { session, singles } = this.#accessFor(partition, options)
+    const isOnce = options.exactlyOnce ?? true
+    return isOnce ? session.propose(payload, options) : singles.propose(payload, options)
+  }
+
+  /** The ways in which the calls of one kind of machine propose. They throw as `#propose`. */
+  #proposing(target: string): Pick<PartitionCalls, 'propose'> & Decoding<ProposalOptions> {
+    return {
+      propose: (payload, options) => this.#propose(target, payload, options),
+      [proposeDecoding]: (payload, options, decode) =>
+        (options.exactlyOnce ?? true)
+          ? this.#accessFor(target, options).session.propose(payload, options, decode)
+          : decodeLater(this.#propose(target, payload, options), decode),
+    }
+  }
+
+  #accessFor(partition: string, options: ProposalOptions): PartitionAccess {
     const { tenant } = options
     const own = tenant === undefined ? partition : tenantTarget(partition, tenant)
     const target = targetOf(own, options)
     if (tenant !== undefined && !this.#partitions.has(target)) readName('tenant', tenant, 'propose')
-    const { session, singles } = this.#access(target)
-    return ((options.exactlyOnce ?? true) ? session : singles).propose(payload, options)
+    return this.#access(target)
   }
 
   /** @param request must not change until the promise is settled. @throws at once, as `#propose`. */

@@ -1,6 +1,13 @@
+import { viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
-import { readAnswer, readEntry, readTag, writeOpenChannel } from '../transport/wire/client-codec.js'
+import { readUint32 } from '../base/integers.js'
+import {
+  answerHeadBytes,
+  readEntry,
+  readTag,
+  writeOpenChannel,
+} from '../transport/wire/client-codec.js'
 import type { RequestTag } from '../transport/wire/client-codec.js'
 import type { SubscriptionEntry } from '../transport/wire/client-service.js'
 import { decodeError, readInteger, readText } from '../transport/wire/control-codec.js'
@@ -8,6 +15,7 @@ import { FramedSocket, silentChecksMax } from '../transport/wire/framed-socket.j
 import type { FrameWriter } from '../transport/wire/frame-writer.js'
 import { describeType, frameTypes } from '../transport/wire/frame-types.js'
 import { encodeGreeting, protocolVersions, readWelcome } from '../transport/wire/handshake.js'
+import { assertBodyBytesMin, readPosition } from '../transport/wire/integers.js'
 import { dialSocket, parsePlace } from '../transport/sockets.js'
 import type { Timer } from '../base/timers.js'
 import type { ClientContext } from './context.js'
@@ -21,7 +29,8 @@ const silenceMsMin = 600
 
 /** A request that was sent and is not answered. Exactly one of `answered` and `failed` is called, unless it was forgotten. */
 export interface PendingRequest {
-  answered(index: LogIndex, payload: Buffer): void
+  /** The payload of the answer is `bytes[start, end)`. */
+  answered(index: LogIndex, bytes: Buffer, start: number, end: number): void
   failed(error: ClustorError): void
   /** Only a subscription gets these. */
   entry?(entry: SubscriptionEntry): void
@@ -148,20 +157,25 @@ export class NodeConnection {
     this.#silenceMsMax = Math.min(silenceMsMin + 4 * handshakeMs, this.#context.connectTimeoutMs)
     this.#ready = true
     this.#socket.open({
-      onBody: (answer) => this.#onAnswer(answer),
+      takeBody: (bytes, start, end) => this.#takeAnswer(bytes, start, end),
+      onBody: (other) => this.#onBody(other),
       onClose: (error) => this.#onClose(error),
     })
     this.#tellReady()
   }
 
-  #onAnswer(body: Buffer): void {
+  #takeAnswer(bytes: Buffer, start: number, end: number): boolean {
+    if (bytes[start] !== frameTypes.answer) return false
+    const payloadStart = start + answerHeadBytes
+    if (payloadStart > end) assertBodyBytesMin(viewOf(bytes, start, end), answerHeadBytes)
+    const index = readPosition(bytes, start + 8) as LogIndex
+    this.#pending.take(readUint32(bytes, start + 4))?.answered(index, bytes, payloadStart, end)
+    return true
+  }
+
+  #onBody(body: Buffer): void {
     const { request } = readTag(body)
     switch (body[0]) {
-      case frameTypes.answer: {
-        const { index, payload } = readAnswer(body)
-        this.#pending.take(request)?.answered(index, payload)
-        return
-      }
       case frameTypes.error:
         this.#pending.take(request)?.failed(this.#readError(body.subarray(8)))
         return

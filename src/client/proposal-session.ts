@@ -9,6 +9,7 @@ import {
   writeOpenSession,
   writePropose,
 } from '../transport/wire/client-codec.js'
+import type { DecodeResult } from '../transport/wire/decode-result.js'
 import type { Timer } from '../base/timers.js'
 import {
   aborted,
@@ -81,8 +82,13 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     return this.#head < this.#queue.length
   }
 
-  /** Proposes a payload, which must not change until the promise is settled. Client.propose says what comes of it. */
-  propose(payload: Uint8Array, { timeoutMs, signal }: CallOptions): Promise<Proposed> {
+  /** Proposes a payload, which must not change until the promise is settled. Client.propose says what comes of it.
+   *  @param decode makes the value of the promise; without it that is a `Proposed`. */
+  propose<Result = Proposed>(
+    payload: Uint8Array,
+    { timeoutMs, signal }: CallOptions,
+    decode: DecodeResult<Result> | null = null,
+  ): Promise<Result> {
     if (this.#closed) return Promise.reject(clientClosed())
     if (signal?.aborted === true) return Promise.reject(aborted(signal, 'not-applied'))
     if (!this.#fits(payload)) return this.#admission.refusal(this.#context.timers.now())
@@ -90,15 +96,14 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     if (!this.busy) this.#admission.admits(this.#context.timers.now())
     const waitMs = timeoutMs ?? this.#context.options.requestTimeoutMs
     const deadlineMs = this.#deadlines.start(waitMs)
-    return new Promise((resolve, reject) => {
-      const proposal = new Proposal(payload, deadlineMs, this, resolve, reject)
-      proposal.calledMs = deadlineMs - waitMs
-      if (signal !== undefined) this.#watch(proposal, signal)
-      this.#queue.push(proposal)
-      this.#queuedBytes += payload.length
-      if (deadlineMs < this.#earliestDeadlineMs) this.#earliestDeadlineMs = deadlineMs
-      this.#pump()
-    })
+    const proposal = new Proposal(payload, deadlineMs, this, decode)
+    proposal.calledMs = deadlineMs - waitMs
+    if (signal !== undefined) this.#watch(proposal, signal)
+    this.#queue.push(proposal)
+    this.#queuedBytes += payload.length
+    if (deadlineMs < this.#earliestDeadlineMs) this.#earliestDeadlineMs = deadlineMs
+    this.#pump()
+    return proposal.promise as Promise<Result>
   }
 
   routeReady(): void {
@@ -231,10 +236,10 @@ export class ProposalSession implements ProposalOwner, RouteUser, DeadlineHolder
     if (this.#openingOver === connection) return
     this.#openingOver = connection
     const tag = connection.begin(this.#partition, {
-      answered: (index, payload) => {
+      answered: (index, bytes, start, end) => {
         if (this.#openingOver !== connection) return
         this.#openingOver = null
-        const history = decodeHistory(payload)
+        const history = decodeHistory(bytes.subarray(start, end))
         this.#context.clusterIdentity.learn(history?.clusterId ?? null)
         this.#target = history === null ? this.#partition : historyTarget(this.#partition, history)
         this.#session = index

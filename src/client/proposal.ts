@@ -1,5 +1,7 @@
+import { viewOf } from '../base/bytes.js'
 import type { ClustorError } from '../base/errors.js'
 import type { LogIndex } from '../base/ids.js'
+import type { DecodeResult } from '../transport/wire/decode-result.js'
 import type { PendingRequest } from './node-connection.js'
 
 /** What a proposal gives. */
@@ -16,13 +18,27 @@ export interface ProposalOwner {
   proposalFailed(proposal: Proposal, error: ClustorError): void
 }
 
+/** The functions of the newest promise. One executor serves all, which saves a closure and its context for each. */
+const captured = {
+  resolve: (_value: unknown): void => undefined,
+  reject: (_error: unknown): void => undefined,
+}
+
+function capture(resolve: (value: unknown) => void, reject: (error: unknown) => void): void {
+  captured.resolve = resolve
+  captured.reject = reject
+}
+
 /** One proposal of a session, from the call to the answer; and beyond, when its caller gave up: its number was sent. */
 export class Proposal implements PendingRequest {
+  readonly promise: Promise<unknown>
   readonly payload: Uint8Array
   readonly deadlineMs: number
   readonly #owner: ProposalOwner
-  readonly #resolve: (proposed: Proposed) => void
-  readonly #reject: (error: ClustorError) => void
+  /** Null gives a `Proposed`. */
+  readonly #decode: DecodeResult<unknown> | null
+  readonly #resolve: (value: unknown) => void
+  readonly #reject: (error: unknown) => void
   /** When it was proposed. */
   calledMs = 0
   /** How often it was sent. */
@@ -40,21 +56,29 @@ export class Proposal implements PendingRequest {
     payload: Uint8Array,
     deadlineMs: number,
     owner: ProposalOwner,
-    resolve: (proposed: Proposed) => void,
-    reject: (error: ClustorError) => void,
+    decode: DecodeResult<unknown> | null,
   ) {
+    this.promise = new Promise(capture)
     this.payload = payload
     this.deadlineMs = deadlineMs
     this.#owner = owner
-    this.#resolve = resolve
-    this.#reject = reject
+    this.#decode = decode
+    this.#resolve = captured.resolve
+    this.#reject = captured.reject
   }
 
-  answered(index: LogIndex, payload: Buffer): void {
+  answered(index: LogIndex, bytes: Buffer, start: number, end: number): void {
     this.isAnswered = true
     if (!this.isSettled) {
       this.#settle()
-      this.#resolve({ index, result: payload })
+      const decode = this.#decode
+      try {
+        this.#resolve(
+          decode ? decode(bytes, start, end) : { index, result: viewOf(bytes, start, end) },
+        )
+      } catch (error) {
+        this.#reject(error)
+      }
     }
     this.#owner.proposalAnswered(this)
   }

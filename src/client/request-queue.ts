@@ -1,3 +1,4 @@
+import { viewOf } from '../base/bytes.js'
 import { ClustorError, effects } from '../base/errors.js'
 import type { Outcome } from '../base/errors.js'
 import { Fifo } from '../base/fifo.js'
@@ -252,10 +253,10 @@ class Request implements PendingRequest {
     this.#repeatable.write(connection.writer, tag)
   }
 
-  answered(index: LogIndex, payload: Buffer): void {
+  answered(index: LogIndex, bytes: Buffer, start: number, end: number): void {
     this.#finish()
     this.#queue.answered()
-    this.#resolve({ index, payload })
+    this.#resolve({ index, payload: viewOf(bytes, start, end) })
   }
 
   failed(error: ClustorError): void {

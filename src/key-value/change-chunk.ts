@@ -1,10 +1,13 @@
 import type { ChangeFields } from './extended-queries.js'
 
-/** version f64, key length u16, value length i32; then the key in UTF-16 and the value. This layout never leaves the process. */
+/** version f64, key length u16, value length i32; then the key in UTF-16 and the value. It never leaves the process;
+ *  native/rows/plain_commands.cc writes it too. */
 const headBytes = 14
 /** In the place of a value length. */
 const deletedMark = -1
-const sharedMark = -2
+const largeMark = -2
+/** A longer value has memory of its own. One of this size and the longest key must fit the smallest chunk of change-log.ts. */
+const inlineBytesMax = 4096
 
 /** What a change counts as besides its key and value: its head, and its entry in the index. */
 const changeOverheadBytes = 64
@@ -28,10 +31,11 @@ export class ChangeChunk {
   /** The sum of `changeBytes`. */
   bytes = 0
   lastVersion = 0
+  /** Of the last change in `buffer`. */
+  end = 0
   readonly #view: DataView
-  #end = 0
-  /** Large values by the offset of their head. The rows hold the same objects. */
-  #shared: Map<number, Uint8Array> | null = null
+  /** Large values by the offset of their head. */
+  #large: Map<number, Uint8Array> | null = null
   #index: ChunkIndex | null = null
 
   constructor(buffer: Buffer) {
@@ -40,24 +44,24 @@ export class ChangeChunk {
   }
 
   /** @param value null for a deletion.
-   *  @param shared the same value in memory that never changes, to keep in the place of a copy.
    *  @returns false when the chunk is full. */
-  add(key: string, version: number, value: Uint8Array | null, shared: Uint8Array | null): boolean {
+  add(key: string, version: number, value: Uint8Array | null): boolean {
     const view = this.#view
-    const start = this.#end
-    const copied = shared === null ? value : null
+    const start = this.end
+    const isLarge = value !== null && value.length > inlineBytesMax
+    const copied = isLarge ? null : value
     const valueAt = start + headBytes + 2 * key.length
     const end = valueAt + (copied === null ? 0 : copied.length)
     if (end > this.buffer.length || this.bytes >= this.buffer.length) return false
     view.setFloat64(start, version, true)
     view.setUint16(start + 8, key.length, true)
-    view.setInt32(start + 10, copied?.length ?? (value === null ? deletedMark : sharedMark), true)
+    view.setInt32(start + 10, copied?.length ?? (value === null ? deletedMark : largeMark), true)
     for (let at = 0; at < key.length; at++) {
       view.setUint16(start + headBytes + 2 * at, key.charCodeAt(at), true)
     }
     if (copied !== null) this.buffer.set(copied, valueAt)
-    if (shared !== null) (this.#shared ??= new Map()).set(start, shared)
-    this.#end = end
+    if (isLarge) (this.#large ??= new Map()).set(start, new Uint8Array(value))
+    this.end = end
     this.bytes += changeBytes(key, value)
     this.lastVersion = version
     return true
@@ -67,7 +71,7 @@ export class ChangeChunk {
   index(): ChunkIndex {
     const index = (this.#index ??= { keys: [], versions: [], offsets: [0] })
     const view = this.#view
-    for (let start = index.offsets.at(-1) ?? 0; start < this.#end;) {
+    for (let start = index.offsets.at(-1) ?? 0; start < this.end;) {
       const valueAt = start + headBytes + 2 * view.getUint16(start + 8, true)
       index.keys.push(this.buffer.toString('utf16le', start + headBytes, valueAt))
       index.versions.push(view.getFloat64(start, true))
@@ -82,7 +86,7 @@ export class ChangeChunk {
     const { keys, versions, offsets } = this.index()
     const [start = 0, end = 0] = [offsets[position], offsets[position + 1]]
     const length = this.#view.getInt32(start + 10, true)
-    const value = length >= 0 ? this.buffer.subarray(end - length, end) : this.#shared?.get(start)
+    const value = length >= 0 ? this.buffer.subarray(end - length, end) : this.#large?.get(start)
     return [keys[position] ?? '', versions[position] ?? 0, value ?? null]
   }
 }

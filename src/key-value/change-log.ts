@@ -1,7 +1,8 @@
+import { isWithin } from './bounds.js'
+import type { Bounds } from './bounds.js'
 import { ChangeChunk, changeBytes } from './change-chunk.js'
 import { scanBytesMax } from './codec.js'
 import type { ChangeFields, ChangePage } from './extended-queries.js'
-import type { Bounds, StoredValue } from './rows.js'
 
 /** Chunks grow with the log, so that a partition with few changes takes little. The smallest has room for any one change. */
 const chunkBytesMin = 8 * 1024
@@ -13,6 +14,9 @@ const visitedChangesMax = 20_000
 const pageChangesMax = 2_000
 /** Leaves room in a wire frame for one more version, which is at most a whole transaction. */
 const pageBytesMax = scanBytesMax / 2
+
+/** Stands for the chunk of an empty log, and is always full. */
+const noChunk = new ChangeChunk(Buffer.alloc(0))
 
 /** The recent changes of a store, oldest first. */
 export class ChangeLog {
@@ -32,15 +36,24 @@ export class ChangeLog {
     return this.#compactedVersion
   }
 
-  /** @param value null for a deletion. @param stored the value as the rows keep it: a large one is shared, a small one is copied. */
-  add(key: string, version: number, value: Uint8Array | null, stored: StoredValue | null): void {
-    const shared = typeof stored === 'string' ? null : stored
-    if (this.#newest?.add(key, version, value, shared) === true) return
+  /** The chunk that takes the next change, unless it is full. */
+  get openChunk(): ChangeChunk {
+    return this.#newest ?? noChunk
+  }
+
+  /** @param value null for a deletion. It is copied. */
+  add(key: string, version: number, value: Uint8Array | null): void {
+    if (this.openChunk.add(key, version, value)) return
+    this.beginChunk()
+    this.openChunk.add(key, version, value)
+  }
+
+  /** A change must follow at once. */
+  beginChunk(): void {
     this.#sealedBytes += this.#newest?.bytes ?? 0
     const bytes = this.#sealedBytes >= 8 * chunkBytesMax ? chunkBytesMax : chunkBytesMin
     this.#newest = new ChangeChunk(this.#spares.pop() ?? Buffer.allocUnsafeSlow(bytes))
     this.#chunks.push(this.#newest)
-    this.#newest.add(key, version, value, shared)
   }
 
   /** Drops the oldest chunks until the rest fits; the newest always stays. */
@@ -118,9 +131,6 @@ export class ChangeLog {
     }
   }
 }
-
-export const isWithin = ({ start, end }: Bounds, key: string): boolean =>
-  key >= start && (end === null || key < end)
 
 /** Binary search: the position from which `holds` is true to the end, or the length. */
 export function firstWhere<Item>(items: readonly Item[], holds: (item: Item) => boolean): number {

@@ -6,9 +6,10 @@ import {
   proposalKeys,
 } from '../transport/wire/call-options.js'
 import type { ProposalOptions, QueryOptions } from '../transport/wire/call-options.js'
+import { proposeDecoded } from '../transport/wire/decode-result.js'
 import { checkedLeaseId, checkedTtl, hasCode, runCommand } from './calls.js'
 import type { PartitionCalls } from './calls.js'
-import { assertKey, decodeAnswer, decodeResult, encodeCommand, encodeQuery } from './codec.js'
+import { assertKey, decodeAnswer, decodeResultAt, encodeCommand, encodeQuery } from './codec.js'
 import type { KeyRange, KeyValueCommand, KeyValueResult, KeyValueRow } from './codec.js'
 import { Election } from './election.js'
 import type { LeaseName } from './extended-commands.js'
@@ -38,6 +39,7 @@ const scanKeys = keysOf<ScanOptions>({
   limit: 0,
   consistent: 0,
 })
+const noOptions = {}
 const leaseKeys = keysOf<LeaseOptions>({ ttlMs: 0, keepAlive: 0, timeoutMs: 0, signal: 0 })
 
 /** The calls under a client, for the thread of a node to serve. Not public. */
@@ -59,14 +61,19 @@ export class KeyValueClient {
   }
 
   /** Sets a key. It expires only if this call gives it a TTL or a lease. */
-  put(key: string, value: Uint8Array | string, options: PutOptions = {}): Promise<KeyValueResult> {
+  put(
+    key: string,
+    value: Uint8Array | string,
+    options: PutOptions = noOptions,
+  ): Promise<KeyValueResult> {
     try {
-      checkPutOptions('put', options)
+      if (options !== noOptions) checkPutOptions('put', options)
+      if (expires(options)) return this.#putExpiring({ key, value }, null, options)
+      const payload = encodeCommand({ kind: 'put', key, value: bytesOf(value) })
+      return proposeDecoded(this.#calls, payload, options, decodeResultAt)
     } catch (error) {
       return rejection(error)
     }
-    if (expires(options)) return this.#putExpiring({ key, value }, null, options)
-    return this.#change(() => ({ kind: 'put', key, value: bytesOf(value) }), options)
   }
 
   /** Removes a key; one that is not there is no error: previousVersion is 0 then. */
@@ -212,7 +219,7 @@ export class KeyValueClient {
   // Not an async function: a rejection would pass it as an exception, and under overload most writes are rejected.
   #change(command: () => KeyValueCommand, options: ProposalOptions): Promise<KeyValueResult> {
     try {
-      return this.#calls.propose(encodeCommand(command()), options).then(resultOf)
+      return proposeDecoded(this.#calls, encodeCommand(command()), options, decodeResultAt)
     } catch (error) {
       return rejection(error)
     }
@@ -248,9 +255,6 @@ const bytesOf = (value: Uint8Array | string): Uint8Array => payloadBytes(value, 
 
 const rejection = (error: unknown): Promise<never> =>
   Promise.reject(error instanceof Error ? error : new Error(String(error)))
-
-const resultOf = ({ result }: { readonly result: Uint8Array }): KeyValueResult =>
-  decodeResult(result)
 
 function rowOf(bytes: Uint8Array): KeyValueRow | null {
   const answer = decodeAnswer(bytes)

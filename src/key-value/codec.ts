@@ -2,7 +2,7 @@
  *  element says which. docs/reference/entry-format.md, "Key-value machine". Decoders check everything: these bytes come from clients. */
 import { Packr } from 'msgpackr'
 
-import { allocateBytes } from '../base/bytes.js'
+import { allocateBytes, viewOf } from '../base/bytes.js'
 import { ClustorError } from '../base/errors.js'
 import { checkedPosition, invalidArgument, isBytes } from '../base/values.js'
 import { readPlain } from './plain-reader.js'
@@ -117,21 +117,19 @@ export function encodeCommand(command: KeyValueCommand): Uint8Array {
   }
 }
 
-/** Whether the bytes are a valid put in its usual form, with an ASCII key of at most 255 bytes. It allocates nothing. False says
- *  nothing about their validity. */
-export function isPlainPut(bytes: Uint8Array): boolean {
-  const keyHead = bytes[2] ?? 0
+/** Whether `bytes[start, end)` is a valid put in its usual form, with an ASCII key of at most 255 bytes. It allocates nothing. False
+ *  says nothing about its validity. */
+export function isPlainPut(bytes: Uint8Array, start = 0, end = bytes.length): boolean {
+  const keyHead = bytes[start + 2] ?? 0
   const isShortKey = keyHead >= 0xa0 && keyHead <= 0xbf
-  if (bytes[0] !== fixedArray + 3 || bytes[1] !== tags.put) return false
+  if (bytes[start] !== fixedArray + 3 || bytes[start + 1] !== tags.put) return false
   if (!isShortKey && keyHead !== 0xd9) return false
-  let offset = isShortKey ? 3 : 4
-  const keyEnd = offset + (isShortKey ? keyHead - 0xa0 : (bytes[3] ?? 0))
+  let offset = start + (isShortKey ? 3 : 4)
+  const keyEnd = offset + (isShortKey ? keyHead - 0xa0 : (bytes[start + 3] ?? 0))
   for (; offset < keyEnd; offset++) if ((bytes[offset] ?? 0x80) >= 0x80) return false
-  const [valueHead, first] = [bytes[keyEnd], bytes[keyEnd + 1] ?? 0]
-  if (valueHead === 0xc4) return keyEnd + 2 + first === bytes.length
-  return (
-    valueHead === 0xc5 && keyEnd + 3 + first * 0x100 + (bytes[keyEnd + 2] ?? 0) === bytes.length
-  )
+  const first = bytes[keyEnd + 1] ?? 0
+  if (bytes[keyEnd] === 0xc4) return keyEnd + 2 + first === end
+  return bytes[keyEnd] === 0xc5 && keyEnd + 3 + first * 0x100 + (bytes[keyEnd + 2] ?? 0) === end
 }
 
 /** @returns null when the bytes are no valid command: a machine must answer that, not throw. */
@@ -167,6 +165,29 @@ export function decodeResult(bytes: Uint8Array): KeyValueResult {
     throw new ClustorError('ERR_PROTOCOL', 'the bytes are no key-value result')
   }
   return { outcome, previousVersion, version }
+}
+
+/** `decodeResult` of `bytes[start, end)`. The usual result is read in place. */
+export function decodeResultAt(bytes: Buffer, start: number, end: number): KeyValueResult {
+  const middle = start + 2 + integerBytes(bytes[start + 2])
+  const isDone = bytes[start] === fixedArray + 3 && bytes[start + 1] === 0
+  if (!isDone || middle + integerBytes(bytes[middle]) !== end) {
+    return decodeResult(viewOf(bytes, start, end))
+  }
+  const previousVersion = readInteger(bytes, start + 2, middle)
+  return { outcome: 'done', previousVersion, version: readInteger(bytes, middle, end) }
+}
+
+/** The length of an integer below 2^32, by its first byte. Any other value is longer than a frame. */
+const integerBytes = (head = 0xc1): number =>
+  head < 0x80 ? 1 : head >= 0xcc && head <= 0xce ? 1 + (1 << (head - 0xcc)) : 1 << 28
+
+function readInteger(bytes: Buffer, start: number, end: number): number {
+  let value = 0
+  for (let at = end - start > 1 ? start + 1 : start; at < end; at++) {
+    value = value * 0x100 + (bytes[at] ?? 0)
+  }
+  return value
 }
 
 /** @throws ERR_TOO_LARGE for a key over keyBytesMax. */
@@ -282,7 +303,8 @@ export const isKey = (value: unknown): value is string =>
   typeof value === 'string' &&
   (value.length * 3 <= keyBytesMax || Buffer.byteLength(value) <= keyBytesMax)
 
-const isWellFormed = (text: string): boolean => !/\p{Surrogate}/u.test(text)
+const isWellFormed = (text: string): boolean =>
+  utf8Bytes(text) === text.length || !/\p{Surrogate}/u.test(text)
 
 export const isValue = (value: unknown): value is Uint8Array =>
   value instanceof Uint8Array && value.length <= valueBytesMax

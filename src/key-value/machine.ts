@@ -1,7 +1,8 @@
-import { setImmediate as nextTurn } from 'node:timers/promises'
-
+import type { PackedEntries, PackedResults } from '../apply/packed-batch.js'
+import { applyAsPacked, definePackedMethods } from '../apply/packed-methods.js'
 import type {
   CommittedBatch,
+  CommittedEntry,
   SnapshotMoment,
   StateMachine,
   StateRoom,
@@ -22,16 +23,13 @@ import type { ExtendedQuery } from './extended-queries.js'
 import { detachedHost } from './host.js'
 import type { KeyValueHost } from './host.js'
 import { LeaseExpiry } from './lease-expiry.js'
-import { rowBytes } from './rows.js'
+import { putFits, rowBytes } from './rows.js'
 import type { Rows } from './rows.js'
 import { readSnapshot, writeSnapshot } from './snapshot.js'
 import { Store } from './store.js'
 import { growthBytes, runExtended } from './store-commands.js'
 import { Views } from './views.js'
 import { Watchers } from './watchers.js'
-
-/** Rows that are counted in one turn of the event loop: about a millisecond. */
-const countedRowsMax = 20_000
 
 /** The built-in state machine: UTF-8 keys, byte values, and for each value the index of the entry that wrote it last.
  *  Commands and queries are the bytes of codec.ts, extended-commands.ts and extended-queries.ts. Bytes that are no command are refused
@@ -44,6 +42,14 @@ export class KeyValueMachine implements StateMachine {
   #host = detachedHost
   readonly #watchers = new Watchers(this.#store, () => this.#host)
   readonly #expiry = new LeaseExpiry(this.#store, () => this.#host)
+
+  static {
+    definePackedMethods(this.prototype, {
+      apply: (machine, entries, results) => machine.#applyPacked(entries, results),
+      admit: (bytes, start, end, { bytesLeft }) =>
+        putFits(end - start, bytesLeft) && isPlainPut(bytes, start, end),
+    })
+  }
 
   /** How many keys there are. */
   get keyCount(): number {
@@ -64,7 +70,6 @@ export class KeyValueMachine implements StateMachine {
   /** @throws ERR_COMMAND_INVALID for what is no command; ERR_STATE_FULL for a write that needs more memory than is left;
    *  ERR_GATE_CLOSED for a transaction or lease that some node could not apply. */
   admit(payload: Uint8Array, { bytesLeft }: StateRoom): void {
-    if (rowBytes('', payload) <= bytesLeft && isPlainPut(payload)) return
     if (isExtended(payload)) {
       this.#admitExtended(payload, bytesLeft)
       return
@@ -76,34 +81,18 @@ export class KeyValueMachine implements StateMachine {
     const neededBytes = rowBytes(command.key, command.value)
     // Only what grows the state is refused, so that a value can be replaced by a smaller one.
     if (neededBytes <= bytesLeft) return
-    const heldBytes = rowBytes(command.key, rows.find(command.key)?.value)
+    const heldBytes = rowBytes(command.key, rows.find(command.key))
     if (neededBytes > heldBytes) throw stateFull(rows, bytesLeft)
   }
 
   /** Runs committed commands in order, and returns one encoded result for each. */
   apply(batch: CommittedBatch): readonly Uint8Array[] {
-    const store = this.#store
-    const before = store.version
-    if (store.isStartUnknown && batch[0] !== undefined) {
-      this.#watchers.releaseAll()
-      store.startAt(batch[0].index)
-    }
-    store.changes.trim(this.#host.changeBytesMax())
-    const results = batch.map(({ index, term, payload }) => {
-      store.version = index
-      if (isExtended(payload)) return this.#applyExtended(payload, term)
-      const command = decodeCommand(payload)
-      return encodeResult(command === null ? refused : store.run(command))
-    })
-    this.#watchers.changed(before)
-    this.#expiry.schedule()
-    return results
+    return applyAsPacked(batch, (entries, results) => this.#applyPacked(entries, results))
   }
 
   /** Answers an encoded query; bytes that are not a query get an encoded refusal. */
   query(request: Uint8Array): Uint8Array | Promise<Uint8Array> {
     const query = decodeQuery(request)
-    if (query?.kind === 'count') return countInPages(this.#store.rows, query.range)
     if (query !== null) return encodeAnswer(this.answer(query))
     const extended = decodeExtendedQuery(request)
     if (extended !== null) return this.#queryExtended(extended)
@@ -134,9 +123,9 @@ export class KeyValueMachine implements StateMachine {
     return this.#store.rows.page(range, limit)
   }
 
-  /** How many keys a range holds. Takes a twentieth of a second for a million of them; `query` lets others in between. */
+  /** How many keys a range holds. It takes logarithmic time. */
   count(range: KeyRange): number {
-    return this.#store.rows.countPage(range, Infinity).count
+    return this.#store.rows.countRange(range)
   }
 
   /** Streams the state as of this call; later writes do not affect the stream. */
@@ -160,6 +149,7 @@ export class KeyValueMachine implements StateMachine {
     store.reset(at?.index)
     await readSnapshot(chunks, store.rows, (record) => store.addRecord(record))
     store.isRestoring = false
+    store.rows.tidy()
     this.#expiry.schedule()
   }
 
@@ -181,6 +171,31 @@ export class KeyValueMachine implements StateMachine {
     if (refusal !== null) throw refusal
     const neededBytes = growthBytes(this.#store, command)
     if (neededBytes > 0 && neededBytes > bytesLeft) throw stateFull(this.#store.rows, bytesLeft)
+  }
+
+  #applyPacked(entries: PackedEntries, results: PackedResults): void {
+    const store = this.#store
+    const before = store.version
+    const firstIndex = entries.indexAt(0)
+    if (store.isStartUnknown && firstIndex !== null) {
+      this.#watchers.releaseAll()
+      store.startAt(firstIndex)
+    }
+    store.changes.trim(this.#host.changeBytesMax())
+    while (results.count < entries.count) {
+      store.runPlain(entries, results)
+      if (results.count < entries.count) results.add(this.#applyEntry(entries.at(results.count)))
+    }
+    store.rows.tidy()
+    this.#watchers.changed(before)
+    this.#expiry.schedule()
+  }
+
+  #applyEntry({ index, term, payload }: CommittedEntry): Uint8Array {
+    this.#store.version = index
+    if (isExtended(payload)) return this.#applyExtended(payload, term)
+    const command = decodeCommand(payload)
+    return encodeResult(command === null ? refused : this.#store.run(command))
   }
 
   #applyExtended(payload: Uint8Array, term: number): Uint8Array {
@@ -206,19 +221,6 @@ export class KeyValueMachine implements StateMachine {
         return assertNever(query)
     }
   }
-}
-
-/** Counts the rows as they are now, a page in each turn of the event loop. */
-async function countInPages(rows: Rows, range: KeyRange): Promise<Uint8Array> {
-  let page = rows.countPage(range, countedRowsMax)
-  let { count } = page
-  const counted = page.next === null ? rows : rows.copy()
-  while (page.next !== null) {
-    await nextTurn()
-    page = counted.countPage({ ...range, from: page.next }, countedRowsMax)
-    count += page.count
-  }
-  return encodeAnswer({ kind: 'count', count })
 }
 
 const refused: KeyValueResult = { outcome: 'refused', previousVersion: 0, version: 0 }

@@ -1,178 +1,188 @@
-import sortedBTree from 'sorted-btree'
-
-import { isBuffer } from '../base/bytes.js'
+import type { PackedEntries, PackedResults } from '../apply/packed-batch.js'
+import { allocateBytes, placeRange, viewOf } from '../base/bytes.js'
+import { readUint32, readUint64 } from '../base/integers.js'
+import { copyBytes } from '../base/values.js'
+import { loadAddon } from '../native/addon.js'
+import type { NativeRows } from '../native/rows.js'
+import { boundsOf } from './bounds.js'
+import type { ChangeChunk } from './change-chunk.js'
 import { scanBytesMax, scanRowsMax } from './codec.js'
 import type { KeyRange, KeyValueRow } from './codec.js'
 
-/** Node.js imports the whole CommonJS module as the default; Bun imports its `default` export. */
-const BTree = 'default' in sortedBTree ? sortedBTree.default : sortedBTree
-
-/** Values up to this are kept as one-byte strings: they live on the JavaScript heap, where making one costs a seventh of
- *  making a Uint8Array, whose bytes are allocated and freed one by one. Larger ones are kept as they are.
- *  A value of this size and the longest key must fit the smallest chunk of change-log.ts. */
-const stringBytesMax = 4096
-
-/** What a row takes besides the bytes of its key and value: four objects and their places in the tree. Measured with 10 million rows. */
+/** What a row counts as besides its key and value. It takes about 80 bytes, and slabs may be up to half empty. */
 const rowOverheadBytes = 160
+/** Key bytes u16, value bytes u32, version u64: what precedes the key and value of an encoded row. */
+export const rowHeadBytes = 14
+/** Encoding a page of this size takes about a millisecond. */
+const pageBytes = 256 * 1024
+/** Rows that are freed or moved in one turn of the event loop: about a millisecond. */
+const tidiedRowsMax = 2_000
+const plainResultBytesMax = 20
+const versionBytes = 8
 
-/** A value in memory: a string holds one byte in each character. */
-export type StoredValue = string | Uint8Array
+/** What `NativeRows.get` writes into. */
+const found = Buffer.allocUnsafeSlow(versionBytes + 4096)
+const foundHead = found.subarray(0, versionBytes)
+const foundVersion = new Float64Array(found.buffer, 0, 1)
+const progress = new Float64Array(5)
 
-/** What stands under a key. */
-export interface Cell {
-  /** A copy: the payload is a view into a whole batch, which would live as long. */
-  value: StoredValue
-  version: number
+/** A row without its value. */
+export interface RowInfo {
+  readonly version: number
+  /** Of the value. */
+  readonly length: number
 }
 
-/** A range of keys as the tree wants it; `end` is exclusive, null for none. */
-export interface Bounds {
-  readonly start: string
-  readonly end: string | null
-}
-
-/** Rows in the order of their keys, as JavaScript compares strings. Reads, writes and the way to the first row of a range take
- *  logarithmic time. */
+/** Rows in the order of their keys, as JavaScript compares strings. They are kept in the addon, where the garbage collector does not
+ *  visit them. Reads, writes, counts and the way to the first row of a range take logarithmic time. */
 export class Rows {
-  #tree = new BTree<string, Cell>(undefined, ascending)
-  #bytes = 0
-  #highestVersion = 0
-  /** A cell with a higher version was made after the last `copy`, so no other tree holds it and it can be updated in place. */
-  #sharedVersion = 0
+  readonly #table: NativeRows
+  /** Of a copy. */
+  readonly #original: Rows | null
+  #isTidying = false
+
+  constructor(original: Rows | null = null) {
+    const { RowTable } = loadAddon()
+    this.#original = original
+    this.#table = original === null ? new RowTable() : new RowTable(original.#table)
+  }
 
   get count(): number {
-    return this.#tree.size
+    return this.#table.count()
   }
 
-  /** Memory that the rows take, about. */
+  /** What the rows count as in `stateBytesMax`. */
   get bytes(): number {
-    return this.#bytes
+    return this.#table.contentBytes() + rowOverheadBytes * this.count
   }
 
-  /** The rows as they are at this moment, whatever is written later. Costs nothing at once: the two share what neither changes. */
+  /** The rows as they are at this moment, whatever is written later. The two share what the original does not change. `clear` the
+   *  copy when it is no longer read; otherwise its rows stay until it is garbage-collected. */
   copy(): Rows {
-    const copy = new Rows()
-    copy.#tree = this.#tree.clone()
-    copy.#bytes = this.#bytes
-    this.#sharedVersion = copy.#sharedVersion = copy.#highestVersion = this.#highestVersion
-    return copy
+    return new Rows(this)
   }
 
-  find(key: string): Cell | undefined {
-    return this.#tree.get(key)
+  /** Removes all rows. Copies are not affected. */
+  clear(): void {
+    this.#table.clear()
+    this.#original?.tidy()
+  }
+
+  /** Gives back the memory of overwritten and deleted rows, over as many turns of the event loop as that takes. */
+  tidy(): void {
+    if (this.#isTidying || !this.#table.tidy(tidiedRowsMax)) return
+    this.#isTidying = true
+    setImmediate(() => {
+      this.#isTidying = false
+      this.tidy()
+    })
+  }
+
+  find(key: string): RowInfo | undefined {
+    const length = this.#table.get(key, foundHead)
+    return length < 0 ? undefined : { version: foundVersion[0] ?? 0, length }
   }
 
   get(key: string): KeyValueRow | null {
-    const cell = this.#tree.get(key)
-    return cell === undefined ? null : rowOf(key, cell)
-  }
-
-  /** @param previous what `find` says of the key: the caller has looked it up already.
-   *  @returns the value as it is stored, which never changes. */
-  set(
-    key: string,
-    { value, version }: { readonly value: Uint8Array; readonly version: number },
-    previous: Cell | undefined,
-  ): StoredValue {
-    const stored = copyOf(value)
-    this.#bytes += rowBytes(key, value) - rowBytes(key, previous?.value)
-    if (version > this.#highestVersion) this.#highestVersion = version
-    if (previous === undefined || previous.version <= this.#sharedVersion) {
-      this.#tree.set(key, { value: stored, version })
-    } else {
-      previous.value = stored
-      previous.version = version
+    const length = this.#table.get(key, found)
+    if (length < 0) return null
+    const version = foundVersion[0] ?? 0
+    const end = versionBytes + length
+    if (end <= found.length) {
+      const value = allocateBytes(length)
+      placeRange(value, 0, found, versionBytes, end)
+      return { key, value, version }
     }
-    return stored
+    const large = allocateBytes(end)
+    this.#table.get(key, large)
+    return { key, value: viewOf(large, versionBytes, end), version }
   }
 
-  /** @param previous what `find` says of the key. */
-  delete(key: string, previous: Cell): void {
-    this.#bytes -= rowBytes(key, previous.value)
-    this.#tree.delete(key)
+  set(key: string, value: Uint8Array, version: number): void {
+    this.#table.put(key, value, version)
   }
 
-  /** Hands the rows of a range to `visit` until that returns false. */
-  visit(range: KeyRange, visit: (row: KeyValueRow) => boolean): void {
-    this.#visitCells(range, (key, cell) => visit(rowOf(key, cell)))
+  delete(key: string): void {
+    this.#table.remove(key)
+  }
+
+  /** Leaves the next write of a key to the store, which ends its lease. */
+  markLeased(key: string): void {
+    this.#table.markLeased(key)
+  }
+
+  /** Applies the entries that have no result yet, as long as they are puts and deletes that need nothing but rows and changes.
+   *  @returns whether it stopped because the chunk is full. */
+  applyPlain(entries: PackedEntries, results: PackedResults, chunk: ChangeChunk): boolean {
+    results.reserve(plainResultBytesMax * (entries.count - results.count))
+    progress[0] = results.count
+    progress[1] = entries.count
+    progress[2] = chunk.end
+    progress[3] = chunk.bytes
+    progress[4] = chunk.lastVersion
+    const { bytes, ranges, indexes } = entries
+    const isFull = this.#table.applyPlain(
+      bytes,
+      ranges,
+      indexes,
+      results.bytes,
+      results.ends,
+      chunk.buffer,
+      progress,
+    )
+    results.count = progress[0] | 0
+    chunk.end = progress[2] | 0
+    chunk.bytes = progress[3] | 0
+    chunk.lastVersion = progress[4]
+    return isFull
+  }
+
+  /** The next rows from a key on, in the layout of a snapshot, and the key to go on from. */
+  encode(from: string): { readonly bytes: Buffer; readonly next: string | null } {
+    return this.#table.page(from, null, Number.MAX_SAFE_INTEGER, pageBytes)
   }
 
   /** At most `limit` and scanRowsMax rows of a range, and scanBytesMax bytes unless that is less than one row. */
   page(range: KeyRange, limit: number): { rows: readonly KeyValueRow[]; more: boolean } {
-    const rows: KeyValueRow[] = []
-    const rowsMax = Math.min(limit, scanRowsMax)
-    let bytes = 0
-    let more = false
-    this.visit(range, (row) => {
-      bytes += row.key.length + row.value.length
-      more = rows.length >= rowsMax || (rows.length > 0 && bytes > scanBytesMax)
-      if (!more) rows.push(row)
-      return !more
-    })
-    return { rows, more }
-  }
-
-  /** Counts at most `countMax` rows of a range. @returns how many, and the key to go on from, or null. */
-  countPage(range: KeyRange, countMax: number): { count: number; next: string | null } {
-    let count = 0
-    let next: string | null = null
-    this.#visitCells(range, (key) => {
-      if (count === countMax) next = key
-      else count += 1
-      return next === null
-    })
-    return { count, next }
-  }
-
-  #visitCells(range: KeyRange, visit: (key: string, cell: Cell) => boolean): void {
     const { start, end } = boundsOf(range)
-    const last = end ?? this.#tree.maxKey()
-    if (last === undefined || start > last) return
-    const isLastIncluded = end === null
-    this.#tree.forRange(start, last, isLastIncluded, (key, cell) =>
-      visit(key, cell) ? undefined : stop,
-    )
+    const rows: KeyValueRow[] = []
+    const rowsMax = limit < scanRowsMax ? Math.max(0, Math.ceil(limit)) : scanRowsMax
+    let byteCount = 0
+    let from: string | null = start
+    do {
+      const { bytes, next } = this.#table.page(from, end, rowsMax - rows.length, pageBytes)
+      for (const row of decodeRows(bytes)) {
+        byteCount += row.key.length + row.value.length
+        if (rows.length > 0 && byteCount > scanBytesMax) return { rows, more: true }
+        rows.push(row)
+      }
+      from = next
+    } while (from !== null && rows.length < rowsMax)
+    return { rows, more: from !== null }
+  }
+
+  countRange(range: KeyRange): number {
+    const { start, end } = boundsOf(range)
+    const before = end === null ? this.count : this.#table.rank(end)
+    return Math.max(0, before - this.#table.rank(start))
   }
 }
 
-/** Memory that a row takes, about; 0 without a value. */
-export const rowBytes = (key: string, value: string | Uint8Array | undefined): number =>
+/** What a row counts as in `stateBytesMax`; 0 without a value. */
+export const rowBytes = (key: string, value: { readonly length: number } | undefined): number =>
   value === undefined ? 0 : rowOverheadBytes + key.length + value.length
 
-const stop = { break: 0 }
+/** Whether a put of so many encoded bytes counts as no more than `bytesLeft`. */
+export const putFits = (payloadBytes: number, bytesLeft: number): boolean =>
+  rowOverheadBytes + payloadBytes <= bytesLeft
 
-const ascending = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
-
-export const bytesOf = (value: StoredValue): Uint8Array =>
-  typeof value === 'string' ? Buffer.from(value, 'latin1') : value
-
-const rowOf = (key: string, { value, version }: Cell): KeyValueRow => ({
-  key,
-  value: bytesOf(value),
-  version,
-})
-
-export function boundsOf({ prefix, from = '', to }: KeyRange): Bounds {
-  const end = to ?? null
-  if (prefix === undefined) return { start: from, end }
-  const after = prefixEnd(prefix)
-  return {
-    start: from > prefix ? from : prefix,
-    end: end === null || (after !== null && after < end) ? after : end,
+function* decodeRows(bytes: Buffer): Generator<KeyValueRow, void> {
+  for (let start = 0; start < bytes.length;) {
+    const valueAt = start + rowHeadBytes + bytes.readUInt16LE(start)
+    const end = valueAt + readUint32(bytes, start + 2)
+    const key = bytes.toString('utf8', start + rowHeadBytes, valueAt)
+    const value = copyBytes(viewOf(bytes, valueAt, end))
+    yield { key, value, version: readUint64(bytes, start + 6) }
+    start = end
   }
-}
-
-/** The smallest string above everything that begins with `prefix`; null when there is none. */
-function prefixEnd(prefix: string): string | null {
-  for (let length = prefix.length; length > 0; length--) {
-    const unit = prefix.charCodeAt(length - 1)
-    if (unit < 0xffff) return prefix.slice(0, length - 1) + String.fromCharCode(unit + 1)
-  }
-  return null
-}
-
-export function copyOf(value: Uint8Array): StoredValue {
-  if (value.length > stringBytesMax) return new Uint8Array(value)
-  const bytes = isBuffer(value) ? value : Buffer.from(value.buffer, value.byteOffset, value.length)
-  return bytes.toString('latin1')
 }

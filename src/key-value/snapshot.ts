@@ -10,45 +10,45 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 
 import { ClustorError } from '../base/errors.js'
 import { readUint64, writeUint64 } from '../base/integers.js'
+import { isPosition } from '../base/values.js'
 import { packArray, unpackArray } from './codec.js'
-import type { KeyValueRow } from './codec.js'
+import { rowHeadBytes } from './rows.js'
 import type { Rows } from './rows.js'
 
 const rowsVersion = 1
 const recordsVersion = 2
 const recordMark = 0xfffe
 const recordHeadBytes = 6
-const rowHeadBytes = 14
 const endMark = 0xffff
 const endBytes = 10
 
-/** A chunk ends with the row that fills it; making one takes about a millisecond. */
-const chunkBytes = 256 * 1024
-
 /** Rows as chunks. The event loop turns between two of them.
- *  @param rows nobody may change them.
+ *  @param rows a copy, which is cleared at the end.
  *  @param records what else the store holds; null for the layout that every release reads. */
 export async function* writeSnapshot(
   rows: Rows,
   signal: AbortSignal,
   records: Iterable<readonly unknown[]> | null = null,
 ): AsyncGenerator<Uint8Array, void> {
-  let next: string | null = ''
-  let head: Uint8Array = Uint8Array.of(records === null ? rowsVersion : recordsVersion)
-  while (next !== null) {
-    if (signal.aborted) throw unwanted(signal)
-    const page = takePage(rows, next)
-    next = page.next
-    yield Buffer.concat([head, ...page.parts])
-    head = new Uint8Array(0)
-    await nextTurn()
+  const { count } = rows
+  let head: Uint8Array | null = Uint8Array.of(records === null ? rowsVersion : recordsVersion)
+  try {
+    for (let next: string | null = ''; next !== null; head = null) {
+      if (signal.aborted) throw unwanted(signal)
+      const page = rows.encode(next)
+      next = page.next
+      yield head === null ? page.bytes : Buffer.concat([head, page.bytes])
+      await nextTurn()
+    }
+  } finally {
+    rows.clear()
   }
   for (const record of records ?? []) {
     if (signal.aborted) throw unwanted(signal)
     yield encodeRecord(record)
     await nextTurn()
   }
-  yield encodeEnd(rows.count)
+  yield encodeEnd(count)
 }
 
 /** Takes a record of a snapshot. @returns false for one that it cannot read. */
@@ -64,34 +64,6 @@ export async function readSnapshot(
   const reader = new SnapshotReader(rows, addRecord)
   for await (const chunk of chunks) reader.add(chunk)
   reader.end()
-}
-
-function takePage(rows: Rows, from: string): { parts: Uint8Array[]; next: string | null } {
-  const parts: Uint8Array[] = []
-  let bytes = 0
-  let next: string | null = null
-  rows.visit({ from }, (row) => {
-    if (bytes >= chunkBytes) {
-      next = row.key
-      return false
-    }
-    const part = encodeRow(row)
-    parts.push(part)
-    bytes += part.length
-    return true
-  })
-  return { parts, next }
-}
-
-function encodeRow({ key, value, version }: KeyValueRow): Uint8Array {
-  const keyBytes = Buffer.byteLength(key)
-  const bytes = Buffer.allocUnsafe(rowHeadBytes + keyBytes + value.length)
-  bytes.writeUInt16LE(keyBytes, 0)
-  bytes.writeUInt32LE(value.length, 2)
-  writeUint64(bytes, 6, version)
-  bytes.write(key, rowHeadBytes)
-  bytes.set(value, rowHeadBytes + keyBytes)
-  return bytes
 }
 
 function encodeRecord(record: readonly unknown[]): Uint8Array {
@@ -155,8 +127,9 @@ class SnapshotReader {
     const end = valueAt + bytes.readUInt32LE(2)
     if (bytes.length < end) return 0
     const key = bytes.toString('utf8', rowHeadBytes, valueAt)
-    const row = { value: bytes.subarray(valueAt, end), version: readUint64(bytes, 6) }
-    this.#rows.set(key, row, undefined)
+    const version = readUint64(bytes, 6)
+    if (!isPosition(version)) throw malformed('it holds a row with an invalid version')
+    this.#rows.set(key, bytes.subarray(valueAt, end), version)
     return end
   }
 

@@ -13,7 +13,7 @@ import type {
   TransactionCommand,
 } from './extended-commands.js'
 import { leaseOverheadBytes } from './leases.js'
-import { bytesOf, rowBytes } from './rows.js'
+import { rowBytes } from './rows.js'
 import type { Store } from './store.js'
 
 /** Applies a command as the entry at `store.version`. The `version` of a grant's outcome is the id of its lease. */
@@ -26,14 +26,14 @@ export function runExtended(store: Store, command: ExtendedCommand, term: number
     case 'revoke': {
       const lease = leases.records.get(command.lease)
       if (lease === undefined) return { status: 'no-lease', version, detail: command.lease }
-      if (command.kind === 'renew') leases.set(lease.name, lease.ttlMs, version)
+      if (command.kind === 'renew') store.setLease(lease.name, lease.ttlMs, version)
       else endLease(store, lease.name)
       return { status: 'done', version, detail: lease.ttlMs }
     }
     case 'grant':
     case 'enqueue': {
       const lease = leaseIdOf(term, version)
-      leases.set(lease, command.ttlMs, version)
+      store.setLease(lease, command.ttlMs, version)
       if (command.kind === 'enqueue') {
         const key = ticketKey(command.prefix, lease)
         runStep(store, { kind: 'put', key, value: command.value, ttlMs: 0, lease })
@@ -67,7 +67,7 @@ export function growthBytes(store: Store, command: ExtendedCommand): number {
 function stepGrowthBytes({ rows, leases }: Store, step: Step): number {
   if (step.kind === 'get') return 0
   const { key } = step
-  const heldBytes = rowBytes(key, rows.find(key)?.value)
+  const heldBytes = rowBytes(key, rows.find(key))
   if (step.kind !== 'put') return -heldBytes
   const isLeased = leases.records.has(key) || leases.owners.has(key)
   const getsLease = !isLeased && step.ttlMs + step.lease > 0
@@ -88,12 +88,14 @@ function runTransaction(store: Store, command: TransactionCommand): CommandOutco
 }
 
 function evaluate({ rows }: Store, { key, operator, operand }: Comparison): boolean {
-  const cell = rows.find(key)
   let order: number
-  if (typeof operand === 'number') order = (cell?.version ?? 0) - operand
-  // A missing key has no value, so every comparison of its value fails.
-  else if (cell === undefined) return false
-  else order = Buffer.compare(bytesOf(cell.value), operand)
+  if (typeof operand === 'number') order = (rows.find(key)?.version ?? 0) - operand
+  else {
+    const row = rows.get(key)
+    // A missing key has no value, so every comparison of its value fails.
+    if (row === null) return false
+    order = Buffer.compare(row.value, operand)
+  }
   switch (operator) {
     case '=':
       return order === 0
@@ -129,7 +131,7 @@ function readBytes({ rows }: Store, steps: readonly Step[]): number {
   let bytes = 0
   for (const step of steps) {
     const { kind, key } = step
-    if (kind === 'get') bytes += written.get(key) ?? rows.find(key)?.value.length ?? 0
+    if (kind === 'get') bytes += written.get(key) ?? rows.find(key)?.length ?? 0
     else written.set(key, step.kind === 'put' ? step.value.length : 0)
   }
   return bytes
@@ -141,15 +143,15 @@ function runStep(store: Store, step: Step): OperationResult {
   const previousVersion = previous?.version ?? 0
   if (step.kind === 'put') {
     store.put(key, step.value, previous)
-    if (step.lease > 0) store.leases.attach(key, step.lease)
-    if (step.ttlMs > 0) store.leases.set(key, step.ttlMs, store.version)
+    if (step.lease > 0) store.attach(key, step.lease)
+    if (step.ttlMs > 0) store.setLease(key, step.ttlMs, store.version)
     return { key, previousVersion, version: store.version, value: null }
   }
   if (step.kind === 'delete') {
     store.delete(key, previous)
     return { key, previousVersion, version: 0, value: null }
   }
-  const value = previous === undefined ? null : bytesOf(previous.value)
+  const value = store.rows.get(key)?.value ?? null
   return { key, previousVersion, version: previousVersion, value }
 }
 

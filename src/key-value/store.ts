@@ -1,12 +1,14 @@
+import type { PackedEntries, PackedResults } from '../apply/packed-batch.js'
 import { isPosition } from '../base/values.js'
 import { ChangeLog } from './change-log.js'
 import { isKey } from './codec.js'
 import type { KeyValueCommand, KeyValueResult } from './codec.js'
 import { decodeList, isLeaseName } from './extended-commands.js'
+import type { LeaseName } from './extended-commands.js'
 import { decodeChange } from './extended-queries.js'
 import { Leases } from './leases.js'
-import { copyOf, Rows } from './rows.js'
-import type { Cell } from './rows.js'
+import { Rows } from './rows.js'
+import type { RowInfo } from './rows.js'
 
 /** How much of the recent changes a snapshot holds, so that a watch can go on at a replica that starts from it. */
 const snapshotChangeBytesMax = 1024 * 1024
@@ -15,9 +17,9 @@ const recordItemsMax = 2_000
 
 const recordTags = { head: 0, leases: 1, owners: 2, changes: 3 } as const
 
-/** The replicated state of a key-value machine. Every write goes through `put` and `delete`, which keep its parts in step. */
+/** The replicated state of a key-value machine. Every write goes through `put`, `delete` or `runPlain`, which keep its parts in step. */
 export class Store {
-  rows = new Rows()
+  readonly rows = new Rows()
   leases = new Leases()
   changes = new ChangeLog(0)
   /** The index of the entry that is being applied, or was applied last. */
@@ -28,6 +30,12 @@ export class Store {
   isRestoring = false
   /** After a snapshot that came without its index and without changes: only the next entry tells what `changes` lacks. */
   isStartUnknown = false
+
+  /** Runs the entries that have no result yet in the addon, up to the first that it leaves to `run` or `runExtended`. */
+  runPlain(entries: PackedEntries, results: PackedResults): void {
+    while (this.rows.applyPlain(entries, results, this.changes.openChunk)) this.changes.beginChunk()
+    this.version = entries.indexAt(results.count - 1) ?? this.version
+  }
 
   run(command: KeyValueCommand): KeyValueResult {
     const previous = this.rows.find(command.key)
@@ -44,25 +52,38 @@ export class Store {
   }
 
   /** Sets a key, which loses its TTL or lease. @param previous what `rows.find` says of the key. */
-  put(key: string, value: Uint8Array, previous: Cell | undefined): void {
+  put(key: string, value: Uint8Array, previous: RowInfo | undefined): void {
     const { version } = this
     if (previous !== undefined && this.leases.records.size > 0) this.leases.detach(key)
-    this.changes.add(key, version, value, this.rows.set(key, { value, version }, previous))
+    this.rows.set(key, value, version)
+    this.changes.add(key, version, value)
   }
 
   /** @param previous what `rows.find` says of the key. */
-  delete(key: string, previous: Cell | undefined): void {
+  delete(key: string, previous: RowInfo | undefined): void {
     if (previous === undefined) return
     if (this.leases.records.size > 0) this.leases.detach(key)
-    this.rows.delete(key, previous)
-    this.changes.add(key, this.version, null, null)
+    this.rows.delete(key)
+    this.changes.add(key, this.version, null)
+  }
+
+  /** Grants or renews a lease, or the TTL of a key that exists. */
+  setLease(name: LeaseName, ttlMs: number, renewed: number, checkpoints?: number): void {
+    this.leases.set(name, ttlMs, renewed, checkpoints)
+    if (typeof name === 'string') this.rows.markLeased(name)
+  }
+
+  /** Makes a key that exists end with a shared lease. */
+  attach(key: string, id: number): void {
+    this.leases.attach(key, id)
+    this.rows.markLeased(key)
   }
 
   /** Empties the store for the snapshot at an index. */
   reset(knownIndex: number | undefined): void {
     const index = knownIndex ?? 0
     this.isStartUnknown = knownIndex === undefined
-    this.rows = new Rows()
+    this.rows.clear()
     this.leases = new Leases()
     this.changes = new ChangeLog(index)
     this.version = index
@@ -120,7 +141,7 @@ export class Store {
       case recordTags.changes: {
         const changes = decodeList(first, decodeChange)
         for (const [key, version, value] of changes ?? []) {
-          this.changes.add(key, version, value, value && copyOf(value))
+          this.changes.add(key, version, value)
         }
         return changes !== null
       }
@@ -132,13 +153,13 @@ export class Store {
   #addLease([name, ttlMs, renewed, checkpoints]: readonly unknown[]): true | null {
     if (!isLeaseName(name) || !isPosition(ttlMs)) return null
     if (!isPosition(renewed) || !isPosition(checkpoints)) return null
-    this.leases.set(name, ttlMs, renewed, checkpoints)
+    this.setLease(name, ttlMs, renewed, checkpoints)
     return true
   }
 
   #addOwner([key, id]: readonly unknown[]): true | null {
     if (!isKey(key) || !isPosition(id) || !this.leases.records.has(id)) return null
-    this.leases.attach(key, id)
+    this.attach(key, id)
     return true
   }
 }

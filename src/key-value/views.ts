@@ -43,7 +43,9 @@ export class Views {
   }
 
   #drop(id: number): void {
-    clearTimeout(this.#views.get(id)?.timer)
+    const view = this.#views.get(id)
+    clearTimeout(view?.timer)
+    view?.rows.clear()
     this.#views.delete(id)
   }
 }

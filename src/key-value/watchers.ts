@@ -1,10 +1,10 @@
 import { ClustorError } from '../base/errors.js'
-import { firstWhere, isWithin } from './change-log.js'
+import { boundsOf, isWithin } from './bounds.js'
+import type { Bounds } from './bounds.js'
+import { firstWhere } from './change-log.js'
 import { encodeChanges } from './extended-queries.js'
 import type { WatchQuery } from './extended-queries.js'
 import type { KeyValueHost } from './host.js'
-import { boundsOf } from './rows.js'
-import type { Bounds } from './rows.js'
 import type { Store } from './store.js'
 
 /** The longest that a poll waits for a change. The next poll confirms the leadership again. */

@@ -5,8 +5,8 @@
  *  A query is a list of tokens alone. */
 import { randomFillSync } from 'node:crypto'
 
-import { allocateBytes } from '../base/bytes.js'
 import { ClustorError, messageOf } from '../base/errors.js'
+import { readUint32, writeUint32, writeUint64 } from '../base/integers.js'
 import { invalidArgument } from '../base/values.js'
 import { bodyBytesMax } from '../transport/wire/frame-types.js'
 import { isActivation } from './machine-code.js'
@@ -84,16 +84,22 @@ export function checkedKey(name: string, key: unknown): string {
   throw invalidArgument(name, key, `text of 1 to ${keyLengthMax} characters`)
 }
 
-/** A copy of a proposal with a check. A check that its proposer has supplied is replaced. */
-export function withCheck(payload: Uint8Array, { count, hash }: ResultCheck): Uint8Array {
-  const end = endOfTokens(payload)
-  if (end < headerBytes || (payload[0] !== format && payload[0] !== checkedFormat)) return payload
-  const checked = allocateBytes(end + checkBytes)
-  checked.set(payload)
-  checked[0] = checkedFormat
-  checked.writeUInt32LE(count, end)
-  checked.writeUInt32LE(hash, end + 4)
-  return checked
+/** Appends a check to the proposal `bytes[start, end)` if it fits, or replaces one that its proposer has supplied.
+ *  @returns the new end. */
+export function appendCheck(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  endMax: number,
+  { count, hash }: ResultCheck,
+): number {
+  const at = bytes[start] === checkedFormat ? end - checkBytes : end
+  const isKnown = bytes[start] === format || bytes[start] === checkedFormat
+  if (!isKnown || at - start < headerBytes || at + checkBytes > endMax) return end
+  bytes[start] = checkedFormat
+  writeUint32(bytes, at, count)
+  writeUint32(bytes, at + 4, hash)
+  return at + checkBytes
 }
 
 /** Of a payload that `decodeEntry` accepts. */
@@ -106,12 +112,6 @@ export function checkOf(payload: Uint8Array): ResultCheck | null {
 const endOfTokens = (payload: Uint8Array): number =>
   payload.length - (payload[0] === checkedFormat ? checkBytes : 0)
 
-function readUint32(bytes: Uint8Array, offset: number): number {
-  let value = 0
-  for (let at = offset + 3; at >= offset; at--) value = value * 256 + (bytes[at] ?? 0)
-  return value
-}
-
 /** The bytes that tell one call from another under the same idempotency key. */
 export const callBytes = (tokens: readonly Token[]): Buffer =>
   packTokens(tokens.toSpliced(1, inputStart - 1))
@@ -122,8 +122,7 @@ export function decodeEntry(payload: Uint8Array, active: Pick<Activation, 'stora
   const isChecked = hasStorage && payload[0] === checkedFormat
   if (payload[0] !== format && !isChecked) throw notTyped('it has an unknown format')
   try {
-    const body = isChecked ? payload.subarray(0, -checkBytes) : payload
-    const tokens = unpackTokens(body, headerBytes)
+    const tokens = unpackTokens(payload, headerBytes, Math.max(0, endOfTokens(payload)))
     const [name, key, fence] = tokens
     if (name === null) {
       const value = readValue(tokens, 1, payload.length)
@@ -140,27 +139,26 @@ export function decodeEntry(payload: Uint8Array, active: Pick<Activation, 'stora
   }
 }
 
-/** Whether a payload is a command, as far as its first bytes tell. `decodeEntry` checks the rest. */
-export function looksLikeCommand(payload: Uint8Array): boolean {
-  const head = payload[headerBytes] ?? 0
-  const nameHead = payload[headerBytes + (head === 0xdd ? 5 : head === 0xdc ? 3 : 1)]
-  return payload[0] === format && nameHead !== undefined && nameHead !== 0xc0
+/** Whether `bytes[start, end)` is a command, as far as its first bytes tell. `decodeEntry` checks the rest. */
+export function looksLikeCommand(bytes: Uint8Array, start = 0, end = bytes.length): boolean {
+  const head = bytes[start + headerBytes] ?? 0
+  const nameAt = start + headerBytes + (head === 0xdd ? 5 : head === 0xdc ? 3 : 1)
+  return nameAt < end && bytes[start] === format && bytes[nameAt] !== 0xc0
 }
 
 const seeds = Buffer.alloc(4096)
 let seedsUsed = seeds.length
 
-/** Writes the time and a new random seed into a proposal. */
-export function stampEntry(payload: Uint8Array, nowMs: number): void {
-  if (payload.length < headerBytes) return
+/** Writes the time and a new random seed into the proposal `bytes[start, end)`. */
+export function stampEntry(bytes: Uint8Array, nowMs: number, start = 0, end = bytes.length): void {
+  if (end - start < headerBytes) return
   if (seedsUsed === seeds.length) {
     randomFillSync(seeds)
     seedsUsed = 0
   }
-  for (let at = timeOffset, rest = nowMs; at < seedOffset; at++, rest = Math.floor(rest / 256)) {
-    payload[at] = rest % 256
-  }
-  for (let at = seedOffset; at < headerBytes; at++) payload[at] = seeds[seedsUsed++] ?? 0
+  // The time has six bytes; the seed overwrites the other two.
+  writeUint64(bytes, start + timeOffset, nowMs)
+  for (let at = seedOffset; at < headerBytes; at++) bytes[start + at] = seeds[seedsUsed++] ?? 0
 }
 
 export function timeOf(payload: Uint8Array): number {

@@ -5,6 +5,8 @@ import { keysOf, refuseUnknown, warnUnknown } from '../options/check.js'
 import { checkedPosition, invalidArgument } from '../base/values.js'
 import type { CallOptions } from '../transport/wire/call-options.js'
 import type { Consistency } from '../transport/wire/client-service.js'
+import { proposeDecoded } from '../transport/wire/decode-result.js'
+import type { DecodeResult } from '../transport/wire/decode-result.js'
 import type { MachineDefinition } from './definition.js'
 import { activationQuery, checkedKey, encodeCommand, encodeQuery } from './entries.js'
 import { followEvents, followQuery } from './feeds.js'
@@ -100,14 +102,21 @@ export function createHandle<Definition extends AnyDefinition>(
   { newest }: MachineCode,
   access: MachineAccess,
 ): MachineHandle<Definition> {
-  const command =
-    (name: string) =>
-    async (input: unknown, options: CommandOptions = noOptions): Promise<unknown> => {
-      if (options !== noOptions) assertCommandOptions(name, options)
-      const { idempotencyKey: key = null, fence = 0 } = options
-      const { result } = await access.propose(encodeCommand({ name, input, key, fence }), options)
-      return decodeReply(result, name)
+  const command = (name: string) => {
+    const decode: DecodeResult<unknown> = (bytes, start, end) =>
+      decodeReply(bytes, name, start, end)
+    // Not an async function: that would be a second promise for each call.
+    return (input: unknown, options: CommandOptions = noOptions): Promise<unknown> => {
+      try {
+        if (options !== noOptions) assertCommandOptions(name, options)
+        const { idempotencyKey: key = null, fence = 0 } = options
+        return proposeDecoded(access, encodeCommand({ name, input, key, fence }), options, decode)
+      } catch (error) {
+        // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- A getter of the input may throw anything.
+        return Promise.reject(error)
+      }
     }
+  }
   const query =
     (name: string) =>
     async (input: unknown, options: MachineQueryOptions = noOptions): Promise<unknown> => {

@@ -62,13 +62,12 @@ export class MachineState {
   }
 
   /** Applies entries as one transaction of the disk. After a throw the ledger is ahead of the disk, and must not be used. */
-  batch<Value>(apply: () => { readonly value: Value; readonly lastIndex: number }): Value {
+  batch(lastIndex: number, apply: () => void): void {
     try {
       this.#activeDisk?.begin()
-      const { value, lastIndex } = apply()
+      apply()
       this.#activeDisk?.commit(this.#headerAt(lastIndex))
       if (this.isOnDisk) this.#savedIndex = lastIndex
-      return value
     } catch (error) {
       this.#disk?.rollback()
       throw error

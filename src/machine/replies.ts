@@ -57,9 +57,14 @@ export function encodeRejection(error: unknown): Uint8Array {
 }
 
 /** @param name of the command or query. @returns the result. @throws the failure. */
-export function decodeReply(reply: Uint8Array, name: string): unknown {
-  const tokens = unpackTokens(reply)
-  const value = readValue(tokens, 1, reply.length)
+export function decodeReply(
+  bytes: Uint8Array,
+  name: string,
+  start = 0,
+  end = bytes.length,
+): unknown {
+  const tokens = unpackTokens(bytes, start, end)
+  const value = readValue(tokens, 1, end - start)
   const [code] = tokens
   if (code === null) return value
   const { message, thrown } = value as Failure

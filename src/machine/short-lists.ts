@@ -27,8 +27,12 @@ export function packShortList(list: readonly unknown[], start: number): Buffer |
   return target
 }
 
-/** Reads from `start` to the end. @returns null for any other bytes. */
-export function unpackShortList(source: Buffer, start: number): (null | number | string)[] | null {
+/** Reads `source[start, sourceEnd)`. @returns null for any other bytes. */
+export function unpackShortList(
+  source: Buffer,
+  start: number,
+  sourceEnd = source.length,
+): (null | number | string)[] | null {
   const count = (source[start] ?? 0) - 0x90
   if (count < 0 || count > lengthMax) return null
   const list: (null | number | string)[] = []
@@ -40,14 +44,14 @@ export function unpackShortList(source: Buffer, start: number): (null | number |
       continue
     }
     const width = widths[head] ?? -1
-    if (width < 0 || at + width > source.length) return null
+    if (width < 0 || at + width > sourceEnd) return null
     let value = width === 0 ? head & 0x1f : 0
     for (const end = at + width; at < end; at++) value = value * 256 + (source[at] ?? 0)
     if (head >= 0xcc && head <= 0xce) list.push(value)
-    else if (at + value > source.length) return null
+    else if (at + value > sourceEnd) return null
     else list.push(readString(source, at, (at += value)))
   }
-  return at === source.length ? list : null
+  return at === sourceEnd ? list : null
 }
 
 /** By first byte, the width of the integer or the string length that follows; -1 for other types. */

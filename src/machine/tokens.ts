@@ -52,10 +52,11 @@ export function packTokens(tokens: readonly Token[], start = 0): Buffer {
   return start === 0 ? list : Buffer.concat([allocateBytes(start), list])
 }
 
-/** @throws ERR_PROTOCOL or a TypeError when the bytes from `start` on are not a list in plain MessagePack. */
-export function unpackTokens(bytes: Uint8Array, start = 0): readonly Token[] {
+/** @throws ERR_PROTOCOL or a TypeError when `bytes[start, end)` are not a list in plain MessagePack. */
+export function unpackTokens(bytes: Uint8Array, start = 0, end = bytes.length): readonly Token[] {
   const buffer = isBuffer(bytes) ? bytes : viewOf(bytes, 0, bytes.length)
-  const tokens = unpackShortList(buffer, start) ?? decodePlain(buffer.subarray(start), Infinity)
+  const tokens =
+    unpackShortList(buffer, start, end) ?? decodePlain(buffer.subarray(start, end), Infinity)
   if (Array.isArray(tokens)) return tokens as Token[]
   throw new TypeError('expected a list of tokens')
 }

@@ -1,4 +1,6 @@
-import { extendProposal, stampProposal, syncState } from '../apply/state-machine.js'
+import type { PackedEntries, PackedResults } from '../apply/packed-batch.js'
+import { applyAsPacked, definePackedMethods } from '../apply/packed-methods.js'
+import { stampProposal, syncState } from '../apply/state-machine.js'
 import type {
   CommittedBatch,
   CommittedEntry,
@@ -12,6 +14,7 @@ import type { LogIndex } from '../base/ids.js'
 import { ChangeWaiters } from './change-waiters.js'
 import { EntryContext } from './command-context.js'
 import {
+  appendCheck,
   callBytes,
   checkOf,
   decodeEntry,
@@ -20,7 +23,6 @@ import {
   stampEntry,
   timeOf,
   typedKind,
-  withCheck,
 } from './entries.js'
 import type { ActivationChange, CommandCall, CommandEntry, EngineQuery, Entry } from './entries.js'
 import { Fingerprint } from './fingerprint.js'
@@ -49,6 +51,13 @@ export class TypedMachine implements StateMachine {
   #running: MachineVersion | null = null
   /** The count of the newest check that was applied. */
   #checkedCount = 0
+
+  static {
+    definePackedMethods(this.prototype, {
+      apply: (machine, entries, results) => machine.#applyPacked(entries, results),
+      admit: looksLikeCommand,
+    })
+  }
 
   /** @throws ERR_APPLY_FAULT when the data on disk needs another version; as `MachineState`. */
   constructor(code: MachineCode, context?: MachineContext) {
@@ -93,23 +102,14 @@ export class TypedMachine implements StateMachine {
     throw new ClustorError('ERR_COMMAND_UNKNOWN', message)
   }
 
-  [extendProposal](payload: Uint8Array): Uint8Array {
-    return this.#isChecking ? withCheck(payload, this.ledger.results.newest) : payload
-  }
-
-  [stampProposal](payload: Uint8Array): void {
-    stampEntry(payload, Date.now())
+  [stampProposal](bytes: Buffer, start: number, end: number, endMax: number): number {
+    stampEntry(bytes, Date.now(), start, end)
+    if (!this.#isChecking) return end
+    return appendCheck(bytes, start, end, endMax, this.ledger.results.newest)
   }
 
   apply(batch: CommittedBatch): readonly Uint8Array[] {
-    let lastIndex = 0
-    const replies = this.state.batch(() => {
-      const each = batch.map((committed) => this.#applyEntry(committed))
-      lastIndex = batch.at(-1)?.index ?? 0
-      return { value: each, lastIndex }
-    })
-    this.#announce(lastIndex)
-    return replies
+    return applyAsPacked(batch, (entries, results) => this.#applyPacked(entries, results))
   }
 
   query(request: Uint8Array): Uint8Array | Promise<Uint8Array> {
@@ -165,6 +165,14 @@ export class TypedMachine implements StateMachine {
   #announce(index: number): void {
     this.#waiters.state.set(index)
     this.#waiters.events.set(this.ledger.events.lastIndex)
+  }
+
+  #applyPacked(entries: PackedEntries, results: PackedResults): void {
+    const lastIndex = entries.indexAt(entries.count - 1) ?? 0
+    this.state.batch(lastIndex, () => {
+      for (let at = 0; at < entries.count; at++) results.add(this.#applyEntry(entries.at(at)))
+    })
+    this.#announce(lastIndex)
   }
 
   #applyEntry(committed: CommittedEntry): Uint8Array {

@@ -169,10 +169,8 @@ export class ApplyPump {
   }
 
   #feed(batch: FrameBatch): Promise<void> | undefined {
-    const payload = (position: number): Uint8Array => this.#parts.log.payload(batch, position)
     const { applier, proposals } = this.#parts
-    const settle = proposals.expectsAnswers ? proposals.settle.bind(proposals) : null
-    return applier.apply({ range: batch.range, payload }, settle)
+    return applier.apply(batch, proposals.expectsAnswers ? proposals : null)
   }
 
   #start(work: Promise<void>): void {

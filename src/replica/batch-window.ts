@@ -65,6 +65,11 @@ export class BatchWindow {
     return Math.floor(this.#size)
   }
 
+  /** Whether a commit is quick enough to be waited for, if that saves a batch. */
+  get isNear(): boolean {
+    return this.#shortestMs <= nearMsMax
+  }
+
   /** Whether the next batch has to wait. */
   get isFull(): boolean {
     const { length } = this.#flights
@@ -76,7 +81,7 @@ export class BatchWindow {
    *  A batch costs all replicas together as much processor time as a hundred entries. So between near replicas under load, a batch
    *  starts only when it at least doubles the uncommitted entries, much as in Nagle's algorithm (RFC 896). A commit ends the wait. */
   prefersLarger(waitingCount: number, uncommittedCount: number): boolean {
-    const isLoaded = uncommittedCount >= loadedEntriesMin && this.#shortestMs <= nearMsMax
+    const isLoaded = uncommittedCount >= loadedEntriesMin && this.isNear
     return isLoaded && waitingCount < uncommittedCount
   }
 

@@ -26,14 +26,14 @@ export class LearnerPromotion {
     const ended = (): void => {
       this.#underWay = false
     }
-    this.#proposals.add({
-      position: 0,
+    const call = {
       kind: entryKinds.membership,
-      bytes: membershipPayload({ transition: 'auto', changes: [{ kind: 'add-voter', id }] }),
       queuedMs: nowMs,
       deadlineMs: nowMs + this.#timeoutMs,
       signal: undefined,
       waiter: { resolve: ended, reject: ended },
-    })
+    }
+    const change = { transition: 'auto', changes: [{ kind: 'add-voter', id }] } as const
+    this.#proposals.add(call, membershipPayload(change))
   }
 }

@@ -88,6 +88,7 @@ export class ReplicaLoop {
       settings,
       times: this.#times,
       ticks,
+      wake: () => this.#schedule(),
       notLeader: (leader) => parts.notLeader(leader, this.#term),
     })
     this.#pump = new ApplyPump(
@@ -468,6 +469,7 @@ export class ReplicaLoop {
         this.#times.applied(appliedIndex)
         this.admission.applied()
         this.#core.acknowledgeApplied(appliedIndex)
+        this.source.release(this.#core)
         this.#parts.changed()
         this.#schedule()
       },

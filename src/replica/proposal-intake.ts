@@ -6,7 +6,9 @@ import { entryKinds } from '../raft/entry-range.js'
 import { decodeMembershipChange } from '../raft/membership-codec.js'
 import type { MembershipChange } from '../raft/membership.js'
 import type { MembershipDecision } from '../raft/decisions.js'
+import { framePrefixBytes, frameTrailerBytes } from '../wal/frames.js'
 import type { ReplicaLog } from '../wal/replica-log.js'
+import { BatchLinger } from './batch-linger.js'
 import { BatchWindow } from './batch-window.js'
 import type { FrameStage } from './frame-stage.js'
 import { membershipRefusal } from './membership-entry.js'
@@ -24,7 +26,9 @@ export interface ProposalIntakeParts {
   readonly log: ReplicaLog
   readonly settings: ReplicaSettings
   readonly times: ProposalTimes
-  readonly ticks: Pick<TickDriver, 'nowMs'>
+  readonly ticks: Pick<TickDriver, 'nowMs' | 'after'>
+  /** Runs the loop again. */
+  readonly wake: () => void
   notLeader(leader: ReplicaId): ClustorError
 }
 
@@ -36,18 +40,21 @@ export class ProposalIntake {
   /** The batches that are not committed. */
   readonly #batches = new Fifo<{ readonly lastIndex: LogIndex; readonly count: number }>()
   readonly #window: BatchWindow
+  readonly #linger: BatchLinger
   #uncommittedCount = 0
 
   constructor(parts: ProposalIntakeParts) {
     this.#parts = parts
     this.#window = new BatchWindow(batchWindowLimits(parts.settings))
+    this.#linger = new BatchLinger(parts.ticks, parts.wake)
   }
 
   /** Whether something waits and may go on. */
   get mayPropose(): boolean {
     const { waitingCount } = this.#parts.queue
     if (waitingCount === 0 || this.#window.isFull) return false
-    return !this.#window.prefersLarger(waitingCount, this.#uncommittedCount)
+    if (this.#window.prefersLarger(waitingCount, this.#uncommittedCount)) return false
+    return !this.#linger.holds(waitingCount, this.#uncommittedCount)
   }
 
   /** Makes one batch of everything that waits. The stage must be empty: received frames and new ones may claim the same
@@ -65,13 +72,16 @@ export class ProposalIntake {
       return
     }
     const { term, firstIndex, lastIndex } = result
-    const frames = log.encode(term, firstIndex, batch.kind, batch.payloads)
+    const frames = log.encode(term, firstIndex, batch.kind, batch)
+    const count = batch.byteLengths.length
     stage.add(frames)
     queue.accepted(term, firstIndex, this.#lostUntilMs())
-    this.#parts.times.taken(lastIndex, batch.payloads.length, batch.queuedMs)
-    this.#batches.push({ lastIndex, count: batch.payloads.length })
-    this.#uncommittedCount += batch.payloads.length
-    this.#window.started(this.#parts.ticks.nowMs(), frames.bytes.byteLength)
+    this.#parts.times.taken(lastIndex, count, batch.queuedMs)
+    this.#batches.push({ lastIndex, count })
+    const nowMs = this.#parts.ticks.nowMs()
+    this.#linger.started(count, this.#uncommittedCount === 0, nowMs)
+    this.#uncommittedCount += count
+    this.#window.started(nowMs, frames.bytes.byteLength)
   }
 
   /** Everything up to `index` is committed. */
@@ -80,7 +90,10 @@ export class ProposalIntake {
     for (let batch = this.#batches.peek(); batch !== undefined && batch.lastIndex <= index;) {
       this.#batches.shift()
       this.#uncommittedCount -= batch.count
-      this.#window.committed(this.#parts.ticks.nowMs())
+      const nowMs = this.#parts.ticks.nowMs()
+      this.#window.committed(nowMs)
+      const laterCount = this.#uncommittedCount + this.#parts.queue.waitingCount
+      this.#linger.committed(batch.count, laterCount, this.#window.isNear, nowMs)
       batch = this.#batches.peek()
     }
   }
@@ -91,6 +104,7 @@ export class ProposalIntake {
     this.#batches.clear()
     this.#uncommittedCount = 0
     this.#window.reset()
+    this.#linger.reset()
   }
 
   /** Until when a leader that lost its leadership waits to learn what became of its entries: a new one is usually known, and
@@ -100,21 +114,23 @@ export class ProposalIntake {
     return ticks.nowMs() + 2 * settings.electionTimeoutMsMax
   }
 
-  #offer({ kind, byteLengths, payloads: [payload] }: ProposalBatch): MembershipDecision {
+  #offer(batch: ProposalBatch): MembershipDecision {
+    const { kind, byteLengths } = batch
     const { core } = this.#parts
     if (kind !== entryKinds.membership) return core.propose(kind, byteLengths)
-    return core.proposeMembership(changeOf(payload), byteLengths[0] ?? 0)
+    return core.proposeMembership(changeOf(batch), byteLengths[0] ?? 0)
   }
 
-  #dropError(drop: Drop, { payloads: [payload] }: ProposalBatch): ClustorError {
+  #dropError(drop: Drop, batch: ProposalBatch): ClustorError {
     if (drop.reason === 'not-leader') return this.#parts.notLeader(drop.leader)
     if (drop.reason === 'refused') {
       const { configuration } = this.#parts.core.status()
-      return membershipRefusal(drop.refusal, changeOf(payload), configuration)
+      return membershipRefusal(drop.refusal, changeOf(batch), configuration)
     }
     return new ClustorError('ERR_BUSY', 'too many bytes are proposed and not committed yet')
   }
 }
 
-const changeOf = (payload: Uint8Array | undefined): MembershipChange =>
-  decodeMembershipChange(payload ?? new Uint8Array(0))
+/** A membership change is a batch by itself. */
+const changeOf = ({ bytes }: ProposalBatch): MembershipChange =>
+  decodeMembershipChange(bytes.subarray(framePrefixBytes, -frameTrailerBytes))

@@ -1,4 +1,6 @@
-import type { Answer } from '../apply/sessions.js'
+import type { AppliedRun, Settler } from '../apply/batch-plan.js'
+import { PackedResults } from '../apply/packed-batch.js'
+import type { Answer, Results } from '../apply/sessions.js'
 import type { Refusal } from '../apply/refusal.js'
 import { ClustorError } from '../base/errors.js'
 import type { Outcome } from '../base/errors.js'
@@ -8,6 +10,9 @@ import { Fifo } from '../base/fifo.js'
 import { entryKinds } from '../raft/entry-range.js'
 import type { EntryKind } from '../raft/entry-range.js'
 import { frameOverheadBytes } from '../wal/frames.js'
+import type { BlankFrames } from '../wal/frames.js'
+import { FrameSlab, gatherFrames } from './frame-slab.js'
+import { aborted, busy, lost, timedOut } from './proposal-errors.js'
 import type { ReplicaObserver } from './proposal-times.js'
 
 /** What a committed and applied proposal gives. */
@@ -24,22 +29,20 @@ export interface ProposeResult {
 /** Told exactly once what became of each of its proposals. The functions of a promise will do for one. */
 export interface ProposalWaiter {
   resolve(result: ProposeResult, position: number): void
+  /** Is called instead of `resolve` where the result is `bytes[start, end)`, which are valid only during the call. */
+  resolveBytes?(position: number, index: LogIndex, bytes: Buffer, start: number, end: number): void
   reject(error: ClustorError, position: number): void
 }
 
-/** A proposal on its way in. */
-export interface ProposalRequest {
+/** What the proposals of one caller share. */
+export interface ProposalCall {
   readonly kind: EntryKind
-  /** The envelope, as it will stand in the log. */
-  readonly bytes: Uint8Array
   /** On the clock of the replica, as the deadline is. */
   readonly queuedMs: number
   /** Infinity for none. */
   readonly deadlineMs: number
   readonly signal: AbortSignal | undefined
   readonly waiter: ProposalWaiter
-  /** Among the proposals of that waiter. */
-  readonly position: number
 }
 
 /** How much may wait. */
@@ -63,36 +66,35 @@ type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] }
 
 const noneDone: DoneProposals = { entries: 0, bytes: 0, queuedMs: 0 }
 
-class Proposal {
-  readonly kind: EntryKind
-  readonly frameBytes: number
-  bytes: Uint8Array | null
-  readonly queuedMs: number
+/** Consecutive proposals of one call. `index` and `position` are those of the first that has no answer. */
+class ProposalRun {
+  readonly call: ProposalCall
+  /** Where they wait; null once they are entries. */
+  frames: Buffer | null
+  readonly start: number
+  frameBytes = 0
+  count = 0
+  position: number
   deadlineMs: number
   index = asIndex(0)
   term = 0 as Term
+  /** Null when all have their answer. */
   waiter: ProposalWaiter | null
-  readonly position: number
-  signal: AbortSignal | undefined
   onAbort: (() => void) | undefined
 
-  constructor({ kind, bytes, queuedMs, deadlineMs, waiter, position, signal }: ProposalRequest) {
-    this.kind = kind
-    this.bytes = bytes
-    this.frameBytes = bytes.length + frameOverheadBytes
-    this.queuedMs = queuedMs
-    this.deadlineMs = deadlineMs
-    this.waiter = waiter
+  constructor(call: ProposalCall, position: number, frames: Buffer, start: number) {
+    this.call = call
+    this.frames = frames
+    this.start = start
     this.position = position
-    this.signal = signal
+    this.deadlineMs = call.deadlineMs
+    this.waiter = call.waiter
   }
 }
 
 /** Proposals of one turn that become entries of one kind. */
-export interface ProposalBatch {
+export interface ProposalBatch extends BlankFrames {
   readonly kind: EntryKind
-  readonly payloads: readonly Uint8Array[]
-  readonly byteLengths: Uint32Array
   /** Since when the oldest of them waits. */
   readonly queuedMs: number
 }
@@ -102,13 +104,17 @@ export interface ProposalBatch {
  *  `waiting` ones have no index yet: when they fail, nothing was applied. `inFlight` ones are entries of this leadership's
  *  log, in index order. When leadership is lost they become `lost`: what is applied at their index decides (the same
  *  term: they were committed after all; another term: they never will be), or a deadline does, with outcome unknown. */
-export class ProposalQueue {
+export class ProposalQueue implements Settler {
+  /** Where a proposal is written between `reserve` and `addReserved`. */
+  readonly slab = new FrameSlab()
   #limits: ProposalLimits
   readonly #observer: ReplicaObserver
-  readonly #waiting = new Fifo<Proposal>()
-  readonly #inFlight = new Fifo<Proposal>()
-  readonly #lost = new Map<LogIndex, Proposal[]>()
-  #taken: Proposal[] = []
+  readonly #waiting = new Fifo<ProposalRun>()
+  readonly #inFlight = new Fifo<ProposalRun>()
+  readonly #lost = new Map<LogIndex, ProposalRun[]>()
+  #taken: ProposalRun[] = []
+  #waitingCount = 0
+  #inFlightCount = 0
   #bytes = 0
   #done: Mutable<DoneProposals> = { ...noneDone }
 
@@ -123,22 +129,22 @@ export class ProposalQueue {
   }
 
   get waitingCount(): number {
-    return this.#waiting.length
+    return this.#waitingCount
   }
 
   get inFlightCount(): number {
-    return this.#inFlight.length
+    return this.#inFlightCount
   }
 
   /** Proposals without an answer. */
   get backlog(): { readonly entries: number; readonly bytes: number } {
-    return { entries: this.#waiting.length + this.#inFlight.length, bytes: this.#bytes }
+    return { entries: this.#waitingCount + this.#inFlightCount, bytes: this.#bytes }
   }
 
   /** Whether not one more fits. */
   get isFull(): boolean {
-    const { entries, bytes } = this.backlog
-    return entries >= this.#limits.countMax || bytes >= this.#limits.bytesMax
+    const { countMax, bytesMax } = this.#limits
+    return this.#waitingCount + this.#inFlightCount >= countMax || this.#bytes >= bytesMax
   }
 
   /** Whether `settle` has anybody to tell. */
@@ -146,21 +152,35 @@ export class ProposalQueue {
     return this.#inFlight.length > 0 || this.#lost.size > 0
   }
 
-  /** Queues a proposal, or rejects it with ERR_BUSY or ERR_ABORTED at once. */
-  add(request: ProposalRequest): void {
-    const { signal, waiter, position } = request
+  /** Queues a copy of an entry's payload, as `addReserved` does. */
+  add(call: ProposalCall, payload: Uint8Array): void {
+    const offset = this.reserve(payload.length)
+    this.slab.bytes.set(payload, offset)
+    this.addReserved(call, 0, payload.length)
+  }
+
+  /** @returns where in `slab` the payload of the next entry is to be written. */
+  reserve(payloadBytesMax: number): number {
+    if (this.#waiting.length === 0) this.slab.rewind()
+    return this.slab.reserve(payloadBytesMax)
+  }
+
+  /** Queues what was written there, or rejects it with ERR_BUSY or ERR_ABORTED at once.
+   *  @param position among the proposals of the call's waiter. */
+  addReserved(call: ProposalCall, position: number, payloadBytes: number): void {
+    const { signal, waiter } = call
+    const frameBytes = payloadBytes + frameOverheadBytes
     if (signal?.aborted === true) {
       waiter.reject(this.refused(aborted('not-applied', signal)), position)
-      return
-    }
-    const proposal = new Proposal(request)
-    if (this.isFull || !this.#admits(proposal.frameBytes)) {
+    } else if (this.isFull || !this.#admits(frameBytes)) {
       waiter.reject(this.refused(busy(this.backlog)), position)
-      return
+    } else {
+      const run = this.#runFor(call, position, this.slab.commit(frameBytes), frameBytes)
+      run.count += 1
+      run.frameBytes += frameBytes
+      this.#bytes += frameBytes
+      this.#waitingCount += 1
     }
-    this.#bytes += proposal.frameBytes
-    this.#waiting.push(proposal)
-    if (signal !== undefined) this.#listen(proposal, signal)
   }
 
   /** Counts a refusal, also of what never was in the queue. */
@@ -172,23 +192,27 @@ export class ProposalQueue {
   /** The next proposals of one kind, oldest first, of membership changes only one; null when none wait. Follow it with `accepted` or `dropped`. */
   takeBatch(): ProposalBatch | null {
     const { batchBytesMax, batchCountMax } = this.#limits
-    const taken: Proposal[] = []
+    const taken: ProposalRun[] = []
     let bytes = 0
+    let count = 0
     for (let next = this.#waiting.peek(); next !== undefined; next = this.#waiting.peek()) {
-      if (next.waiter === null) {
-        this.#waiting.shift()
-        continue
+      if (next.waiter !== null) {
+        const { kind } = (taken[0] ?? next).call
+        const countMax = kind === entryKinds.membership ? 1 : batchCountMax
+        const full = count + next.count > countMax || bytes + next.frameBytes > batchBytesMax
+        if (next.call.kind !== kind || (count > 0 && full)) break
+        taken.push(next)
+        bytes += next.frameBytes
+        count += next.count
       }
-      const first = taken[0] ?? next
-      const countMax = first.kind === entryKinds.membership ? 1 : batchCountMax
-      const full = taken.length >= countMax || bytes + next.frameBytes > batchBytesMax
-      if (next.kind !== first.kind || (taken.length > 0 && full)) break
-      taken.push(next)
-      bytes += next.frameBytes
+      this.#waitingCount -= next.count
       this.#waiting.shift()
     }
     this.#taken = taken
-    return taken[0] === undefined ? null : asBatch(taken, taken[0].kind)
+    if (taken[0] === undefined) return null
+    const { kind, queuedMs } = taken[0].call
+    const frames = gatherFrames(taken, count, bytes)
+    return { kind, queuedMs, bytes: frames.bytes, byteLengths: frames.byteLengths }
   }
 
   /** The taken batch became entries of `term` from `firstIndex` on.
@@ -199,8 +223,10 @@ export class ProposalQueue {
     let index: number = firstIndex
     for (const proposal of this.#taken) {
       proposal.term = term
-      proposal.index = asIndex(index++)
-      proposal.bytes = null
+      proposal.index = asIndex(index)
+      proposal.frames = null
+      index += proposal.count
+      this.#inFlightCount += proposal.count
       this.#inFlight.push(proposal)
     }
     this.#taken = []
@@ -219,30 +245,44 @@ export class ProposalQueue {
     this.#taken = []
   }
 
-  /** An entry was applied, in index order. */
   settle(index: LogIndex, term: Term, answer: Answer | null, refusal: Refusal | null): void {
     if (this.#lost.size > 0) this.#settleLost(index, { term, answer, refusal })
     const head = this.#inFlight.peek()
     if (head?.index !== index) return
-    this.#inFlight.shift()
-    this.#done.entries += 1
-    this.#done.bytes += head.frameBytes
-    this.#done.queuedMs = head.queuedMs
+    this.#countDone(head, 1)
     this.#conclude(head, { term, answer, refusal })
+  }
+
+  settleRun({ index: firstIndex, term, count, position }: AppliedRun, results: Results): void {
+    for (let at = 0; at < count;) {
+      const index = asIndex(firstIndex + at)
+      const head = this.#inFlight.peek()
+      const isNext = head?.index === index
+      if (isNext && head.term === term && this.#lost.size === 0) {
+        const answeredCount = Math.min(head.count, count - at)
+        this.#answer(head, answeredCount, results, position + at)
+        at += answeredCount
+        continue
+      }
+      if (isNext || this.#lost.has(index)) {
+        this.settle(index, term, { index, result: results.at(position + at) }, null)
+      }
+      at += 1
+    }
   }
 
   /** This replica leads no more: entries in flight may still commit. They wait for that until `untilMs` at most. */
   leadershipLost(untilMs: number): void {
     for (let next = this.#inFlight.shift(); next !== undefined; next = this.#inFlight.shift()) {
       next.deadlineMs = Math.min(next.deadlineMs, untilMs)
-      const others = this.#lost.get(next.index)
-      if (others === undefined) this.#lost.set(next.index, [next])
-      else others.push(next)
+      this.#addLost(next)
     }
+    this.#inFlightCount = 0
   }
 
   /** Fails what is past its deadline. */
   expire(nowMs: number): void {
+    this.slab.releaseIfIdle()
     for (const proposal of this.#waiting) {
       if (proposal.deadlineMs <= nowMs) this.#reject(proposal, timedOut('not-applied'))
     }
@@ -251,7 +291,9 @@ export class ProposalQueue {
     }
     for (const [index, proposals] of this.#lost) {
       for (const proposal of proposals) {
-        if (proposal.deadlineMs <= nowMs) this.#reject(proposal, lost('unknown', proposal))
+        while (proposal.deadlineMs <= nowMs && proposal.waiter !== null) {
+          this.#rejectFirst(proposal, lost('unknown', proposal))
+        }
       }
       if (proposals.every(({ waiter }) => waiter === null)) this.#lost.delete(index)
     }
@@ -271,6 +313,7 @@ export class ProposalQueue {
   failWaiting(error: () => ClustorError): void {
     for (const proposal of this.#waiting) this.#reject(proposal, error())
     this.#waiting.clear()
+    this.#waitingCount = 0
   }
 
   /** Answers those in flight with an error; their entries stay in the log and may still be applied. */
@@ -282,48 +325,123 @@ export class ProposalQueue {
     return this.#bytes === 0 || this.#bytes + frameBytes <= this.#limits.bytesMax
   }
 
-  #listen(proposal: Proposal, signal: AbortSignal): void {
+  /** The newest run if the frame at `start` continues it and both fit into a batch; otherwise a new one. */
+  #runFor(call: ProposalCall, position: number, start: number, frameBytes: number): ProposalRun {
+    const { batchBytesMax, batchCountMax } = this.#limits
+    const last = this.#waiting.length === 0 ? undefined : this.#waiting.at(this.#waiting.length - 1)
+    if (last?.call === call && last.waiter !== null && last.frames === this.slab.bytes) {
+      const fits = last.count < batchCountMax && last.frameBytes + frameBytes <= batchBytesMax
+      if (fits && last.position + last.count === position) return last
+    }
+    const run = new ProposalRun(call, position, this.slab.bytes, start)
+    this.#waiting.push(run)
+    if (call.signal !== undefined) this.#listen(run, call.signal)
+    return run
+  }
+
+  #listen(proposal: ProposalRun, signal: AbortSignal): void {
     proposal.onAbort = () => {
-      this.#reject(proposal, aborted(proposal.bytes === null ? 'unknown' : 'not-applied', signal))
+      this.#reject(proposal, aborted(proposal.frames === null ? 'unknown' : 'not-applied', signal))
     }
     signal.addEventListener('abort', proposal.onAbort, { once: true })
+  }
+
+  #addLost(proposal: ProposalRun): void {
+    const others = this.#lost.get(proposal.index)
+    if (others === undefined) this.#lost.set(proposal.index, [proposal])
+    else others.push(proposal)
   }
 
   #settleLost(index: LogIndex, applied: Applied): void {
     const proposals = this.#lost.get(index)
     if (proposals === undefined) return
     this.#lost.delete(index)
-    for (const proposal of proposals) this.#conclude(proposal, applied)
+    for (const proposal of proposals) {
+      if (proposal.count > 0) this.#conclude(proposal, applied)
+      if (proposal.waiter !== null) this.#addLost(proposal)
+    }
   }
 
-  #conclude(proposal: Proposal, { term, answer, refusal }: Applied): void {
+  /** The first `count` of the oldest run in flight were applied. */
+  #countDone(head: ProposalRun, count: number): void {
+    if (count === head.count) this.#inFlight.shift()
+    this.#inFlightCount -= count
+    this.#done.entries += count
+    this.#done.bytes += bytesOfFirst(head, count)
+    this.#done.queuedMs = head.call.queuedMs
+  }
+
+  /** Gives the first `count` of the oldest run in flight the results from `first` on. */
+  #answer(head: ProposalRun, count: number, results: Results, first: number): void {
+    const { index: firstIndex, term, position } = head
+    this.#countDone(head, count)
+    this.#observer.answered(count)
+    const waiter = this.#advance(head, count)
+    if (waiter === null) return
+    const packed = results instanceof PackedResults ? results : null
+    for (let at = 0; at < count; at++) {
+      const index = asIndex(firstIndex + at)
+      if (packed === null || waiter.resolveBytes === undefined || packed.isLong(first + at)) {
+        waiter.resolve({ index, term, result: results.at(first + at) }, position + at)
+      } else {
+        const end = packed.startOf(first + at + 1)
+        waiter.resolveBytes(position + at, index, packed.bytes, packed.startOf(first + at), end)
+      }
+    }
+  }
+
+  /** Answers the first of a run by what stands at its index. */
+  #conclude(proposal: ProposalRun, { term, answer, refusal }: Applied): void {
     if (proposal.term !== term) {
-      this.#reject(proposal, lost('not-applied', proposal))
+      this.#rejectFirst(proposal, lost('not-applied', proposal))
     } else if (refusal !== null) {
       const { code, message, outcome } = refusal
       const fields = { ...refusal.fields, index: proposal.index, term }
-      this.#reject(proposal, new ClustorError(code, message, { fields, outcome }))
+      this.#rejectFirst(proposal, new ClustorError(code, message, { fields, outcome }))
     } else {
+      const { position } = proposal
       const index = answer?.index ?? proposal.index
-      this.#observer.answered()
-      this.#release(proposal)?.resolve({ index, term, result: answer?.result }, proposal.position)
+      this.#observer.answered(1)
+      this.#advance(proposal, 1)?.resolve({ index, term, result: answer?.result }, position)
     }
   }
 
-  #reject(proposal: Proposal, error: ClustorError): void {
-    this.#release(proposal)?.reject(this.refused(error), proposal.position)
+  #rejectFirst(proposal: ProposalRun, error: ClustorError): void {
+    const { position } = proposal
+    this.#advance(proposal, 1)?.reject(this.refused(error), position)
   }
 
-  /** The waiter, once: whoever comes later gets null. */
-  #release(proposal: Proposal): ProposalWaiter | null {
-    const { waiter } = proposal
-    if (waiter === null) return null
-    proposal.waiter = null
+  /** Rejects all of a run. It keeps its place and its count, since its entries may still be applied. */
+  #reject(proposal: ProposalRun, error: ClustorError): void {
+    const { waiter, position, count } = proposal
+    if (waiter === null) return
     this.#bytes -= proposal.frameBytes
-    if (proposal.onAbort !== undefined) {
-      proposal.signal?.removeEventListener('abort', proposal.onAbort)
-    }
+    release(proposal)
+    for (let at = 0; at < count; at++) waiter.reject(this.refused(error), position + at)
+  }
+
+  /** Takes the first `count` off a run. @returns who waits for them, if anybody still does. */
+  #advance(proposal: ProposalRun, count: number): ProposalWaiter | null {
+    const { waiter } = proposal
+    const bytes = bytesOfFirst(proposal, count)
+    if (waiter !== null) this.#bytes -= bytes
+    proposal.frameBytes -= bytes
+    proposal.count -= count
+    proposal.position += count
+    proposal.index = asIndex(proposal.index + count)
+    if (proposal.count === 0) release(proposal)
     return waiter
+  }
+}
+
+/** A part of a run counts by its share; all parts add up to the whole. */
+const bytesOfFirst = ({ frameBytes, count }: ProposalRun, firstCount: number): number =>
+  Math.floor((frameBytes * firstCount) / count)
+
+function release(proposal: ProposalRun): void {
+  proposal.waiter = null
+  if (proposal.onAbort !== undefined) {
+    proposal.call.signal?.removeEventListener('abort', proposal.onAbort)
   }
 }
 
@@ -332,47 +450,4 @@ interface Applied {
   readonly term: Term
   readonly answer: Answer | null
   readonly refusal: Refusal | null
-}
-
-function asBatch(taken: readonly Proposal[], kind: EntryKind): ProposalBatch {
-  const payloads: Uint8Array[] = []
-  const byteLengths = new Uint32Array(taken.length)
-  for (const { bytes, frameBytes } of taken) {
-    byteLengths[payloads.length] = frameBytes
-    if (bytes !== null) payloads.push(bytes)
-  }
-  return { kind, payloads, byteLengths, queuedMs: taken[0]?.queuedMs ?? 0 }
-}
-
-const busy = ({ entries, bytes }: ProposalQueue['backlog']): ClustorError =>
-  new ClustorError('ERR_BUSY', `${entries} proposals (${bytes} bytes) are already in flight`, {
-    fields: { waitingEntries: entries, waitingBytes: bytes },
-  })
-
-const timedOut = (outcome: Outcome): ClustorError =>
-  new ClustorError('ERR_TIMEOUT', 'the proposal was not applied before its deadline', { outcome })
-
-const aborted = (outcome: Outcome, signal: AbortSignal): ClustorError =>
-  new ClustorError('ERR_ABORTED', 'the caller aborted the proposal', {
-    outcome,
-    cause: signal.reason,
-  })
-
-function lost(outcome: Outcome, { index, term }: Proposal): ClustorError {
-  const what =
-    outcome === 'unknown' ? 'may still commit' : 'was replaced by another leader and never commits'
-  return new ClustorError(
-    'ERR_PROPOSAL_LOST',
-    `leadership of term ${term} ended; the proposal at index ${index} ${what}`,
-    { outcome, fields: { index, term } },
-  )
-}
-
-/** What a proposal is refused with that does not fit into an entry. */
-export function tooLarge(payloadBytes: number, limitBytes: number): ClustorError {
-  return new ClustorError(
-    'ERR_TOO_LARGE',
-    `the proposal has ${payloadBytes} bytes, at most ${limitBytes} are allowed (options proposalBytesMax, payloadBytesMax)`,
-    { fields: { payloadBytes, limitBytes } },
-  )
 }

@@ -1,11 +1,14 @@
 import { admissionError } from '../apply/admission.js'
 import type { Applier } from '../apply/applier.js'
-import { encodeProposal, encodeRefused } from '../apply/command.js'
+import { envelopeBytesOf, writeEnvelope } from '../apply/command.js'
 import type { SessionStamp } from '../apply/command.js'
 import { frozen } from '../apply/fence.js'
-import { extendProposal, stampProposal } from '../apply/state-machine.js'
+import { packedAdmitOf } from '../apply/packed-methods.js'
+import type { PackedAdmit } from '../apply/packed-methods.js'
+import { encodeRefusal } from '../apply/refusal.js'
+import { stampBytesMax, stampProposal } from '../apply/state-machine.js'
 import type { Stamping, StateMachine, StateRoom } from '../apply/state-machine.js'
-import { viewOf } from '../base/bytes.js'
+import { ByteRanges } from '../base/byte-ranges.js'
 import { ClustorError } from '../base/errors.js'
 import { assertHistory } from '../base/history.js'
 import { invalidArgument, payloadBytes } from '../base/values.js'
@@ -17,8 +20,8 @@ import { warnUnknown } from '../options/check.js'
 import { harmfulInProposals } from '../transport/wire/call-options.js'
 import { optionKeys } from './replica-api.js'
 import type { ReplicaLoop } from './loop.js'
-import { tooLarge } from './proposals.js'
-import type { ProposalRequest, ProposalWaiter, ProposeResult } from './proposals.js'
+import { tooLarge } from './proposal-errors.js'
+import type { ProposalCall, ProposalWaiter, ProposeResult } from './proposals.js'
 import type { ForwardedResult, ForwardOptions, ProposeOptions } from './replica-api.js'
 import type { ReplicaOptions } from './replica-options.js'
 import { assertStamp } from './session.js'
@@ -57,7 +60,8 @@ export class Proposer {
   propose(payload: Payload, options: ProposeOptions): Promise<ProposeResult> {
     return new Promise((resolve, reject) => {
       warnUnknown('propose', options, optionKeys.propose, harmfulInProposals)
-      this.proposeBatch([payloadBytes(payload, 'payload')], options, { resolve, reject })
+      const payloads = ByteRanges.of(payloadBytes(payload, 'payload'))
+      this.proposeBatch(payloads, options, { resolve, reject })
     })
   }
 
@@ -80,32 +84,24 @@ export class Proposer {
   }
 
   /** See Replica.proposeBatch. */
-  proposeBatch(
-    payloads: readonly Uint8Array[],
-    options: ProposeOptions,
-    waiter: ProposalWaiter,
-  ): void {
+  proposeBatch(payloads: ByteRanges, options: ProposeOptions, waiter: ProposalWaiter): void {
     const { session = null, history, tenant = null } = options
     assertHistory(this.#options, history)
-    const first = session === null ? null : this.#stampForLog(session)
-    const call = this.#callOf(options)
     // Only the leader asks its machine: a follower refuses every proposal.
     const isLeader = this.#loop.role === 'leader'
-    const room = isLeader ? this.#room() : null
-    const isCounted = isLeader && tenant !== null
-    const { admission, proposals } = this.#loop
-    let position = 0
-    for (const payload of payloads) {
-      const stamp = first === null ? null : stampAt(first, position)
-      const bytes = this.#admit(payload, stamp, { tenant, room, nowMs: call.queuedMs })
-      if (bytes instanceof ClustorError) waiter.reject(proposals.refused(bytes), position)
-      else {
-        const counted = isCounted
-          ? admission.follow(tenant, payload.length, waiter, call.queuedMs)
-          : waiter
-        this.#queue(entryKinds.normal, bytes, call, counted, position)
-      }
-      position += 1
+    const offer: Offer = {
+      payloads,
+      stamp: session === null ? null : this.#stampForLog(session),
+      call: this.#callOf(entryKinds.normal, options, waiter),
+      tenant: isLeader ? tenant : null,
+      room: isLeader ? this.#room() : null,
+      admitsPacked: packedAdmitOf(this.#options.machine),
+      limitBytes: proposalLimitBytes(this.#options.settings),
+    }
+    for (let position = 0; position < payloads.count; position++) {
+      const error = this.#admit(offer, position)
+      if (error !== null) waiter.reject(this.#loop.proposals.refused(error), position)
+      if (offer.stamp !== null) offer.stamp.sequence += 1
     }
     this.#loop.wake()
   }
@@ -113,16 +109,18 @@ export class Proposer {
   /** Queues an encoded entry. */
   add(kind: EntryKind, bytes: Uint8Array, options: CallOptions): Promise<ProposeResult> {
     return new Promise((resolve, reject) => {
-      this.#queue(kind, bytes, this.#callOf(options), { resolve, reject }, 0)
+      const { refusal, proposals } = this.#loop
+      if (refusal !== null) reject(proposals.refused(copyWith(refusal, 'not-applied')))
+      else proposals.add(this.#callOf(kind, options, { resolve, reject }), bytes)
       this.#loop.wake()
     })
   }
 
-  #stampForLog(stamp: SessionStamp): SessionStamp {
+  #stampForLog(stamp: SessionStamp): NextStamp {
     assertStamp(stamp)
     assertHistory(this.#options, stamp.history)
     const session = this.sessionIds.internal(stamp.session)
-    return session === stamp.session ? stamp : { ...stamp, session }
+    return { session, sequence: stamp.sequence, acknowledgedSequence: stamp.acknowledgedSequence }
   }
 
   /** Read once for a batch, and only for a machine that looks at it. */
@@ -132,67 +130,83 @@ export class Proposer {
     return { bytesLeft: isBounded ? stateRoom.bytesLeft : Infinity }
   }
 
-  #callOf({ timeoutMs, signal }: CallOptions): Call {
+  #callOf(kind: EntryKind, options: CallOptions, waiter: ProposalWaiter): ProposalCall {
+    const { timeoutMs, signal } = options
     const queuedMs = this.#options.ticks.nowMs()
     const deadlineMs = queuedMs + (timeoutMs ?? this.#options.settings.requestTimeoutMs)
-    return { queuedMs, deadlineMs, signal }
+    return { kind, queuedMs, deadlineMs, signal, waiter }
   }
 
-  /** @returns the payload of the log entry, or why there will be none. */
-  #admit(
-    payload: Uint8Array,
-    stamp: SessionStamp | null,
-    { tenant, room, nowMs }: AdmissionContext,
-  ): Uint8Array | ClustorError {
-    const limitBytes = proposalLimitBytes(this.#options.settings)
-    if (payload.length > limitBytes) return tooLarge(payload.length, limitBytes)
-    if (room === null) return this.#encode(payload, stamp)
-    const busy =
-      this.#loop.refusal === null ? this.#loop.admission.refusal(stamp, tenant, nowMs) : null
+  /** Passes one proposal on to the queue. @returns why it does not; null if it does. */
+  #admit(offer: Offer, position: number): ClustorError | null {
+    const { payloads, stamp, call, tenant, room, limitBytes } = offer
+    const { admission, refusal: stopError } = this.#loop
+    const byteCount = payloads.lengthAt(position)
+    if (byteCount > limitBytes) return tooLarge(byteCount, limitBytes)
+    if (stopError !== null) return copyWith(stopError, 'not-applied')
+    const busy = room === null ? null : admission.refusal(stamp, tenant, call.queuedMs)
     if (busy !== null) return busy
-    const refusal =
-      frozen(this.#applier.fence) ?? admissionError(this.#options.machine, payload, room)
-    if (refusal === null) return this.#encode(payload, stamp)
-    return stamp === null ? refusal : encodeRefused(refusal, stamp)
+    const refusal = this.#machineRefusal(offer, position)
+    if (refusal !== null && stamp === null) return refusal
+    const entryBytes =
+      refusal === null ? this.#write(offer, position) : this.#writeRefusal(stamp, refusal)
+    const counted =
+      tenant === null
+        ? call
+        : { ...call, waiter: admission.follow(tenant, byteCount, call.waiter, call.queuedMs) }
+    this.#loop.proposals.addReserved(counted, position, entryBytes)
+    return null
   }
 
-  /** Also on a follower, which may be elected before its queue is emptied. */
-  #encode(given: Uint8Array, stamp: SessionStamp | null): Uint8Array {
+  #machineRefusal({ payloads, room, admitsPacked }: Offer, position: number): ClustorError | null {
+    if (room === null) return null
+    const { machine } = this.#options
+    const error = frozen(this.#applier.fence)
+    if (error !== null || machine.admit === undefined) return error
+    const { bytes, starts, ends } = payloads
+    if (admitsPacked?.(bytes, starts[position] ?? 0, ends[position] ?? 0, room) === true)
+      return null
+    return admissionError(machine, payloads.at(position), room)
+  }
+
+  /** Writes an entry's payload into the queue's memory. It is stamped also on a follower, which may be elected before its queue is
+   *  emptied. @returns its length. */
+  #write({ payloads, stamp, limitBytes }: Offer, position: number): number {
+    const { proposals } = this.#loop
+    const byteCount = payloads.lengthAt(position)
+    const bytesMax = Math.min(limitBytes, byteCount + stampBytesMax)
+    const offset = proposals.reserve(envelopeBytesOf(stamp) + bytesMax)
+    const { bytes } = proposals.slab
+    const start = offset + envelopeBytesOf(stamp)
+    writeEnvelope(bytes, offset, stamp, false)
+    payloads.copy(position, proposals.slab, start)
     const machine = this.#options.machine as Stamping
-    const extended = machine[extendProposal]?.(given) ?? given
-    const fits = extended === given || extended.length <= proposalLimitBytes(this.#options.settings)
-    const payload = fits ? extended : given
-    const bytes = encodeProposal(payload, stamp)
-    machine[stampProposal]?.(viewOf(bytes, bytes.length - payload.length, bytes.length))
-    return bytes
+    const end = start + byteCount
+    return (machine[stampProposal]?.(bytes, start, end, start + bytesMax) ?? end) - offset
   }
 
-  #queue(
-    kind: EntryKind,
-    bytes: Uint8Array,
-    { queuedMs, deadlineMs, signal }: Call,
-    waiter: ProposalWaiter,
-    position: number,
-  ): void {
-    const { refusal, proposals } = this.#loop
-    if (refusal !== null)
-      waiter.reject(proposals.refused(copyWith(refusal, 'not-applied')), position)
-    else proposals.add({ kind, bytes, queuedMs, deadlineMs, signal, waiter, position })
+  #writeRefusal(stamp: SessionStamp | null, refusal: ClustorError): number {
+    const { proposals } = this.#loop
+    const payload = encodeRefusal(refusal)
+    const entryBytes = envelopeBytesOf(stamp) + payload.length
+    const offset = proposals.reserve(entryBytes)
+    writeEnvelope(proposals.slab.bytes, offset, stamp, true)
+    proposals.slab.bytes.set(payload, offset + envelopeBytesOf(stamp))
+    return entryBytes
   }
 }
 
-/** What the proposals of one call share in the queue. */
-type Call = Pick<ProposalRequest, 'queuedMs' | 'deadlineMs' | 'signal'>
+/** The stamp of the proposal that is being admitted. */
+type NextStamp = SessionStamp & { sequence: number }
 
-interface AdmissionContext {
+/** The proposals of one call, with what is looked up once for all of them. */
+interface Offer {
+  readonly payloads: ByteRanges
+  readonly stamp: NextStamp | null
+  readonly call: ProposalCall
+  /** Both are null on a follower. */
   readonly tenant: string | null
-  /** Null on a follower. */
   readonly room: StateRoom | null
-  readonly nowMs: number
+  readonly admitsPacked: PackedAdmit | undefined
+  readonly limitBytes: number
 }
-
-const stampAt = (first: SessionStamp, position: number): SessionStamp => ({
-  session: first.session,
-  sequence: first.sequence + position,
-  acknowledgedSequence: first.acknowledgedSequence,
-})

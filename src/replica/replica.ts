@@ -4,6 +4,7 @@ import type { SessionOwner } from '../apply/command.js'
 import type { Fence, FenceChange } from '../apply/fence.js'
 import { durableIndexOf } from '../apply/machine-output.js'
 import type { StateMachine } from '../apply/state-machine.js'
+import type { ByteRanges } from '../base/byte-ranges.js'
 import { ClustorError } from '../base/errors.js'
 import type { PartitionHistory } from '../base/history.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
@@ -21,7 +22,7 @@ import type { KeyRing } from '../wal/key-ring.js'
 import { ReplicaLoop } from './loop.js'
 import { assertMembers, membershipPayload } from './membership-entry.js'
 import { noObserver } from './proposal-times.js'
-import { tooLarge } from './proposals.js'
+import { tooLarge } from './proposal-errors.js'
 import type { ProposalWaiter, ProposeResult } from './proposals.js'
 import { Proposer } from './proposer.js'
 import type { LocalRead, ReadOptions } from './read-gate.js'
@@ -164,11 +165,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
   /** `propose` for each payload, without promises. `options.session` stamps the first; each later one takes the next sequence number.
    *  The waiter may be called before this returns, and from within the replica's loop.
    *  @throws ERR_INVALID_ARGUMENT or ERR_HISTORY_CHANGED for the options; nothing is proposed then. */
-  proposeBatch(
-    payloads: readonly Uint8Array[],
-    options: ProposeOptions,
-    waiter: ProposalWaiter,
-  ): void {
+  proposeBatch(payloads: ByteRanges, options: ProposeOptions, waiter: ProposalWaiter): void {
     this.#proposer.proposeBatch(payloads, options, waiter)
   }
 

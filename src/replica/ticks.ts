@@ -8,6 +8,8 @@ export interface TickDriver {
   /** Calls `onTick` once per tick until the returned function is called.
    *  @param everyCount one call in so many ticks is enough. */
   start(onTick: () => void, everyCount?: number): () => void
+  /** Calls `run` once after less than a tick, unless the returned function is called first. Absent where time passes in ticks alone. */
+  after?(delayMs: number, run: () => void): () => void
 }
 
 /** Ticks of the event loop's timer: one each `tickMs`, at most one per turn however long the loop was blocked. All replicas of a process
@@ -37,6 +39,11 @@ export class SystemTicks implements TickDriver {
       clearInterval(timer)
       this.#groups.delete(everyCount)
     }
+  }
+
+  after(delayMs: number, run: () => void): () => void {
+    const timer = setTimeout(run, delayMs)
+    return () => clearTimeout(timer)
   }
 
   #addGroup(everyCount: number): TickGroup {

@@ -11,6 +11,25 @@ export const frameTrailerBytes = 4
 /** What a frame adds to its payload. */
 export const frameOverheadBytes = framePrefixBytes + frameTrailerBytes
 
+/** Frames whose payloads are in place, and whose headers and checksums are yet to be written. */
+export interface BlankFrames {
+  readonly bytes: Uint8Array
+  readonly byteLengths: Uint32Array
+}
+
+/** Copies payloads to where they stand in their frames. */
+export function blankFrames(payloads: readonly Uint8Array[]): BlankFrames {
+  const byteLengths = Uint32Array.from(payloads, ({ length }) => length + frameOverheadBytes)
+  // Not from Node's shared pool: the bytes live on in the cache and would hold foreign ones.
+  const bytes = Buffer.allocUnsafeSlow(sum(byteLengths))
+  let offset = framePrefixBytes
+  for (const payload of payloads) {
+    bytes.set(payload, offset)
+    offset += payload.length + frameOverheadBytes
+  }
+  return { bytes, byteLengths }
+}
+
 /** How many entries a range holds. */
 export const entryCount = (range: EntryRange): number => range.byteLengths.length
 

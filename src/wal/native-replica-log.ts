@@ -8,7 +8,7 @@ import { toClustorError } from '../native/native-error.js'
 import type { EntryKind } from '../raft/entry-range.js'
 import type { HardState } from '../raft/ready.js'
 import { FrameCache } from './frame-cache.js'
-import { frameOverheadBytes, framePrefixBytes, PayloadCursor } from './frames.js'
+import { blankFrames, frameOverheadBytes, PayloadCursor, type BlankFrames } from './frames.js'
 import { closedError, LogDriver, type LogListener, type PendingWrite } from './log-driver.js'
 import type { KeyRing } from './key-ring.js'
 import { processHost, type LogHost } from './log-host.js'
@@ -79,23 +79,17 @@ class NativeReplicaLog implements ReplicaLog {
     term: Term,
     firstIndex: LogIndex,
     kind: EntryKind,
-    payloads: readonly Uint8Array[],
+    payloads: readonly Uint8Array[] | BlankFrames,
   ): FrameBatch {
-    const byteLengths = new Uint32Array(payloads.length)
-    let byteCount = 0
-    let position = 0
-    for (const payload of payloads) {
-      this.#checkPayload(payload, position)
-      byteLengths[position++] = payload.byteLength + frameOverheadBytes
-      byteCount += payload.byteLength + frameOverheadBytes
+    const { bytes, byteLengths } = 'byteLengths' in payloads ? payloads : blankFrames(payloads)
+    const count = byteLengths.length
+    invariant(count > 0, 'W1', { payloads: count })
+    for (let at = 0; at < count; at++) {
+      this.#checkPayload((byteLengths[at] ?? 0) - frameOverheadBytes, at)
     }
-    invariant(byteCount > 0, 'W1', { payloads: payloads.length })
-    // Not from Node's shared pool: the bytes live on in the cache and would hold foreign ones.
-    const bytes = Buffer.allocUnsafeSlow(byteCount)
-    placePayloads(bytes, payloads)
     loadAddon().sealFrames(bytes, byteLengths, term, firstIndex, kind)
-    const lastIndex = asIndex(firstIndex + payloads.length - 1)
-    const runs = [{ term, kind, count: payloads.length }]
+    const lastIndex = asIndex(firstIndex + count - 1)
+    const runs = [{ term, kind, count }]
     return { range: { firstIndex, lastIndex, runs, byteLengths }, bytes }
   }
 
@@ -166,13 +160,13 @@ class NativeReplicaLog implements ReplicaLog {
     this.#cache.clear()
   }
 
-  #checkPayload(payload: Uint8Array, position: number): void {
+  #checkPayload(bytes: number, position: number): void {
     const { payloadBytesMax } = this.#settings
-    if (payload.byteLength <= payloadBytesMax) return
+    if (bytes <= payloadBytesMax) return
     throw new ClustorError(
       'ERR_TOO_LARGE',
-      `payload ${position} has ${payload.byteLength} bytes; payloadBytesMax is ${payloadBytesMax}`,
-      { fields: { position, bytes: payload.byteLength, bytesMax: payloadBytesMax } },
+      `payload ${position} has ${bytes} bytes; payloadBytesMax is ${payloadBytesMax}`,
+      { fields: { position, bytes, bytesMax: payloadBytesMax } },
     )
   }
 
@@ -240,15 +234,6 @@ class PersistedWrite implements PendingWrite {
 
   settle(error: ClustorError | null): void {
     this.#done(error)
-  }
-}
-
-/** Puts payloads where they stand in their frames. */
-function placePayloads(bytes: Uint8Array, payloads: readonly Uint8Array[]): void {
-  let offset = framePrefixBytes
-  for (const payload of payloads) {
-    bytes.set(payload, offset)
-    offset += payload.byteLength + frameOverheadBytes
   }
 }
 

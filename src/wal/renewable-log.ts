@@ -1,6 +1,7 @@
 import type { ClustorError } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import type { EntryKind } from '../raft/entry-range.js'
+import type { BlankFrames } from './frames.js'
 import type { HardState } from '../raft/ready.js'
 import type { KeyRing } from './key-ring.js'
 import type { LogListener } from './log-driver.js'
@@ -40,7 +41,7 @@ export class RenewableLog implements ReplicaLog {
     term: Term,
     firstIndex: LogIndex,
     kind: EntryKind,
-    payloads: readonly Uint8Array[],
+    payloads: readonly Uint8Array[] | BlankFrames,
   ): FrameBatch {
     return this.#log.encode(term, firstIndex, kind, payloads)
   }

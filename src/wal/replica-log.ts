@@ -2,6 +2,7 @@ import type { ClustorError } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import type { TimeCount } from '../native/log-stats.js'
 import type { EntryKind, EntryRange } from '../raft/entry-range.js'
+import type { BlankFrames } from './frames.js'
 import type { RecoveredEntries } from '../raft/core-options.js'
 import type { HardState } from '../raft/ready.js'
 import type { KeyRing } from './key-ring.js'
@@ -44,13 +45,13 @@ export interface ReplicaLog {
   readonly writeBytesMax: number
 
   /** Frames payloads of one term and kind, checksums included, in one native call.
-   *  @param payloads at least one; each at most payloadBytesMax. The bytes are copied.
+   *  @param payloads at least one; each at most payloadBytesMax. A list is copied; blank frames are completed in place.
    *  @throws ERR_TOO_LARGE naming the payload; nothing is kept. */
   encode(
     term: Term,
     firstIndex: LogIndex,
     kind: EntryKind,
-    payloads: readonly Uint8Array[],
+    payloads: readonly Uint8Array[] | BlankFrames,
   ): FrameBatch
 
   /** Checks received frames: every checksum, contiguous indexes, terms that never fall.

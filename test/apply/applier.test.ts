@@ -3,20 +3,16 @@ import { runInNewContext } from 'node:vm'
 import test from 'ava'
 
 import { Applier } from '../../src/apply/applier.js'
-import type { EntryBatch, Settle } from '../../src/apply/applier.js'
-import { encodeProposal, encodeRefused, encodeSessionCommand } from '../../src/apply/command.js'
+import type { Settler } from '../../src/apply/batch-plan.js'
+import { encodeSessionCommand } from '../../src/apply/command.js'
 import { Refused } from '../../src/apply/refusal.js'
 import type { SessionStamp } from '../../src/apply/command.js'
 import type { CommittedBatch, CommittedEntry, StateMachine } from '../../src/apply/state-machine.js'
 import { InvariantError } from '../../src/base/invariant.js'
-import { asIndex, asTerm } from '../../src/base/ids.js'
+import { asIndex } from '../../src/base/ids.js'
 import { entryKinds } from '../../src/raft/entry-range.js'
-import type { EntryKind } from '../../src/raft/entry-range.js'
-
-interface Entry {
-  readonly kind: EntryKind
-  readonly bytes: Uint8Array
-}
+import { batchOf, encodeProposal, encodeRefused } from '../support/entries.js'
+import type { Entry } from '../support/entries.js'
 
 const put = (text: string, stamp: SessionStamp | null = null): Entry => ({
   kind: entryKinds.normal,
@@ -37,18 +33,6 @@ const stamped = (sequence: number, session = 1): SessionStamp => ({
   acknowledgedSequence: 0,
 })
 
-function batchOf(firstIndex: number, ...entries: readonly Entry[]): EntryBatch {
-  return {
-    range: {
-      firstIndex: asIndex(firstIndex),
-      lastIndex: asIndex(firstIndex + entries.length - 1),
-      runs: entries.map(({ kind }) => ({ term: asTerm(7), kind, count: 1 })),
-      byteLengths: Uint32Array.from(entries, ({ bytes }) => bytes.length + 33),
-    },
-    payload: (position) => entries[position]?.bytes ?? new Uint8Array(0),
-  }
-}
-
 /** Answers an entry with its index and text, at once or later. */
 class EchoMachine implements StateMachine {
   readonly texts: string[] = []
@@ -68,10 +52,14 @@ class EchoMachine implements StateMachine {
   }
 }
 
-function recorder(): { readonly settle: Settle; readonly settled: unknown[] } {
+function recorder(): { readonly settle: Settler; readonly settled: unknown[] } {
   const settled: unknown[] = []
-  const settle: Settle = (index, _term, answer, refusal) => {
-    settled.push([index, refusal?.code ?? answer?.result])
+  const settle: Settler = {
+    settle: (index, _term, answer, refusal) =>
+      settled.push([index, refusal?.code ?? answer?.result]),
+    settleRun: ({ index, count, position }, results) => {
+      for (let at = 0; at < count; at++) settled.push([index + at, results.at(position + at)])
+    },
   }
   return { settle, settled }
 }

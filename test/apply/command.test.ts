@@ -3,12 +3,11 @@ import test from 'ava'
 import {
   decodeProposal,
   decodeSessionCommand,
-  encodeProposal,
-  encodeRefused,
   encodeSessionCommand,
 } from '../../src/apply/command.js'
 import { Refused } from '../../src/apply/refusal.js'
 import { asIndex } from '../../src/base/ids.js'
+import { encodeProposal, encodeRefused } from '../support/entries.js'
 
 const payload = Buffer.from('payload')
 
@@ -50,15 +49,6 @@ test('positions above 32 bits survive', (t) => {
 
 test('an empty payload stays empty', (t) => {
   t.is(decodeProposal(encodeProposal(new Uint8Array(0), null)).payload.length, 0)
-})
-
-test('encoding copies, so the caller may use its buffer again', (t) => {
-  const reused = Buffer.from('before')
-  const bytes = encodeProposal(reused, null)
-
-  reused.fill(0)
-
-  t.is(Buffer.from(decodeProposal(bytes).payload).toString(), 'before')
 })
 
 test('an unknown version or flag stops the replica instead of being skipped', (t) => {

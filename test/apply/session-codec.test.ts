@@ -24,7 +24,7 @@ function propose(table: SessionTable, at: number): void {
   const stamp = { session: asIndex(1 + (at % 2)), sequence, acknowledgedSequence }
   const evaluation = table.evaluate(asIndex(10 + at), stamp)
   if (evaluation.kind !== 'apply') throw new Error(evaluation.kind)
-  evaluation.answer.result = at % 3 === 0 ? undefined : Buffer.from(`r${at}`)
+  evaluation.answers.results = [at % 3 === 0 ? undefined : Buffer.from(`r${at}`)]
 }
 
 const recordOf = (lastSequence: number): Omit<SessionRecord, 'answers'> => ({
@@ -51,9 +51,9 @@ test('S13: a retry behind a snapshot is answered as before, and an expired sessi
   const retried = table.evaluate(asIndex(99), stamp)
   const unknown = table.evaluate(asIndex(99), { ...stamp, session: asIndex(7) })
 
-  t.deepEqual(retried, {
-    kind: 'duplicate',
-    answer: { index: asIndex(11), result: Uint8Array.from(Buffer.from('r1')) },
+  t.deepEqual(retried.kind === 'duplicate' && retried.answers.answerAt(retried.position), {
+    index: asIndex(11),
+    result: Uint8Array.from(Buffer.from('r1')),
   })
   t.deepEqual(unknown, { kind: 'expired' })
 })

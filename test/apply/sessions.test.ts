@@ -1,7 +1,6 @@
 import test from 'ava'
 
 import { SessionTable } from '../../src/apply/sessions.js'
-import type { Evaluation } from '../../src/apply/sessions.js'
 import { asIndex } from '../../src/base/ids.js'
 
 const limits = { sessionsMax: 3, answersMax: 4 }
@@ -18,14 +17,16 @@ function tableAfter(count: number): SessionTable {
 function run(
   table: SessionTable,
   { sequence, acknowledged = 0, index = 100 + sequence }: RunOptions,
-): Evaluation {
+): { kind: string; answer?: object } {
   const evaluation = table.evaluate(asIndex(index), {
     session,
     sequence,
     acknowledgedSequence: acknowledged,
   })
-  if (evaluation.kind === 'apply') evaluation.answer.result = `r${sequence}`
-  return evaluation
+  if (!('answers' in evaluation)) return evaluation
+  const { kind, answers } = evaluation
+  if (kind === 'apply') answers.results = [`r${sequence}`]
+  return { kind, answer: answers.answerAt(kind === 'apply' ? 0 : evaluation.position) }
 }
 
 interface RunOptions {
@@ -98,7 +99,7 @@ const cases: {
 
 for (const { name, ran, when, expected } of cases) {
   test(`L06: ${name}`, (t) => {
-    t.deepEqual(run(tableAfter(ran), when), expected as Evaluation)
+    t.deepEqual(run(tableAfter(ran), when), expected)
   })
 }
 
@@ -109,8 +110,9 @@ test('L06: a retry in the same batch shares the answer that is not known yet', (
   const first = table.evaluate(asIndex(101), stamp)
   const second = table.evaluate(asIndex(102), stamp)
 
-  const answers = [first, second].map((one) => ('answer' in one ? one.answer : null))
+  const answers = [first, second].map((one) => ('answers' in one ? one.answers : null))
   t.deepEqual([first.kind, second.kind], ['apply', 'duplicate'])
+  t.truthy(answers[0])
   t.is(answers[0], answers[1])
 })
 

@@ -191,15 +191,15 @@ test('queries travel as bytes and unknown ones are refused', async (t) => {
   t.like(await ask(Buffer.from('nonsense')), { kind: 'refused' })
 })
 
-test('a count lets others in between, and counts the rows that were there when it was asked', async (t) => {
+test('a count follows a table that grows by levels and shrinks again', (t) => {
   const store = new Store()
-  for (let at = 0; at < 50_000; at++) store.put(`k${at}`)
+  const count = () => store.machine.count({ from: 'k1', to: 'k3' })
+  for (let at = 0; at < 10_000; at++) store.put(`k${at}`)
+  t.is(count(), 2_222)
 
-  const counting = store.machine.query(encodeQuery({ kind: 'count', range: { from: 'k1' } }))
-  for (let at = 0; at < 50_000; at++) store.run({ kind: 'delete', key: `k${at}` })
+  for (let at = 0; at < 10_000; at++) if (at % 100 > 0) store.run({ kind: 'delete', key: `k${at}` })
 
-  t.true(counting instanceof Promise)
-  t.deepEqual(decodeAnswer(await counting), { kind: 'count', count: 49_999 })
+  t.is(count(), 22)
 })
 
 test('what is no command is refused before it is proposed', (t) => {

@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { test } from '../sim/world/virtual-test.js'
+import { ByteRanges } from '../../src/base/byte-ranges.js'
 import { Client } from '../../src/client.js'
 import type { ClustorError } from '../../src/client.js'
 import { KeyValueMachine, Node } from '../../src/index.js'
@@ -63,10 +64,12 @@ test('whose proposals they are says the certificate, if it is for a tenant', (t)
   const service = { partition: () => partition } as unknown as ClientService
   const propose = (name: string): void => {
     const caller = { name, role: 'client', node: null, validUntilMs: Infinity } as const
-    const reply = { answer: () => undefined, fail: () => undefined, failAll: () => undefined }
     restrictTo(caller, service)
       .partition('default')
-      ?.propose([new Uint8Array(0)], null, reply, { owner: null, tenant: 'said' })
+      ?.propose(ByteRanges.of(new Uint8Array(0)), null, {} as never, {
+        owner: null,
+        tenant: 'said',
+      })
   }
 
   propose('spiffe://shop/client/till/tenant/acme')

@@ -6,7 +6,7 @@ import { entryKinds } from '../../src/raft/entry-range.js'
 import type { EntryKind } from '../../src/raft/entry-range.js'
 import { noObserver } from '../../src/replica/proposal-times.js'
 import { ProposalQueue } from '../../src/replica/proposals.js'
-import type { ProposalLimits } from '../../src/replica/proposals.js'
+import type { ProposalCall, ProposalLimits } from '../../src/replica/proposals.js'
 
 /** A queue whose proposals tell in `events` what became of them. */
 class Bench {
@@ -20,19 +20,25 @@ class Bench {
 
   add(name: string, options: AddOptions = {}): void {
     const { kind = entryKinds.normal, deadlineMs = Infinity, bytes = 67, signal } = options
-    this.queue.add({
+    const { count = 1 } = options
+    const label = (position: number): string => (count === 1 ? name : `${name}${position}`)
+    const call: ProposalCall = {
       kind,
-      bytes: new Uint8Array(bytes),
       queuedMs: 0,
       deadlineMs,
       signal,
-      position: 0,
       waiter: {
-        resolve: ({ index, term, result }) =>
-          this.events.push(`${name} ${index}/${term} ${String(result)}`),
-        reject: ({ code, outcome }: ClustorError) => this.events.push(`${name} ${code} ${outcome}`),
+        resolve: ({ index, term, result }, position) =>
+          this.events.push(`${label(position)} ${index}/${term} ${String(result)}`),
+        reject: ({ code, outcome }, position) =>
+          this.events.push(`${label(position)} ${code} ${outcome}`),
       },
-    })
+    }
+    for (let position = 0; position < count; position++) {
+      const offset = this.queue.reserve(bytes)
+      this.queue.slab.bytes.fill(position, offset, offset + bytes)
+      this.queue.addReserved(call, position, bytes)
+    }
   }
 
   /** Adds proposals and makes them entries of a term. */
@@ -42,8 +48,9 @@ class Bench {
     this.queue.accepted(asTerm(term), asIndex(firstIndex), 1_000)
   }
 
-  apply(index: number, term: number): void {
-    this.queue.settle(asIndex(index), asTerm(term), { index: asIndex(index), result: 'ok' }, null)
+  apply(index: number, term: number, count = 1): void {
+    const run = { index: asIndex(index), term: asTerm(term), count, position: 0 }
+    this.queue.settleRun(run, { at: () => 'ok' })
   }
 }
 
@@ -51,6 +58,8 @@ interface AddOptions {
   readonly kind?: EntryKind
   readonly deadlineMs?: number
   readonly bytes?: number
+  /** Of proposals in one call. */
+  readonly count?: number
   readonly signal?: AbortSignal
 }
 
@@ -72,10 +81,10 @@ test('a batch is bounded in count and bytes, and holds one kind', (t) => {
   const taken: string[] = []
 
   for (let batch = bench.queue.takeBatch(); batch !== null; batch = bench.queue.takeBatch()) {
-    taken.push(`${batch.kind}x${batch.payloads.length}`)
+    taken.push(`${batch.kind}x${batch.byteLengths.length}`)
     t.deepEqual(
       [...batch.byteLengths],
-      Array.from(batch.payloads, () => 100),
+      Array.from(batch.byteLengths, () => 100),
     )
     bench.queue.dropped(() => new ClustorError('ERR_NOT_LEADER', 'not leader'))
   }
@@ -88,7 +97,7 @@ test('a proposal larger than a batch travels alone', (t) => {
   bench.add('big', { bytes: 5_000 })
   bench.add('small')
 
-  t.is(bench.queue.takeBatch()?.payloads.length, 1)
+  t.is(bench.queue.takeBatch()?.byteLengths.length, 1)
 })
 
 test('a full queue refuses with ERR_BUSY, by count and by bytes', (t) => {
@@ -173,4 +182,59 @@ test('an abort is heard once, and not after the answer', (t) => {
   bench.add('c', { signal: controller.signal })
 
   t.deepEqual(bench.events, ['a 1/1 ok', 'b ERR_ABORTED not-applied', 'c ERR_ABORTED not-applied'])
+})
+
+test('the proposals of one call keep their bytes and order across slabs and batches', (t) => {
+  const bench = new Bench({ batchCountMax: 7 })
+  bench.add('a', { count: 30 })
+  const firstBytes: unknown[] = []
+
+  for (let batch = bench.queue.takeBatch(); batch !== null; batch = bench.queue.takeBatch()) {
+    const { bytes, byteLengths } = batch
+    t.true(byteLengths.length <= 7)
+    firstBytes.push(...Array.from(byteLengths, (_, at) => bytes[100 * at + 29]))
+    bench.queue.accepted(asTerm(1), asIndex(firstBytes.length - byteLengths.length + 1), 1_000)
+  }
+  bench.apply(1, 1, 30)
+
+  t.deepEqual(firstBytes, [...Array(30).keys()])
+  t.deepEqual(
+    bench.events,
+    firstBytes.map((_, at) => `a${at} ${at + 1}/1 ok`),
+  )
+  t.deepEqual(bench.queue.backlog, { entries: 0, bytes: 0 })
+})
+
+test('each proposal of a run gets its own fate when the leadership ends in the middle of it', (t) => {
+  const bench = new Bench()
+  bench.add('a', { count: 5 })
+  bench.accept(3, 7)
+  bench.apply(7, 3, 2)
+  bench.queue.leadershipLost(1_000)
+
+  bench.apply(9, 3)
+  bench.apply(10, 4)
+  bench.queue.expire(1_000)
+
+  t.deepEqual(bench.events, [
+    'a0 7/3 ok',
+    'a1 8/3 ok',
+    'a2 9/3 ok',
+    'a3 ERR_PROPOSAL_LOST not-applied',
+    'a4 ERR_PROPOSAL_LOST unknown',
+  ])
+  t.deepEqual(bench.queue.backlog, { entries: 0, bytes: 0 })
+  t.false(bench.queue.expectsAnswers)
+})
+
+test('a run that timed out keeps its indexes, and the next one gets its own answers', (t) => {
+  const bench = new Bench()
+  bench.add('a', { count: 2, deadlineMs: 50 })
+  bench.accept(1, 1, 'b')
+  bench.queue.expire(50)
+
+  bench.apply(1, 1, 3)
+
+  t.deepEqual(bench.events, ['a0 ERR_TIMEOUT unknown', 'a1 ERR_TIMEOUT unknown', 'b 3/1 ok'])
+  t.deepEqual(bench.queue.backlog, { entries: 0, bytes: 0 })
 })

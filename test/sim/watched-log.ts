@@ -3,6 +3,7 @@ import { asIndex } from '../../src/base/ids.js'
 import type { LogIndex, Term } from '../../src/base/ids.js'
 import type { TimeCount } from '../../src/native/log-stats.js'
 import type { EntryKind } from '../../src/raft/entry-range.js'
+import type { BlankFrames } from '../../src/wal/frames.js'
 import type { HardState } from '../../src/raft/ready.js'
 import { sliceBatch } from '../../src/wal/frames.js'
 import type { KeyRing } from '../../src/wal/key-ring.js'
@@ -188,7 +189,7 @@ export class WatchedLog implements ReplicaLog {
     term: Term,
     firstIndex: LogIndex,
     kind: EntryKind,
-    payloads: readonly Uint8Array[],
+    payloads: readonly Uint8Array[] | BlankFrames,
   ): FrameBatch {
     return this.#log.encode(term, firstIndex, kind, payloads)
   }

@@ -1,4 +1,5 @@
 import { SessionTable } from '../../src/apply/sessions.js'
+import type { ByteRanges } from '../../src/base/byte-ranges.js'
 import { ClustorError } from '../../src/base/errors.js'
 import { asIndex, asTerm } from '../../src/base/ids.js'
 import type { LogIndex } from '../../src/base/ids.js'
@@ -103,10 +104,10 @@ export class FakeCluster {
     const evaluation = this.#sessions.evaluate(index, stamp)
     switch (evaluation.kind) {
       case 'apply':
-        evaluation.answer.result = this.#run(payload, index)
-        return { index, result: evaluation.answer.result as Uint8Array }
+        evaluation.answers.results = [this.#run(payload, index)]
+        return { index, result: evaluation.answers.results.at(0) as Uint8Array }
       case 'duplicate':
-        return { index, result: evaluation.answer.result as Uint8Array }
+        return { index, result: evaluation.answers.results.at(evaluation.position) as Uint8Array }
       case 'expired':
         throw new ClustorError('ERR_SESSION_EXPIRED', `session ${stamp.session} is unknown`)
       default:
@@ -200,8 +201,8 @@ export class FakeNode implements ClientService, PartitionService {
     reply.answer(this.#cluster.openSession(), new Uint8Array(0))
   }
 
-  propose(payloads: readonly Uint8Array[], first: RequestStamp | null, replies: Replies): void {
-    for (const [position, payload] of payloads.entries()) {
+  propose(payloads: ByteRanges, first: RequestStamp | null, replies: Replies): void {
+    for (const [position, payload] of payloads.views().entries()) {
       const stamp = first && { ...first, sequence: first.sequence + position }
       this.#propose(payload, stamp, replyAt(replies, position))
     }

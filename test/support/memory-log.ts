@@ -4,6 +4,7 @@ import type { TimeCount } from '../../src/native/log-stats.js'
 import type { EntryKind } from '../../src/raft/entry-range.js'
 import type { HardState } from '../../src/raft/ready.js'
 import { countWithin, PayloadCursor, joinBatches, sliceBatch } from '../../src/wal/frames.js'
+import type { BlankFrames } from '../../src/wal/frames.js'
 import type { LogListener } from '../../src/wal/log-driver.js'
 import type { LogStatus, StageHistogram } from '../../src/wal/log-report.js'
 import type { FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from '../../src/wal/replica-log.js'
@@ -99,9 +100,13 @@ export class MemoryLog implements ReplicaLog {
     term: Term,
     firstIndex: LogIndex,
     kind: EntryKind,
-    payloads: readonly Uint8Array[],
+    payloads: readonly Uint8Array[] | BlankFrames,
   ): FrameBatch {
-    return encodeFrames(term, firstIndex, kind, payloads)
+    if (!('byteLengths' in payloads)) return encodeFrames(term, firstIndex, kind, payloads)
+    const { bytes, byteLengths } = payloads
+    const batch = { bytes, range: { firstIndex, lastIndex: firstIndex, runs: [], byteLengths } }
+    const list = Array.from(byteLengths, (_, at) => this.payload(batch, at))
+    return encodeFrames(term, firstIndex, kind, list)
   }
 
   decode(bytes: Uint8Array): FrameBatch {

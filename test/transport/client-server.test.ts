@@ -2,7 +2,7 @@ import test from 'ava'
 
 import { asIndex } from '../../src/base/ids.js'
 import {
-  readAnswer,
+  answerHeadBytes,
   writeCancel,
   writeCredit,
   writeOpenChannel,
@@ -90,7 +90,7 @@ test('a partition that the node does not hold is an error of the request, not of
 
   t.is(decodeError(client.bodies[1]!, 8).code, 'ERR_PARTITION_UNKNOWN')
   t.is(client.bodies[1]!.readUInt32LE(4), 7)
-  t.deepEqual(decodePlain(readAnswer(client.bodies[2]!).payload), { node: 'n0', leader: 0 })
+  t.deepEqual(decodePlain(client.bodies[2]!.subarray(answerHeadBytes)), { node: 'n0', leader: 0 })
   client.socket.destroy()
   await cluster.stop()
 })
@@ -227,11 +227,11 @@ test('batched requests keep their order, their stamps and their own answers', as
     for (let at = payloads.length - 1; at >= 0; at--) replies.answer(at, asIndex(1), payloads[at]!)
   }
   node.propose = (payloads, first, replies) => {
-    for (const [at, payload] of payloads.entries()) {
+    for (const [at, payload] of payloads.views().entries()) {
       const stamp = first && [first.session, first.sequence + at, first.acknowledgedSequence]
       seen.push(`${String(payload)} ${stamp?.join('/') ?? 'alone'}`)
     }
-    answerAll(payloads, replies)
+    answerAll(payloads.views(), replies)
   }
   node.query = (requests, consistency, replies) => {
     seen.push(...requests.map((request) => `${String(request)} ${consistency}`))
@@ -265,7 +265,7 @@ test('batched requests keep their order, their stamps and their own answers', as
     ...['a 9/1/0', 'b 9/2/0', 'c 9/4/0', 'd 8/5/0', 'e 8/6/1', 'f 8/7/1'],
     ...['g linearizable', 'h linearizable', 'i local', 'j local', 'k alone', 'l alone'],
   ])
-  for (const body of client.bodies.slice(1)) t.is(readAnswer(body).payload[0], body.readUInt32LE(4))
+  for (const body of client.bodies.slice(1)) t.is(body[answerHeadBytes], body.readUInt32LE(4))
   client.socket.destroy()
   await cluster.stop()
 })

@@ -164,7 +164,7 @@ export class TypedPartitions {
         throw error
       }
     }
-    return { propose: remote.propose, query }
+    return { ...remote, query }
   }
 
   #leadershipAccess(partition: string): LeadershipAccess {

@@ -64,8 +64,8 @@ export class WriteTelemetry {
       copied: (by, times) => {
         this.#recent.get(partition)?.addAnswer(by, times, performance.now())
       },
-      answered: () => {
-        this.#answered += 1
+      answered: (count) => {
+        this.#answered += count
       },
       refused: (error) => {
         this.#refused(partition, error)

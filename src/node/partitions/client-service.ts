@@ -1,3 +1,4 @@
+import type { ByteRanges } from '../../base/byte-ranges.js'
 import { ClustorError } from '../../base/errors.js'
 import { areDifferentHistories, historyMismatch } from '../../base/history.js'
 import type { PartitionHistory } from '../../base/history.js'
@@ -51,7 +52,7 @@ export class ReplicaService implements PartitionService {
   }
 
   propose(
-    payloads: readonly Uint8Array[],
+    payloads: ByteRanges,
     stamp: RequestStamp | null,
     replies: Replies,
     { owner, tenant }: Proposer,

@@ -25,6 +25,10 @@ export class RemoteWaiter implements ProposalWaiter {
     else this.#replies.answer(position, index, bytes)
   }
 
+  resolveBytes(position: number, index: LogIndex, bytes: Buffer, start: number, end: number): void {
+    this.#replies.answerRange(position, index, bytes, start, end)
+  }
+
   reject(error: ClustorError, position: number): void {
     this.#replies.fail(position, error)
   }

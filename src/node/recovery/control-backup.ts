@@ -11,7 +11,7 @@ import { readStoredState } from '../../control-plane/stored-state.js'
 import { applierState, restoreMachine } from '../../replica/replica-start.js'
 import { chooseLine, earliestOf, planRestore } from '../../snapshot/backup/catalogue.js'
 import type { History } from '../../snapshot/backup/histories.js'
-import { PayloadCursor, sliceBatch } from '../../wal/frames.js'
+import { sliceBatch } from '../../wal/frames.js'
 
 /** Replays `_control` up to what had been uploaded at a time; by default all of it.
  *  @param histories of `_control`.
@@ -30,12 +30,11 @@ export async function replayControl(
       ? { appliedIndex: asIndex(0) }
       : applierState(await restoreMachine(machine, await history.backup.snapshot(snapshot)))
   const applier = new Applier(machine, start)
-  const cursor = new PayloadCursor()
   for (const piece of pieces) {
     const next = asIndex(applier.appliedIndex + 1)
     const count = Math.min(piece.lastIndex, index) - next + 1
     const frames = sliceBatch(await history.backup.log(piece), next, count)
-    await applier.apply({ range: frames.range, payload: (at) => cursor.payload(frames, at) }, null)
+    await applier.apply(frames, null)
   }
   return machine.state
 }

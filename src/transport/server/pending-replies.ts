@@ -1,6 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import type { LogIndex } from '../../base/ids.js'
-import { answerHeadBytes, writeAnswer, writeError } from '../wire/client-codec.js'
+import { answerHeadBytes, writeAnswer, writeAnswerRange, writeError } from '../wire/client-codec.js'
 import type { Replies, Reply } from '../wire/client-service.js'
 import { bodyBytesMax } from '../wire/frame-types.js'
 import type { FramedSocket } from '../wire/framed-socket.js'
@@ -43,6 +43,11 @@ export class PendingReplies implements Replies {
     else if (this.end(position)) {
       writeAnswer(this.#socket.writer, this.#requestIds[position] ?? 0, index, payload)
     }
+  }
+
+  answerRange(position: number, index: LogIndex, bytes: Buffer, start: number, end: number): void {
+    if (!this.end(position)) return
+    writeAnswerRange(this.#socket.writer, this.#requestIds[position] ?? 0, index, bytes, start, end)
   }
 
   fail(position: number, error: unknown): void {

@@ -1,7 +1,7 @@
+import { ByteRanges } from '../../base/byte-ranges.js'
 import { viewOf } from '../../base/bytes.js'
-import { readUint32 } from '../../base/integers.js'
+import { continuesStamp, readUint32 } from '../../base/integers.js'
 import {
-  hasStamp,
   proposalHeadBytesMax,
   readConsistency,
   readStamp,
@@ -24,50 +24,58 @@ export const nextBatchLimit = (limit: number, count: number, tookMs: number): nu
     ? Math.ceil((count * batchMsMax) / tookMs)
     : Math.min(requestsMax, Math.max(limit, 2 * count))
 
-/** Proposals or queries that a client sent in a row, with the same flags and on the same channel. Those of a session also have
- *  consecutive sequence numbers and the same acknowledged one. Everything they share is checked once. */
+/** Proposals or queries that a client sent in a row, with the same flags and on the same channel. They stay in their receive
+ *  buffer. Those of a session also have consecutive sequence numbers and the same acknowledged one. What they share is checked once. */
 export class RequestBatch {
   readonly channel: number
   /** Null for proposals. */
   readonly consistency: Consistency | null
   /** Of the first proposal; null outside a session. */
   readonly stamp: RequestStamp | null
-  readonly payloads: Buffer[] = []
+  readonly payloads: ByteRanges
   readonly replies: PendingReplies
-  /** Type, flags and channel. */
-  readonly #head: number
+  /** Of the first request. */
+  readonly #start: number
   readonly #payloadOffset: number
   #bytes = 0
 
-  /** @param body of the first request. @throws ERR_PROTOCOL */
-  constructor(body: Buffer, replies: PendingReplies) {
+  /** `bytes[start, end)` is the body of the first request. @throws ERR_PROTOCOL */
+  constructor(bytes: Buffer, start: number, end: number, replies: PendingReplies) {
+    const body = viewOf(bytes, start, end)
     const isQuery = body[0] === frameTypes.query
     this.channel = readTag(body).channel
     this.consistency = isQuery ? readConsistency(body) : null
     this.stamp = isQuery ? null : readStamp(body)
     this.replies = replies
-    this.#head = readUint32(body, 0)
+    this.payloads = new ByteRanges(bytes)
+    this.#start = start
     this.#payloadOffset = this.stamp === null ? requestHeadBytes : proposalHeadBytesMax
-    this.#add(body)
+    this.#add(start, end)
   }
 
   /** A local query runs at once and may take long, so it is a batch by itself. */
   isFull(countMax: number): boolean {
-    const isLarge = this.payloads.length >= countMax || this.#bytes >= bytesMax
+    const isLarge = this.payloads.count >= countMax || this.#bytes >= bytesMax
     return isLarge || this.consistency === 'local'
   }
 
   /** Adds a request if it continues this batch. @returns whether it does. */
-  extend(body: Buffer): boolean {
-    if (body.length < this.#payloadOffset || readUint32(body, 0) !== this.#head) return false
-    if (this.stamp !== null && !hasStamp(body, this.stamp, this.payloads.length)) return false
-    this.#add(body)
-    return true
+  extend(bytes: Buffer, start: number, end: number): boolean {
+    if (bytes !== this.payloads.bytes || end - start < this.#payloadOffset) return false
+    const { words, count } = this.payloads
+    const first = this.#start
+    // Type, flags and channel.
+    if (words.getInt32(start) !== words.getInt32(first)) return false
+    const isNext =
+      this.stamp === null ||
+      continuesStamp(words, first + requestHeadBytes, start + requestHeadBytes, count)
+    if (isNext) this.#add(start, end)
+    return isNext
   }
 
-  #add(body: Buffer): void {
-    this.payloads.push(viewOf(body, this.#payloadOffset, body.length))
-    this.replies.add(readUint32(body, 4), body.length)
-    this.#bytes += body.length
+  #add(start: number, end: number): void {
+    this.payloads.add(start + this.#payloadOffset, end)
+    this.replies.add(readUint32(this.payloads.bytes, start + 4), end - start)
+    this.#bytes += end - start
   }
 }

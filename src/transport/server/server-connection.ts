@@ -105,6 +105,7 @@ export class ServerConnection {
     const connection = new ServerConnection(socket, service, options, ports)
     socket.onDrain(() => connection.#onDrain())
     socket.open({
+      takeBody: (bytes, start, end) => connection.#takeBatched(bytes, start, end),
       onBody: (body) => connection.#onBody(body),
       onRead: () => connection.#endBatch(),
       onClose: (error) => {
@@ -140,20 +141,25 @@ export class ServerConnection {
     if (this.#paused) this.#scheduleCheck()
   }
 
-  #onBody(body: Buffer): void {
-    if (this.#batch?.extend(body) !== true) {
+  /** Takes a proposal or a query. */
+  #takeBatched(bytes: Buffer, start: number, end: number): boolean {
+    if (this.#batch?.extend(bytes, start, end) !== true) {
+      if (bytes[start] !== frameTypes.propose && bytes[start] !== frameTypes.query) return false
       if (this.#batch !== null) this.#endBatch()
-      this.#onRequest(body)
+      this.#batch = new RequestBatch(bytes, start, end, new PendingReplies(this, this.#socket))
     }
-    if ((this.#batch?.isFull(this.#batchLimit) ?? true) || this.#isOverLimit(1)) this.#endBatch()
+    if (this.#batch.isFull(this.#batchLimit) || this.#isOverLimit(1)) this.#endBatch()
+    return true
+  }
+
+  #onBody(body: Buffer): void {
+    if (this.#batch !== null) this.#endBatch()
+    this.#onRequest(body)
+    this.#endBatch()
   }
 
   #onRequest(body: Buffer): void {
     switch (body[0]) {
-      case frameTypes.propose:
-      case frameTypes.query:
-        this.#batch = new RequestBatch(body, new PendingReplies(this, this.#socket))
-        break
       case frameTypes.openSession:
         this.#onOpenSession(body)
         break
@@ -180,14 +186,14 @@ export class ServerConnection {
       const startMs = this.#now()
       this.#serveBatch(batch)
       const tookMs = this.#now() - startMs
-      this.#batchLimit = nextBatchLimit(this.#batchLimit, batch.payloads.length, tookMs)
+      this.#batchLimit = nextBatchLimit(this.#batchLimit, batch.payloads.count, tookMs)
     }
     this.#pauseIfDue()
   }
 
   #serveBatch({ channel, consistency, stamp, payloads, replies }: RequestBatch): void {
     const partition = this.#partition(channel, replies)
-    if (consistency !== null) partition?.query(payloads, consistency, replies)
+    if (consistency !== null) partition?.query(payloads.views(), consistency, replies)
     else partition?.propose(payloads, stamp, replies, this.#channelOf(channel).from)
   }
 

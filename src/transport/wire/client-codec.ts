@@ -1,10 +1,10 @@
 /** Requests of clients and their answers: docs/reference/client-protocol.md. */
-import { viewOf } from '../../base/bytes.js'
+import { placeRange } from '../../base/bytes.js'
 import { ClustorError } from '../../base/errors.js'
 import { checkedHistory } from '../../base/history.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex, Term } from '../../base/ids.js'
-import { readUint64, writeUint32, writeUint64 } from '../../base/integers.js'
+import { writeUint32, writeUint64 } from '../../base/integers.js'
 import type { Consistency, Operation, RequestStamp, SubscriptionEntry } from './client-service.js'
 import { decodeControl, decodePlain, encodeError, encodePlain, readText } from './control-codec.js'
 import type { FrameWriter } from './frame-writer.js'
@@ -117,11 +117,13 @@ export function writePropose(
   if (stamp === null) {
     beginRequest(writer, { type, flags: 0, tag }, requestHeadBytes, payload.length)
   } else {
-    const head = { type, flags: sessionFlag, tag }
-    const offset = beginRequest(writer, head, proposalHeadBytesMax, payload.length)
-    writeUint64(writer.buffer, offset, stamp.session)
-    writeUint64(writer.buffer, offset + 8, stamp.sequence)
-    writeUint64(writer.buffer, offset + 16, stamp.acknowledgedSequence)
+    const offset = writer.begin(proposalHeadBytesMax, proposalHeadBytesMax + payload.length)
+    const bytes = writer.buffer
+    writeUint32(bytes, offset, type | (sessionFlag << 8) | (tag.channel << 16))
+    writeUint32(bytes, offset + 4, tag.request)
+    writeUint64(bytes, offset + 8, stamp.session)
+    writeUint64(bytes, offset + 16, stamp.sequence)
+    writeUint64(bytes, offset + 24, stamp.acknowledgedSequence)
   }
   writer.block(payload)
 }
@@ -209,13 +211,6 @@ export function readStamp(body: Buffer): RequestStamp | null {
   }
 }
 
-/** Whether a proposal of a session has the stamp that comes `count` sequence numbers after `first`. */
-export const hasStamp = (body: Buffer, first: RequestStamp, count: number): boolean =>
-  readUint64(body, 8) === first.session &&
-  readUint64(body, 16) === first.sequence + count &&
-  readUint64(body, 24) === first.acknowledgedSequence &&
-  first.sequence + count <= Number.MAX_SAFE_INTEGER
-
 export const readConsistency = (body: Buffer): Consistency =>
   body[1] === localFlag ? 'local' : 'linearizable'
 
@@ -262,6 +257,24 @@ export function writeAnswer(
   writer.block(payload)
 }
 
+/** `writeAnswer` with a copy of the short payload `bytes[start, end)`. */
+export function writeAnswerRange(
+  writer: FrameWriter,
+  request: number,
+  index: LogIndex,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): void {
+  const bodyBytes = answerHeadBytes + end - start
+  const offset = writer.begin(bodyBytes, bodyBytes)
+  const { buffer } = writer
+  writeUint32(buffer, offset, frameTypes.answer)
+  writeUint32(buffer, offset + 4, request)
+  writeUint64(buffer, offset + requestHeadBytes, index)
+  placeRange(buffer, offset + answerHeadBytes, bytes, start, end)
+}
+
 /** Refusals for overload come by the thousand, and share their error. */
 let lastError: { readonly error: unknown; readonly map: Buffer } | null = null
 
@@ -299,15 +312,6 @@ export function writeHistoryNotice(
     term: 0 as Term,
     payload: encodeHistory(history),
   })
-}
-
-/** @throws ERR_PROTOCOL */
-export function readAnswer(body: Buffer): { index: LogIndex; payload: Buffer } {
-  assertBodyBytesMin(body, answerHeadBytes)
-  return {
-    index: readPosition(body, requestHeadBytes) as LogIndex,
-    payload: viewOf(body, answerHeadBytes, body.length),
-  }
 }
 
 /** @throws ERR_PROTOCOL */

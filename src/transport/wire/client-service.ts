@@ -1,4 +1,5 @@
 /** What a node offers to remote clients; `ClientServer` carries it over the network. */
+import type { ByteRanges } from '../../base/byte-ranges.js'
 import type { ClustorError } from '../../base/errors.js'
 import type { PartitionHistory } from '../../base/history.js'
 import type { LogIndex, Term } from '../../base/ids.js'
@@ -30,6 +31,8 @@ export interface Replies {
   readonly isClogged?: boolean
   /** @param index the entry's index for a proposal, the applied index for a query. */
   answer(position: number, index: LogIndex, payload: Uint8Array): void
+  /** `answer` with a copy of the short payload `bytes[start, end)`. */
+  answerRange(position: number, index: LogIndex, bytes: Buffer, start: number, end: number): void
   fail(position: number, error: unknown): void
   failAll(error: unknown): void
 }
@@ -80,12 +83,7 @@ export interface PartitionService {
   /** Why a request that names a history is not served here; null if it is. */
   historyRefusal?(expected: PartitionHistory): ClustorError | null
   /** @param stamp of the first payload; each later one has the next sequence number. */
-  propose(
-    payloads: readonly Uint8Array[],
-    stamp: RequestStamp | null,
-    replies: Replies,
-    from: Proposer,
-  ): void
+  propose(payloads: ByteRanges, stamp: RequestStamp | null, replies: Replies, from: Proposer): void
   query(requests: readonly Uint8Array[], consistency: Consistency, replies: Replies): void
   /** @param owner who alone may use it. */
   openSession(reply: Reply, owner?: string | null): void

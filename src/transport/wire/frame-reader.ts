@@ -1,16 +1,21 @@
 import { viewOf } from '../../base/bytes.js'
 import { ClustorError } from '../../base/errors.js'
+import { readUint32 } from '../../base/integers.js'
 import { lengthPrefixBytes } from './frame-types.js'
 
-/** A body that is not there yet gets at most this much memory ahead of its bytes. */
+/** A body that is not there yet gets this much memory ahead of its bytes, or `growth` times what has arrived. */
 const eagerBytesMax = 64 * 1024
 /** By how much that memory grows when it is full. A chunk of a snapshot takes one step; doubling leaves twice its size as garbage. */
 const growth = 17
+
+/** Is offered the body `bytes[start, end)` before a view is made of it. @returns whether it has taken it. */
+export type TakeBody = (bytes: Buffer, start: number, end: number) => boolean
 
 /** Cuts a byte stream into frames. A body that lies within one chunk is handed out as a view of it; one that spans chunks is
  *  copied into memory that grows with what has arrived, so that a length alone costs its sender nothing and us nothing.
  *  docs/reference/protocol.md, "Frames". */
 export class FrameReader {
+  takeBody: TakeBody | undefined
   readonly #onBody: (body: Buffer) => void
   #bodyBytesMax: number
   readonly #prefix = Buffer.alloc(lengthPrefixBytes)
@@ -86,7 +91,7 @@ export class FrameReader {
     let start = offset
     let bodyBytes: number
     if (this.#prefixBytes === 0 && chunk.length - offset >= lengthPrefixBytes) {
-      bodyBytes = chunk.readUInt32LE(offset)
+      bodyBytes = readUint32(chunk, offset)
       start += lengthPrefixBytes
     } else {
       const end = offset + lengthPrefixBytes - this.#prefixBytes
@@ -98,10 +103,11 @@ export class FrameReader {
     }
     this.#assertBodyBytes(bodyBytes)
     if (chunk.length - start >= bodyBytes) {
-      this.#onBody(viewOf(chunk, start, start + bodyBytes))
+      this.#handOut(chunk, start, start + bodyBytes)
       return start + bodyBytes
     }
-    this.#partial = Buffer.allocUnsafeSlow(Math.min(bodyBytes, eagerBytesMax))
+    const eagerBytes = Math.max(eagerBytesMax, (chunk.length - start) * growth)
+    this.#partial = Buffer.allocUnsafeSlow(Math.min(bodyBytes, eagerBytes))
     this.#partialBodyBytes = bodyBytes
     this.#partialBytes = 0
     return start
@@ -113,9 +119,13 @@ export class FrameReader {
     this.#partialBytes += chunk.copy(partial, this.#partialBytes, offset, end)
     if (this.#partialBytes === this.#partialBodyBytes) {
       this.#partial = null
-      this.#onBody(partial)
+      this.#handOut(partial, 0, partial.length)
     }
     return end
+  }
+
+  #handOut(bytes: Buffer, start: number, end: number): void {
+    if (this.takeBody?.(bytes, start, end) !== true) this.#onBody(viewOf(bytes, start, end))
   }
 
   #grown(neededBytes: number): Buffer {

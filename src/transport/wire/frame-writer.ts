@@ -4,6 +4,8 @@ import { lengthPrefixBytes } from './frame-types.js'
 
 /** Memory in which small frames are gathered. */
 const slabBytes = 64 * 1024
+/** A writer that fills its slab within a turn gets a larger one, up to this. */
+const slabBytesMax = 256 * 1024
 /** Blocks up to this size are copied next to their head: cheaper than one more buffer for the system call. */
 const copiedBlockBytesMax = 16 * 1024
 
@@ -18,6 +20,7 @@ export interface ByteSink {
 /** Gathers the frames of a turn and writes them at its end, with one system call as long as the system takes them. */
 export class FrameWriter {
   readonly #sink: ByteSink
+  readonly #reusesMemory: boolean
   #slab = Buffer.alloc(0)
   #slabStart = 0
   #slabEnd = 0
@@ -26,8 +29,10 @@ export class FrameWriter {
   #scheduled = false
   #ended = false
 
-  constructor(sink: ByteSink) {
+  /** @param reusesMemory the sink refers to no written bytes once its `writableLength` is 0, as a socket does. */
+  constructor(sink: ByteSink, { reusesMemory = false } = {}) {
     this.#sink = sink
+    this.#reusesMemory = reusesMemory
   }
 
   /** Bytes that the operating system has not taken. */
@@ -109,9 +114,13 @@ export class FrameWriter {
   }
 
   #makeRoom(bytes: number): void {
+    if (this.#slabStart === this.#slabEnd && this.#reusesMemory && this.queuedBytes === 0) {
+      this.#slabStart = this.#slabEnd = 0
+    }
     if (this.#slab.length - this.#slabEnd >= bytes) return
+    const grownBytes = this.#slabStart === 0 ? Math.min(slabBytesMax, 2 * this.#slab.length) : 0
     this.#seal()
-    this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, bytes))
+    this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, grownBytes, bytes))
     this.#slabStart = 0
     this.#slabEnd = 0
   }

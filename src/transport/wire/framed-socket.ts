@@ -5,6 +5,7 @@ import { untrustedNode } from '../../security/admission.js'
 import { decodeError, encodeError } from './control-codec.js'
 import { bodyBytesMax, controlBytesMax, frameTypes } from './frame-types.js'
 import { FrameReader } from './frame-reader.js'
+import type { TakeBody } from './frame-reader.js'
 import { FrameWriter } from './frame-writer.js'
 import type { Timer, Timers } from '../../base/timers.js'
 
@@ -22,6 +23,8 @@ export const silentChecksMax = 4
 export interface FramedSocketUser {
   /** Gets every body but pings, pongs and refusals. What it throws ends the connection with a refusal of that code. */
   onBody(body: Buffer): void
+  /** Comes before `onBody` once the handshake is over, for the frames that are too frequent to make a view of each. */
+  readonly takeBody?: TakeBody
   /** Bytes were read, whether or not they completed a body, and no more bodies follow in this call. */
   onRead?(): void
   /** The connection is over; nothing follows. */
@@ -49,7 +52,7 @@ export class FramedSocket {
     this.#socket = socket
     this.#timers = timers
     this.#user = user
-    this.writer = new FrameWriter(socket)
+    this.writer = new FrameWriter(socket, { reusesMemory: true })
     this.#reader = new FrameReader(controlBytesMax, (body) => this.#dispatch(body))
     socket.on('data', (chunk: Buffer) => this.#receive(chunk))
     socket.on('end', () => this.#deliver())
@@ -82,13 +85,17 @@ export class FramedSocket {
   /** The handshake is over: another user takes the connection, and bodies may be as large as the protocol allows. */
   open(user: FramedSocketUser, bytesMax = bodyBytesMax): void {
     this.#user = user
+    this.#reader.takeBody = user.takeBody
     this.#reader.setBodyBytesMax(Math.min(bytesMax, bodyBytesMax))
   }
 
   /** Hands bodies on as if they came at this moment. */
   take(bodies: readonly Buffer[]): void {
     this.#read(() => {
-      for (const body of bodies) if (!this.#closed) this.#dispatch(body)
+      for (const body of bodies) {
+        if (!this.#closed && this.#user.takeBody?.(body, 0, body.length) !== true)
+          this.#dispatch(body)
+      }
     })
   }
 

@@ -138,8 +138,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'a retry gets the answer of another proposal',
     file: 'apply/sessions.js',
-    text: 'session.answers.length - 1 -',
-    replacement: 'session.answers.length - 2 -',
+    text: 'answerOf(session, stamp.sequence, index)',
+    replacement: 'answerOf(session, stamp.sequence - 1, index)',
   },
   {
     name: 'a proposal is answered by whatever is applied at its index',
@@ -321,12 +321,12 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'sessions are lost in a failover',
     file: 'apply/applier.js',
     text: 'const plan = this.#plan(batch);',
-    replacement: 'this.answers = settle !== null;\n        const plan = this.#plan(batch);',
+    replacement: 'this.answers = settler !== null;\n        const plan = this.#plan(batch);',
     also: [
       {
         file: 'apply/applier.js',
-        text: 'if (stamp === null) {',
-        replacement: 'if (stamp === null || !this.answers) {',
+        text: 'const evaluation = stamp === null ?',
+        replacement: 'const evaluation = stamp === null || !this.answers ?',
       },
     ],
   },

@@ -1,0 +1,56 @@
+/** The forms of `apply` and `admit` that work in place. They belong to the methods, not to the machine: a subclass or wrapper that
+ *  replaces a method has none, so its own method is called. */
+import { BatchPlan } from './batch-plan.js'
+import type { PackedEntries, PackedResults } from './packed-batch.js'
+import type { CommittedBatch, StateMachine, StateRoom } from './state-machine.js'
+
+/** Adds one result for each entry, in order. It must not keep either argument. */
+export type PackedApply<Machine = StateMachine> = (
+  machine: Machine,
+  entries: PackedEntries,
+  results: PackedResults,
+) => void
+
+/** True only if `admit` would accept `bytes[start, end)`. Otherwise `admit` decides. */
+export type PackedAdmit = (
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  room: StateRoom,
+) => boolean
+
+const applyForms = new WeakMap<object, PackedApply>()
+const admitForms = new WeakMap<object, PackedAdmit>()
+
+const methodOf = (machine: StateMachine, name: 'apply' | 'admit'): object =>
+  Reflect.get(machine, name) as object
+
+export function definePackedMethods<Machine extends StateMachine>(
+  prototype: Machine,
+  forms: { readonly apply: PackedApply<Machine>; readonly admit: PackedAdmit },
+): void {
+  applyForms.set(methodOf(prototype, 'apply'), forms.apply as PackedApply)
+  admitForms.set(methodOf(prototype, 'admit'), forms.admit)
+}
+
+export const packedApplyOf = (machine: StateMachine): PackedApply | undefined =>
+  applyForms.get(methodOf(machine, 'apply'))
+
+export const packedAdmitOf = (machine: StateMachine): PackedAdmit | undefined =>
+  admitForms.get(methodOf(machine, 'admit'))
+
+/** `StateMachine.apply` in terms of its packed form. */
+export function applyAsPacked(
+  batch: CommittedBatch,
+  apply: (entries: PackedEntries, results: PackedResults) => void,
+): Uint8Array[] {
+  const plan = BatchPlan.begin(Buffer.concat(batch.map(({ payload }) => payload)), batch.length)
+  const { entries, packedResults: results } = plan
+  let end = 0
+  for (const { index, term, payload } of batch)
+    entries.add(index, term, end, (end += payload.length))
+  apply(entries, results)
+  const copies = batch.map((_, position) => results.at(position))
+  plan.end()
+  return copies
+}

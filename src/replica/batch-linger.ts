@@ -1,0 +1,106 @@
+import type { TickDriver } from './ticks.js'
+
+/** The longest wait after a commit. */
+const lingerMs = 2
+/** The share of the expected proposals that ends the wait. */
+const expectedShare = 0.9
+/** With fewer proposals under way, none waits. */
+const expectedCountMin = 8
+/** A good batch adds one to the confidence, a bad one takes two. Lingering stops at zero. */
+const confidenceMax = 8
+const trialConfidence = 2
+/** Between two trials; it doubles with each that fails. */
+const pauseMsMin = 100
+const pauseMsMax = 6_400
+
+/** A batch that started when nothing else was under way. */
+interface Probe {
+  readonly startedMs: number
+  /** Proposals per millisecond since the batch before it. */
+  readonly rate: number
+}
+
+/** Makes a batch wait for the callers that the last one has answered.
+ *
+ *  A batch costs the replicas as much processor time as hundreds of entries. Callers that each wait for their answer (a closed loop)
+ *  propose again within a moment, so one batch can take nearly all of them. Where proposals arrive regardless of answers (an open
+ *  loop), waiting only adds latency. The two differ in what arrives while a batch is under way: almost nothing, or as much as ever.
+ *  So lingering is tried from time to time, and kept up while little arrives. */
+export class BatchLinger {
+  readonly #ticks: Pick<TickDriver, 'nowMs' | 'after'>
+  readonly #wake: () => void
+  #confidence = 0
+  #pauseMs = pauseMsMin
+  #trialMs = 0
+  /** The proposals that were waiting or under way at the last commit. */
+  #expectedCount = 0
+  #startedMs = 0
+  #probe: Probe | null = null
+  #cancelWait: (() => void) | null = null
+
+  /** @param wake is called when a wait has run out. */
+  constructor(ticks: Pick<TickDriver, 'nowMs' | 'after'>, wake: () => void) {
+    this.#ticks = ticks
+    this.#wake = wake
+  }
+
+  /** Whether the proposals that wait should wait for more. A commit or `wake` follows. */
+  holds(waitingCount: number, uncommittedCount: number): boolean {
+    if (this.#confidence === 0 || waitingCount >= expectedShare * this.#expectedCount) return false
+    return uncommittedCount > 0 || this.#cancelWait !== null
+  }
+
+  /** A batch has started. @param isAlone no other is uncommitted. */
+  started(count: number, isAlone: boolean, nowMs: number): void {
+    if (isAlone && this.#confidence > 0) {
+      this.#probe = { startedMs: nowMs, rate: count / (nowMs - this.#startedMs) }
+    }
+    this.#startedMs = nowMs
+    this.#endWait()
+  }
+
+  /** The oldest batch is committed.
+   *  @param laterCount proposals that came after it, waiting or uncommitted. @param isNear whether commits are quick. */
+  committed(count: number, laterCount: number, isNear: boolean, nowMs: number): void {
+    const probe = this.#probe
+    this.#probe = null
+    this.#expectedCount = count + laterCount
+    this.#endWait()
+    if (!isNear || this.#expectedCount < expectedCountMin || this.#ticks.after === undefined) {
+      this.#confidence = 0
+      return
+    }
+    if (probe !== null)
+      this.#rate(laterCount <= (probe.rate * (nowMs - probe.startedMs)) / 2, nowMs)
+    else if (this.#confidence === 0 && nowMs >= this.#trialMs) this.#confidence = trialConfidence
+    if (this.#confidence > 0) this.#cancelWait = this.#ticks.after(lingerMs, this.#runOut)
+  }
+
+  /** Leadership ended. */
+  reset(): void {
+    this.#confidence = 0
+    this.#probe = null
+    this.#endWait()
+  }
+
+  #rate(isClosedLoop: boolean, nowMs: number): void {
+    this.#confidence = Math.max(
+      0,
+      Math.min(confidenceMax, this.#confidence + (isClosedLoop ? 1 : -2)),
+    )
+    if (this.#confidence === confidenceMax) this.#pauseMs = pauseMsMin
+    if (this.#confidence > 0) return
+    this.#trialMs = nowMs + this.#pauseMs
+    this.#pauseMs = Math.min(pauseMsMax, 2 * this.#pauseMs)
+  }
+
+  readonly #runOut = (): void => {
+    this.#cancelWait = null
+    this.#wake()
+  }
+
+  #endWait(): void {
+    this.#cancelWait?.()
+    this.#cancelWait = null
+  }
+}
