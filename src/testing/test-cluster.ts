@@ -64,6 +64,8 @@ export class TestCluster extends Layout {
       dataDir: this.dataDir(name),
       members: this.membersFor(name),
       segmentBytes,
+      // The nodes share one event loop, so nobody can have replaced a leader while that was blocked.
+      loopStallMsMax: 3_600_000,
       // A lone founder listens that long for a former cluster, and a new directory on new ports has none.
       ...(this.names.length === 1 && { reconnectMsMax: 20 }),
       onProblem: (error) => this.problems.push(error),

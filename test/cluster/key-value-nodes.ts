@@ -14,6 +14,8 @@ export const patientElections = {
   heartbeatMs: 100,
   tickMs: 25,
   promotionRounds: 1,
+  // When the whole machine stalls, the followers stall too, and the leader need not step down.
+  loopStallMsMax: 60_000,
 }
 
 /** The same for `clustor start`, whose flags take precedence over these variables. */
