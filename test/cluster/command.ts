@@ -47,6 +47,21 @@ export async function clustor(words: readonly string[], around: Surroundings = {
   return ended(startCommand(words, around), around.input)
 }
 
+/** Repeats a command that changes nothing until its output matches every pattern. Such commands report what each node knows at
+ *  the moment, and leave out a node that takes a second to answer. */
+export function untilOutput(
+  run: () => Promise<Ended>,
+  ...patterns: readonly RegExp[]
+): Promise<Ended> {
+  const matches = async (): Promise<Ended> => {
+    const ended = await run()
+    const output = ended.stdout + ended.stderr
+    if (patterns.every((pattern) => pattern.test(output))) return ended
+    throw new Error(output)
+  }
+  return until(matches, { what: `a command to print ${patterns.join(' and ')}` })
+}
+
 export function environmentOf({ environment }: Surroundings): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('CLUSTOR_'))
   return { ...Object.fromEntries(inherited), ...environment }

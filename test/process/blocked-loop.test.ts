@@ -1,6 +1,9 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import test from 'ava'
 
 import { Client } from '../../src/client.js'
+import { until } from '../../src/testing.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { ClusterProcesses } from '../cluster/cluster-processes.js'
 
@@ -16,17 +19,16 @@ test('a program that blocks its event loop for two seconds keeps the leadership 
   const leader = await cluster.leader()
   const { term } = await cluster.status(leader)
 
-  let isBlocked = true
-  const blocked = cluster.tell(leader, 'block').finally(() => (isBlocked = false))
-  let writes = 0
-  while (isBlocked) {
+  const blockUntil = join(cluster.directory, 'resume')
+  t.is(await cluster.tell(leader, { blockUntil }), 'blocked')
+  const endMs = performance.now() + 2_000
+  for (let writes = 0; writes <= 20 || performance.now() < endMs; writes++) {
     await client.propose('default', Buffer.from('meanwhile'), patient)
-    writes += 1
   }
+  writeFileSync(blockUntil, '')
 
-  t.is(await blocked, 'blocked')
+  t.is(await cluster.tell(leader, 'read'), 0)
   t.like(await cluster.status(leader), { role: 'leader', term })
-  t.true(writes > 20, `${writes} writes`)
 })
 
 test('a leader that stood still as a whole, its thread too, reads nothing that its successor has replaced', async (t) => {
@@ -37,8 +39,10 @@ test('a leader that stood still as a whole, its thread too, reads nothing that i
   const client = await Client.connect({ endpoints: cluster.endpoints })
   await client.propose('default', Buffer.from('new'), patient)
   await client.close()
-  const leader = await cluster.leader()
-  t.is(await cluster.tell(leader, 'read'), 1)
+  const leader = await until(async () => {
+    const name = await cluster.leader()
+    return (await cluster.tell(name, 'read')) === 1 && name
+  })
 
   cluster.signal(leader, 'SIGSTOP')
   const others = cluster.names.filter((name) => name !== leader).map((n) => cluster.endpoint(n))

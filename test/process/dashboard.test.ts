@@ -41,7 +41,7 @@ toolTest('prometheus', 'every query of the dashboard has data from a live cluste
 
   await nodes.killAll()
   await untilIs(readyNodes, 0)
-  t.deepEqual(await valuesOf(withoutLeader), [])
+  await until(async () => (await valuesOf(withoutLeader)).length === 0)
 })
 
 /** The nodes have certificates, and a place for backups that cannot be written. */

@@ -7,9 +7,9 @@ import { Client } from '../../src/client.js'
 import { Node } from '../../src/index.js'
 import type { NodeOptions, StateMachine } from '../../src/index.js'
 import { until } from '../../src/testing.js'
-import { clustor } from '../cluster/command.js'
+import { clustor, untilOutput } from '../cluster/command.js'
 import { LoopbackCluster, machines, putCommand } from '../cluster/loopback-cluster.js'
-import { over, told } from '../support/told.js'
+import { over, told, toldAs } from '../support/told.js'
 
 const calm = {
   machines,
@@ -41,8 +41,10 @@ test('what operators did is told through any one address, and the command of eac
   const nodes = cluster.names.map((name) => cluster.node(name))
   const run = (...words: readonly string[]): ReturnType<typeof clustor> =>
     clustor([...words, '-e', cluster.endpoint('n3')])
-  await cluster.node('n1').cluster.drainNode({ node: 'n3' })
+  // The drained node has to hand over a frozen partition.
+  await cluster.node('n1').cluster.transferLeadership({ partition: 'default', to: 'n3' })
   await cluster.node('n1').cluster.freezePartition({ partition: 'default' })
+  await cluster.node('n1').cluster.drainNode({ node: 'n3' })
   const barrier = { id: 'b1', bundle: 'rules', partitions: ['default'], threshold: 1, windowMs: 0 }
   await cluster.node('n1').control.raiseBarrier({ ...barrier, deadlineMs: Date.now() + 600_000 })
   cluster.partition('n1').snapshots.pause('a sale')
@@ -52,17 +54,16 @@ test('what operators did is told through any one address, and the command of eac
       { code: 'empty', subject: 'shelf', sentence: 'A shelf is empty.', help: 'Fill it.' },
     ])
 
-  const { stdout } = await run('why')
-
-  for (const sentence of [
+  await untilOutput(
+    () => run('why'),
     /n3 is drained/,
     /frozen with fence epoch 1/,
     /paused on n1/,
     /b1 is Pending; not warm: default/,
     /A shelf is empty/,
-  ])
-    t.regex(stdout, sentence)
-  t.regex((await run('status')).stdout, /n[12] .* leader /)
+  )
+
+  await untilOutput(() => run('status'), /n[12] .* leader /)
   for (const code of ['node-idle', 'frozen']) {
     const [, command = ''] = /`clustor (.*?)`/.exec((await told(code, ...nodes)).help) ?? []
     t.is((await run(...command.split(' '))).code, 0)
@@ -84,13 +85,14 @@ test('a node that is gone is told with its lag class, and with the move that wai
   await Promise.all(
     Array.from({ length: 10_000 }, () => client.propose('default', putCommand('a', 'b'))),
   )
+  await cluster.leaderOf('_control')
   await t.throwsAsync(
     cluster.node(from).cluster.movePartition({ partition: 'pair', from, to, timeoutMs: 4_000 }),
   )
 
-  t.regex((await told('replica-behind', ...nodes)).sentence, /lag class Transient/)
+  await toldAs('replica-behind', /lag class Transient/, ...nodes)
   for (const code of ['node-unreachable', 'replica-silent', 'placement-waits']) {
-    t.regex((await told(code, ...nodes)).sentence, new RegExp(to), code)
+    await toldAs(code, new RegExp(to), ...nodes)
   }
   const newer = { ...calm, gates: ['shop-2'] }
   await cluster.start(to, newer)
@@ -98,13 +100,13 @@ test('a node that is gone is told with its lag class, and with the move that wai
   for (const node of nodes) await over('placement-waits', node)
 })
 
-/** Takes a millisecond for an entry, up to 300 for a batch, and fails to make snapshots. */
-const slowMachine = (): StateMachine => ({
-  apply: (batch) =>
-    pause(
-      Math.min(batch.length, 300),
-      batch.map(() => null),
-    ),
+/** Takes a millisecond for an entry, up to 300 for a batch, and fails to make snapshots. It applies nothing while it is held. */
+const slowMachine = (isHeld: () => boolean): StateMachine => ({
+  apply: async (batch) => {
+    do await pause(Math.min(batch.length, 300))
+    while (isHeld())
+    return batch.map(() => null)
+  },
   snapshot: () => {
     throw new Error('out of ink')
   },
@@ -113,13 +115,16 @@ const slowMachine = (): StateMachine => ({
 
 async function slowNode(t: ExecutionContext, options: Partial<NodeOptions>) {
   const cluster = await created(t, ['n1'])
-  await cluster.start('n1', { machines: { slow: slowMachine }, ...options })
+  const machine = { isHeld: false }
+  t.teardown(() => void (machine.isHeld = false))
+  const slow = (): StateMachine => slowMachine(() => machine.isHeld)
+  await cluster.start('n1', { machines: { slow }, ...options })
   const partition = await cluster.leader()
   const offer = (count: number, tenant?: string): void => {
     for (let at = 0; at < count; at++)
       partition.propose(Buffer.of(1), { tenant }).catch(() => undefined)
   }
-  return { node: cluster.node('n1'), partition, offer }
+  return { node: cluster.node('n1'), partition, offer, machine }
 }
 
 test('overload is told with its slowest stage and with what the PID loop does', async (t) => {
@@ -138,7 +143,7 @@ test('overload is told with its slowest stage and with what the PID loop does', 
 })
 
 test('a node tells of its options, tenants, state machine and event loop, and of its end', async (t) => {
-  const { node, partition, offer } = await slowNode(t, {
+  const { node, partition, offer, machine } = await slowNode(t, {
     insecure: true,
     unsafeFileSystem: true,
     admissionMs: 0,
@@ -154,8 +159,10 @@ test('a node tells of its options, tenants, state machine and event loop, and of
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300)
     return (await node.why.reasons('event-loop-lag'))[0]
   })
-  offer(30_000)
+  machine.isHeld = true
+  offer(12_000)
   await told('state-machine-behind', node)
+  machine.isHeld = false
   await node.drain()
   await told('stopping', node)
 })

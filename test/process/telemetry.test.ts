@@ -1,70 +1,54 @@
 import { rm, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'ava'
-import type { ExecutionContext } from 'ava'
 import { until } from '../../src/testing.js'
-import { Client } from '../../src/client.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
-import { clustor } from '../cluster/command.js'
-import { names, StartedNodes } from '../cluster/started-nodes.js'
+import { StartedNodes } from '../cluster/started-nodes.js'
 
-const soon = { timeoutMs: 20_000 }
+const names = ['n1', 'n2', 'n3'] as const
 
-interface StartedNode {
-  readonly name: string
-  readonly admin: string
-  readonly client: string
-  /** While this file exists, the disk of the node answers nothing. */
-  readonly hold: string
-  /** What it has said on standard error. */
-  readonly said: () => string[]
-}
-
-/** Processes of `clustor start` that form one cluster. */
-async function startNodes(t: ExecutionContext, count: number): Promise<readonly StartedNode[]> {
-  const nodes = await StartedNodes.create(t, ['--cluster=c', '--log-format=json', '--slow-ms=1s'])
-  const among = names.slice(0, count)
-  const started = among.map(async (name) => {
-    const [admin = ''] = await freeAddresses(1)
-    const hold = join(nodes.directory, `hold-${name}`)
-    const environment = { CLUSTOR_TEST_HOLD_SYNCS: hold }
-    await nodes.start(name, among, [`--admin-listen=${admin}`], { environment })
-    await until(() => isReady(admin), soon)
-    const said = (): string[] => nodes.process(name).stderr.split('\n')
-    return { name, admin, hold, said, client: nodes.endpoint(name) }
-  })
-  return Promise.all(started)
-}
-
-const isReady = async (admin: string): Promise<boolean> => {
-  const answer = await fetch(`http://${admin}/readyz`).catch(() => null)
-  return answer?.status === 200
+interface LogLine {
+  readonly message: string
+  readonly fields: { readonly node: string; readonly index: number }
 }
 
 test('a slow write is one sentence that names the disk it waited for', async (t) => {
-  const nodes = await startNodes(t, 3)
-  const endpoints = nodes.map(({ client }) => client)
-  await using client = await Client.connect({ endpoints })
+  const nodes = await StartedNodes.create(t, ['--cluster=c', '--log-format=json', '--slow-ms=1s'])
+  // While this file exists, the disk of the node answers nothing.
+  const holdOf = (name: string): string => nodes.path(`hold-${name}`)
+  const started = names.map(async (name) => {
+    const [admin = ''] = await freeAddresses(1)
+    const environment = { CLUSTOR_TEST_HOLD_SYNCS: holdOf(name) }
+    await nodes.start(name, names, [`--admin-listen=${admin}`], { environment })
+    await until(async () => (await fetch(`http://${admin}/readyz`)).status === 200)
+  })
+  await Promise.all(started)
+  await using client = await nodes.client(names)
   const store = client.keyValue('default')
-  await store.put('first', 'x')
-  const { stdout } = await clustor(['status', '--json', '--endpoints', endpoints.join(',')])
-  const { leader } = JSON.parse(stdout) as { readonly leader: string }
-  const leading = nodes.find(({ name }) => name === leader)
-  const followers = nodes.filter(({ name }) => name !== leader)
+  const first = await store.put('first', 'x')
+  await nodes.untilCaughtUp()
+  const leader = await nodes.leader()
+  const followers: readonly string[] = names.filter((name) => name !== leader)
 
-  await Promise.all(followers.map(({ hold }) => writeFile(hold, '')))
+  await Promise.all(followers.map((name) => writeFile(holdOf(name), '')))
   const put = store.put('slow', 'x')
+  await until(async () => (await nodes.status(leader)).lastIndex > first.version)
   await delay(1_500)
-  await Promise.all(followers.map(({ hold }) => rm(hold)))
-  await put
-  await until(() => leading?.said().some((line) => line.includes('A write to')) === true, soon)
+  await Promise.all(followers.map((name) => rm(holdOf(name))))
+  const { version } = await put
 
-  const line = leading?.said().find((each) => each.includes('A write to default took')) ?? '{}'
-  const { message, fields } = JSON.parse(line) as { message: string; fields: { node: string } }
+  // On a busy machine the first write may have been slow too.
+  const { message, fields } = await until(() =>
+    nodes
+      .stderrOf(leader)
+      .split('\n')
+      .filter((line) => line.includes('A write to default took'))
+      .map((line) => JSON.parse(line) as LogLine)
+      .find((line) => line.fields.index >= version),
+  )
   t.regex(
     message,
     /^A write to default took \d+ ms, including \d+ ms waiting for the disk of n\d\.$/,
   )
-  t.true(followers.some(({ name }) => name === fields.node))
+  t.true(followers.includes(fields.node))
 })
