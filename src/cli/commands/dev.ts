@@ -28,7 +28,7 @@ interface DevFlags extends EncryptionFlags {
 }
 
 const partition = 'default'
-const readyTimeoutMs = 20_000
+const readyTimeoutMs = 60_000
 
 /** `clustor dev`: a cluster of real processes on loopback. */
 export function addDev(program: Command, context: CommandContext): void {
