@@ -47,7 +47,7 @@ export async function clustor(words: readonly string[], around: Surroundings = {
   return ended(startCommand(words, around), around.input)
 }
 
-/** Repeats a command that changes nothing until its output matches every pattern. Such commands report what each node knows at
+/** Repeats a command until its output matches every pattern. Commands report what each node knows at
  *  the moment, and leave out a node that takes a second to answer. */
 export function untilOutput(
   run: () => Promise<Ended>,
@@ -104,7 +104,12 @@ export class DevCluster {
     const port = `--port=${await freePortRange(30)}`
     const started = new TestProcess(startCommand(['dev', '--json', port, ...words], around))
     const [line] = await started.printed()
-    return new DevCluster(started, JSON.parse(line) as ReadyCluster)
+    const cluster = new DevCluster(started, JSON.parse(line) as ReadyCluster)
+    // `dev` reports as soon as there is a leader, which a slow node may not follow yet.
+    const { code, stderr } = await cluster.run(['wait', '--ready', '--timeout=90s'])
+    if (code === 0) return cluster
+    await cluster.interrupt('SIGTERM')
+    throw new Error(stderr)
   }
 
   /** What it says on standard error, as soon as that matches. */

@@ -129,10 +129,14 @@ export class Drill extends KeyValueNodes {
   ): Promise<Reason> {
     const isIt = (reason?: Reason): boolean =>
       reason?.code === code && sentence.test(reason.sentence)
+    // The nodes share one disk with other tests, which can make it slow for any of them.
+    const isSlowByItself = (reason: Reason): boolean => reason.code === 'disk-slow' && !isIt(reason)
     return until(async () => {
       const { stdout } = await this.#why(on, ['--json', ...flags])
       const { reasons } = JSON.parse(stdout) as { reasons: Reason[] }
-      const [first, ...others] = reasons.filter(({ causedBy }) => causedBy === undefined)
+      const [first, ...others] = reasons.filter(
+        (reason) => reason.causedBy === undefined && !isSlowByItself(reason),
+      )
       if (isIt(first) && !others.some(isIt)) return first
       throw new Error(stdout)
     })

@@ -36,6 +36,19 @@ export class KeyValueNodes extends ProcessCluster {
     return clustor([...words, '--endpoints', of.map((name) => this.endpoint(name)).join(',')])
   }
 
+  /** Runs `repair --forget` until it succeeds: a node keeps its files while their partition has no leader.
+   *  @returns what all attempts printed. */
+  async forgetRepairs(of = this.names): Promise<string> {
+    let printed = ''
+    await until(async () => {
+      const { code, stdout, stderr } = await this.command(['repair', '--forget'], of)
+      printed += stdout
+      if (code !== 0) throw new Error(stderr)
+      return true
+    })
+    return printed
+  }
+
   /** A client of some nodes, which the caller closes. */
   client(of = this.names): Promise<Client> {
     const endpoints = of.map((name) => this.endpoint(name))

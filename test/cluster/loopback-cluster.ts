@@ -8,11 +8,15 @@ import type { Partition } from '../../src/replica/replica.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
 import { TestCluster } from '../../src/testing/test-cluster.js'
 import { Loopback } from '../../src/testing/loopback.js'
+import { until } from '../../src/testing/until.js'
 
 export const partitionName = 'default'
 
 /** With this option the nodes have a control plane. */
 export const machines = { 'key-value': (): KeyValueMachine => new KeyValueMachine() }
+
+/** For tests in real time that hold on to a leader: a slow disk may not store a vote within the default election timeout. */
+export const calmElections = { electionTimeoutMsMin: 600, electionTimeoutMsMax: 1_200 }
 
 /** A cluster of key-value machines whose nodes a test starts itself. */
 export class LoopbackCluster extends TestCluster {
@@ -27,11 +31,17 @@ export class LoopbackCluster extends TestCluster {
     return node.openPartition(partitionName, { stateMachine: () => new KeyValueMachine() })
   }
 
+  /** Resolves when every node follows a leader that has committed in its term, so that a test may stop any of them. */
   async startAll(more: Partial<NodeOptions> = {}): Promise<void> {
     const started = await Promise.allSettled(this.names.map((name) => this.start(name, more)))
     for (const outcome of started) {
       if (outcome.status === 'rejected') throw outcome.reason
     }
+    const isLed = (name: string): boolean => {
+      const { leader, commitIndex, lastIndex } = this.partition(name).status()
+      return leader !== null && commitIndex > 0 && commitIndex >= lastIndex
+    }
+    await until(() => this.names.every(isLed), { what: 'a leader that every node follows' })
   }
 
   partition(name: string): Partition<KeyValueMachine> {

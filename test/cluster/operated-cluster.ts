@@ -5,6 +5,7 @@ import type { ExecutionContext } from 'ava'
 
 import { Client } from '../../src/client.js'
 import type { NodeOptions } from '../../src/node/node-options.js'
+import { readAnyNodeFile } from '../../src/node/members/node-file.js'
 import { Loopback } from '../../src/testing/loopback.js'
 import { TestCluster } from '../../src/testing/test-cluster.js'
 import { until } from '../../src/testing/until.js'
@@ -124,11 +125,16 @@ export class OperatedCluster extends TestCluster {
     await Promise.all(this.running.map((name) => this.node(name).ready()))
   }
 
-  /** Creates a partition with 50 keys. @returns its nodes. */
+  /** Creates a partition with 50 keys, and waits until every running node has stored its placement. @returns its nodes. */
   async createFilled(partition: string, replicas: number): Promise<readonly string[]> {
     const { cluster } = this.node(this.running[0] ?? '')
     await cluster.createPartition({ partition, machine: 'key-value', replicas })
     await this.fill(partition)
+    const knowsIt = (name: string): boolean =>
+      readAnyNodeFile(this.dataDir(name))?.belonging?.partitions.some(
+        (each) => each.name === partition,
+      ) === true
+    await until(() => this.running.every(knowsIt), { what: `every node to know ${partition}` })
     const rows = await cluster.partitions()
     return rows.find((row) => row.partition === partition)?.nodes ?? []
   }
