@@ -40,6 +40,14 @@ export class CoordinationRecorder {
     this.#random = random
   }
 
+  /** Whether there is enough to judge: more than ten changes for the watches, and a lock that was taken twice. */
+  get hasEnough(): boolean {
+    const writes = this.#transactions.filter(
+      ({ transaction, result }) => transaction.if !== undefined && result?.succeeded === true,
+    )
+    return writes.length > 10 && this.#holds.length > 1
+  }
+
   /** The first transaction needs every node, so it comes before the first fault. */
   async prepare(): Promise<void> {
     const { version } = await this.#withStore((store) => until(() => store.transaction({})))

@@ -38,6 +38,8 @@ export interface HistoryReport {
 }
 
 const clientCount = 6
+/** How much longer a run goes on while its clients have recorded too little. */
+const overtimeMsMax = 60_000
 
 const settings = {
   // Faults last about a second, and are meant to cause elections.
@@ -91,9 +93,16 @@ async function record(
     return new Recorder(`c${at + 1}`, { random: own, startedNs })
   })
   const endMs = performance.now() + seconds * 1_000
-  // On a slow machine, one restart can use up a short run.
-  const isOver = (): boolean =>
-    (performance.now() > endMs && nemesis.hasTriedAll) || signal?.aborted === true
+  const hasEnough = (): boolean =>
+    coordinator.hasEnough &&
+    recorders.flatMap(({ history }) => history).filter(({ outcome }) => outcome === 'ok').length >
+      100
+  // On a slow machine, one restart can use up a short run, and few requests succeed between the faults.
+  const isOver = (): boolean => {
+    const overtimeMs = performance.now() - endMs
+    if (signal?.aborted === true) return true
+    return overtimeMs > 0 && nemesis.hasTriedAll && (overtimeMs > overtimeMsMax || hasEnough())
+  }
   const healed = nemesis.run(isOver)
   const [coordination] = await Promise.all([
     coordinator.run(isOver, healed),
