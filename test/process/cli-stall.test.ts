@@ -3,7 +3,8 @@ import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import test from 'ava'
-import { clustor, startCommand, withDirectory } from '../cluster/command.js'
+import { until } from '../../src/testing.js'
+import { clustor, startCommand, untilOutput, withDirectory } from '../cluster/command.js'
 
 test('W15: clustor status says that the disk of a node hangs, and answers while it does', async (t) => {
   await withDirectory(async (directory) => {
@@ -16,6 +17,7 @@ test('W15: clustor status says that the disk of a node hangs, and answers while 
       ],
       { environment: { CLUSTOR_TEST_HOLD_SYNCS: hold } },
     )
+    t.teardown(() => child.kill('SIGKILL'))
     const lines = createInterface({ input: child.stdout ?? process.stdin })
     const [line] = (await once(lines, 'line')) as [string]
     const { clientListen } = JSON.parse(line) as { clientListen: string }
@@ -23,21 +25,21 @@ test('W15: clustor status says that the disk of a node hangs, and answers while 
     await clustor(['put', 'before', 'x', ...endpoints])
 
     await writeFile(hold, '')
-    const put = clustor(['put', 'held', 'x', ...endpoints])
-    let hanging = await clustor(['status', ...endpoints])
-    for (let look = 0; look < 50 && !hanging.stdout.includes('waits for the disk'); look++) {
-      hanging = await clustor(['status', ...endpoints])
-    }
+    const put = clustor(['put', 'held', 'x', '--timeout=2min', ...endpoints])
+    const status = (): ReturnType<typeof clustor> => clustor(['status', ...endpoints])
+    const hanging = await untilOutput(status, /n1: waits for the disk: no answer for \d/)
     await rm(hold)
     const ended = await put
-    const after = await clustor(['status', ...endpoints])
+    const after = await until(async () => {
+      const { code, stdout } = await status()
+      return code === 0 && stdout
+    })
     const exited = once(child, 'exit')
     child.kill('SIGTERM')
     await exited
 
     t.is(hanging.code, 3)
-    t.regex(hanging.stdout, /n1: waits for the disk: no answer for \d/)
     t.is(ended.code, 0)
-    t.notRegex(after.stdout, /waits for the disk/)
+    t.notRegex(after, /waits for the disk/)
   })
 })

@@ -1,6 +1,6 @@
 import path from 'node:path'
 
-import { Client } from '../../src/client.js'
+import { until } from '../../src/testing.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { mountingTest } from '../support/mounting.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
@@ -18,7 +18,7 @@ mountingTest('a  leader whose disk is full hands over, and writes go on', async 
   const options = { segmentBytes: 2 * 1024 * 1024, unsafeFileSystem: true }
   const cluster = await ClusterProcesses.start(directory, options)
   t.teardown(() => cluster.killAll())
-  const client = await Client.connect({ endpoints: cluster.endpoints })
+  const client = await cluster.client()
   t.teardown(() => client.close())
   const state = client.keyValue('default')
   await state.put('before', Buffer.from('x'))
@@ -28,7 +28,7 @@ mountingTest('a  leader whose disk is full hands over, and writes go on', async 
   // More than the segments that the leader still has.
   for (let at = 0; at < 12; at++) await state.put(`big${at}`, Buffer.alloc(500_000, at))
 
-  t.not(await cluster.leader(), full)
+  await until(async () => (await cluster.leader()) !== full)
   t.is((await state.get('before'))?.value.toString(), 'x')
   t.is((await state.get('big11'))?.value.length, 500_000)
 })

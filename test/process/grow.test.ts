@@ -18,6 +18,7 @@ test('a node that has data grows to three by starting two more, and no row is lo
   const seen = await nodes.untilVoters('n2', 3)
   t.is(Number(seen.configuration.incoming[0]), 1)
   t.is(await nodes.ask(['n3'], countRows), rowCount)
+  await nodes.untilCaughtUp()
   await nodes.kill('n1')
   t.is(await nodes.ask(['n2', 'n3'], countRows), rowCount)
   await nodes.start('n1', ['n1'])
@@ -61,6 +62,7 @@ async function comesBack(t: ExecutionContext, partition: string): Promise<void> 
 
   await (partition === '' ? nodes.untilReplaced('n3', 3) : nodes.untilRepaired('n3', partition))
   t.deepEqual(before.configuration.incoming, [1, 2, 3])
+  await nodes.untilCaughtUp()
   await nodes.kill('n1')
   t.is(await nodes.ask(['n3'], countRows), rowCount)
 }

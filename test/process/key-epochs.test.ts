@@ -4,7 +4,7 @@ import test from 'ava'
 import type { Client } from '../../src/client.js'
 import { createKeyFile, rotateKeyFile } from '../../src/log.js'
 import { until } from '../../src/testing.js'
-import { clustor } from '../cluster/command.js'
+import { clustor, untilOutput } from '../cluster/command.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 import type { Name } from '../cluster/started-nodes.js'
 
@@ -28,10 +28,12 @@ test('a cluster changes its keys while it runs, and only when every node holds t
 
   rotateKeyFile(file('n1'))
   rotateKeyFile(file('n2'))
-  const early = await nodes.command(['keys', 'activate', '--timeout=3s'], three)
-  t.regex(early.stderr, /2 was not activated: n2 holds other keys under it than n1, n3 lacks it/)
+  await untilOutput(
+    () => nodes.command(['keys', 'activate', '--timeout=3s'], three),
+    /2 was not activated: n2 holds other keys under it than n1, n3 lacks it/,
+  )
   await writeRows(client, 'meanwhile')
-  t.is(await epochsOf(client), '1,1,1')
+  await until(async () => (await epochsOf(client)) === '1,1,1')
 
   const activated = nodes.command(['keys', 'activate', '--timeout=30s'], three)
   for (const name of ['n2', 'n3'] as const) copyFileSync(file('n1'), file(name))
@@ -43,7 +45,8 @@ test('a cluster changes its keys while it runs, and only when every node holds t
   t.regex(await verifyStopped(nodes, 'n3', oldKeys), /ERR_KEY_UNKNOWN_EPOCH/)
   rotateKeyFile(file('n3'))
   await start('n3')
-  t.regex((await nodes.command(['keys', 'status'], three)).stdout, /n3 +2 +1,2,3 /)
+  await nodes.untilCaughtUp()
+  await untilOutput(() => nodes.command(['keys', 'status'], three), /n3 +2 +1,2,3 /)
 
   // A node that joins with the old file needs a snapshot that it cannot read yet.
   t.is((await nodes.command(['snapshot', 'create'], three)).code, 0)

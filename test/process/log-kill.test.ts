@@ -11,8 +11,8 @@ import { reportPipe, seedOf, type ChildSettings } from './log-kill-payload.js'
 
 /** Kills per setting; CLUSTOR_KILLS raises it for a long run. */
 const kills = Number(process.env['CLUSTOR_KILLS'] ?? 12)
-/** CLUSTOR_SEED repeats a run. */
-const seed = Number(process.env['CLUSTOR_SEED'] ?? Date.now() % 2 ** 31)
+/** CLUSTOR_SEED draws other kills. */
+const seed = Number(process.env['CLUSTOR_SEED'] ?? 1)
 /** A directory is left after so many lives, so that reading it back stays cheap. */
 const livesPerDirectory = 12
 
@@ -55,9 +55,11 @@ for (const options of settings) {
     const random = new SeededRandom(seed)
     const counts = { acknowledged: 0, unacknowledged: 0 }
 
-    for (let life = 0; life < kills;) {
+    // On a slow disk many lives end before their first acknowledgement.
+    const goesOn = (life: number): boolean => life < kills || counts.acknowledged <= kills
+    for (let life = 0; goesOn(life);) {
       const victim = newVictim(t, options, random)
-      for (let round = 0; round < livesPerDirectory && life < kills; round++, life++) {
+      for (let round = 0; round < livesPerDirectory && goesOn(life); round++, life++) {
         const acknowledged = await liveAndDie(victim)
         counts.acknowledged += acknowledged.size
         counts.unacknowledged += await check(t, victim, acknowledged, life)

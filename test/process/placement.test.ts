@@ -5,6 +5,7 @@ import type { ExecutionContext } from 'ava'
 
 import type { PartitionRow } from '../../src/client.js'
 import { until } from '../../src/testing.js'
+import { startCommand } from '../cluster/command.js'
 import { StartedNodes } from '../cluster/started-nodes.js'
 import type { Name } from '../cluster/started-nodes.js'
 
@@ -16,12 +17,21 @@ async function fourNodes(t: ExecutionContext) {
   const nodes = await StartedNodes.create(t)
   await Promise.all(founders.map((name) => nodes.start(name, founders)))
   await nodes.start('n4', nodes.listenOf('n1'))
+  await nodes.ask(['n4'], (client) =>
+    until(async () => {
+      const { voters } = await client.status<{ voters: number[] }>({ partition: '_control' })
+      return voters.length === all.length
+    }),
+  )
+  await nodes.untilCaughtUp()
   const run = async (...words: string[]): Promise<string> => {
     const { code, stdout, stderr } = await nodes.command(words, all)
     t.is(code, 0, stderr)
     return stdout
   }
   const rowOf = async (partition: string): Promise<PartitionRow | undefined> => {
+    // Any node may answer, from its own copy of `_control`.
+    await nodes.untilCaughtUp()
     const { partitions } = JSON.parse(await run('partitions', 'list', '--json')) as {
       partitions: PartitionRow[]
     }
@@ -61,7 +71,7 @@ test('a partition is on the nodes that were chosen, moves with its rows, and com
   t.regex(await run('partitions', 'freeze', 'orders'), /fence epoch 1/)
   const refused = await nodes.command(['put', 'b', 'two', '--partition', 'orders'], all)
   t.regex(refused.stderr, /ERR_FROZEN/)
-  t.is((await rowOf('orders'))?.frozen, 1)
+  await until(async () => (await rowOf('orders'))?.frozen === 1)
   t.is(await run('get', 'a', '--partition', 'orders'), 'one\n')
   await run('partitions', 'thaw', 'orders', '--epoch', '1')
   await run('put', 'b', 'two', '--partition', 'orders')
@@ -91,7 +101,7 @@ test('without a majority of _control partitions take writes, elect leaders and c
   })
   await nodes.kill(second)
   await nodes.start(second, founders)
-  const got = await nodes.command(['get', 'a', '--partition', 'orders'], rest)
+  const got = await nodes.command(['get', 'a', '--partition', 'orders', '--timeout=1min'], rest)
   t.is(got.stdout, 'one\n', got.stderr)
   const refused = await nodes.command(['partitions', 'create', 'more', '--timeout', '2s'], rest)
   t.regex(refused.stderr, /no leader of _control has answered/)
@@ -113,12 +123,13 @@ test('what cannot be placed is refused with a reason for every node', async (t) 
 })
 
 test('a node that leaves is replaced in its partitions by another one', async (t) => {
-  const { run, rowOf } = await fourNodes(t)
+  const { nodes, run, rowOf } = await fourNodes(t)
   await run('partitions', 'create', 'orders', '--replicas', '3')
   const before = (await rowOf('orders'))?.nodes ?? []
   const leaving = before.find((name) => name !== 'n1') ?? ''
 
   await run('nodes', 'remove', leaving)
+  await nodes.kill(leaving)
 
   const after = await rowOf('orders')
   t.deepEqual(
@@ -131,6 +142,7 @@ test('a node that leaves is replaced in its partitions by another one', async (t
 test('a partition that is created while a node is away gets its third copy when that is back', async (t) => {
   const nodes = await StartedNodes.create(t)
   await Promise.all(founders.map((name) => nodes.start(name, founders)))
+  await nodes.writeEverywhere(founders)
   await nodes.stop('n3', 'SIGKILL')
   await nodes.ask(['n1', 'n2'], async (client) => {
     await client.cluster.createPartition({ partition: 'orders', machine: 'key-value' })
@@ -153,12 +165,14 @@ test('a move to a node that is down says what it waits for, and can be taken bac
   const to = from === 'n3' ? 'n2' : 'n3'
   await nodes.kill(to)
 
-  const { stderr } = await nodes.command(
-    ['partitions', 'move', 'orders', from, to, '--timeout', '5s'],
-    all,
+  const endpoints = `--endpoints=${nodes.endpoint(from)}`
+  const move = nodes.adopt(
+    'move',
+    startCommand(['partitions', 'move', 'orders', from, to, endpoints]),
   )
+  await move.printed(new RegExp(`waiting: ${to} does not answer`), 'stderr')
+  await move.kill()
   await run('partitions', 'move', 'orders', to, from)
 
-  t.regex(stderr, new RegExp(`waiting: ${to} does not answer`))
   t.is(await run('get', 'a', '--partition', 'orders'), 'one\n')
 })

@@ -117,8 +117,10 @@ test('M15: a forced recovery that is killed leaves the old log or the recovered 
   const lastIndex = await makeLog(made)
 
   const outcomes = new Set<boolean>()
-  for (const delayMs of [0, 3, 8, 20, 60]) {
-    const copy = join(directory, `killed-after-${delayMs}`)
+  const delaysMs = [0, 3, 8, 20, 60]
+  // On a busy machine even the earliest kill may come too late.
+  for (let at = 0; at < delaysMs.length || (!outcomes.has(false) && at < 40); at++) {
+    const [copy, delayMs = 0] = [join(directory, `killed-${at}`), delaysMs[at]]
     cpSync(made, copy, { recursive: true })
     await killedForce(copy, delayMs)
 

@@ -40,17 +40,17 @@ test('S14: nodes whose logs rotted heal by themselves, and the command does it b
   await nodes.untilVoters('n3', 3)
   t.is(await nodes.ask(['n3'], countRows), rowCount)
 
+  await nodes.untilCaughtUp()
   const asked = await nodes.command(['repair', 'n2', '--wait'], names)
   t.is(asked.code, 0, asked.stderr)
   t.regex(asked.stderr, /n2: default: waiting/)
   t.regex(asked.stdout, /n2 +default .* done/)
   await nodes.untilVoters('n1', 3)
+  await nodes.untilCaughtUp()
   await nodes.kill('n1')
   t.is(await nodes.ask(['n2', 'n3'], countRows), rowCount)
 
-  const forgotten = await nodes.command(['repair', '--forget'], ['n2', 'n3'])
-  t.is(forgotten.code, 0, forgotten.stderr)
-  t.regex(forgotten.stdout, /removed/)
+  t.regex(await nodes.forgetRepairs(['n2', 'n3']), /removed/)
   for (const name of ['n2', 'n3'] as const) {
     t.false(readdirSync(nodes.dataDir(name)).some((each) => each.startsWith('damaged-')))
   }

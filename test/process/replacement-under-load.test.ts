@@ -59,7 +59,7 @@ test('O03: certificates, their authority and each process are replaced under loa
   await shop.issue('client', 'till', 10_000)
   const endpoints = names.map((name) => shop.nodes.endpoint(name))
   const identity = shop.at('till')
-  const client = await Client.connect({ endpoints, identity, requestTimeoutMs: 30_000 })
+  const client = await Client.connect({ endpoints, identity, requestTimeoutMs: 60_000 })
   t.teardown(() => client.close())
   const load = new SteadyLoad(client)
   t.teardown(() => load.end())

@@ -37,6 +37,7 @@ test('a cluster goes back to its backup under its own name, and all its nodes wi
   await nodes.start('n1', names)
   await Promise.all([nodes.start('n2', names), nodes.start('n3', names)])
   await nodes.untilVoters('n1', 3)
+  await nodes.untilCaughtUp()
   await nodes.kill('n1')
   t.is(await nodes.ask(['n2', 'n3'], countRows), rowCount)
   t.true(readdirSync(nodes.dataDir('n2')).some((name) => name.startsWith('damaged-')))
@@ -64,6 +65,7 @@ test('a node that lost its disk is given the snapshot of the backup, and joins a
   await nodes.start('n3', names)
 
   await nodes.untilReplaced('n3', 3)
+  await nodes.untilCaughtUp()
   await nodes.kill('n1')
   t.is(await nodes.ask(['n2', 'n3'], countRows), rowCount)
   await nodes.kill('n3')

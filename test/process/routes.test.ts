@@ -1,9 +1,11 @@
 import test from 'ava'
 import { ask } from '../admin/admin-client.js'
 import type { Answer } from '../admin/admin-client.js'
-import { DevCluster } from '../cluster/command.js'
+import { StartedNodes } from '../cluster/started-nodes.js'
+import type { PartitionRow } from '../../src/client.js'
 import { until } from '../../src/testing.js'
 
+const names = ['n1', 'n2', 'n3'] as const
 const orders = '/v1/partitions/orders'
 
 /** Changing calls, in an order in which each has something to change: the route, and what it is given. */
@@ -15,7 +17,7 @@ const changes: readonly (readonly [route: string, path: string, body?: object])[
   ],
   ['POST /v1/partitions/{partition}:freeze', `${orders}:freeze`],
   ['POST /v1/partitions/{partition}:thaw', `${orders}:thaw`],
-  ['POST /v1/partitions/{partition}:move', `${orders}:move`, { from: 'n2', to: 'n3' }],
+  ['POST /v1/partitions/{partition}:move', `${orders}:move`],
   ['DELETE /v1/partitions/{partition}', orders],
   ['POST /v1/partitions/{partition}:undelete', `${orders}:undelete`],
   ['POST /v1/partitions/{partition}:snapshot', '/v1/partitions/default:snapshot'],
@@ -51,10 +53,22 @@ const elsewhere = [
   'POST /v1/partitions/{partition}:transfer',
 ]
 
+/** The cluster places a partition by the sizes of the logs, which vary. */
+async function moveOfOrders(address: string): Promise<object> {
+  const rows = (await ask(address, '/v1/placement')).json['partitions'] as PartitionRow[]
+  const holders = rows.find(({ partition }) => partition === 'orders')?.nodes ?? []
+  return { from: holders[0], to: names.find((name) => !holders.includes(name)) }
+}
+
 test('every changing route of /v1 does its work', async (t) => {
-  const cluster = await DevCluster.start()
-  t.teardown(() => cluster.interrupt('SIGTERM'))
-  const address = cluster.ready.nodes[0]?.admin.replace('http://', '') ?? ''
+  const nodes = await StartedNodes.create(t)
+  const address = `127.0.0.1:${nodes.port('n1', 2)}`
+  await Promise.all(
+    names.map((name) =>
+      nodes.start(name, names, name === 'n1' ? [`--admin-listen=${address}`] : []),
+    ),
+  )
+  await nodes.writeEverywhere(names)
   const call = (route: string, path: string, body: object = {}): Promise<Answer> =>
     route.startsWith('DELETE')
       ? ask(address, path, { method: 'DELETE' })
@@ -67,7 +81,11 @@ test('every changing route of /v1 does its work', async (t) => {
   const rollback = await call('POST', '/v1/partitions/default:rollback', { index: 1 })
   t.regex(rollback.text, /has no backupTo/)
   for (const [route, path, body] of changes) {
-    const { status, text } = await call(route, path, body)
+    const { status, text } = await call(
+      route,
+      path,
+      route.endsWith(':move') ? await moveOfOrders(address) : body,
+    )
     t.true(status === 200 || status === 202, `${route}: ${status} ${text}`)
     await until(async () => !/"waiting"|"filling"/.test((await ask(address, '/v1/repairs')).text))
   }

@@ -19,10 +19,12 @@ test('after backup create through one node, a clone serves every partition with 
       await client.cluster.createPartition({ partition, machine: 'key-value', replicas: 1 })
       await client.keyValue(partition).put('name', partition)
     }
+    await nodes.untilCaughtUp()
     t.is((await nodes.command(['backup', 'create'], ['n1'])).code, 0)
     await client.cluster.deletePartition({ partition: 'erased' })
     await client.cluster.setRole({ name: 'DNS:app.example', role: 'client' })
   })
+  await nodes.untilCaughtUp()
   for (const name of readdirSync(join(place, 'grown')).filter((each) => each !== 'erased')) {
     rmSync(join(place, 'grown', name), { recursive: true })
   }

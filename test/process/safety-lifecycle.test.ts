@@ -29,7 +29,11 @@ async function upgrade(cluster: ProgramCluster): Promise<void> {
   await restart(cluster, 'n1', release)
   for (const name of founders) await restart(cluster, name, currentBuild)
   await untilVersions(cluster, currentBuild, currentBuild, currentBuild)
-  const interrupted = cluster.clustor('n1', 'upgrade finalize --timeout 5s')
+  // A node that answers too late refuses the finalize.
+  const interrupted = until(async () => {
+    await cluster.clustor('n1', 'upgrade finalize --timeout 5s')
+    return cluster.hasControlLog('n1')
+  })
   await until(() => cluster.hasControlLog('n1'))
   await cluster.kill('n1')
   await interrupted

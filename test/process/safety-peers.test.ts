@@ -56,6 +56,9 @@ test('without a control plane, too, a node follows a leader that joined while it
   t.teardown(() => cluster.remove())
   const { n4: own, ...members } = cluster.membersFor('n1')
   await Promise.all(['n1', 'n2', 'n3'].map((name) => cluster.start(name, { members })))
+  await until(() =>
+    ['n1', 'n2', 'n3'].every((name) => cluster.partition(name).status().commitIndex > 0),
+  )
   await cluster.stop('n3')
   const newcomer = await cluster.start('n4', {
     members: { n4: own! },

@@ -163,6 +163,7 @@ test('a forced recovery passes over a replica that has no entries yet', async (t
   const [from = ''] = await cluster.createFilled('orders', 1)
   const to = cluster.running.find((name) => name !== from) ?? ''
   await cluster.stop(from)
+  await cluster.leaderOf('_control')
   await t.throwsAsync(
     cluster.node(to).cluster.movePartition({ partition: 'orders', from, to, timeoutMs: 3_000 }),
   )

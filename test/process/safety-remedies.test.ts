@@ -36,6 +36,7 @@ test('with two of three copies corrupt, why names the intact one, and its comman
   await starts
   await nodes.untilVoters('n3', 3)
   await until(async () => !(await nodes.command(['why'], names)).stdout.includes('is repairing'))
+  await nodes.untilCaughtUp()
   await nodes.kill('n3')
   t.is(await nodes.ask(['n1', 'n2'], countRows), 2 * rowCount)
 })

@@ -9,7 +9,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import { clientTls, readCertificate } from '../../src/security.js'
 import type { Ended, TestProcess } from '../../src/testing.js'
-import { clustor as command } from '../cluster/command.js'
+import { clustor as command, untilOutput } from '../cluster/command.js'
 import { StartedNodes } from '../cluster/started-nodes.js'
 import { testNeeding } from '../support/needs.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
@@ -80,7 +80,7 @@ async function askAtHome(t: ExecutionContext, at: (name: string) => string): Pro
   t.is(statSync(at('n2/admin.sock')).mode & 0o777, 0o600)
   t.is((await clustor('put', 'greeting', 'good day', home)).stderr, '')
   t.regex((await clustor('nodes', 'drain', 'n3', home)).stdout, /n3 is drained/)
-  t.regex((await clustor('status', home)).stdout, /n1[^]*n2[^]*n3/)
+  await untilOutput(() => clustor('status', home), /n1[^]*n2[^]*n3/)
   writeFileSync(at('n2.toml'), `dataDir = "${at('n2')}"\n`)
   const configured = await command(['get', 'greeting'], {
     environment: { CLUSTOR_CONFIG: at('n2.toml') },
@@ -109,7 +109,8 @@ async function letMeshIn(
   t.regex((await ask()).stderr, /has no role for that name/)
   const home = `--data-dir=${at('n1')}`
   t.is((await clustor('roles', 'set', 'spiffe://mesh/web', 'observer', home)).code, 0)
-  t.regex((await ask()).stdout, /good day/)
+  // The command may reach a node that hears of the role a moment later.
+  await untilOutput(ask, /good day/)
 }
 
 /** Somebody who may not does it once, and everybody can see why. */
@@ -171,9 +172,7 @@ async function revoke(
   for (const endpoint of endpoints) {
     const words = ['get', 'greeting', `--endpoints=${endpoint}`, `--identity=${at('till')}`]
     // The other nodes hear of it a moment later.
-    let answer = await clustor(...words)
-    while (answer.code === 0) answer = await clustor(...words)
-    t.regex(answer.stderr, /revoked/)
+    t.not((await untilOutput(() => clustor(...words), /revoked/)).code, 0)
   }
 }
 

@@ -4,7 +4,7 @@ import type { ExecutionContext } from 'ava'
 
 import type { Client } from '../../src/client.js'
 import { until } from '../../src/testing.js'
-import { clustor } from '../cluster/command.js'
+import { clustor, untilOutput } from '../cluster/command.js'
 import { SmallDisk } from '../cluster/small-disk.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 import { mountingTest } from '../support/mounting.js'
@@ -61,10 +61,11 @@ mountingTest(
     await Promise.all(names.map((name) => nodes.start(name, names, name === 'n3' ? volumes : [])))
     await nodes.writeEverywhere(names)
     await nodes.ask(names, overwrite(3))
+    await nodes.untilCaughtUp()
     await nodes.command(['snapshot', 'create'], names)
 
     await nodes.command(['repair', 'n3', '--wait'], names)
-    await nodes.command(['repair', '--forget'], names)
+    await nodes.forgetRepairs(names)
 
     const contentsOf = (volume: string): string =>
       readdirSync(volume)
@@ -73,11 +74,11 @@ mountingTest(
         .join()
     t.regex(contentsOf(wal), /^wal-\d+$/)
     t.is(contentsOf(snapshots), 'incoming,snapshots')
-    t.regex(
-      (await nodes.command(['status'], ['n3'])).stdout,
+    await untilOutput(
+      () => nodes.command(['status'], ['n3']),
       /n3.*: log kept: entries after the snapshot/,
     )
-    await nodes.kill('n3')
+    await nodes.stop('n3', 'SIGKILL')
     const directory = join(nodes.dataDir('n3'), 'default')
     t.is((await clustor(['log', 'verify', directory])).code, 0)
     const salvaged = await clustor(['log', 'salvage', directory, '--out', join(root, 'saved')])

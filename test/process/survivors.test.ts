@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
@@ -11,6 +11,7 @@ import { inspectSurvivor, mostAdvancedFirst } from '../../src/node/replicas/surv
 import { until } from '../../src/testing.js'
 import {
   LoopbackCluster,
+  calmElections,
   machines,
   partitionName,
   putCommand,
@@ -25,7 +26,7 @@ async function started(
 ): Promise<LoopbackCluster> {
   const cluster = await LoopbackCluster.create(names)
   t.teardown(() => cluster.remove())
-  await cluster.startAll(options)
+  await cluster.startAll({ ...calmElections, ...options })
   return cluster
 }
 
@@ -132,8 +133,11 @@ test.serial(
   async (t) => {
     const cluster = await started(t, { machines })
     const obstacle = join(cluster.dataDir('n3'), 'node.json.next')
-    await until(() => !existsSync(obstacle))
-    mkdirSync(obstacle)
+    // This fails while the node is writing that file.
+    await until(() => {
+      mkdirSync(obstacle)
+      return true
+    })
     await cluster.node('n1').cluster.createPartition({ partition: 'late', machine: 'key-value' })
     await until(() => cluster.problems.some(({ message }) => message.includes('EISDIR')))
 

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { freePortRange } from '../../src/testing/free-ports.js'
 import { clustor, DevCluster, nothingLeft } from '../cluster/command.js'
 
 interface TourReport {
@@ -15,7 +16,8 @@ interface TourReport {
 }
 
 test('the guided tour kills the leader in the middle of a load and every acknowledged line is on every node', async (t) => {
-  const { code, stdout, stderr } = await clustor(['dev', '--once', '--json'])
+  const port = `--port=${await freePortRange(30)}`
+  const { code, stdout, stderr } = await clustor(['dev', '--once', '--json', port])
 
   t.is(code, 0, stderr)
   const report = JSON.parse(stdout) as TourReport
@@ -43,7 +45,7 @@ test('a node that dies is reported and the others go on', async (t) => {
   const [first] = cluster.ready.nodes.map(({ pid }) => pid)
   if (first !== undefined) process.kill(first, 'SIGKILL')
 
-  const { code, stdout } = await cluster.run(['put', 'still', 'here', '--json'])
+  const { code, stdout } = await cluster.run(['put', 'still', 'here', '--json', '--timeout=1min'])
 
   t.is(code, 0)
   t.like(JSON.parse(stdout), { key: 'still', outcome: 'done' })

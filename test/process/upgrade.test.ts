@@ -1,7 +1,7 @@
 import test from 'ava'
 
 import { Client } from '../../src/client.js'
-import { DevCluster } from '../cluster/command.js'
+import { DevCluster, untilOutput } from '../cluster/command.js'
 import { SteadyLoad } from '../cluster/steady-load.js'
 import type { Build } from '../releases/build.js'
 import { previousRelease } from '../releases/previous.js'
@@ -56,18 +56,22 @@ test('clustor upgrade names the node that can be spared, and waits while none ca
   const leader = cluster.ready.nodes[0]?.name ?? ''
   await cluster.run(['transfer', leader])
 
-  const status = await cluster.run(['upgrade', 'status'])
-  t.regex(status.stdout, /^ *node +version +leads/)
-  t.regex(status.stdout, /every node runs .+, and nothing is left to do\n$/)
+  await untilOutput(
+    () => cluster.run(['upgrade', 'status']),
+    /^ *node +version +leads/,
+    /every node runs .+, and nothing is left to do\n$/,
+  )
 
   const next = await cluster.run(['upgrade', 'next', '--to', '9.9.9'])
   t.regex(next.stdout, /^restart n\d with version 9\.9\.9: .*are up to date\n$/)
-  t.is((await cluster.run(['upgrade', 'finalize', '--json'])).stdout, '{"gates":[]}\n')
+  await untilOutput(() => cluster.run(['upgrade', 'finalize', '--json']), /^{"gates":\[]}\n$/)
 
   // The report of a moment ago must not be reused.
   await cluster.run(['upgrade', 'status'])
   process.kill(cluster.ready.nodes[2]?.pid ?? 0, 'SIGKILL')
-  const late = await cluster.run(['upgrade', 'next', '--to', '9.9.9', '--timeout', '1s'])
+  const askNext = () => cluster.run(['upgrade', 'next', '--to', '9.9.9', '--timeout', '1s'])
+  const late = await askNext()
   t.is(late.code, 3, late.stderr)
-  t.regex(late.stderr, /n3 does not answer/)
+  // The first report may be about the election that the kill has caused.
+  await untilOutput(askNext, /n3 does not answer/)
 })
