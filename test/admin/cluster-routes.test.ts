@@ -1,5 +1,5 @@
 import test from 'ava'
-import { LoopbackCluster, putCommand } from '../cluster/loopback-cluster.js'
+import { LoopbackCluster, calmElections, putCommand } from '../cluster/loopback-cluster.js'
 import { ask } from './admin-client.js'
 import type { Answer } from './admin-client.js'
 
@@ -14,7 +14,7 @@ test('a leadership is moved over HTTP, and a snapshot is an operation to wait fo
   const cluster = await LoopbackCluster.create()
   t.teardown(() => cluster.remove())
   const admin = { listen: '127.0.0.1:0' }
-  await Promise.all(cluster.names.map((name) => cluster.start(name, { admin })))
+  await cluster.startAll({ ...calmElections, admin })
   const leader = await cluster.leader()
   await leader.propose(putCommand('a', 'one'))
   const from = leader.status().leader

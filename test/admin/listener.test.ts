@@ -3,6 +3,7 @@ import test from 'ava'
 import type { ExecutionContext } from 'ava'
 import type { FastifyInstance } from 'fastify'
 import type { AdminOptions } from '../../src/admin/listener.js'
+import { until } from '../../src/testing.js'
 import { LoopbackCluster, putCommand, untilChange } from '../cluster/loopback-cluster.js'
 import { freeAddresses } from '../../src/testing/loopback.js'
 import { ask, askWhenOpen } from './admin-client.js'
@@ -46,14 +47,14 @@ test('a node that opens its partition, and one that lost its leader, are alive a
 
   const alone = await askWhenOpen(address, '/readyz/partitions')
   await Promise.all([first, cluster.start('n2'), cluster.start('n3')])
-  await cluster.leader()
-  const together = await ask(address, '/readyz/partitions')
+  // n1 may be the last to hear of the leader.
+  await until(async () => (await ask(address, '/readyz/partitions')).status === 200)
   await Promise.all([cluster.stop('n2'), cluster.stop('n3')])
   await untilChange(await first, () => cluster.partition('n1').status().leader === null)
   const left = await ask(address, '/readyz/partitions')
 
   t.is((await ask(address, '/livez')).status, 200)
-  t.deepEqual([alone.status, together.status, left.status], [503, 200, 503])
+  t.deepEqual([alone.status, left.status], [503, 503])
   t.regex(alone.text, /n1 is opening default: contacting its peers/)
   t.regex(left.text, /n1 has no leader for default in term \d/)
 })

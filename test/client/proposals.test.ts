@@ -170,7 +170,8 @@ test('a client comes back when it is told to, and sends again only what was refu
   await Promise.all(proposeAll(client, ['p1']))
   let refusedAtMs = 0
   cluster.fate = ({ sequence }) => {
-    if (sequence < 4 || (refusedAtMs > 0 && performance.now() - refusedAtMs >= 60)) return 'answer'
+    // A timer may fire a millisecond early.
+    if (sequence < 4 || (refusedAtMs > 0 && performance.now() - refusedAtMs >= 58)) return 'answer'
     refusedAtMs ||= performance.now()
     return overloaded(60)
   }

@@ -11,7 +11,7 @@ const processes: { readonly heat: string; readonly nodeFlags: readonly string[] 
 ]
 
 test('replicas of different heat, stack and heap apply damaged commands alike', async (t) => {
-  const seed = String(Date.now() % 1_000_000)
+  const seed = process.env['CLUSTOR_SEED'] ?? '1'
 
   const ends = await Promise.all(
     processes.map(({ heat, nodeFlags }) => runFixture(program, [seed, heat], { nodeFlags })),

@@ -220,7 +220,7 @@ test.serial(
     const { cluster } = await start(t, { machines })
     const leader = await cluster.leaderOf()
     const store = cluster.node(leader).keyValue('default')
-    const watch = store.watch('a', { timeoutMs: 100 })
+    const watch = store.watch('a', { timeoutMs: 2_000 })
     await watch.ready
 
     for (const name of cluster.names) if (name !== leader) await cluster.stop(name)

@@ -10,6 +10,7 @@ import type { ReplicaId } from '../../src/base/ids.js'
 import { Node } from '../../src/node/node.js'
 import {
   LoopbackCluster,
+  calmElections,
   describePut,
   partitionName,
   putCommand,
@@ -25,7 +26,7 @@ function putOf(bytes: number): Uint8Array {
 test('three nodes on real logs and sockets replicate, read, fail over and catch up', async (t) => {
   const cluster = await LoopbackCluster.create()
   t.teardown(() => cluster.remove())
-  await cluster.startAll()
+  await cluster.startAll(calmElections)
 
   const leader = await cluster.leader()
   const first = await leader.propose(putCommand('a', 'one'))
@@ -37,7 +38,7 @@ test('three nodes on real logs and sockets replicate, read, fail over and catch 
   await next.propose(putCommand('b', 'two'))
   t.deepEqual(await next.read((machine) => machine.count({})), 2)
 
-  const restarted = await cluster.start(leaderName)
+  const restarted = await cluster.start(leaderName, calmElections)
   await untilChange(restarted, () => restarted.readLocal((m) => m.count({})).value === 2)
   t.like(restarted.status(), { role: 'follower', partition: partitionName })
   t.deepEqual(
@@ -49,7 +50,7 @@ test('three nodes on real logs and sockets replicate, read, fail over and catch 
 test('concurrent proposals are applied once, in call order, and every node streams them alike', async (t) => {
   const cluster = await LoopbackCluster.create()
   t.teardown(() => cluster.remove())
-  await cluster.startAll()
+  await cluster.startAll(calmElections)
   const leader = await cluster.leader()
 
   const puts = Array.from({ length: 500 }, (_, at) => `k${at}=v${at}`)
@@ -189,7 +190,7 @@ test('a partition is opened once, under a good name, on an open node', async (t)
 test('closing a node fails what waits and can be repeated', async (t) => {
   const cluster = await LoopbackCluster.create()
   t.teardown(() => cluster.remove())
-  await cluster.startAll()
+  await cluster.startAll(calmElections)
   await Promise.all([cluster.stop('n2'), cluster.stop('n3')])
   const alone = cluster.partition('n1')
   const pending = alone.read((machine) => machine.count({}))
@@ -205,7 +206,7 @@ test('closing a node fails what waits and can be repeated', async (t) => {
 test('every node of a partition answers linearizable reads, and shows a write by its index', async (t) => {
   const cluster = await LoopbackCluster.create()
   t.teardown(() => cluster.remove())
-  await cluster.startAll()
+  await cluster.startAll(calmElections)
   const leader = await cluster.leader()
 
   const { index } = await leader.propose(putCommand('a', 'one'))
@@ -219,7 +220,7 @@ test('every node of a partition answers linearizable reads, and shows a write by
 test('a node hands its leadership over, and the one that has it removes and takes back the other', async (t) => {
   const cluster = await LoopbackCluster.create()
   t.teardown(() => cluster.remove())
-  await cluster.startAll()
+  await cluster.startAll(calmElections)
   const before = await cluster.leader()
   const { replica: old } = before.status()
   const target = asReplica((old % 3) + 1)

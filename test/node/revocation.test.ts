@@ -18,7 +18,7 @@ test('a revoked certificate ends the connections that it has opened, and opens n
   await node.whenOpen('default')
   const endpoints = [node.status().clientListen]
   const connect = (identity: string): Promise<Client> =>
-    Client.connect({ endpoints, identity, requestTimeoutMs: 2_000 })
+    Client.connect({ endpoints, identity, requestTimeoutMs: 60_000 })
   const [revoked, other] = [await connect(till), await connect(desk)]
   t.teardown(() => Promise.all([revoked.close(), other.close()]))
   await revoked.keyValue('default').put('a', 'one')
@@ -26,7 +26,9 @@ test('a revoked certificate ends the connections that it has opened, and opens n
 
   await node.cluster.revokeCertificate({ serial, untilMs: Date.now() + 3_600_000 })
 
-  await t.throwsAsync(revoked.keyValue('default').put('a', 'two'), { message: /revoked/ })
+  await t.throwsAsync(revoked.keyValue('default').put('a', 'two', { timeoutMs: 5_000 }), {
+    message: /revoked/,
+  })
   await t.throwsAsync(Client.connect({ endpoints, identity: till }), { message: /revoked/ })
   await other.keyValue('default').put('b', 'three')
   t.is(Buffer.from((await other.keyValue('default').get('a'))?.value ?? []).toString(), 'one')

@@ -195,7 +195,7 @@ test('a closing node tells its clients', async (t) => {
 
   await cluster.stop()
 
-  t.is(client.refusal!.code, 'ERR_CLOSED')
+  t.is((await until(() => client.refusal)).code, 'ERR_CLOSED')
 })
 
 test('a subscription sends as much as its credit allows, and stops when it is cancelled', async (t) => {
