@@ -47,6 +47,7 @@ const settings = {
   electionTimeoutMsMax: 300,
   heartbeatMs: 50,
   tickMs: 10,
+  loopStallMsMax: 1_000,
   segmentBytes: 1024 * 1024,
   // Restarted nodes take leases and watched changes from a snapshot.
   snapshotIntervalMs: 1_000,
