@@ -24,7 +24,7 @@ const stampOf = (directory: string): string =>
     .join()
 
 /** The files below a directory that have one of the texts. */
-export const filesWith = (directory: string, texts: readonly string[]): string[] =>
+export const filesWith = (directory: string, texts: readonly (string | Buffer)[]): string[] =>
   filesIn(directory).filter((file) => {
     const bytes = unlessDeleted(() => readFileSync(file))
     return texts.some((text) => bytes?.includes(text))

@@ -39,8 +39,8 @@ test('max_entries_per_rpc bounds the entries of a message to a follower, and hea
         CRATON_TELEMETRY_METRICS_ADDRESS: '127.0.0.1:0',
         CRATON_CONSENSUS_MAX_ENTRIES_PER_RPC: String(entriesMax),
         CRATON_CONSENSUS_HEARTBEAT_INTERVAL: '500ms',
-        CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '2s',
-        CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '3s',
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '4s',
+        CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '5s',
       },
     )
   await Promise.all([start(1, first, relayed), start(2, second, first)])
@@ -57,9 +57,10 @@ test('max_entries_per_rpc bounds the entries of a message to a follower, and hea
   t.is(Math.max(...counts), entriesMax)
 
   const [before, startMs] = [ofType(heartbeat).length, performance.now()]
-  await until(() => ofType(heartbeat).length >= before + 8)
+  // Two partitions take 4.5 s for these, and a tenth of that by default. The first ones may reach the relay late.
+  await until(() => ofType(heartbeat).length >= before + 20)
   const ms = performance.now() - startMs
-  t.true(ms > 1400 && ms < 10_000, `${ms} ms`)
+  t.true(ms > 2500 && ms < 25_000, `${ms} ms`)
 })
 
 /** Passes on what comes to a port of this machine. @param watch gets what one side has sent, and removes what it has understood. */

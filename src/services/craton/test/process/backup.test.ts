@@ -1,4 +1,4 @@
-import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
 import { until } from 'clustor/testing'
@@ -81,7 +81,7 @@ test('a stream lacks no more than --max-lag, outlives a failed upload, and spare
   const shipper = bench.background('craton-backup', [...ship('a'), '--max-lag', '1s'])
   await until(() => shipper.stderr.includes('trying again'))
   await rm(inBench('backup/log'))
-  await until(async () => (await readFile(inBench('backup/BACKUP.json'))).length > 0)
+  await until(() => shipper.stdout.includes('shipped positions 0 to 0 '))
   await shipper.kill('SIGINT')
 
   t.regex(
@@ -103,6 +103,8 @@ test('a whole cluster goes back to a snapshot, and signs under a new origin', as
   const source = path.join(first.folder, 'daily.tar.gz')
   const directory = ['--data-dir', first.directory]
   await first.client.append({ events })
+  // A follower has applied an append only once it has been read there.
+  await first.subjects()
   await bench.run('craton-backup', ['snapshot', ...directory, '--output', source])
   await first.client.append({ events: [{ subject: 'a', type: 'Mistake' }] })
 

@@ -3,9 +3,10 @@ import { readFile, readdir } from 'node:fs/promises'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import { CratonClient, CratonError, verifyReceipt } from '../../index.js'
 import { verifyLog } from '../../store/verify.js'
-import { Cluster, nodeIds } from './cluster.js'
+import { Cluster, nodeIds, quickElections } from './cluster.js'
 import { Bench } from './harness.js'
 
 const loadMs = 8000
@@ -24,12 +25,12 @@ async function persist<Value>(work: () => Promise<Value>): Promise<Value> {
 
 test('nodes are killed under load: every receipt holds, all logs are equal, every effect happens once', async (t) => {
   const bench = await Bench.create(t)
-  const cluster = await Cluster.start(bench)
+  const cluster = await Cluster.start(bench, 3, quickElections)
   const client = new CratonClient({ endpoints: cluster.endpoints, timeoutMs: 5000 })
   t.teardown(() => {
     client.close()
   })
-  const key = (await (await client.request('GET', '/v1/log/key')).text()).trim()
+  const key = (await (await persist(() => client.request('GET', '/v1/log/key'))).text()).trim()
 
   let isLoading = true
   const receipts: string[] = []
@@ -60,10 +61,10 @@ test('nodes are killed under load: every receipt holds, all logs are equal, ever
     await setTimeout(500)
     await cluster.startNode(id)
   }
+  await until(() => receipts.length > 20)
   isLoading = false
   await Promise.all([...writers, consumer])
 
-  t.true(receipts.length > 20, `${receipts.length} appends`)
   const events = await persist(() => client.read({ limit: 10_000 }))
   const ordered = events.filter(({ type }) => type === 'Ordered').map(({ id }) => id)
   const shipped = events

@@ -7,6 +7,12 @@ import { launcher } from './harness.js'
 
 export const nodeIds = [1, 2, 3] as const
 
+/** For tests that kill leaders. The others have timeouts that outlast a stall of the machine, so that the leader stays. */
+export const quickElections = {
+  CRATON_CONSENSUS_ELECTION_TIMEOUT_MIN: '1s',
+  CRATON_CONSENSUS_ELECTION_TIMEOUT_MAX: '1500ms',
+}
+
 /** The name of a node, and of its data directory. */
 const nameOf = (id: number): string => `node${id}`
 
@@ -42,7 +48,7 @@ export class Cluster extends ProcessCluster {
     const peers = this.names.filter((peer) => peer !== name).map((peer) => this.listenOf(peer))
     await writeFile(
       config,
-      `[server]\ncluster_address = "${this.listenOf(name)}"\nhttp_address = "127.0.0.1:0"\n[storage]\nsegment_size = "100KB"\n[telemetry]\nmetrics_address = "127.0.0.1:0"\nlog_level = "error"\n[consensus]\nelection_timeout_min = "1s"\nelection_timeout_max = "1500ms"\n`,
+      `[server]\ncluster_address = "${this.listenOf(name)}"\nhttp_address = "127.0.0.1:0"\n[storage]\nsegment_size = "100KB"\n[telemetry]\nmetrics_address = "127.0.0.1:0"\nlog_level = "error"\n[consensus]\nelection_timeout_min = "4s"\nelection_timeout_max = "5s"\n`,
     )
     return [
       ...['--node-id', String(id), '--cluster-peers', peers.join(','), '--config', config],
@@ -85,13 +91,12 @@ export class Cluster extends ProcessCluster {
     })
   }
 
-  async untilHealthy(): Promise<ClusterStatus> {
-    await until(async () => {
-      const { health, why } = await this.status()
-      if (health !== 'healthy') throw new Error(why)
-      return true
+  untilHealthy(): Promise<ClusterStatus> {
+    return until(async () => {
+      const status = await this.status()
+      if (status.health !== 'healthy') throw new Error(status.why)
+      return status
     })
-    return this.status()
   }
 }
 

@@ -1,11 +1,11 @@
-import { existsSync } from 'node:fs'
-import { readFile, readdir } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
 import { until } from 'clustor/testing'
 import { parseHead } from '../../core/record.js'
 import { verifyReceipt } from '../../index.js'
 import { verifyLog } from '../../store/verify.js'
+import { filesWith } from '../campaign/disk.js'
 import { Cluster, nodeIds } from './cluster.js'
 import { Bench } from './harness.js'
 
@@ -40,29 +40,32 @@ test('an erased person is on no node, in no history and in no backup, not even b
     `${daily}.tar.gz`,
   ])
   const wrapped = await firstKeyOf(backup)
+  await cluster.untilCaughtUp()
   const holders = new Set(
-    (await filesWith(bench.directory, wrapped)).map((file) => file.split('/')[0]),
+    filesWith(bench.directory, [wrapped]).map(
+      (file) => path.relative(bench.directory, file).split('/')[0],
+    ),
   )
   t.deepEqual([...holders].sort(), ['backup', 'daily.keys', 'node1', 'node2', 'node3'])
   const tablesKey = await readFile(path.join(directory, 'projections/tenant_001/key'))
   bench.background('craton-backup', stream)
   await cluster.stopNode(3, 'SIGTERM')
 
-  const erasing = bench.run('craton-admin', [
+  const erasing = bench.background('craton-admin', [
     '-s',
     cluster.endpoints.join(),
     'erase',
     'patient-1',
     '--yes',
   ])
-  await until(async () => (await filesWith(backup, wrapped)).length === 0)
+  await erasing.printed(/waiting: .*node 3 does not answer/, 'stderr')
+  await until(() => filesWith(backup, [wrapped]).length === 0)
   await cluster.startNode(3)
-  t.regex((await erasing).stderr, /waiting: .*node 3 does not answer/)
-  t.regex((await erasing).stdout, /no row of a projection changes/)
+  t.regex((await erasing.finish()).stdout, /no row of a projection changes/, erasing.stderr)
   await bench.run('craton-backup', ['forget', '--data-dir', directory, `${daily}.keys`])
 
   for (const bytes of [secret, 'patient-1', wrapped, tablesKey])
-    t.deepEqual(await filesWith(bench.directory, bytes), [])
+    t.deepEqual(filesWith(bench.directory, [bytes]), [])
   t.deepEqual((await client.sql(history)).rows, [])
   t.deepEqual(
     (await client.read()).map(({ subject }) => subject),
@@ -73,16 +76,6 @@ test('an erased person is on no node, in no history and in no backup, not even b
   t.like(verifyReceipt(receipt, key), { checkpoint: { size: 1 } })
   for (const id of nodeIds) t.like(verifyLog(cluster.directoryOf(id)), { ok: true, positions: 4 })
 })
-
-async function filesWith(directory: string, wanted: string | Buffer): Promise<string[]> {
-  const found: string[] = []
-  for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
-    const file = path.join(entry.parentPath, entry.name)
-    if (!entry.isFile() || !existsSync(file)) continue
-    if ((await readFile(file)).includes(wanted)) found.push(path.relative(directory, file))
-  }
-  return found
-}
 
 /** The wrapped key of the stream that the first record belongs to. */
 async function firstKeyOf(backup: string): Promise<string> {

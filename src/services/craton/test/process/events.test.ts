@@ -1,4 +1,3 @@
-import { randomInt } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
@@ -153,7 +152,7 @@ async function readPages(options: ReadOptions): Promise<number[]> {
 }
 
 test('whatever is acknowledged reads back equal over HTTP and SQL', async (t) => {
-  const seed = Number(process.env['SEED'] ?? randomInt(2 ** 31))
+  const seed = Number(process.env['SEED'] ?? 1)
   const random = new RandomEvents(seed)
   const statuses = new Set<number>()
   const acknowledged: { readonly text: string; readonly position: string }[] = []

@@ -1,13 +1,13 @@
 import test from 'ava'
 import { CratonClient } from '../../index.js'
-import { Cluster, nodeIds } from './cluster.js'
+import { Cluster, nodeIds, quickElections } from './cluster.js'
 import { Bench } from './harness.js'
 
 const stream = 'orders'
 
 test('a client follows a stream live, in order and each event once, while every node is stopped or killed in turn', async (t) => {
   const bench = await Bench.create(t)
-  const cluster = await Cluster.start(bench)
+  const cluster = await Cluster.start(bench, 3, quickElections)
   const writer = new CratonClient({ endpoints: cluster.endpoints })
   const reader = new CratonClient({ endpoints: cluster.endpoints })
   t.teardown(() => {

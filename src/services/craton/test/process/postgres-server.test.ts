@@ -138,7 +138,7 @@ served(
     await server?.start()
     await shows('bob,cy')
     t.deepEqual((await session.query(guests)).rows, [{ names: 'bob,cy' }])
-    t.notRegex(await text('/ready'), message)
+    await until(async () => !message.test(await text('/ready')))
   },
 )
 

@@ -47,9 +47,15 @@ test('a leader that is stopped hands over at once, even in its first moment; a s
   while ([0, first].includes(second)) second = await leaderSeenBy(witness)
   await Promise.all([stopping, cluster.killNode(second, 'SIGTERM')])
 
-  const { leader: third } = await cluster.status()
-  t.false([0, first, second].includes(third))
+  const exitMs = performance.now()
   const survivors = [1, 2, 3, 4, 5].filter((id) => id !== first && id !== second)
+  const survivor = cluster.client(t, survivors[0] ?? 0)
+  const third = await until(async () => {
+    const id = await leaderSeenBy(survivor)
+    return ![0, first, second].includes(id) && id
+  })
+  const handOverMs = performance.now() - exitMs
+  t.true(handOverMs < 3000, `${handOverMs} ms`)
   const besides = (leader: number): CratonClient =>
     cluster.client(t, survivors.find((id) => id !== leader) ?? 0)
   t.is(quorum, 3)
@@ -58,8 +64,9 @@ test('a leader that is stopped hands over at once, even in its first moment; a s
   await cluster.startNode(first)
   const leader = await until(async () => (await cluster.status()).leader || null)
   const client = besides(leader)
-  await client.append({ events })
+  // A majority hears from the leader after this moment.
   const startMs = performance.now()
+  await client.append({ events })
   cluster.freeze(leader)
   await until(async () => ![0, leader].includes(await leaderSeenBy(client)))
 
@@ -98,7 +105,11 @@ test('the status of the cluster names a node whose records have another root', a
 
   answer = { ...earlier, root: later.root }
 
-  const { health, why } = await statusOfCluster(one)
+  // The stopped node may have led, and then there is no quorum for a moment.
+  const { health, why } = await until(async () => {
+    const status = await statusOfCluster(one)
+    return status.why.includes('different records') && status
+  })
   t.is(health, 'degraded')
   t.regex(why, /nodes 1 and 3 have different records/)
 })

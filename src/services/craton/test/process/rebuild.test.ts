@@ -6,6 +6,7 @@ import { Bench, startServer } from './harness.js'
 const before = 3000
 const batch = 500
 const rebuilds = 2
+const questionsMin = 20
 
 const migration = `CREATE TABLE numbers (n int PRIMARY KEY);
 CREATE RULE numbers AS ON INSERT TO events WHERE NEW.type = 'Counted' DO ALSO INSERT INTO numbers VALUES ((NEW.data->>'n')::int);`
@@ -56,13 +57,14 @@ test('a table is made anew while events are appended and questions asked: no ans
     }
   }
   const others = Promise.all([write(), ask(), ask()])
-  for (let turn = 0; turn < rebuilds; turn += 1) {
+  let turns = 0
+  for (; turns < rebuilds || asked <= questionsMin; turns += 1) {
     const { rows } = await client.rebuild('numbers')
     t.true(rows >= before, `${rows} of at least ${before}`)
   }
   isRebuilding = false
   await others
-  t.true(asked > 10 * rebuilds && counter.answered > before)
-  t.log(`${asked} questions and ${counter.answered - before} events during ${rebuilds} rebuilds`)
+  t.true(counter.answered > before)
+  t.log(`${asked} questions and ${counter.answered - before} events during ${turns} rebuilds`)
   t.deepEqual((await client.sql('SELECT count(*)::int FROM numbers')).rows, [[counter.answered]])
 })

@@ -27,7 +27,8 @@ test('the majority is lost: one node goes on by force under a new origin, and th
     ...(await cluster.argumentsOf(1)),
     '--force-recover',
   ])
-  t.regex(refused.stderr, /nodes 2 and 3 answer/)
+  // It asks for two seconds, and one node that knows a leader is enough.
+  t.regex(refused.stderr, /nodes (2 and 3|2|3) answer, so the cluster is not lost/)
 
   // Node 3 keeps running and hears of the recovery at once; node 1 when it starts.
   await cluster.stopNode(2, 'SIGKILL')
@@ -40,12 +41,14 @@ test('the majority is lost: one node goes on by force under a new origin, and th
   await cluster.startNode(1)
   t.is((await cluster.untilHealthy()).leader, 2)
   const first = new CratonClient({ endpoints: [cluster.endpoints[0] ?? ''] })
-  const types = (await first.read()).map(({ type }) => type)
+  const types = (await until(() => first.read())).map(({ type }) => type)
   t.true((await first.receipt(3)).includes(`— ${recovered} `))
   first.close()
   t.deepEqual(types, ['Before', 'WithoutTheFirst', 'craton.recovery', 'Alone'])
   const asideCount = async (id: number): Promise<number> =>
     (await readdir(cluster.directoryOf(id))).filter((name) => name.startsWith('damaged-')).length
+  const third = cluster.client(t, 3)
+  await until(async () => (await third.read()).at(-1)?.type === 'Alone')
   t.deepEqual([await asideCount(1), await asideCount(3)], [1, 1])
 
   // A node whose Raft log is deleted while it runs rejoins, too.
@@ -54,6 +57,5 @@ test('the majority is lost: one node goes on by force under a new origin, and th
   await until(async () => (await asideCount(3)) === 2)
   await cluster.untilHealthy()
   await second.append({ events: [{ subject: 'a', type: 'Last' }] })
-  const third = cluster.client(t, 3)
   await until(async () => (await third.read()).at(-1)?.type === 'Last')
 })

@@ -15,6 +15,7 @@ test('a tenant is made and kept in its own region, and the other one tells the w
     await writeFile(
       `${directory}.toml`,
       `server = { cluster_name = "${region}", bind_address = "127.0.0.1:${port}", http_address = "127.0.0.1:${port + 1}", cluster_address = "127.0.0.1:0" }
+       telemetry.metrics_address = "127.0.0.1:0"
        [directory]
        region = "${region}"
        regions = { eu = ["127.0.0.1:${eu}"], us = ["127.0.0.1:${us}"] }

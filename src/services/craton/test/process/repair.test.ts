@@ -1,6 +1,7 @@
 import { open } from 'node:fs/promises'
 import path from 'node:path'
 import test from 'ava'
+import { until } from 'clustor/testing'
 import { verifyLog } from '../../store/verify.js'
 import { Cluster } from './cluster.js'
 import { Bench, data } from './harness.js'
@@ -12,7 +13,8 @@ test('a segment that rots on one of three nodes is taken from another one, while
   const load = ['load', `${data}earthquakes.ndjson`, '--type', 'Quake', '--stream', 'net']
   t.is((await bench.run('craton-admin', [...at(1), ...load])).code, 0)
   // A read of node 2 sees what was written before, so its segments are there, too.
-  await bench.run('craton-admin', [...at(2), 'read', '--limit', '1'])
+  const reader = cluster.client(t, 2)
+  await until(() => reader.read({ limit: 1 }))
 
   const file = await open(path.join(cluster.directoryOf(2), 'log', '00000001.segment'), 'r+')
   await file.write('@', 5000)

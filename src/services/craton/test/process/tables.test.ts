@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { readdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import type { ExecutionContext } from 'ava'
 import test from 'ava'
@@ -216,7 +217,8 @@ embedded('the WAL of an open database does not grow with its events', async (t) 
 
 test('a query without end is cancelled; its connection and the queries behind it go on', async (t) => {
   const asking = execute('psql', [postgres, '-At', '-c', endless, '-c', 'SELECT 7'])
-  while (asking.child.exitCode === null) await expectRows(t, 'SELECT 1', [1])
+  while (asking.child.exitCode === null)
+    await Promise.all([expectRows(t, 'SELECT 1', [1]), sleep(100)])
 
   t.like(await asking, {
     stdout: '7\n',
