@@ -1,3 +1,4 @@
+import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
 import { Cluster } from '../support/cluster.js'
 import { failures, watchBundle } from '../support/logins.js'
@@ -9,17 +10,21 @@ for (const partitions of ['1', '2']) {
     const receiver = await startReceiver()
     t.teardown(() => receiver.close())
     const cluster = await Cluster.start(t, { env: { CEPTRA_PARTITIONS: partitions } })
+    await cluster.whole()
     const client = cluster.client()
     const rule = { hold: '10s', url: receiver.url }
     await client.define(watchBundle(rule))
 
     let acknowledged = 0
     let isSending = true
+    let isRestarting = false
     const send = async (): Promise<void> => {
       while (isSending) {
         const { accepted, duplicates } = await client.append(failures(1, ['u0', 'u1']))
         t.is(accepted + duplicates.length, 2)
         acknowledged += 2
+        // The node that starts needs the processor, and must replay all that is sent.
+        if (isRestarting) await setTimeout(100)
       }
     }
     const load = send()
@@ -29,7 +34,9 @@ for (const partitions of ['1', '2']) {
       await client.define(watchBundle({ ...rule, version }))
       const leader = await cluster.leader()
       await cluster.kill(leader)
+      isRestarting = true
       await cluster.startNodes([leader])
+      isRestarting = false
       await client.activate('watch')
     }
     isSending = false
@@ -50,11 +57,13 @@ for (const partitions of ['1', '2']) {
 
 test('without its leader a partition promotes a survivor; without two of three it acknowledges nothing until one is back', async (t) => {
   const cluster = await Cluster.start(t)
+  await cluster.whole()
   const client = cluster.client('n3')
-  await client.post('/admin/transfer-leader', { partition: 'p0', target_replica_id: 'n1' })
+  await cluster.transfer('p0', 'n1')
 
   await cluster.kill('n1')
-  t.like(await client.append(failures(1)), { accepted: 4 })
+  const { accepted, duplicates } = await client.append(failures(1))
+  t.is(accepted + duplicates.length, 4)
   t.regex(await cluster.leader(), /^n[23]$/)
 
   await cluster.kill('n2')

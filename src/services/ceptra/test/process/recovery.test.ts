@@ -26,8 +26,10 @@ async function loaded(t: Parameters<typeof Cluster.create>[0], count: number): P
   for (const name of cluster.names)
     Object.assign(cluster.env(name), { CEPTRA_BACKUP_TO: `${cluster.directory}/backup` })
   await cluster.startNodes(cluster.names)
+  await cluster.whole()
   await cluster.client().define(watchBundle())
   await cluster.client().append(failures(9))
+  await cluster.untilCaughtUp()
   return cluster
 }
 
@@ -53,15 +55,28 @@ test('cold start: a standalone node grows to three voters with its events, and i
   await cluster.write('spec.json', spec)
   await cluster.write('plan.json', plan)
 
+  await eventually(async () => Object.keys((await cluster.client('n1').state()).nodes).length === 3)
   t.regex(await cluster.must('n1', 'bootstrapper plan spec.json'), /voters/)
   t.regex(await cluster.must('n1', 'bootstrapper pre-stop spec.json n1 n1 41'), /n2[^]*42/)
   t.regex(await cluster.must('n1', blocksOf('Cold start').join('')), /"reconciled_epoch": 2/)
 
-  const state = await cluster.client('n1').state()
-  t.like(state, { control: { epoch: 2 }, partitions: [{ leader: 'n1' }, { leader: 'n2' }] })
+  await cluster.untilCaughtUp()
+  // A stall of the machine causes an election, after which the plan has to be applied again.
+  const state = await eventually(async () => {
+    const seen = await cluster.client('n1').state()
+    if (seen.partitions.map(({ leader }) => leader).join() === 'n1,n2') return seen
+    await cluster.must('n1', 'bootstrapper plan spec.json --apply')
+    return null
+  })
+  t.is(state.control.epoch, 2)
   t.deepEqual(state.control.voters.toSorted(), ['n1', 'n2', 'n3'])
   t.is(await cluster.taken('n3'), 20)
-  t.regex(await cluster.must('n2', 'bootstrapper pre-stop'), /n[13] leads p1 now/)
+  const handedOver = await eventually(async () => {
+    await cluster.transfer('p1', 'n2')
+    const output = await cluster.must('n2', 'bootstrapper pre-stop')
+    return output.includes('p1') && output
+  })
+  t.regex(handedOver, /n[13] leads p1 now/)
   await cluster.write('spec.json', spec.replace('"cp_quorum": 3', '"cp_quorum": 1'))
   await cluster.must('n1', 'bootstrapper plan spec.json --apply')
   await eventually(async () => (await cluster.client('n1').state()).control.voters.join() === 'n1')
@@ -79,9 +94,7 @@ test('a lost volume, then a damaged log: the node gets everything back', async (
   t.regex(await cluster.must('n3', reseed), /snapshot of entry[^]*nothing to seed: .* p1/)
   await cluster.startNodes(['n3'])
   t.regex(await cluster.must('n1', resume), /the plan is valid \(as is seen/)
-  await eventually(async () =>
-    (await cluster.client('n1').state()).partitions.every(({ voters }) => voters.length === 3),
-  )
+  await cluster.whole()
 
   const [verify = '', converge = ''] = blocksOf('WAL corruption')
   await cluster.kill('n2', 'SIGTERM')

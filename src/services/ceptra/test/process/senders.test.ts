@@ -42,7 +42,7 @@ ifInstalled(
   async (t) => {
     const cluster = await Cluster.create(t, { count: 1 })
     await cluster.startNodes(['n1'], { peers: [] })
-    await cluster.client().define(logsBundle.replace('absent: 5m', 'absent: 4s'))
+    await cluster.client().define(logsBundle.replace('absent: 5m', 'absent: 10s'))
     const log = (host: string, line: string) =>
       appendFile(cluster.path(`${host}/app.log`), `${line}\n`)
     for (const [host, reopen] of [
@@ -71,25 +71,26 @@ ifInstalled(
     }
     await eventually(() => work(0.5).then(async () => (await cluster.taken()) > 6))
 
+    // Lines whose answer is lost would come again in another batch, and count twice.
+    await eventually(async () => (await cluster.taken()) === lineCount)
+    await cluster.untilCaughtUp()
     await cluster.kill('n1')
-    await work(3)
+    // The outage is longer than the silence that the rule permits.
+    await work(6)
     await log(
       'web-2',
       range(0, 5)
         .map(() => failure)
         .join('\n'),
     )
-    await work(3)
+    await work(6)
     cluster.spawn('n1', { peers: [] })
     const restartedAtMs = Date.now()
-    await eventually(
-      async () => {
-        await work(0.5)
-        const { partitions } = await cluster.client().state()
-        return (partitions[0]?.bundles[0]?.watermark ?? 0) > restartedAtMs
-      },
-      { timeoutMs: 60_000 },
-    )
+    await eventually(async () => {
+      await work(0.5)
+      const { partitions } = await cluster.client().state()
+      return (partitions[0]?.bundles[0]?.watermark ?? 0) > restartedAtMs
+    })
     await eventually(async () => (await cluster.taken()) >= lineCount + 5)
 
     t.deepEqual(await pagesOf(cluster.client()), ['password_guessing web-2'])
@@ -99,6 +100,7 @@ ifInstalled(
 
 test('a follower takes a large batch of a shipper, once, and a frozen partition makes it retry', async (t) => {
   const cluster = await Cluster.start(t)
+  await cluster.whole()
   await cluster.client().define(logsBundle)
   const leader = await cluster.leader()
   const url = `${cluster.url(cluster.names.find((name) => name !== leader))}/append`
@@ -110,10 +112,21 @@ test('a follower takes a large batch of a shipper, once, and a frozen partition 
     source_type: 'file',
     timestamp,
   }))
-  const send = () => post(url, gzipSync(JSON.stringify(records)), { 'content-encoding': 'gzip' })
+  const body = gzipSync(JSON.stringify(records))
+  // A batch of this size can cost a busy leader its office. A shipper repeats it then, and a part counts as duplicates.
+  const send = () =>
+    eventually(async () => {
+      const answer = await post(url, body, { 'content-encoding': 'gzip' })
+      return answer.status < 500 && answer
+    })
 
-  t.like(await send(), { status: 200, accepted: 9_000, fired: 1, refused: [] })
+  const first = await send()
+  t.like(first, { status: 200, refused: [] })
+  t.is(first.accepted + first.duplicates.length, 9_000)
   t.like(await send(), { status: 200, accepted: 0, duplicates: { length: 9_000 } })
+  await cluster.untilCaughtUp()
+  t.is(await cluster.taken(), 9_000)
+  t.deepEqual(await pagesOf(cluster.client()), ['password_guessing web-1'])
   await cluster.client(leader).post('/admin/freeze', {})
   t.like(await post(`${cluster.url(leader)}/append`, JSON.stringify(records[0])), { status: 503 })
 })

@@ -123,12 +123,17 @@ test('a replica whose log begins too late for a new version takes a copy from th
     return { listen: `127.0.0.1:${port}`, clientListen: `127.0.0.1:${port + 1}` }
   }
   const members = { n1: await member(), n2: await member(), n3: await member() }
+  // A definition that is repeated after an election has no warnings.
+  const common = { members, electionTimeoutMsMin: 3_000, electionTimeoutMsMax: 4_000 }
   const [first, , short] = await Promise.all([
-    LocalNode.start(t, { members, nodeId: 'n1' }),
-    LocalNode.start(t, { members, nodeId: 'n2' }),
-    LocalNode.start(t, { members, nodeId: 'n3', ...shortLog }),
+    LocalNode.start(t, { ...common, nodeId: 'n1' }),
+    LocalNode.start(t, { ...common, nodeId: 'n2' }),
+    LocalNode.start(t, { ...common, nodeId: 'n3', ...shortLog }),
   ])
   const { client } = first
+  await eventually(async () => Object.keys((await client.state()).nodes).length === 3)
+  // A leader with the short log would send snapshots, and so shorten the logs of the others.
+  await eventually(() => client.post('/admin/transfer-leader', { target_replica_id: 'n1' }))
   const { index = 0 } = await client.append(failures(10))
   while (short.services.partitions.get('p0').status.firstIndex <= index)
     await client.append(failures(50))

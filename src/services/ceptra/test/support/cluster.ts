@@ -114,9 +114,32 @@ export class Cluster extends ProcessCluster {
     await until(() => this.client(name).get('/readyz'))
   }
 
+  /** Resolves when all nodes vote everywhere, know each other's addresses, and have what is committed. Readiness promises less. */
+  async whole(): Promise<void> {
+    const { length } = this.names
+    for (const name of this.names) {
+      await until(async () => {
+        const { nodes, control, partitions } = await this.client(name).state()
+        const groups = [
+          Object.keys(nodes),
+          control.voters,
+          ...partitions.map(({ voters }) => voters),
+        ]
+        return groups.every((group) => group.length === length)
+      })
+    }
+    await this.untilCaughtUp()
+  }
+
   /** The node that leads `p0`. */
   leader(): Promise<string> {
     return until(async () => (await this.client().state()).partitions[0]?.leader)
+  }
+
+  /** Makes a node the leader of a partition. It stays so only until the machine stalls for an election timeout. */
+  async transfer(partition: string, to: string): Promise<void> {
+    const body = { partition, target_replica_id: to }
+    await until(() => this.client(to).post('/admin/transfer-leader', body))
   }
 
   /** How many events a node has taken in all its partitions. */

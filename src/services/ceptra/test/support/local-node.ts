@@ -2,6 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
+import { until } from 'clustor/testing'
 import { CeptraClient } from '../../client.js'
 import type { CeptraOptions } from '../../node/ceptra.js'
 import { Ceptra } from '../../node/ceptra.js'
@@ -59,7 +60,7 @@ export class LocalNode {
       systemLog,
     })
     await this.#ceptra.started()
-    await this.client.get('/readyz')
+    await until(() => this.client.get('/readyz'))
   }
 
   async close(): Promise<void> {
