@@ -27,25 +27,29 @@ test('40 keys wait for their model at the same time', async (t) => {
   t.deepEqual(await times(40, (n) => node.ask(`chat/c${n}`)), await times(40, (n) => `c${n}`))
 })
 
-test('no more keys run than the limit, and a key that they ask is not kept waiting', async (t) => {
-  let [open, most] = [0, 0]
-  await node.deploy(
-    'few',
-    `if (ctx.key === 'shared') { ${counting}; return count }
+// Alone, because a key that waits five seconds for its answer gives up its place.
+test.serial(
+  'no more keys run than the limit, and a key that they ask is not kept waiting',
+  async (t) => {
+    let [open, most] = [0, 0]
+    await node.deploy(
+      'few',
+      `if (ctx.key === 'shared') { ${counting}; return count }
      await post('/enter'); const count = await ctx.ask('few/shared', 1); await post('/leave'); return count`,
-    ({ path }) => {
-      open += path === '/enter' ? 1 : -1
-      most = Math.max(most, open)
-      return 'ok'
-    },
-    { limits: { concurrency: 2 } },
-  )
+      ({ path }) => {
+        open += path === '/enter' ? 1 : -1
+        most = Math.max(most, open)
+        return 'ok'
+      },
+      { limits: { concurrency: 2 } },
+    )
 
-  const counts = await times(12, (n) => node.ask(`few/${n}`))
+    const counts = await times(12, (n) => node.ask(`few/${n}`))
 
-  t.is(new Set(counts).size, 12)
-  t.true(most <= 2)
-})
+    t.is(new Set(counts).size, 12)
+    t.true(most <= 2)
+  },
+)
 
 test('a key that is always busy, or waits for room, does not keep the others from their turns', async (t) => {
   await node.deploy(
@@ -113,7 +117,9 @@ test('the turns of keys replay on their own states', async (t) => {
 })
 
 test('bad messages hold up no other conversation, with or without keys', async (t) => {
-  await node.deploy('strict', 'return content.email.toLowerCase()')
+  await node.deploy('strict', `${counting}; return content.email.toLowerCase()`)
+  // Without state, the key would vanish when its message becomes a dead letter.
+  await node.ask('strict/0', { email: 'C' })
   await times(5, () => node.http('/v1/messages', { receiver: 'strict', content: {} }))
   await times(8, (n) => node.http('/v1/messages', { receiver: `strict/${n}`, content: {} }))
   await until(() => node.http('/v1/agents/strict'), /"status":"failed"/)

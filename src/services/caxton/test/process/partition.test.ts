@@ -1,4 +1,5 @@
 import { createServer } from 'node:http'
+import { until as eventually } from 'clustor/testing'
 import { until } from '../support/commands.js'
 import { founders, siteTest } from '../support/site.js'
 import type { Site } from '../support/site.js'
@@ -38,7 +39,7 @@ siteTest(
     await site.found()
     await site.deploy('quick', 'export default ({ content }) => content', { fast: true })
     const acts = await witnessTicker(site)
-    const traffic = await Traffic.begin(t, site, 10)
+    const traffic = await Traffic.begin(t, site, { perRequest: 10, mailbox: 100 })
     const owner = acts.at(-1)?.node ?? ''
 
     await site.cut(owner)
@@ -62,7 +63,10 @@ siteTest(
       [],
     )
 
-    const { node: relays } = await site.call<{ node: string }>(owner, '/v1/agents/relay')
+    // An agent has no node while it moves.
+    const relays = await eventually(
+      async () => (await site.call<{ node: string | null }>(owner, '/v1/agents/relay')).node,
+    )
     const { leader } = await site.call<{ leader: string | null }>(owner, '/v1/cluster')
     for (const victims of [[relays], [leader ?? owner], founders]) {
       await Promise.all(victims.map((name) => site.kill(name)))

@@ -1,11 +1,13 @@
 import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import test from 'ava'
-import { freePorts } from 'clustor/testing'
+import { freePorts, until } from 'clustor/testing'
 
 const command = fileURLToPath(new URL('../../../bin/caxton.js', import.meta.url))
 const caxton = async (...given: readonly string[]): Promise<string> =>
@@ -36,10 +38,12 @@ security: { cluster: { mtls: { enabled: true, ca_cert: ${folder}/ca.crt, node_ce
 
   const list = ['agent', 'list', '--server', `https://127.0.0.1:${api}`]
   const identity = ['--tls-cert', `${folder}/operator.crt`, '--tls-key', `${folder}/operator.key`]
-  let answer = ''
-  while (answer === '') {
-    answer = await caxton(...list, ...identity, '--tls-ca', `${folder}/ca.crt`).catch(() => '')
-  }
+  await until(async () => {
+    const socket = connect(api, '127.0.0.1')
+    await once(socket, 'connect')
+    return socket.destroy()
+  })
+  const answer = await until(() => caxton(...list, ...identity, '--tls-ca', `${folder}/ca.crt`))
   t.regex(answer, /^AGENT-ID/)
   const stranger = await t.throwsAsync(caxton(...list, ...identity))
   t.regex(String(stranger), /SELF_SIGNED|UNABLE_TO_VERIFY|self.signed/i)

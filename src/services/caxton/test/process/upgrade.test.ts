@@ -7,7 +7,8 @@ siteTest(
   async (t, site) => {
     await site.found()
     await site.deploy('third', 'export default () => {}')
-    const traffic = await Traffic.begin(t, site, 2)
+    // A mailbox that filled while its agent moves would give the canary server errors, and pause the upgrade.
+    const traffic = await Traffic.begin(t, site, { perRequest: 2, mailbox: 100_000 })
     const upgrade = async (words: string): Promise<string> =>
       (await site.shell('node-1', `caxton cluster upgrade ${words}`)).output
     const status = (): Promise<{ steps: { node: string }[] }> => site.call('node-1', '/v1/upgrade')

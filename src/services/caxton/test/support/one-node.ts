@@ -51,6 +51,8 @@ export class OneNode {
 
   async open(): Promise<void> {
     this.#folder = await mkdtemp(path.join(tmpdir(), 'caxton-one-node-'))
+    // After a stall, the server would close an idle connection just as an agent uses it again.
+    this.#server.keepAliveTimeout = 0
     await once(this.#server.listen(0, '127.0.0.1'), 'listening')
     this.host = await openHost(this.#folder, (host) => [apiRoutes(host)])
     addReports(this.host)

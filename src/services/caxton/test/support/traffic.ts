@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ExecutionContext } from 'ava'
+import { until as eventually } from 'clustor/testing'
 import { until } from './commands.js'
 import { founders } from './site.js'
 import type { Site } from './site.js'
@@ -27,9 +28,14 @@ export class Traffic {
   #isOver = false
   #isAbandoned = false
 
-  static async begin(t: ExecutionContext, site: Site, perRequest: number): Promise<Traffic> {
+  /** @param load.mailbox how many messages may wait for the first agent; more are refused with 503. */
+  static async begin(
+    t: ExecutionContext,
+    site: Site,
+    { perRequest, mailbox }: { readonly perRequest: number; readonly mailbox: number },
+  ): Promise<Traffic> {
     await site.deploy('ledger', ledger)
-    await site.deploy('relay', relay, { limits: { mailbox: 100 } })
+    await site.deploy('relay', relay, { limits: { mailbox } })
     const traffic = new Traffic(site, perRequest)
     t.teardown(() => {
       traffic.#isOver = true
@@ -56,8 +62,11 @@ export class Traffic {
         })
       ).content
     await until(async () => (await book()).total >= total || [total, await book()])
-    t.deepEqual(await book(), { total, next: this.#accepted, wrong: [] })
-    t.like(await this.#site.call('node-1', '/v1/cluster/verify', {}), { sound: true, silent: [] })
+    t.deepEqual(await eventually(book), { total, next: this.#accepted, wrong: [] })
+    t.like(await eventually(() => this.#site.call('node-1', '/v1/cluster/verify', {})), {
+      sound: true,
+      silent: [],
+    })
     t.log(`${total} messages, each once and in order`)
   }
 
