@@ -37,6 +37,7 @@ export class ClustorSystem implements LoadedSystem {
   readonly #clients: Client[] = []
   readonly #keys: readonly string[]
   #isFilled = false
+  #insertedCount = 0
 
   private constructor(cluster: LocalCluster, plan: ClustorPlan) {
     this.#cluster = cluster
@@ -94,7 +95,7 @@ export class ClustorSystem implements LoadedSystem {
     let sent = 0
     const request = (client: number): Promise<unknown> => {
       const store = stores[client % stores.length]
-      const key = this.#keys[sent++ % this.#keys.length]
+      const key = shape.load === 'insert' ? this.#newKey() : this.#keys[sent++ % this.#keys.length]
       if (store === undefined || key === undefined) throw new Error('no connection or no key')
       return isGet ? store.get(key) : store.put(key, value)
     }
@@ -115,6 +116,11 @@ export class ClustorSystem implements LoadedSystem {
     await Promise.all(this.#clients.map((client) => client.close()))
     await this.#cluster.stopAll()
     await rm(this.#plan.directory, { recursive: true, force: true })
+  }
+
+  /** Multiples of a prime give keys in no order. */
+  #newKey(): string {
+    return `n${String((this.#insertedCount++ * 7_919) % 99_999_989).padStart(8, '0')}`
   }
 
   /** Stores every key, so that each get returns a value. */

@@ -96,8 +96,8 @@ async function checkFlags({ against = [], load, ...flags }: ClusterFlags): Promi
     throw invalid('--against plain needs --tls, --aead or --keys; otherwise both systems are equal')
   }
   if (!against.includes('etcd')) return
-  if (load.every(isEmbedded)) {
-    throw invalid('--against etcd needs --load put or get; etcd has no in-process proposals')
+  if (!load.includes('put') && !load.includes('get')) {
+    throw invalid('--against etcd needs --load put or get; etcd is measured with no other load')
   }
   const missing = await whatIsMissing()
   if (missing !== null) throw invalid(`--against etcd is not possible: ${missing}`)

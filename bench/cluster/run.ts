@@ -93,7 +93,12 @@ function stagesOf({ loads, clients, rates, against }: ClusterBench): Stage[] {
   const remote = points.filter(({ load }) => !isEmbedded(load))
   const local = points.filter(({ load }) => isEmbedded(load))
   return [
-    ...names.map((name) => ({ name, embedded: false, points: remote })),
+    // The generator for etcd repeats one prepared request, so it cannot make new keys.
+    ...names.map((name) => ({
+      name,
+      embedded: false,
+      points: remote.filter(({ load }) => name !== 'etcd' || load !== 'insert'),
+    })),
     ...names
       .filter((name) => name !== 'etcd')
       .map((name) => ({ name, embedded: true, points: local })),

@@ -1,5 +1,5 @@
-/** The operations that `--load` selects. `propose` and `command` run inside the leader's process; the others go through a client. */
-export const loadNames = ['put', 'get', 'propose', 'command'] as const
+/** The operations that `--load` selects. `put` overwrites keys, and `insert` puts new ones. `propose` and `command` run inside the leader's process; the others go through a client. */
+export const loadNames = ['put', 'insert', 'get', 'propose', 'command'] as const
 
 /** One of `loadNames`. */
 export type LoadName = (typeof loadNames)[number]

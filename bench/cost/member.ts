@@ -1,4 +1,5 @@
 /** A process of `npm run bench:cost`. It runs nodes, a load or both, with the public API of the build that it is told to load. */
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type * as ClientApi from '../../src/client.js'
@@ -32,8 +33,8 @@ export interface Reading extends Counters {
 }
 
 const plan = JSON.parse(process.argv[2] ?? '') as MemberPlan
-const importBuild = (name: string): Promise<unknown> =>
-  import(pathToFileURL(join(plan.checkout, 'dist/src', name)).href)
+const { resolve } = createRequire(join(plan.checkout, 'package.json'))
+const importBuild = (entry: string): Promise<unknown> => import(pathToFileURL(resolve(entry)).href)
 const value = Buffer.alloc(256, 'x')
 const partitionName = plan.load === 'command' ? 'typed' : 'default'
 
@@ -42,7 +43,7 @@ type Operation = (client: number) => Promise<unknown>
 async function openNode(
   options: Engine.NodeOptions,
 ): Promise<{ node: Engine.Node; command: Operation | null }> {
-  const { Node, KeyValueMachine, defineMachine } = (await importBuild('index.js')) as typeof Engine
+  const { Node, KeyValueMachine, defineMachine } = (await importBuild('clustor')) as typeof Engine
   const counter = defineMachine({
     initial: () => ({ length: 0 }),
     commands: { add: (state, text: string) => (state.length += text.length) },
@@ -59,7 +60,7 @@ async function openNode(
 }
 
 async function connect(): Promise<Operation> {
-  const { Client } = (await importBuild('client.js')) as typeof ClientApi
+  const { Client } = (await importBuild('clustor/client')) as typeof ClientApi
   const options = { endpoints: plan.endpoints, requestTimeoutMs: 600_000, connectTimeoutMs: 60_000 }
   const clients = await Promise.all([0, 1, 2, 3].map(() => Client.connect(options)))
   const stores = clients.map((client) => client.keyValue(partitionName))

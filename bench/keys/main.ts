@@ -1,11 +1,11 @@
 /** `npm run bench:keys -- [--keys N] [--json]`: what the key-value machine takes for its calls when it holds N keys, 10 million by default:
  *  a write, a read, a short scan after each write, a count, and how long one chunk of a snapshot holds others up. It runs in this process, without log
- *  and network; 10 million keys need 4 GiB: `NODE_OPTIONS=--max-old-space-size=6000`. */
+ *  and network. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { asIndex, asTerm } from '../../src/base/ids.js'
 import { KeyValueMachine } from '../../src/index.js'
-import { encodeCommand, encodeQuery } from '../../src/key-value/codec.js'
+import { encodeCommand } from '../../src/key-value/codec.js'
 
 const { values: flags } = parseArgs({
   options: {
@@ -68,12 +68,10 @@ const report = {
   overwriteUs: timed(callCount, put),
   getUs: timed(callCount, (at) => machine.get(keyAt(at))),
   putAndScanUs: timed(callCount, scanAfterPut),
-  count: await longestHold(
-    Promise.resolve(machine.query(encodeQuery({ kind: 'count', range: { prefix: 'user/' } }))),
-  ),
+  countUs: timed(callCount, () => machine.count({ prefix: 'user/' })),
   snapshot: await longestHold(readSnapshot()),
   stateBytes: machine.stateBytes,
-  heapBytes: process.memoryUsage().heapUsed,
+  residentBytes: process.memoryUsage.rss(),
 }
 if (flags.json) console.log(JSON.stringify(report))
 else console.table(Object.entries(report).map(([what, figure]) => ({ what, figure })))

@@ -1,5 +1,6 @@
 #include "binding/row_table_object.h"
 
+#include <algorithm>
 #include <cstdlib>
 #include <cstring>
 #include <iterator>
@@ -32,6 +33,8 @@ Napi::Value Refuse(const Napi::CallbackInfo& info, const char* usage) {
 std::string_view AsText(std::span<const std::byte> bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
+
+size_t ToSize(uint64_t value) { return static_cast<size_t>(std::min<uint64_t>(value, SIZE_MAX)); }
 
 // A whole number from 0 to `max`, or nothing.
 std::optional<uint64_t> Within(double value, uint64_t max) {
@@ -71,9 +74,9 @@ std::optional<PlainBatch> ToPlainBatch(const Napi::CallbackInfo& info) {
   const auto chunk_bytes = Within((*progress)[kChunkBytes], UINT32_MAX);
   const auto chunk_version = Within((*progress)[kChunkVersion], kPositionMax);
   if (!position || !chunk_end || !chunk_bytes || !chunk_version) return std::nullopt;
-  const ChangeChunk changes = {*chunk, *chunk_end, *chunk_bytes, *chunk_version};
-  return PlainBatch{*bytes,    *ranges, *indexes,  *results, *result_ends,
-                    *progress, changes, *position, *end};
+  const ChangeChunk changes = {*chunk, ToSize(*chunk_end), ToSize(*chunk_bytes), *chunk_version};
+  return PlainBatch{*bytes,    *ranges, *indexes,          *results,    *result_ends,
+                    *progress, changes, ToSize(*position), ToSize(*end)};
 }
 
 // Applies the command at batch->position. Returns nothing if an argument is out of range.
@@ -190,7 +193,7 @@ Napi::Value RowTableObject::Page(const Napi::CallbackInfo& info) {
   if ((!end && !info[1].IsNull()) || !ReadKey(info[0]) || !rows_max || !bytes_max) {
     return Refuse(info, "page(start, end, rowsMax, bytesMax)");
   }
-  const RowPage page = EncodeRowPage(*tree_, {key_, end, *rows_max, *bytes_max});
+  const RowPage page = EncodeRowPage(*tree_, {key_, end, ToSize(*rows_max), ToSize(*bytes_max)});
   Napi::Object result = Napi::Object::New(env);
   result.Set("bytes", FromBytes(env, std::as_bytes(std::span(page.bytes))));
   result.Set("next", page.next ? Napi::String::New(env, DecodeKey(*page.next)) : env.Null());

@@ -3,6 +3,8 @@ import { setFlagsFromString } from 'node:v8'
 /** Sets V8's garbage collector up for a process that is nothing but a node (docs/explanation/performance.md). The library never does
  *  this to a program that embeds it, and a flag that the process was started with stays. */
 export function tuneServerHeap(): void {
+  // Bun has another engine, and throws.
+  if ('bun' in process.versions) return
   const given = [...process.execArgv, process.env['NODE_OPTIONS'] ?? '']
     .join(' ')
     .replaceAll('_', '-')

@@ -6,8 +6,9 @@ const lingerMs = 2
 const expectedShare = 0.9
 /** With fewer proposals under way, none waits. */
 const expectedCountMin = 8
-/** A good batch adds one to the confidence, a bad one takes two. Lingering stops at zero. */
+/** Lingering stops when the confidence is zero. */
 const confidenceMax = 8
+const confidenceChanges = { closedLoop: 1, openLoop: -2, waitedInVain: -3 }
 const trialConfidence = 2
 /** Between two trials; it doubles with each that fails. */
 const pauseMsMin = 100
@@ -25,7 +26,7 @@ interface Probe {
  *  A batch costs the replicas as much processor time as hundreds of entries. Callers that each wait for their answer (a closed loop)
  *  propose again within a moment, so one batch can take nearly all of them. Where proposals arrive regardless of answers (an open
  *  loop), waiting only adds latency. The two differ in what arrives while a batch is under way: almost nothing, or as much as ever.
- *  So lingering is tried from time to time, and kept up while little arrives. */
+ *  So lingering is tried from time to time, and kept up while little arrives meanwhile and the waits gain proposals. */
 export class BatchLinger {
   readonly #ticks: Pick<TickDriver, 'nowMs' | 'after'>
   readonly #wake: () => void
@@ -36,7 +37,10 @@ export class BatchLinger {
   #expectedCount = 0
   #startedMs = 0
   #probe: Probe | null = null
-  #cancelWait: (() => void) | null = null
+  #waitEndMs = 0
+  /** How many proposals there were when they began to wait for nothing but this; 0 if they have not. */
+  #heldCount = 0
+  #cancelWait: (() => void) | undefined
 
   /** @param wake is called when a wait has run out. */
   constructor(ticks: Pick<TickDriver, 'nowMs' | 'after'>, wake: () => void) {
@@ -47,12 +51,19 @@ export class BatchLinger {
   /** Whether the proposals that wait should wait for more. A commit or `wake` follows. */
   holds(waitingCount: number, uncommittedCount: number): boolean {
     if (this.#confidence === 0 || waitingCount >= expectedShare * this.#expectedCount) return false
-    return uncommittedCount > 0 || this.#cancelWait !== null
+    if (uncommittedCount > 0) return true
+    // By the clock, so that the next tick ends the wait if a test has replaced the timers.
+    const leftMs = this.#waitEndMs - this.#ticks.nowMs()
+    if (leftMs <= 0) return false
+    if (this.#heldCount === 0) this.#heldCount = waitingCount
+    this.#cancelWait ??= this.#ticks.after?.(leftMs, this.#runOut)
+    return true
   }
 
   /** A batch has started. @param isAlone no other is uncommitted. */
   started(count: number, isAlone: boolean, nowMs: number): void {
-    if (isAlone && this.#confidence > 0) {
+    if (count <= this.#heldCount) this.#rate('waitedInVain', nowMs)
+    else if (isAlone && this.#confidence > 0) {
       this.#probe = { startedMs: nowMs, rate: count / (nowMs - this.#startedMs) }
     }
     this.#startedMs = nowMs
@@ -70,10 +81,13 @@ export class BatchLinger {
       this.#confidence = 0
       return
     }
-    if (probe !== null)
-      this.#rate(laterCount <= (probe.rate * (nowMs - probe.startedMs)) / 2, nowMs)
-    else if (this.#confidence === 0 && nowMs >= this.#trialMs) this.#confidence = trialConfidence
-    if (this.#confidence > 0) this.#cancelWait = this.#ticks.after(lingerMs, this.#runOut)
+    this.#waitEndMs = nowMs + lingerMs
+    if (probe !== null) {
+      const isQuiet = laterCount <= (probe.rate * (nowMs - probe.startedMs)) / 2
+      this.#rate(isQuiet ? 'closedLoop' : 'openLoop', nowMs)
+    } else if (this.#confidence === 0 && nowMs >= this.#trialMs) {
+      this.#confidence = trialConfidence
+    }
   }
 
   /** Leadership ended. */
@@ -83,11 +97,9 @@ export class BatchLinger {
     this.#endWait()
   }
 
-  #rate(isClosedLoop: boolean, nowMs: number): void {
-    this.#confidence = Math.max(
-      0,
-      Math.min(confidenceMax, this.#confidence + (isClosedLoop ? 1 : -2)),
-    )
+  #rate(batch: keyof typeof confidenceChanges, nowMs: number): void {
+    const confidence = this.#confidence + confidenceChanges[batch]
+    this.#confidence = Math.max(0, Math.min(confidenceMax, confidence))
     if (this.#confidence === confidenceMax) this.#pauseMs = pauseMsMin
     if (this.#confidence > 0) return
     this.#trialMs = nowMs + this.#pauseMs
@@ -95,12 +107,13 @@ export class BatchLinger {
   }
 
   readonly #runOut = (): void => {
-    this.#cancelWait = null
+    this.#waitEndMs = 0
     this.#wake()
   }
 
   #endWait(): void {
     this.#cancelWait?.()
-    this.#cancelWait = null
+    this.#cancelWait = undefined
+    this.#waitEndMs = this.#heldCount = 0
   }
 }

@@ -469,7 +469,6 @@ export class ReplicaLoop {
         this.#times.applied(appliedIndex)
         this.admission.applied()
         this.#core.acknowledgeApplied(appliedIndex)
-        this.source.release(this.#core)
         this.#parts.changed()
         this.#schedule()
       },

@@ -8,7 +8,7 @@ const batchOverheadBytes = 256
 
 /** What `release` leaves for subscribers that are slightly behind. Frames that stay much longer under load reach V8's old generation,
  *  where they hold their memory until a full collection. */
-const keptBytes = 256 * 1024
+const keptBytes = 2 * 1024 * 1024
 
 /** The newest frames of a log, in one contiguous piece, bounded in bytes; the oldest go first. */
 export class FrameCache {
@@ -36,9 +36,9 @@ export class FrameCache {
     this.#compact()
   }
 
-  /** Forgets the batches that end before an index, while more than `keptBytes` remain. It waits until there are twice as many. */
+  /** Forgets the batches that end before an index, while more than `keptBytes` remain. */
   release(firstNeeded: () => LogIndex): void {
-    if (this.#bytes <= 2 * keptBytes) return
+    if (this.#bytes <= keptBytes) return
     const index = firstNeeded()
     for (let oldest = this.#batches[this.#head]; oldest !== undefined;) {
       if (oldest.range.lastIndex >= index || this.#bytes - cost(oldest) < keptBytes) break

@@ -30,7 +30,7 @@ test('bench cluster measures every load with TLS and encryption, and node defaul
 const refusals = [
   [['--load=scan'], '"scan" is not one of put, get, propose'],
   [['--against=plain'], 'needs --tls, --aead or --keys'],
-  [['--against=etcd', '--load=propose'], 'etcd has no in-process proposals'],
+  [['--against=etcd', '--load=propose'], 'etcd is measured with no other load'],
   [['--payload=2MiB'], 'exceeds the largest value'],
 ] as const
 

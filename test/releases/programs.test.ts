@@ -2,7 +2,8 @@ import { pathToFileURL } from 'node:url'
 import test from 'ava'
 
 import type { MachineDefinition, NodeOptions } from '../../src/index.js'
-import { freePorts, TestCluster } from '../../src/testing.js'
+import { freePorts } from '../../src/testing.js'
+import type * as Testing from '../../src/testing.js'
 import { openFixture } from './declare.js'
 import { releases } from './fixtures.js'
 import { linkPackage, programs, runProgram } from './programs.js'
@@ -41,6 +42,8 @@ for (const release of releases.slice(releases.indexOf('f03d8f4b'))) {
     await linkPackage(site)
     const module = pathToFileURL(site.path('inventory/dist/stock.js')).href
     const { stock } = (await import(module)) as { stock: Stock }
+    // The program has imported the package, whose classes are not those of src.
+    const { TestCluster } = (await import(import.meta.resolve('clustor/testing'))) as typeof Testing
     const cluster = await TestCluster.start({
       machines: { stock },
       parentDirectory: site.directory,

@@ -10,10 +10,15 @@ interface Load {
   readonly callers?: number
   /** Proposals that arrive in each step, whatever is answered. */
   readonly perStep?: number
+  /** One caller that proposes so many at once, in turn, each time that the last have their answers. */
+  readonly bursts?: readonly number[]
 }
 
 /** A leader that has one batch under way at a time. @returns its batches, and how long each waited for nothing but the linger. */
-function simulate({ callers = 0, perStep = 0 }: Load, { isNear = true } = {}) {
+function simulate(
+  { callers = 0, perStep = 0, bursts }: Load,
+  { isNear = true, hasTimers = true } = {},
+) {
   let nowMs = 0
   let timer = null as { atMs: number; run: () => void } | null
   const after = (delayMs: number, run: () => void) => {
@@ -22,15 +27,16 @@ function simulate({ callers = 0, perStep = 0 }: Load, { isNear = true } = {}) {
   }
   const linger = new BatchLinger({ nowMs: () => nowMs, after }, () => (timer = null))
   const batches: { count: number; heldMs: number }[] = []
-  let [waiting, returning, heldMs] = [callers / 2, callers / 2, 0]
+  let [waiting, returning, heldMs] = [bursts?.[0] ?? callers / 2, callers / 2, 0]
   let flight = { count: 0, endMs: Infinity }
   for (; nowMs < 30_000; nowMs += stepMs) {
     if (nowMs >= flight.endMs) {
       linger.committed(flight.count, waiting, isNear, nowMs)
       if (callers > 0) returning += flight.count
+      if (bursts !== undefined) waiting = bursts[batches.length % bursts.length]!
       flight = { count: 0, endMs: Infinity }
     }
-    if (timer !== null && nowMs >= timer.atMs) timer.run()
+    if (hasTimers && timer !== null && nowMs >= timer.atMs) timer.run()
     if (flight.count === 0 && waiting > 0) {
       if (linger.holds(waiting, 0)) heldMs += stepMs
       else {
@@ -65,4 +71,20 @@ test('proposals that arrive regardless of answers are delayed in less than one b
 test('a few callers never wait, nor do any over a long way', (t) => {
   t.is(simulate({ callers: 6 }).heldShare, 0)
   t.is(simulate({ callers: 200 }, { isNear: false }).heldShare, 0)
+})
+
+test('a caller whose bursts differ in size is soon not delayed any more', (t) => {
+  for (const bursts of [
+    [10, 1],
+    [40, 10],
+    [40, 30, 20],
+  ]) {
+    t.true(simulate({ bursts }).heldShare < 0.005, bursts.join())
+  }
+})
+
+test('a wait ends by the clock when its timer never fires', (t) => {
+  const { heldMsMax, heldShare } = simulate({ bursts: [20, 1] }, { hasTimers: false })
+
+  t.true(heldShare > 0 && heldShare < 0.005 && heldMsMax < 2.2)
 })
