@@ -24,6 +24,7 @@ export async function optionsOf(
     members: Object.fromEntries(members),
     listen: raftBind,
     clientListen: clientAddressOf(raftBind),
+    ...settings.elections,
     connectTimeoutMs: raftClient.timeoutMs,
     unreachableFailures: raftClient.attempts,
     reconnectMsMin: raftClient.backoffMs,

@@ -50,6 +50,10 @@ export const variables = {
     help: 'consecutive failures before a node is reported unreachable',
   },
   CEPTRA_RAFT_CLIENT_BACKOFF_MS: { default: '50', help: 'initial delay before reconnecting' },
+  CEPTRA_ELECTION_TIMEOUT_MS: {
+    default: '500',
+    help: 'silence of a leader after which the others may elect a new one',
+  },
   CEPTRA_NODE_ID: {
     default: 'the name in the certificate, else the advertised host',
     help: 'permanent name of the node',
@@ -66,6 +70,13 @@ export const variables = {
 export type VariableName = keyof typeof variables
 
 type Environment = Readonly<Record<string, string | undefined>>
+
+/** The options of the engine that follow from CEPTRA_ELECTION_TIMEOUT_MS. */
+export interface Elections {
+  readonly electionTimeoutMsMin: number
+  readonly electionTimeoutMsMax: number
+  readonly loopStallMsMax: number
+}
 
 /** The settings of a node, checked. Files and directories are looked at next. */
 export interface Settings {
@@ -86,6 +97,7 @@ export interface Settings {
     readonly attempts: number
     readonly backoffMs: number
   }
+  readonly elections: Elections
   readonly nodeId: string | null
   readonly partitionCount: number
   /** Raft addresses by node; this one may be among them. */
@@ -144,9 +156,23 @@ export function readSettings(
     secretsDir: path.resolve(read.optional('CEPTRA_SECRETS_DIR') ?? path.join(dataDir, 'secrets')),
     backupTo: read.optional('CEPTRA_BACKUP_TO') ?? null,
     raftClient,
+    elections: readElections(environment),
     nodeId,
     partitionCount: read.count('CEPTRA_PARTITIONS', 1, partitionsMax),
     peers,
+  }
+}
+
+/** The default is longer than the engine's, because busy engines leave the thread of Raft waiting for a core now and then.
+ *  The upper limit keeps an election within the ten seconds for which a client repeats a request.
+ *  @throws ERR_SETTING */
+export function readElections(environment: Environment): Elections {
+  const timeoutMs = new Reader(environment).count('CEPTRA_ELECTION_TIMEOUT_MS', 200, 5_000)
+  return {
+    electionTimeoutMsMin: timeoutMs,
+    electionTimeoutMsMax: timeoutMs + Math.max(500, Math.ceil(timeoutMs / 2)),
+    // Otherwise a leader would step down after a stall that its followers tolerate.
+    loopStallMsMax: Math.max(1_000, timeoutMs),
   }
 }
 

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { spawnNode, stopNode } from 'clustor/service'
 import { Command } from 'commander'
 import { whyTaken } from '../address.js'
-import { clientAddressOf, partitionsMax } from '../boot/environment.js'
+import { clientAddressOf, partitionsMax, readElections } from '../boot/environment.js'
 import { send } from '../http-request.js'
 import type { CeptraOptions } from '../node/ceptra.js'
 import { SystemLog } from '../telemetry/system-log.js'
@@ -88,8 +88,9 @@ async function plan(
       throw new Error(`${address} is taken: is another cluster running? --port chooses others`)
   }
   const members = Object.fromEntries(places.map(({ nodeId, member }) => [nodeId, member]))
+  const common = { cluster: 'ceptra-dev', members, ...readElections(process.env) }
   return places.map(({ nodeId, adminBind }) => ({
-    node: { cluster: 'ceptra-dev', nodeId, dataDir: path.join(folder, nodeId), members },
+    node: { ...common, nodeId, dataDir: path.join(folder, nodeId) },
     adminBind,
     partitionCount: partitions,
     secretsDir: process.env['CEPTRA_SECRETS_DIR']?.trim() || 'secrets',

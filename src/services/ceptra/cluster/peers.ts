@@ -8,18 +8,20 @@ import { resultOf, send } from '../http-request.js'
 import type { Answered, PartitionService } from '../partition/partition-service.js'
 
 const timeoutMs = 10_000
-/** An election, with time to spare. */
-const patienceMs = 3_000
+/** How much longer than an election timeout a proposal waits for a leader. */
+const spareMs = 2_000
 const pauseMs = 100
 
 /** The way to the other nodes, by the addresses that they have put into `_control`. */
 export class Peers {
   readonly #node: Node
   readonly #tls: () => ConnectionOptions | undefined
+  readonly #patienceMs: number
 
-  constructor(node: Node, tls: () => ConnectionOptions | undefined) {
+  constructor(node: Node, tls: () => ConnectionOptions | undefined, electionTimeoutMsMax: number) {
     this.#node = node
     this.#tls = tls
+    this.#patienceMs = electionTimeoutMsMax + spareMs
   }
 
   /** Where a node answers HTTP; null when that is unknown. */
@@ -41,7 +43,7 @@ export class Peers {
     kind: EntryKind,
     body: string,
   ): Promise<Answered<Answer>> {
-    const endMs = performance.now() + patienceMs
+    const endMs = performance.now() + this.#patienceMs
     for (;;) {
       try {
         if (partition.leads) return await partition.propose(kind, body)

@@ -15,7 +15,7 @@ export interface OutagesState {
   gaps: readonly Gap[]
 }
 
-/** Ticks are a second apart, and an election takes less than this. */
+/** Ticks are a second apart, and an election with the default timeout takes less than this. */
 const outageMsMin = 5_000
 /** Beyond so many, the oldest gap counts as silence. */
 const gapsMax = 32

@@ -4,6 +4,7 @@ import type { NodeOptions } from 'clustor'
 import { Node } from 'clustor'
 import type { Credentials } from 'clustor/security'
 import { adminUrl, hostOf, portOf } from '../address.js'
+import { readElections } from '../boot/environment.js'
 import { Activations } from '../cluster/activations.js'
 import type { FeedSource } from '../cluster/feeds.js'
 import { Feed } from '../cluster/feeds.js'
@@ -45,8 +46,7 @@ export interface CeptraOptions {
   readonly onForceRecovery?: () => void
 }
 
-/** Busy engines leave the thread of Raft waiting for a core now and then, and alerts go out once a second anyway. */
-const elections = { electionTimeoutMsMin: 500, electionTimeoutMsMax: 1_000 }
+const defaultElections = readElections({})
 
 /** A node of ceptra: the log, an engine for each partition, and HTTP in front of them. */
 export class Ceptra {
@@ -64,7 +64,7 @@ export class Ceptra {
     const bootSettings = await BootSettings.read(options.node.dataDir)
     const partitions = new Partitions(partitionCount, () => opening)
     const opening: Promise<Node> = Node.open({
-      ...elections,
+      ...defaultElections,
       retainLogMs: bootSettings.values.log_retention_ms,
       retainLogBytes: Math.floor(bootSettings.values.log_retention_bytes / partitionCount),
       ...options.node,
@@ -91,7 +91,8 @@ export class Ceptra {
     const { systemLog, adminBind, feeds } = options
     const tls = () => identity?.clientOptions()
     const onWrongSource = (error: Error): void => options.onFailure?.(error)
-    const peers = new Peers(node, tls)
+    const { electionTimeoutMsMax } = { ...defaultElections, ...options.node }
+    const peers = new Peers(node, tls, electionTimeoutMsMax)
     const port = portOf(node.admin?.addresses[0] ?? adminBind)
     this.services = {
       ...parts,

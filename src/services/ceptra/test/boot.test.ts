@@ -89,6 +89,11 @@ const mistakes: readonly (readonly [string, Partial<Environment>, RegExp])[] = [
     /CEPTRA_RAFT_CLIENT_RETRY_ATTEMPTS must be/,
   ],
   ['no pause', { CEPTRA_RAFT_CLIENT_BACKOFF_MS: '-1' }, /CEPTRA_RAFT_CLIENT_BACKOFF_MS must be/],
+  [
+    'an election timeout in seconds',
+    { CEPTRA_ELECTION_TIMEOUT_MS: '3' },
+    /CEPTRA_ELECTION_TIMEOUT_MS must be a whole number from 200 to 5000/,
+  ],
   ['a peer that is none', { CEPTRA_PEER_RAFT_ADDRS: 'n2' }, /CEPTRA_PEER_RAFT_ADDRS must be/],
   [
     'a data directory that is a file',
@@ -133,18 +138,25 @@ test('the settings of the runbook are enough, and its defaults hold', async (t) 
   t.deepEqual(await preflight(settings), { cluster: 'shop', nodeId: 'n1' })
 })
 
-test('the variables of the Raft client become options of the engine', async (t) => {
+test('the variables of Raft become options of the engine', async (t) => {
   const port = await freePort()
   const environment = {
     ...right,
     CEPTRA_ADMIN_BIND: `127.0.0.1:${port}`,
     CEPTRA_RAFT_BIND: `127.0.0.1:${port + 1}`,
     CEPTRA_RAFT_CLIENT_RETRY_ATTEMPTS: '7',
+    CEPTRA_ELECTION_TIMEOUT_MS: '3000',
   }
 
   const { node } = await optionsOf(environment, { standalone: false })
 
   t.like(node, { connectTimeoutMs: 5_000, unreachableFailures: 7, reconnectMsMin: 50 })
+  t.like(node, { electionTimeoutMsMin: 3_000, electionTimeoutMsMax: 4_500, loopStallMsMax: 3_000 })
+  t.deepEqual(readSettings(right, { standalone: false }).elections, {
+    electionTimeoutMsMin: 500,
+    electionTimeoutMsMax: 1_000,
+    loopStallMsMax: 1_000,
+  })
 })
 
 for (const [name, change, message] of mistakes) {

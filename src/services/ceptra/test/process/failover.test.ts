@@ -9,7 +9,9 @@ for (const partitions of ['1', '2']) {
   test(`under SIGKILL nothing acknowledged is lost or counted twice, and an alert pages once (${partitions} partitions)`, async (t) => {
     const receiver = await startReceiver()
     t.teardown(() => receiver.close())
-    const cluster = await Cluster.start(t, { env: { CEPTRA_PARTITIONS: partitions } })
+    // A failover must end within the hold of the alert.
+    const env = { CEPTRA_PARTITIONS: partitions, CEPTRA_ELECTION_TIMEOUT_MS: '500' }
+    const cluster = await Cluster.start(t, { env })
     await cluster.whole()
     const client = cluster.client()
     const rule = { hold: '10s', url: receiver.url }

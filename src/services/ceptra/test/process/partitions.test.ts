@@ -6,7 +6,7 @@ import { Cluster } from '../support/cluster.js'
 import { range } from '../support/fleet.js'
 import { failures, watchBundle } from '../support/logins.js'
 import { randomNumbers } from '../support/random.js'
-import { eventually } from '../support/run.js'
+import { electionTimeoutMs, eventually } from '../support/run.js'
 
 test('partitions with different leaders take one request, and one barrier changes the rules of all', async (t) => {
   const cluster = await Cluster.start(t, { env: { CEPTRA_PARTITIONS: '2' } })
@@ -128,8 +128,8 @@ test('a rule that works for seconds costs neither the office nor the time of ano
   await until(async () => {
     const { commitIndex, appliedIndex } = await progress()
     if (commitIndex <= Math.max(indexBefore, appliedIndex)) return false
-    // Longer than any election.
-    await setTimeout(2_000)
+    // Raft would lose its leader if it stood still for so long.
+    await setTimeout(1.5 * electionTimeoutMs)
     return (await progress()).appliedIndex === appliedIndex
   })
   for (let count = 0; count < 6; count++) {

@@ -3,9 +3,10 @@ import { createRequire } from 'node:module'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import test from 'ava'
+import { readElections } from '../../boot/environment.js'
 import type { ComparisonResult } from '../../explain/comparison.js'
 import { failures, watchBundle } from '../support/logins.js'
-import { eventually, freePort, packageFolder } from '../support/run.js'
+import { eventually, freePort, packageFolder, patientElections } from '../support/run.js'
 import { LocalNode } from '../support/local-node.js'
 
 const clustor = path.dirname(createRequire(import.meta.url).resolve('clustor/package.json'))
@@ -124,7 +125,7 @@ test('a replica whose log begins too late for a new version takes a copy from th
   }
   const members = { n1: await member(), n2: await member(), n3: await member() }
   // A definition that is repeated after an election has no warnings.
-  const common = { members, electionTimeoutMsMin: 3_000, electionTimeoutMsMax: 4_000 }
+  const common = { members, ...readElections(patientElections) }
   const [first, , short] = await Promise.all([
     LocalNode.start(t, { ...common, nodeId: 'n1' }),
     LocalNode.start(t, { ...common, nodeId: 'n2' }),

@@ -7,7 +7,7 @@ import { clientOf } from '../../cli/server.js'
 import type { CeptraClient } from '../../client.js'
 import { createIdentities, issueForeign } from './identities.js'
 import type { Environment } from './run.js'
-import { launcher, run } from './run.js'
+import { launcher, patientElections, run } from './run.js'
 
 interface ClusterOptions {
   readonly name?: string
@@ -39,6 +39,7 @@ export class Cluster extends ProcessCluster {
         CEPTRA_TLS_IDENTITY_CERT: `${own}/cert.pem`,
         CEPTRA_TLS_IDENTITY_KEY: `${own}/key.pem`,
         CEPTRA_TLS_TRUST_BUNDLE: `${own}/ca.pem`,
+        ...(count > 1 ? patientElections : {}),
         ...env,
       })
     }

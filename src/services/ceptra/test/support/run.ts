@@ -23,6 +23,10 @@ export async function run(
   return ended
 }
 
+/** Long enough that a stall of a busy machine moves no leader. */
+export const electionTimeoutMs = 3_000
+export const patientElections = { CEPTRA_ELECTION_TIMEOUT_MS: String(electionTimeoutMs) }
+
 /** A development cluster, once it has said that it is ready. */
 export async function startDev(): Promise<{
   readonly server: string
@@ -31,6 +35,7 @@ export async function startDev(): Promise<{
   // Its three nodes are a hundred ports apart.
   const port = await freePortRange(200 + nodePorts)
   const child = TestProcess.start([process.execPath, launcher, 'dev', `--port=${port}`], {
+    env: { ...process.env, ...patientElections },
     echo: true,
   })
   await child.printed(/ceptra load/)
