@@ -84,7 +84,7 @@ async function withCluster<Result>(
   measure: (cluster: LocalCluster) => Promise<Result>,
 ): Promise<Result> {
   const folder = await mkdtemp(path.join(dir, 'caxton-bench-'))
-  const cluster = await LocalCluster.plan(folder, 0, program)
+  const cluster = await LocalCluster.plan(folder, 0, { program })
   try {
     await cluster.startAll()
     return await measure(cluster)

@@ -6,13 +6,14 @@ import type { Command } from 'commander'
 import { ApiClient } from './api-client.js'
 import { readApp } from './app-files.js'
 import { LocalCluster } from './local-cluster.js'
-import { readPort } from './flags.js'
+import { readElectionTimeoutMs, readPort } from './flags.js'
 
 const sample = fileURLToPath(new URL('../../examples/incident-desk', import.meta.url))
 
 interface DevFlags {
   readonly dataDir?: string
   readonly apiPort: number
+  readonly electionTimeout?: number
   readonly sample: boolean
 }
 
@@ -27,13 +28,20 @@ export function devCommand(program: Command): void {
       readPort,
       8080,
     )
+    .option(
+      '--election-timeout <duration>',
+      'raise it on a busy machine; default: 500ms',
+      readElectionTimeoutMs,
+    )
     .option('--no-sample', 'do not deploy the sample application')
     .action(dev)
 }
 
 async function dev(flags: DevFlags): Promise<void> {
   const directory = flags.dataDir ?? (await mkdtemp(path.join(tmpdir(), 'caxton-')))
-  const cluster = await LocalCluster.plan(directory, flags.apiPort)
+  const cluster = await LocalCluster.plan(directory, flags.apiPort, {
+    electionTimeoutMs: flags.electionTimeout,
+  })
   const ended = new Promise<void>((resolve) => {
     process.once('SIGINT', resolve)
     process.once('SIGTERM', resolve)

@@ -1,5 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 import { durationMs } from '../config/config.js'
+import { electionTimeoutRange, isElectionTimeout } from '../config/elections.js'
 
 export function readCount(text: string): number {
   if (/^[1-9]\d*$/.test(text)) return Number(text)
@@ -19,6 +20,12 @@ export function readDurationMs(text: string): number {
   const ms = durationMs(text)
   if (ms !== null) return ms
   throw new InvalidArgumentError('It must be a duration such as 30s or 10m.')
+}
+
+export function readElectionTimeoutMs(text: string): number {
+  const ms = durationMs(text)
+  if (ms !== null && isElectionTimeout(ms)) return ms
+  throw new InvalidArgumentError(`It must be ${electionTimeoutRange}.`)
 }
 
 /** The first of three ports in a row. */

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { hasExited, probePorts, spawnNode, stopNode } from 'clustor/service'
 import { parse, stringify } from 'yaml'
 import { CaxtonError } from '../base/errors.js'
+import { settings } from '../config/settings.js'
 
 interface Member {
   readonly name: string
@@ -15,6 +16,14 @@ interface Member {
   stopping: boolean
 }
 
+interface PlanOptions {
+  /** The script that each node runs. */
+  readonly program?: string | undefined
+  readonly electionTimeoutMs?: number | undefined
+}
+
+const defaultElectionMs = settings['coordination.cluster.election_timeout'].fallback
+const defaultDetectionMs = settings['coordination.partition.detection_timeout'].fallback
 const host = '127.0.0.1'
 const commandPath = fileURLToPath(new URL('./main.js', import.meta.url))
 
@@ -32,7 +41,7 @@ export class LocalCluster {
   static async plan(
     directory: string,
     apiPort: number,
-    program = commandPath,
+    { program = commandPath, electionTimeoutMs = defaultElectionMs }: PlanOptions = {},
   ): Promise<LocalCluster> {
     const positions = [0, 1, 2]
     const addresses = await Promise.all(
@@ -60,7 +69,18 @@ export class LocalCluster {
         node: { id: name, data_dir: dataDir },
         api: { listen: api },
         metrics: { listen: metrics },
-        coordination: { cluster: { name: 'dev', bind_addr: cluster, members } },
+        coordination: {
+          cluster: {
+            name: 'dev',
+            bind_addr: cluster,
+            members,
+            election_timeout: electionTimeoutMs,
+          },
+          // An election must not look like a network partition.
+          partition: {
+            detection_timeout: Math.max(defaultDetectionMs, 2 * electionTimeoutMs + 2_000),
+          },
+        },
         // A node that ends in order is started again, as a service manager would do.
         hooks: { restart: 'kill -TERM {pid}' },
       })

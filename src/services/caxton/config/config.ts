@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { didYouMeanKey, parseDuration } from 'clustor/service'
 import { parse } from 'yaml'
+import { electionTimeoutRange, isElectionTimeout } from './elections.js'
 import { settings } from './settings.js'
 import type { SettingName, Settings, Source } from './settings.js'
 import { parseWithVariables, substitute } from './variables.js'
@@ -92,6 +93,11 @@ function flatten(tree: unknown, prefix: string, add: (key: string, value: unknow
 function readValue(name: SettingName, value: unknown, file: string): unknown {
   const wrong = (expected: string): ConfigError =>
     new ConfigError(`${file}: ${name} is ${JSON.stringify(value)}; it must be ${expected}`)
+  if (
+    name === 'coordination.cluster.election_timeout' &&
+    !isElectionTimeout(durationMs(value) ?? 0)
+  )
+    throw wrong(electionTimeoutRange)
   switch (settings[name].kind) {
     case 'text':
       if (typeof value === 'string' || typeof value === 'number') return String(value)

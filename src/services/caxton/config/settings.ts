@@ -49,6 +49,12 @@ export const settings = {
     4,
     'multiplier of the suspicion timeout',
   ),
+  // Longer than the engine's default, because the thread of Raft also serves the API.
+  'coordination.cluster.election_timeout': setting(
+    'duration',
+    500,
+    'silence of a leader after which the others may elect a new one',
+  ),
   'coordination.partition.detection_timeout': setting(
     'duration',
     5 * second,

@@ -18,6 +18,7 @@ import { Measures } from '../observe/measures.js'
 import { ResourceMeter } from '../observe/resources.js'
 import { TraceStore } from '../observe/trace-store.js'
 import { openCredentials } from '../config/credentials.js'
+import { electionOptions } from '../config/elections.js'
 import { instancesGate, invocationsGate } from '../state/commands.js'
 import type { Format } from '../state/commands.js'
 import type { AppliedEvent } from '../state/events.js'
@@ -46,8 +47,6 @@ const partitionName = 'caxton'
 const everyNode = Number.MAX_SAFE_INTEGER
 /** The most that the engine allows: the deployment of a large app must fit. */
 const proposalBytesMax = 3 * 1024 * 1024
-/** More patient than the engine's default: this thread also serves the API, and agents move only after 12 s anyway. */
-const elections = { heartbeatMs: 100, electionTimeoutMsMin: 500, electionTimeoutMsMax: 1_000 }
 
 /** What a node can have done to itself as a whole. */
 export interface Life {
@@ -157,7 +156,7 @@ export class Host {
       adminRequestsMax,
       registry,
       proposalBytesMax,
-      ...elections,
+      ...electionOptions(values['coordination.cluster.election_timeout']),
       onProblem: reportProblem,
     })
     this.node.why.setCommands({ start: 'caxton server start' })

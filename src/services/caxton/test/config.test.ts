@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
 import { durationMs, resolveConfig } from '../config/config.js'
+import { electionOptions } from '../config/elections.js'
 import { settings } from '../config/settings.js'
 import type { SettingName } from '../config/settings.js'
 
@@ -87,6 +88,8 @@ const refused: readonly { text: string; message: RegExp }[] = [
   { text: 'coordination: { cluster: { bootstrap_expect: three } }', message: /must be a number/ },
   { text: 'coordination: { cluster: { probe_interval: soon } }', message: /must be a duration/ },
   { text: 'coordination: { cluster: { probe_interval: "60" } }', message: /must be a duration/ },
+  { text: 'coordination.cluster.election_timeout: 3', message: /from 200ms to 5s/ },
+  { text: 'coordination.cluster.election_timeout: 1m', message: /from 200ms to 5s/ },
   { text: 'node: { id: [', message: /is not valid YAML/ },
   { text: 'node: { bind_addr: x }', message: /did you mean coordination.cluster.bind_addr/ },
   { text: 'node: { id: "${NOBODY_SET_THIS}" }', message: /not set in the environment/ },
@@ -102,6 +105,22 @@ test('every setting is documented, and no other', (t) => {
   const documented = [...page.matchAll(/^\| `([\w.]+)`/gm)].map(([, name]) => name)
 
   t.deepEqual(documented, Object.keys(settings))
+})
+
+test('the election timeout sets the range of the engine, and the stall that a leader outlasts', (t) => {
+  const optionsOf = (file: string | null) =>
+    electionOptions(resolveConfig(file).values['coordination.cluster.election_timeout'])
+
+  t.like(optionsOf(null), {
+    electionTimeoutMsMin: 500,
+    electionTimeoutMsMax: 1_000,
+    loopStallMsMax: 1_000,
+  })
+  t.like(optionsOf(fileOf('coordination.cluster.election_timeout: 3s')), {
+    electionTimeoutMsMin: 3_000,
+    electionTimeoutMsMax: 4_500,
+    loopStallMsMax: 3_000,
+  })
 })
 
 test('durations have a unit', (t) => {

@@ -10,6 +10,7 @@ import { attempt, inPackage, until } from '../support/commands.js'
 import type { Ran } from '../support/commands.js'
 
 const folder = await mkdtemp(path.join(tmpdir(), 'caxton-controls-'))
+// These tests kill any node, also the leader, and go on at once, so the election timeout stays short.
 const cluster = await LocalCluster.plan(folder, 0)
 await cluster.startAll()
 const apis = new Map(cluster.running().map(({ name, api }) => [name, api]))

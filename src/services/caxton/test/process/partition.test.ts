@@ -36,6 +36,8 @@ async function witnessTicker(site: Site): Promise<readonly Act[]> {
 siteTest(
   'under cuts and kills each message counts once, and one node acts for an agent',
   async (t, site) => {
+    // Failovers are the subject here, and no assertion needs a stable leader.
+    site.electionTimeoutMs = 500
     await site.found()
     await site.deploy('quick', 'export default ({ content }) => content', { fast: true })
     const acts = await witnessTicker(site)

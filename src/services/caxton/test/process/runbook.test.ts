@@ -1,6 +1,6 @@
 import { open, readFile, readdir, rm } from 'node:fs/promises'
 import { createServer } from 'node:net'
-import { inPackage } from '../support/commands.js'
+import { electionTimeoutMs, inPackage } from '../support/commands.js'
 import { founders, siteTest } from '../support/site.js'
 import type { Site } from '../support/site.js'
 import { s3ServerMissing, says, serveS3, startEmptyNode } from '../support/steps.js'
@@ -210,10 +210,14 @@ function commandsOf(page: string): string[] {
   )
 }
 
-/** Fills in the id of the backup, shortens waits, and keeps files inside the site. */
+/** Fills in the id of the backup, shortens waits, lengthens the election timeout, and keeps files inside the site. */
 function adapt(line: string, backup: string): string {
   const adapted = line
     .replace(/backup-\d{8}-\d{4}/, backup)
+    .replace(
+      'bootstrap_expect: 3 }',
+      `bootstrap_expect: 3, election_timeout: ${electionTimeoutMs} }`,
+    )
     .replace('--duration 60s', '--duration 1s')
     .replace('cluster watch', 'cluster watch --for 3s')
     .replace(' /backup/', ' /var/lib/backup/')

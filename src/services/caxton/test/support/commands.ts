@@ -8,6 +8,9 @@ export interface Ran {
   readonly output: string
 }
 
+/** Long enough that a stall of a busy machine moves no leader. */
+export const electionTimeoutMs = 3_000
+
 export const inPackage = (file: string): string =>
   fileURLToPath(new URL(`../../../${file}`, import.meta.url))
 

@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { TestProcess } from 'clustor/testing'
-import { inPackage, run } from './commands.js'
+import { electionTimeoutMs, inPackage, run } from './commands.js'
 
 const command = inPackage('bin/caxton.js')
 
@@ -18,7 +18,8 @@ export interface Dev {
 
 export async function startDev(...flags: string[]): Promise<Dev> {
   const folder = await mkdtemp(path.join(tmpdir(), 'caxton-test-'))
-  const dev = TestProcess.start([process.execPath, command, 'dev', '--api-port', '0', ...flags])
+  const words = ['dev', '--api-port=0', `--election-timeout=${electionTimeoutMs}ms`, ...flags]
+  const dev = TestProcess.start([process.execPath, command, ...words])
   process.once('exit', () => dev.child.kill())
   await dev.printed(/Ctrl-C/)
   const nodes = [...dev.stdout.matchAll(/^(\S+) +pid (\d+) +(\S+)/gm)].map(

@@ -9,7 +9,7 @@ import type { ExecutionContext } from 'ava'
 import { ProcessCluster } from 'clustor/testing'
 import type { TestProcess } from 'clustor/testing'
 import { HttpCaller } from '../../network/http-call.js'
-import { attempt, run, until } from './commands.js'
+import { attempt, electionTimeoutMs, run, until } from './commands.js'
 import type { Ran } from './commands.js'
 import { linkDependencies, packageRegistry } from './registry.js'
 
@@ -47,6 +47,8 @@ export class Site extends ProcessCluster {
   readonly started: string[] = []
   /** Of every command and node. The machines do not have this computer's certificates in /etc. */
   readonly environment: NodeJS.ProcessEnv = { NODE_EXTRA_CA_CERTS: undefined }
+  /** Of the cluster that `found` or `bootstrap` begins. */
+  electionTimeoutMs = electionTimeoutMs
   readonly #prefix = `cx${process.pid}`
   readonly #subnet = `10.${100 + ((process.pid >> 8) % 100)}.${process.pid % 256}`
   /** The machines whose node is started again when it ends. */
@@ -159,7 +161,7 @@ export class Site extends ProcessCluster {
   async bootstrap(line: string): Promise<void> {
     await writeFile(
       this.path('etc/caxton/config.yaml'),
-      `coordination: { cluster: { bootstrap_expect: 3 } }
+      `coordination: { cluster: { bootstrap_expect: 3, election_timeout: ${this.electionTimeoutMs} } }
 security: { cluster: { mtls: { enabled: true, ca_cert: /etc/caxton/certs/ca.crt } } }`,
     )
     this.start('node-1', line)
