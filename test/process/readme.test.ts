@@ -41,9 +41,9 @@ async function runExample(entry: string, addresses: readonly string[], word = ''
   })
 }
 
-test('the first example of README.md counts on three processes while its leader is killed', async (t) => {
+test('the replicated counter of README.md counts on three processes while its leader is killed', async (t) => {
   const file = join(packageRoot(), 'docs/examples/counter.mjs')
-  t.is(await exampleOf('clustor', 'defineMachine'), await readFile(file, 'utf8'))
+  t.is(await exampleOf('clustor', 'whileLeader'), await readFile(file, 'utf8'))
   const nodes = await startCounters(t, file, temporaryDirectory(t))
   const numbers = ({ stdout }: TestProcess, pattern: RegExp): number[] =>
     [...stdout.matchAll(pattern)].map(([, number]) => Number(number))

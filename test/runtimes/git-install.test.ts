@@ -19,7 +19,7 @@ test("the last commit, installed from its git URL, runs the README's example and
     path.join(consumer.directory, 'node_modules/clustor/README.md'),
     'utf8',
   )
-  const [, example = ''] = /```js\n([^]*?)```/.exec(readme) ?? []
+  const [, example = ''] = /```js\n(\/\/ Run in three terminals[^]*?)```/.exec(readme) ?? []
   writeFileSync(path.join(consumer.directory, 'example.mjs'), example)
   const counters = await startCounters(t, 'example.mjs', consumer.directory)
   for (const counter of counters) await counter.printed(/added 5 to make \d+/)

@@ -1,5 +1,8 @@
 copy_data
 type_until defineMachine
+prints 5 type_js "${blocks[0]}"
+prints 10 type_next
+type_until whileLeader
 stop_nodes
 cp "${blocks[0]}" counter.mjs
 blocks=("${blocks[@]:1}")
