@@ -195,6 +195,7 @@ const proseSteps: readonly Step[] = [
   ['caxton cluster start', /node-1 +start +started/],
   ['caxton emergency resume', /NODE +AGENTS/, { before: restartNode }],
   ['caxton backup create --destination /var/lib/backup', /backup-\d{8}/],
+  ['caxton cluster upgrade finalize', /nothing to finalize/],
   ['caxton cluster upgrade start --version v1.2.0 --canary-duration 1h', /PROGRESS: 0\/4/],
   ['caxton cluster upgrade', /PHASE: /],
 ]
