@@ -70,7 +70,7 @@ interface AddRoute {
   (path: string, options: AdminRouteOptions, handler: AdminHandler): unknown
 }
 
-/** The part of a fastify instance that routes of clustor use. Whoever has fastify's own types uses `FastifyInstance`. */
+/** The part of a fastify instance that routes of clustor use. With fastify's own types, use `FastifyInstance`. */
 export interface AdminApp {
   /** Registers a GET route; it requires the role `admin` unless `config.role` sets another. */
   readonly get: AddRoute

@@ -25,7 +25,7 @@ export interface AdminOptions {
   readonly routes?: readonly AdminRoutes[]
   /** Turns what a request carries, such as an API key, into a caller with a role. */
   readonly authenticate?: Authenticate
-  /** The role of whoever calls a plain loopback address; `admin` by default. */
+  /** The role of a caller on a plain loopback address; `admin` by default. */
   readonly localRole?: AdminRole
   /** The access rules of the program's earlier releases, for clusters that still use them. */
   readonly legacy?: LegacyAccess

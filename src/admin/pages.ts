@@ -6,7 +6,7 @@ import type { PageFacts, QueryResult } from '../console/page-facts.js'
  *  @param about what a link on the page names; empty at first. */
 export type ShowPage = (about: string) => PageFacts | Promise<PageFacts>
 
-/** What somebody asks in the query box of a page. */
+/** The input of the query box of a page. */
 export interface PageQuestion {
   /** The `about` of the query box that was used, as the page set it. */
   readonly about: string
@@ -32,7 +32,7 @@ export class ConsolePages {
   readonly #pages = new Map<string, Page>()
 
   /** @param link its name in the menu, and the key behind `g` that leads there.
-   *  @param open what the menu counts beside the name, asked every second while somebody looks.
+   *  @param open what the menu counts beside the name, asked every second while the console is open.
    *  @throws ERR_INVALID_ARGUMENT when there is one of that name. */
   add(link: PageRegistration, show: ShowPage, open?: () => PageCount): void {
     if (this.#pages.has(link.name)) {

@@ -1,7 +1,7 @@
 import { controlState } from '../telemetry/control-age.js'
 import type { HttpError } from './http-error.js'
 
-/** What scripts of the older form get when nobody can decide for the cluster: the body of a 503. */
+/** What scripts of the older form get when the control plane is unavailable: the body of a 503. */
 export interface CpUnavailableResponse {
   /** The same value for every ERR_CONTROL_UNAVAILABLE, whatever its cause. */
   readonly reason: 'CacheExpired'
@@ -11,7 +11,7 @@ export interface CpUnavailableResponse {
   readonly [field: string]: unknown
 }
 
-/** … and when there is too much to do: the body of a 429. */
+/** The body of a 429, which scripts of the older form get under overload. */
 export interface ThrottleEnvelope {
   /** The bottleneck, as in `Throttle.reason`; `WALDevice` if the error names none. */
   readonly reason: unknown

@@ -56,7 +56,7 @@ export interface SessionLimits {
   readonly answersMax: number
 }
 
-/** Whom a session belongs to: the first 16 bytes of the SHA-256 of a name, in hex. Null: whoever may propose may use it. */
+/** Whom a session belongs to: the first 16 bytes of the SHA-256 of a name, in hex. Null: any caller that may propose may use it. */
 export type SessionOwner = string | null
 
 export type SessionCommand =

@@ -19,7 +19,7 @@ export type CommittedBatch = readonly CommittedEntry[]
 export interface SnapshotMoment {
   /** The state is that after this entry and no later one. */
   readonly index: LogIndex
-  /** Aborted when nobody wants the snapshot any more: let go of what was kept for it. */
+  /** Aborted when the snapshot is no longer needed: release what was kept for it. */
   readonly signal: AbortSignal
 }
 

@@ -105,7 +105,7 @@ export interface ReasonFacts {
 export interface OperationFacts {
   readonly id: string
   readonly title: string
-  /** 0 to 1; null when nobody can tell. */
+  /** 0 to 1; null when unknown. */
   readonly done: number | null
   readonly progress: string
   readonly waitsFor: string
@@ -127,7 +127,7 @@ export interface PageLink {
   readonly key: string
 }
 
-/** How many things on a page somebody should look at. */
+/** The number of items on a page that need attention. */
 export interface PageCount {
   /** Shown beside the page's name in the menu; 0 hides it. */
   readonly count: number

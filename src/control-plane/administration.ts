@@ -16,7 +16,7 @@ export interface NodeRow {
   readonly listen: string
   /** The `host:port` at which clients reach it; empty without a client port. */
   readonly clientListen: string
-  /** What it may lose together with others of the same name; empty when nobody said. */
+  /** The failure domain, shared by nodes that can fail together; empty if not set. */
   readonly zone: string
   /** Whether the node that was asked can send to it. */
   readonly isConnected: boolean
@@ -138,7 +138,7 @@ export interface RolledBack {
 }
 
 /** The calls. Any node takes them, and passes them on to the one that can answer.
- *  All throw ERR_CONTROL_UNAVAILABLE when nobody can decide within the time; retrying is safe. */
+ *  All throw ERR_CONTROL_UNAVAILABLE when `_control` has no majority before the timeout; retrying is safe. */
 export interface ClusterAdministration {
   /** Lists the cluster's nodes, from the local state of the node that answers. */
   nodes(): Promise<readonly NodeRow[]>

@@ -39,7 +39,7 @@ export class Election {
     return first === undefined ? null : this.#leaderOf(first.key, first.value)
   }
 
-  /** The current leader, then each new leader or value; null while nobody leads. A consumer that falls far behind skips to the present.
+  /** The current leader, then each new leader or value; null while there is no leader. A consumer that falls far behind skips to the present.
    *  @throws (by rejection) as a watch, except ERR_INDEX_COMPACTED. */
   async *observe(options: Omit<WatchOptions, 'after'> = {}): AsyncGenerator<Leader | null, void> {
     let shown: Leader | null | undefined

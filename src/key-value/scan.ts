@@ -134,5 +134,8 @@ export function unexpected(answer: KeyValueAnswer): ClustorError {
   if (answer.kind === 'refused') {
     return new ClustorError('ERR_INVALID_ARGUMENT', `the node refused the query: ${answer.reason}`)
   }
-  return new ClustorError('ERR_PROTOCOL', `the node answered another query: ${answer.kind}`)
+  return new ClustorError(
+    'ERR_PROTOCOL',
+    `the node sent a result of kind ${answer.kind}, which does not fit the query`,
+  )
 }

@@ -71,7 +71,7 @@ export interface NodeOptions extends Partial<Options>, RetiredOptions {
   /** Instead of `tls`: certificates that the program has opened for listeners of its own. The node applies the cluster's roles and
    *  revocations to them. */
   readonly credentials?: Credentials
-  /** Listens without certificates on addresses that other machines reach: whoever reaches them may do everything. */
+  /** Listens without certificates on addresses that other machines reach: every caller has full access. */
   readonly insecure?: boolean
   /** Where to listen for the other nodes; by default this node's member address. */
   readonly listen?: string

@@ -202,7 +202,7 @@ export class Node {
     return this.#parts.transport.datagrams.open(name, listener)
   }
 
-  /** Adds a name to `tls.nodes` until this node closes: whoever has a certificate for it may speak for any node. */
+  /** Adds a name to `tls.nodes` until this node closes: a holder of a certificate for it may speak for any node. */
   trustNode(name: string): void {
     this.#parts.base.credentials?.addNode(name)
   }

@@ -46,7 +46,10 @@ export function decodeMembershipChange(payload: Uint8Array): MembershipChange {
   if (payload.length === 0) return { transition: 'auto', changes: [] }
   const view = viewOf(payload)
   if (payload[0] !== version && payload[0] !== forcedVersion) {
-    throw new ClustorError('ERR_FORMAT_NEWER', `a membership change of version ${payload[0] ?? 0}`)
+    throw new ClustorError(
+      'ERR_FORMAT_NEWER',
+      `a membership change has format version ${payload[0] ?? 0}, which this version of clustor cannot read`,
+    )
   }
   const transition = transitions[payload[1] ?? 0xff]
   const count = payload.length < headBytes ? 0 : view.getUint16(2, true)

@@ -38,7 +38,7 @@ export interface CoreState {
   highRoundTripCount: number
   /** The next election timeout is drawn from the wider interval. */
   widensTimeout: boolean
-  /** The one in force was. */
+  /** The current election timeout was drawn from the wider interval. */
   timeoutWidened: boolean
   widenedTimeoutCount: number
   /** Ticks since the start. */

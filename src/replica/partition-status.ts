@@ -17,7 +17,7 @@ export interface PeerProgress extends Omit<
   ProgressStatus,
   'id' | 'roundTripTicks' | 'previouslyActive'
 > {
-  /** Whether it was heard of in this check-quorum interval or the one before: at the start of an interval nobody has answered yet. */
+  /** Whether it was heard of in this check-quorum interval or the one before: at the start of an interval no peer has answered yet. */
   readonly recentActive: boolean
   /** The numeric id of the replica that this row describes. */
   readonly replica: ReplicaId
@@ -66,9 +66,9 @@ export interface PartitionStatus {
   readonly voters: readonly ReplicaId[]
   /** The one in force here: that of the applied index. */
   readonly configuration: MembershipConfiguration
-  /** Who is to take the leadership over; null for nobody. */
+  /** The target of the leadership transfer in progress, or null. */
   readonly transferTarget: ReplicaId | null
-  /** Whether it votes for nobody, because its log was lost and is not back yet. */
+  /** Whether it withholds its vote, because its log was lost and is not back yet. */
   readonly abstains: boolean
   /** Whether the partition is idle and silent, until something happens (option quiesceMs). */
   readonly quiesced: boolean
@@ -105,7 +105,7 @@ export interface PartitionStatus {
   readonly snapshots: SnapshotStatus | null
   /** Sentences: why it does not lead, why it stopped, why it refuses proposals. Empty for a leader in good health. */
   readonly why: readonly string[]
-  /** Those of them that somebody must look after: it stopped, its disk is full or does not answer. */
+  /** Those of them that need an operator: it stopped, its disk is full or does not answer. */
   readonly troubles: readonly string[]
 }
 

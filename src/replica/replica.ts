@@ -235,7 +235,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
    *  that one is known to lead. Meanwhile nothing is proposed here; after an election timeout without success this leader goes on.
    *  @throws ERR_NOT_LEADER with fields leader and leaderHint; ERR_TRANSFER_REFUSED with field reason, `not-voter` or
    *  `leads-already`; ERR_TRANSFER_TOO_SOON with field remainingMs, in the first 750 ms of a leadership; ERR_TRANSFER_FAILED when
-   *  this replica leads on or a third one leads; ERR_TIMEOUT, outcome unknown, when nobody is known to lead at the deadline;
+   *  this replica leads on or a third one leads; ERR_TIMEOUT, outcome unknown, when no leader is known at the deadline;
    *  the reason for which the replica stopped. */
   transferLeadership(to: ReplicaId, options: Pick<CallOptions, 'timeoutMs'> = {}): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -274,7 +274,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
 
   /** Reads here, on a leader, follower or learner, as soon as the entry at `index` is applied. With the index that a proposal was
    *  answered with, the read shows that write; with the applied index of an earlier read, it shows nothing older than that one.
-   *  It may be older than what others have seen, and asks nobody.
+   *  It may be older than what others have seen, and contacts no other replica.
    *  @throws ERR_TIMEOUT when the entry is not applied here in time, also when there is none; ERR_ABORTED, ERR_BUSY, and the
    *  reason for which the replica stopped. */
   readAt<Value>(
@@ -323,7 +323,7 @@ export class Replica<Machine extends StateMachine = StateMachine> {
     return this.snapshots.create()
   }
 
-  /** Cuts this replica's log behind its newest snapshot, as far as nobody needs it. @throws as `snapshots`. */
+  /** Deletes the entries of this replica's log that its newest snapshot covers and that are no longer needed. @throws as `snapshots`. */
   async compact(): Promise<Compaction> {
     return this.snapshots.compact()
   }

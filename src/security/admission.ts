@@ -33,7 +33,7 @@ export interface LegacyRules {
 /** A certificate from elsewhere may be the same for all nodes. No node has such a name. */
 export const anyNode = '*'
 
-/** Somebody who came through the gate. */
+/** A caller that was admitted. */
 export interface Admitted extends Caller {
   /** The name of the node that calls, or `anyNode`; null for everybody else. */
   readonly node: string | null

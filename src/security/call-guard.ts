@@ -8,7 +8,7 @@ import type { Caller, CallerRole } from './identity.js'
 import { mayDo } from './identity.js'
 import { scopeOfRiskyOverride } from './risky-overrides.js'
 
-/** A call that somebody makes on a node. */
+/** A call to a node. */
 export interface GuardedCall {
   /** The name shown in the audit log and in errors, such as `removeNode`. */
   readonly call: string
@@ -94,7 +94,7 @@ export class CallGuard {
     }
   }
 
-  /** Writes down that somebody was refused, for whatever reason. */
+  /** Records that a caller was refused, for whatever reason. */
   async refused(caller: Caller, call: GuardedCall): Promise<void> {
     const key = `${caller.name} ${call.call}`
     const nowMs = Date.now()

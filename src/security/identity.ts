@@ -29,7 +29,7 @@ export const sessionOwnerOf = (name: string): string =>
 export const mayDo = (role: CallerRole, needed: CallerRole): boolean =>
   callerRoles.indexOf(role) >= callerRoles.indexOf(needed)
 
-/** What a certificate can be issued for. A node's owner may do everything: whoever votes decides what the cluster holds. */
+/** What a certificate can be issued for. A node's owner may do everything: a voter decides what the cluster holds. */
 export const identityKinds = {
   node: 'admin',
   observer: 'observer',

@@ -6,7 +6,7 @@ export interface Operation {
   readonly id: string
   /** `Snapshot of orders to n4`. */
   readonly title: string
-  /** 0 to 1; null when nobody can tell. */
+  /** 0 to 1; null when unknown. */
   readonly done: number | null
   /** The same in a few characters: `34 %`, `3 of 6 nodes`. */
   readonly progress: string
@@ -14,7 +14,7 @@ export interface Operation {
   readonly waitsFor: string
   /** Its parts, in order. */
   readonly steps?: readonly OperationStep[]
-  /** What somebody types to see more, or to go on. */
+  /** The command that shows more, or continues the work. */
   readonly command?: string
 }
 

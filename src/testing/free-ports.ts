@@ -19,7 +19,7 @@ const claims: Server[] = []
 let block = { next: 0, end: 0 }
 let lastDraw: Promise<unknown> = Promise.resolve()
 
-/** Loopback ports that nobody listens on, and that no other caller on this machine is given. */
+/** Unused loopback ports that no other caller on this machine is given. */
 export async function freePorts(count: number): Promise<number[]> {
   return Promise.all(Array.from({ length: count }, () => freePortRange(1)))
 }

@@ -45,7 +45,7 @@ export class DurableLog {
   /** Opens the log of a directory, or creates it, and recovers what a crash left behind.
    *  @returns the log, and what recovery found.
    *  @throws ERR_INVALID_ARGUMENT for an unknown option or one out of bounds; ERR_LOCKED (fields.ownerPid) when another
-   *  log has it open; ERR_IDENTITY_MISMATCH when it is somebody else's; ERR_NOT_WRITABLE; ERR_LOG_CORRUPT when durable
+   *  log has it open; ERR_IDENTITY_MISMATCH when it has another owner; ERR_NOT_WRITABLE; ERR_LOG_CORRUPT when durable
    *  bytes are gone or rotten, and then nothing was changed; ERR_FORMAT_NEWER; ERR_DISK_FULL; ERR_IO;
    *  ERR_NATIVE_UNAVAILABLE. */
   static async open(
@@ -68,7 +68,7 @@ export class DurableLog {
   }
 
   /** Appends one entry and blocks the thread, and with it its event loop, until the entry is durable: for scripts, workers
-   *  and start-up, where that costs nobody anything. It saves the two wake-ups of other threads that a promise takes. What
+   *  and start-up, where blocking is harmless. It saves the two wake-ups of other threads that a promise takes. What
    *  was appended before is durable first, and its promises resolve after the call returns.
    *  @throws what `append` rejects with. */
   appendSync(payload: Uint8Array): Appended {
@@ -124,7 +124,7 @@ export class DurableLog {
     })
   }
 
-  /** Proves that an entry is part of its segment, to whoever believes the segment's root. Reads the whole segment.
+  /** Proves that an entry is part of its segment, to a verifier that trusts the segment's root. Reads the whole segment.
    *  @throws (rejects) as `read`. */
   async prove(index: number): Promise<EntryProof> {
     checkIndex('index', index)

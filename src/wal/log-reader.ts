@@ -10,7 +10,7 @@ export const readChunkBytes = 1024 * 1024
 export interface LogEntry {
   /** The entry's position in the log, as `append` returned it. */
   readonly index: number
-  /** A view into a chunk of at most 1 MiB that nobody else uses; keeping it keeps the chunk. */
+  /** A view into a chunk of at most 1 MiB that the log does not reuse; keeping it keeps the chunk. */
   readonly payload: Uint8Array
 }
 

@@ -102,7 +102,7 @@ export interface LogStatus {
   readonly quarantined: ClustorError | null
   /** Why the log takes no more writes; null while it does. */
   readonly poisoned: ClustorError | null
-  /** The newest durable block, which somebody outside of the directory can keep as the anchor of the next open; null
+  /** The newest durable block, which the caller can store outside the directory as the anchor of the next open; null
    *  while there is none. */
   readonly anchor: LogAnchor | null
   /** The latency of each stage of an append since the log was opened. */

@@ -18,8 +18,8 @@ export type RewriteReport = NativeRewriteReport
 export type SalvageReport = NativeSalvageReport
 
 /** Makes a log anew in its place: every block goes into new segments under the active epochs of the keys, in the encoding
- *  asked for; then old epochs are needed no more. A crash at any moment leaves the old log or the new one. Nobody may have
- *  it open.
+ *  asked for; then old epochs are needed no more. A crash at any moment leaves the old log or the new one. The log must
+ *  be closed.
  *  @param options keys must hold the epochs that the log needs now.
  *  @throws as DurableLog.open; ERR_DISK_FULL before anything is written; ERR_TOO_LARGE when no segment can hold a block. */
 export async function rewriteDirectory(

@@ -100,7 +100,7 @@ export class PlacementViews {
         found.push(...page)
       }
     } catch {
-      // What it has told counts.
+      // The pages that arrived before the failure are still valid.
     }
     return found
   }

@@ -37,7 +37,7 @@ export class SendRate {
     if (this.#bytesPerSecond > 0) this.#allowance -= bytes
   }
 
-  /** Nobody waits any more. */
+  /** Ends the limit, and releases every waiting sender. */
   close(): void {
     this.#allowance = Infinity
     for (const goOn of this.#waiting.splice(0)) goOn()

@@ -70,7 +70,7 @@ export interface SnapshotStatus {
   readonly logBytes: number
   /** Why the last attempt failed; null after one that did not. */
   readonly lastError: string | null
-  /** Why somebody has paused them; null while they are taken. */
+  /** The reason given for pausing them; null while they are taken. */
   readonly pausedFor: string | null
   /** A sentence: what keeps the log from being cut further. */
   readonly keepsLog: string
@@ -210,7 +210,7 @@ export class Snapshots {
     return done
   }
 
-  /** Cuts the log behind the newest snapshot, as far as nobody needs it. */
+  /** Deletes the log entries that the newest snapshot covers and that are no longer needed. */
   async compact(): Promise<Compaction> {
     const before = this.#log.status()
     await this.#free()

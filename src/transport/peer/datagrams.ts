@@ -13,7 +13,7 @@ export interface ChannelListener {
 
 /** A named way to the other nodes, over the connections that carry Raft. */
 export interface NodeChannel {
-  /** Sends at most once and never waits. Nobody acknowledges the message.
+  /** Sends at most once and never waits. The message is not acknowledged.
    *  @returns false when it was dropped here: the node is unknown, not connected or too old, or its connection is congested.
    *  @throws ERR_INVALID_ARGUMENT for more than 64 KiB. */
   send(to: string, payload: Uint8Array): boolean

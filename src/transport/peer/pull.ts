@@ -19,7 +19,7 @@ export interface PieceSource {
   piece(position: number): Promise<Uint8Array>
   /** The bytes of a piece are not read again. */
   release?(piece: Uint8Array): void
-  /** Nobody asks any more. */
+  /** Called when no further piece will be requested. */
   close(): void
 }
 
