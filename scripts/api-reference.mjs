@@ -1,54 +1,40 @@
-// Writes docs/reference/api, one page for each entry of the package, from the compiled declarations.
+// Writes docs/reference/api, an index and one page for each entry of the package, from the compiled declarations.
 //   node scripts/api-reference.mjs [--check]    (after a build; npm run fix writes, npm run verify checks)
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { entries, recoveryTools } from './api/entries.mjs'
+import { readExample } from './api/examples.mjs'
 import { PublicApi } from './api/public-api.mjs'
-import { renderPage } from './api/render.mjs'
+import { renderIndex, renderPage, renderRecoveryPage } from './api/render.mjs'
 import { packageRoot } from './steps.mjs'
-
-/** Links are relative to the pages. An export of several entries is described by the first of them. */
-const entries = {
-  '.': 'A node, its partitions and their state machines. Example: [write a state machine](../../guide/state-machines.md#run-it).',
-  './client':
-    'The remote client. Examples: [a first client](../../../README.md#a-remote-client), [the key-value store](../../guide/key-value.md).',
-  './log':
-    'The durable log, without replication. Example: [the log alone](../../../README.md#the-log-alone).',
-  './sqlite':
-    'The state of a typed machine in SQLite. Example: [keep the state in SQLite](../../guide/sqlite.md).',
-  './testing':
-    'Clusters and processes for your tests. Example: [test your code](../../guide/testing-your-code.md).',
-  './admin':
-    'Your own routes, checks and console pages on the admin listener. Example: [adding routes](../../management.md#adding-routes-and-checks).',
-  './control': 'Calls and results of the control plane. Example: [barriers](../feeds.md#barriers).',
-  './security':
-    'Certificates, identities and the audit log. Example: [signing requests](../service.md#signing-requests).',
-  './snapshot':
-    'Snapshots and backups, without a running node. [Backup and restore](../../guide/backup.md) shows the same operations as commands.',
-  './service':
-    'Listeners, commands and input files for programs built on clustor. Example: [a gate for your listener](../service.md#a-gate-for-your-listener).',
-  './completion':
-    'Shell completion for programs built with commander, as in [the `clustor` command](../cli.md).',
-}
 
 /** @returns {Map<string, string>} the text of each page, by its path below the package root. */
 export function apiPages() {
   const { exports } = JSON.parse(readFileSync(path.join(packageRoot, 'package.json'), 'utf8'))
   const missing = Object.keys(exports).filter((key) => exports[key].types && !(key in entries))
   if (missing.length > 0)
-    throw new Error(`scripts/api-reference.mjs has no introduction for ${missing.join(', ')}`)
+    throw new Error(`scripts/api/entries.mjs has no introduction for ${missing.join(', ')}`)
   const api = new PublicApi(
-    Object.entries(entries).map(([key, introduction]) => ({
+    Object.entries(entries).map(([key, { introduction, main = {} }]) => ({
       name: path.posix.join('clustor', key),
       page: `${key === '.' ? 'clustor' : path.basename(key)}.md`,
       declarations: path.join(packageRoot, exports[key].types),
       introduction,
+      main: new Map(
+        Object.entries(main).map(([name, source]) => [name, readExample(name, source)]),
+      ),
     })),
+    new Map(recoveryTools.names.map((name) => [name, recoveryTools.page])),
   )
-  return new Map(
-    api.entries.map((entry) => [`docs/reference/api/${entry.page}`, renderPage(api, entry)]),
-  )
+  const rustNames = readFileSync(path.join(packageRoot, 'scripts/api/rust-names.md'), 'utf8')
+  const pages = [
+    ['README.md', renderIndex(api, recoveryTools, rustNames)],
+    [recoveryTools.page, renderRecoveryPage(api, recoveryTools)],
+    ...api.entries.map((entry) => [entry.page, renderPage(api, entry)]),
+  ]
+  return new Map(pages.map(([page, text]) => [`docs/reference/api/${page}`, text]))
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {

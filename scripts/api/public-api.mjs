@@ -3,7 +3,15 @@
 import ts from 'typescript'
 
 /**
- * @typedef {{ name: string, page: string, declarations: string, introduction: string }} Entry
+ * @typedef {object} Entry
+ * @property {string} name
+ * @property {string} page
+ * @property {string} declarations
+ * @property {string} introduction
+ * @property {Map<string, import('./examples.mjs').Example>} main The exports that come first, by name.
+ */
+
+/**
  * @typedef {object} Item A class, function, constant or type, described on one page.
  * @property {string} name
  * @property {string} page
@@ -20,9 +28,11 @@ export class PublicApi {
   /** @type {Map<Entry, Map<string, Item>>} */
   #exports = new Map()
   #checker
+  #ownPages
 
-  /** @param {Entry[]} entries */
-  constructor(entries) {
+  /** @param {Entry[]} entries @param {Map<string, string>} ownPages by name, for exports that are not on the page of their entry */
+  constructor(entries, ownPages) {
+    this.#ownPages = ownPages
     this.entries = entries
     // Only names are resolved, so the standard library is not needed.
     const program = ts.createProgram(
@@ -40,7 +50,7 @@ export class PublicApi {
     return this.#exports.get(entry)
   }
 
-  /** @param {Entry} entry @returns {Item[]} */
+  /** @param {{ page: string }} entry @returns {Item[]} */
   itemsOn({ page }) {
     return [...this.#items.values()].filter((item) => item.page === page)
   }
@@ -51,7 +61,7 @@ export class PublicApi {
     for (const alias of this.#checker.getExportsOfModule(this.#checker.getSymbolAtLocation(file))) {
       const isType = alias.declarations.some(ts.isTypeOnlyImportOrExportDeclaration)
       const symbol = this.#resolve(alias)
-      const item = this.#add(symbol, alias.name, entry.page)
+      const item = this.#add(symbol, alias.name, this.#ownPages.get(alias.name) ?? entry.page)
       const isRepublished = symbol !== this.#followImport(alias)
       if (item.exported !== 'value') item.exported = isType || isRepublished ? 'type' : 'value'
       exports.set(alias.name, item)

@@ -20,6 +20,15 @@ test('a method has its signature and errors, and an option its type', (t) => {
   t.regex(pageOf('log'), /^\| `startIndex\?` \| `number \\\| undefined` \| \w/m)
 })
 
+test('the main exports come first with their example, and recovery tools have their own page', (t) => {
+  t.regex(
+    pageOf('clustor'),
+    /## Main exports\n\n### defineMachine function[^#]*```js\n[^#]*defineMachine\(/,
+  )
+  t.regex(pageOf('recovery'), /### forceRecovery function/)
+  t.notRegex(pageOf('clustor'), /### forceRecovery function/)
+})
+
 test('Partition has its public methods, and the class behind it stays hidden', (t) => {
   t.regex(pageOf('clustor'), /#### Partition\.propose method/)
   t.notRegex(pageOf('clustor'), /### Replica class|Partition\.campaign|#private|Node constructor/)

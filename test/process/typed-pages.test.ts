@@ -19,7 +19,7 @@ const typedElsewhere: Partial<Record<string, readonly string[]>> = {
 const needsRoot = (blocks: readonly Block[]): boolean =>
   blocks.some(({ text }) => /^sudo /m.test(text))
 
-// The blocks of the API reference are signatures.
+// The blocks of the API reference are signatures, and copies of examples that run elsewhere.
 for (const page of pages.filter((each) => !each.startsWith('docs/reference/api/'))) {
   const blocks = blocksOf(page).filter(
     (block) => !isOutput(block) && !typedElsewhere[page]?.includes(block.language),

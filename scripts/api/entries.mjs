@@ -1,0 +1,70 @@
+// What the API reference says about each entry of the package. Links are relative to its pages.
+
+/** `main` names the exports that come first, each with its example: a file of docs/examples, or the first block of
+ *  JavaScript below a heading of a page. Tests run both kinds. An export of several entries is described by the first of them. */
+export const entries = {
+  '.': {
+    introduction: 'A node, its partitions and their state machines.',
+    main: {
+      defineMachine: 'docs/examples/counter.mjs',
+      memory: 'docs/examples/counter.mjs',
+      Node: 'docs/examples/counter.mjs',
+      Partition: 'docs/examples/state-machine.mjs',
+    },
+  },
+  './client': {
+    introduction: 'The remote client, and [the key-value store](../../guide/key-value.md).',
+    main: { Client: 'README.md#a-remote-client', KeyValueClient: 'README.md#a-remote-client' },
+  },
+  './log': {
+    introduction: 'The durable log, without replication.',
+    main: { DurableLog: 'README.md#the-log-alone', verifyProof: 'docs/examples/encrypted-log.mjs' },
+  },
+  './sqlite': {
+    introduction: 'The state of a typed machine in SQLite.',
+    main: { sqlite: 'docs/guide/sqlite.md#keep-the-state-in-sqlite' },
+  },
+  './testing': {
+    introduction: 'Clusters and processes for your tests.',
+    main: {
+      checkMachine: 'docs/guide/state-machines.md#test-it',
+      TestCluster: 'docs/guide/testing-your-code.md#a-cluster-in-the-tests-process',
+    },
+  },
+  './admin': {
+    introduction: 'Your own routes, checks and console pages on the admin listener.',
+    main: { AdminOptions: 'docs/management.md#adding-routes-and-checks' },
+  },
+  './control': {
+    introduction:
+      'Calls and results of the control plane, such as [barriers](../feeds.md#barriers).',
+  },
+  './security': {
+    introduction:
+      'Certificates, identities, [signing requests](../service.md#signing-requests) and the audit log.',
+  },
+  './snapshot': {
+    introduction:
+      'Snapshots and backups, without a running node. [Backup and restore](../../guide/backup.md) shows the same operations as commands.',
+  },
+  './service': {
+    introduction: 'Listeners, commands and input files for programs built on clustor.',
+    main: { Gate: 'docs/reference/service.md#authorize-requests-on-your-listener' },
+  },
+  './completion': {
+    introduction:
+      'Shell completion for programs built with commander, as in [the `clustor` command](../cli.md).',
+  },
+}
+
+/** Exports that few programs need, and that have a page of their own. */
+export const recoveryTools = {
+  page: 'recovery.md',
+  introduction:
+    'Functions of `clustor` that inspect, force and restore data directories and backups. [Recover from a loss](../../guide/recovery.md) says when to use which.',
+  names:
+    `BackupContents ClusterRestore DamagedFiles ForcedRecovery PrunedPartition PruneOptions ReplacedPartition ReplaceOptions
+    RestoreClusterOptions RestoredPartition RestoreOptions StoppedMember Survivor forceNodeRecovery forceRecovery inspectMember
+    inspectSurvivor listBackup missingPartitions mostAdvancedFirst onlyCopies pruneBackup readRevocations rejoinFromBackup
+    replaceFromBackup restoreBackup restoreCluster setAside verifyBackup`.split(/\s+/),
+}
