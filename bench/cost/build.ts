@@ -61,16 +61,13 @@ export class Build {
       ]),
     )
     const timing = { ...patient, ...(countsInstructions && slowed) }
-    const nodes = names.map(
-      (nodeId) =>
-        ({
-          cluster: 'cost',
-          nodeId,
-          dataDir: join(directory, nodeId),
-          members,
-          ...timing,
-        }) as NodeOptions,
-    )
+    const nodes = names.map((nodeId) => ({
+      cluster: 'cost',
+      nodeId,
+      dataDir: join(directory, nodeId),
+      members,
+      ...timing,
+    }))
     const endpoints = load === 'command' ? [] : clientAddresses
     if (countsInstructions) return this.#spawn(nodes, endpoints)
     await Promise.all(nodes.map((node) => this.#spawn([node], [])))

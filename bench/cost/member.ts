@@ -101,9 +101,14 @@ function read(): Reading {
   }
 }
 
+function fail(error: unknown): void {
+  console.error(error)
+  process.exit(1)
+}
+
 process.on('disconnect', () => process.exit())
 process.on('message', (request: Slice | 'read') => {
   if (request === 'read') process.send?.(read())
-  else void run(request).then(() => process.send?.('done'))
+  else run(request).then(() => process.send?.('done'), fail)
 })
 process.send?.('ready')

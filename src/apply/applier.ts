@@ -53,7 +53,7 @@ export class Applier {
   #appliedTerm = asTerm(0)
   #busy = false
   /** The membership entries of the batch that is being applied. */
-  #changes: { readonly entry: PlannedEntry; readonly payload: Uint8Array }[] = []
+  readonly #changes: { readonly entry: PlannedEntry; readonly payload: Uint8Array }[] = []
 
   constructor(machine: StateMachine, start: ApplierStart) {
     this.#machine = machine

@@ -1,7 +1,7 @@
 import { allocateBytes, wordsOf } from '../base/bytes.js'
 import { readUint32, writeUint32 } from '../base/integers.js'
 import { frameOverheadBytes, framePrefixBytes } from '../wal/frames.js'
-import type { BlankFrames } from '../wal/frames.js'
+import type { BlankFrames } from '../wal/replica-log.js'
 
 const slabBytesMin = 1024
 const slabBytesMax = 1024 * 1024

@@ -2,7 +2,7 @@ import { viewOf } from '../base/bytes.js'
 import { invariant } from '../base/invariant.js'
 import type { LogIndex } from '../base/ids.js'
 import type { EntryRange, EntryRun } from '../raft/entry-range.js'
-import type { FrameBatch } from './replica-log.js'
+import type { BlankFrames, FrameBatch } from './replica-log.js'
 
 /** Frame header (12 bytes), then term u64, index u64, kind u8: what stands before a payload (docs/reference/wal-format.md). */
 export const framePrefixBytes = 29
@@ -10,12 +10,6 @@ export const framePrefixBytes = 29
 export const frameTrailerBytes = 4
 /** What a frame adds to its payload. */
 export const frameOverheadBytes = framePrefixBytes + frameTrailerBytes
-
-/** Frames whose payloads are in place, and whose headers and checksums are yet to be written. */
-export interface BlankFrames {
-  readonly bytes: Uint8Array
-  readonly byteLengths: Uint32Array
-}
 
 /** Copies payloads to where they stand in their frames. */
 export function blankFrames(payloads: readonly Uint8Array[]): BlankFrames {

@@ -8,7 +8,7 @@ import { toClustorError } from '../native/native-error.js'
 import type { EntryKind } from '../raft/entry-range.js'
 import type { HardState } from '../raft/ready.js'
 import { FrameCache } from './frame-cache.js'
-import { blankFrames, frameOverheadBytes, PayloadCursor, type BlankFrames } from './frames.js'
+import { blankFrames, frameOverheadBytes, PayloadCursor } from './frames.js'
 import { closedError, LogDriver, type LogListener, type PendingWrite } from './log-driver.js'
 import type { KeyRing } from './key-ring.js'
 import { processHost, type LogHost } from './log-host.js'
@@ -22,7 +22,7 @@ import {
 } from './log-settings.js'
 import { readStatus } from './log-status.js'
 import { toEntryRange, toRecoveredLog } from './recovered.js'
-import type { FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from './replica-log.js'
+import type { BlankFrames, FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from './replica-log.js'
 
 type Done = (error: ClustorError | null) => void
 

@@ -1,13 +1,12 @@
 import type { ClustorError } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import type { EntryKind } from '../raft/entry-range.js'
-import type { BlankFrames } from './frames.js'
 import type { HardState } from '../raft/ready.js'
 import type { KeyRing } from './key-ring.js'
 import type { LogListener } from './log-driver.js'
 import type { LogStatus } from './log-report.js'
 import type { TimeCount } from '../native/log-stats.js'
-import type { FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from './replica-log.js'
+import type { BlankFrames, FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from './replica-log.js'
 
 /** Makes the log that takes the place of another: empty, beginning at an index, with its hard state durable. It counts when the
  *  promise resolves; until then the one before it does. */

@@ -2,7 +2,6 @@ import type { ClustorError } from '../base/errors.js'
 import type { LogIndex, Term } from '../base/ids.js'
 import type { TimeCount } from '../native/log-stats.js'
 import type { EntryKind, EntryRange } from '../raft/entry-range.js'
-import type { BlankFrames } from './frames.js'
 import type { RecoveredEntries } from '../raft/core-options.js'
 import type { HardState } from '../raft/ready.js'
 import type { KeyRing } from './key-ring.js'
@@ -14,6 +13,12 @@ export interface FrameBatch {
   readonly range: EntryRange
   /** Length = sum of `range.byteLengths`. Read-only by contract: the log and the network share it. */
   readonly bytes: Uint8Array
+}
+
+/** Frames whose payloads are in place, and whose headers and checksums are yet to be written. */
+export interface BlankFrames {
+  readonly bytes: Uint8Array
+  readonly byteLengths: Uint32Array
 }
 
 /** One atomic change of the log; its parts take effect in the order in which they stand here. */

@@ -3,13 +3,18 @@ import { asIndex } from '../../src/base/ids.js'
 import type { LogIndex, Term } from '../../src/base/ids.js'
 import type { TimeCount } from '../../src/native/log-stats.js'
 import type { EntryKind } from '../../src/raft/entry-range.js'
-import type { BlankFrames } from '../../src/wal/frames.js'
 import type { HardState } from '../../src/raft/ready.js'
 import { sliceBatch } from '../../src/wal/frames.js'
 import type { KeyRing } from '../../src/wal/key-ring.js'
 import type { LogListener } from '../../src/wal/log-driver.js'
 import type { LogStatus } from '../../src/wal/log-report.js'
-import type { FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from '../../src/wal/replica-log.js'
+import type {
+  BlankFrames,
+  FrameBatch,
+  LogWrite,
+  RecoveredLog,
+  ReplicaLog,
+} from '../../src/wal/replica-log.js'
 import {
   applyWrite,
   copyOf,

@@ -4,10 +4,15 @@ import type { TimeCount } from '../../src/native/log-stats.js'
 import type { EntryKind } from '../../src/raft/entry-range.js'
 import type { HardState } from '../../src/raft/ready.js'
 import { countWithin, PayloadCursor, joinBatches, sliceBatch } from '../../src/wal/frames.js'
-import type { BlankFrames } from '../../src/wal/frames.js'
 import type { LogListener } from '../../src/wal/log-driver.js'
 import type { LogStatus, StageHistogram } from '../../src/wal/log-report.js'
-import type { FrameBatch, LogWrite, RecoveredLog, ReplicaLog } from '../../src/wal/replica-log.js'
+import type {
+  BlankFrames,
+  FrameBatch,
+  LogWrite,
+  RecoveredLog,
+  ReplicaLog,
+} from '../../src/wal/replica-log.js'
 import { decodeFrames, encodeFrames } from './frame-codec.js'
 import { applyWrite, copyOf, emptyContents, lastIndexOf } from './log-contents.js'
 import type { LogContents } from './log-contents.js'
