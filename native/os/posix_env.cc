@@ -1,6 +1,5 @@
 #include <dirent.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <sys/file.h>
 #include <sys/random.h>
 #include <sys/stat.h>
@@ -157,12 +156,39 @@ int64_t ReadOwnerPid(int fd) {
   return pid > 0 ? pid : -1;
 }
 
+// Whether an owner holds the lock. The pid in the file cannot tell: after a crash it may be that of
+// another process, and in a container it is always 1.
+StatusOr<bool> HasOwner(int fd, const std::string& path) {
+  if (flock(fd, LOCK_SH | LOCK_NB) == 0) {
+    flock(fd, LOCK_UN);
+    return false;
+  }
+  if (errno == EWOULDBLOCK) return true;
+  return Status::FromErrno(errno, "flock", path);
+}
+
+// Takes the lock, or returns false if it has an owner. HasOwner in another process holds a shared
+// lock for a moment, which must not keep a starting node out.
+StatusOr<bool> TakeLock(int fd, const std::string& path) {
+  constexpr int kAttemptsMax = 1000;
+  constexpr useconds_t kPauseUs = 2000;
+  for (int attempt = 0; attempt < kAttemptsMax; ++attempt) {
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0) return true;
+    if (errno != EWOULDBLOCK) return Status::FromErrno(errno, "flock", path);
+    const StatusOr<bool> owned = HasOwner(fd, path);
+    if (!owned.ok()) return owned.status();
+    if (owned.value()) break;
+    usleep(kPauseUs);
+  }
+  return false;
+}
+
 class PosixFileLock final : public FileLock {
  public:
   explicit PosixFileLock(Descriptor descriptor) : descriptor_(std::move(descriptor)) {}
-  // An empty file means: not locked (IsLocked). Unlocked by name, not just by closing: a process
-  // that is being spawned has a copy of the descriptor until its exec, and would hold the lock so
-  // long.
+  // An empty file tells older versions that it is not locked. Unlocked by name, not just by
+  // closing: a process that is being spawned has a copy of the descriptor until its exec, and would
+  // hold the lock so long.
   ~PosixFileLock() override {
     if (ftruncate(descriptor_.get(), 0) != 0) errno = 0;
     flock(descriptor_.get(), LOCK_UN);
@@ -264,10 +290,9 @@ class PosixEnvImpl final : public Env {
   StatusOr<std::unique_ptr<FileLock>> LockFile(const std::string& path) override {
     Descriptor descriptor = OpenRetrying(path, O_RDWR | O_CREAT);
     if (!descriptor.valid()) return Status::FromErrno(errno, "open", path);
-    if (flock(descriptor.get(), LOCK_EX | LOCK_NB) != 0) {
-      if (errno != EWOULDBLOCK) return Status::FromErrno(errno, "flock", path);
-      return LockedBy(ReadOwnerPid(descriptor.get()), path);
-    }
+    const StatusOr<bool> taken = TakeLock(descriptor.get(), path);
+    if (!taken.ok()) return taken.status();
+    if (!taken.value()) return LockedBy(ReadOwnerPid(descriptor.get()), path);
     // The pid is only information for the process that fails to get the lock: a full disk must not
     // keep the owner out, so a failure to write it is no failure of the lock.
     char text[32];
@@ -285,8 +310,7 @@ class PosixEnvImpl final : public Env {
       if (errno == ENOENT) return false;
       return Status::FromErrno(errno, "open", path);
     }
-    const int64_t pid = ReadOwnerPid(descriptor.get());
-    return pid > 0 && (kill(static_cast<pid_t>(pid), 0) == 0 || errno == EPERM);
+    return HasOwner(descriptor.get(), path);
   }
 
   StatusOr<uint64_t> FreeBytes(const std::string& path) override {

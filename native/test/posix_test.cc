@@ -7,6 +7,7 @@
 
 #include <atomic>
 #include <cerrno>
+#include <cstdio>
 #include <cstdlib>
 #include <string>
 
@@ -144,6 +145,16 @@ TEST(PosixEnv, LocksOncePerOpenAndNamesThePid) {
   lock->reset();
   CHECK(!PosixEnv()->IsLocked(path).value());
   CHECK_OK(PosixEnv()->LockFile(path).status());
+}
+
+TEST(PosixEnv, IsNotLockedByThePidThatACrashLeftBehind) {
+  TemporaryDirectory directory;
+  const std::string path = directory.path() + "/LOCK";
+  std::FILE* file = std::fopen(path.c_str(), "w");
+  std::fputs("1\n", file);
+  std::fclose(file);
+
+  CHECK(!PosixEnv()->IsLocked(path).value());
 }
 
 TEST(PosixEnv, TakesLongPathsWithAnyCharacters) {
