@@ -10,15 +10,17 @@ import { openArchive } from '../../src/snapshot/backup/archive.js'
 
 process.env['AWS_ACCESS_KEY_ID'] = 'dummy'
 process.env['AWS_SECRET_ACCESS_KEY'] = 'dummy'
+process.env['AWS_REGION'] = 'eu-west-1'
+process.env['AWS_EC2_METADATA_DISABLED'] = 'true'
 
-async function bucketServedBy(t: ExecutionContext, listener: RequestListener) {
+async function bucketServedBy(t: ExecutionContext, listener: RequestListener, prefix = 'prefix') {
   const server = createServer(listener).listen(0, '127.0.0.1')
   await once(server, 'listening')
   t.teardown(() => {
     server.close().closeAllConnections()
   })
   const { port } = server.address() as AddressInfo
-  return openArchive(`s3://bucket/prefix?endpoint=http://127.0.0.1:${port}`)
+  return openArchive(`s3://bucket/${prefix}?endpoint=http://127.0.0.1:${port}`)
 }
 
 /** Sends `content`, and cuts the connection in the middle of the first `cuts` responses. */
@@ -67,3 +69,21 @@ for (const [status, code, message] of [
     await t.throwsAsync(archive.get('a'), { code: 'ERR_BACKUP_UNAVAILABLE', message })
   })
 }
+
+test('a prefix is used as typed, unless a backup exists only under its percent-encoded form', async (t) => {
+  const storedAt = async (existing: string | null): Promise<string> => {
+    let stored = ''
+    const listener: RequestListener = (request, response) => {
+      const { pathname, searchParams } = new URL(request.url ?? '', 'http://bucket')
+      if (request.method === 'PUT') stored = decodeURIComponent(pathname)
+      const isFound = request.method === 'GET' && searchParams.get('prefix') === existing
+      const listing = '<ListBucketResult><Contents><Key>k</Key></Contents></ListBucketResult>'
+      request.resume().on('end', () => response.end(isFound ? listing : ''))
+    }
+    await (await bucketServedBy(t, listener, 'a b/münchen')).put('key', Buffer.of(1))
+    return stored
+  }
+
+  t.is(await storedAt(null), '/bucket/a b/münchen/key')
+  t.is(await storedAt('a%20b/m%C3%BCnchen/'), '/bucket/a%20b/m%C3%BCnchen/key')
+})

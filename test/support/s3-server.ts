@@ -34,6 +34,7 @@ const environment = {
   AWS_ACCESS_KEY_ID: credentials.accessKeyId,
   AWS_SECRET_ACCESS_KEY: credentials.secretAccessKey,
   AWS_REGION: region,
+  AWS_EC2_METADATA_DISABLED: 'true',
 }
 const startMsMax = 90_000
 

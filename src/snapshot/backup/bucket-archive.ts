@@ -23,19 +23,36 @@ export async function openBucket(place: string): Promise<BucketArchive> {
     const message = `${place} is neither a directory nor s3://BUCKET/PREFIX?endpoint=https://HOST&region=NAME`
     throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { place } })
   }
-  const { hostname, pathname } = url
   const sdk = await loadSdk()
   const client = new sdk.S3Client({
-    region: region ?? process.env['AWS_REGION'] ?? 'us-east-1',
+    region: region ?? regionOf(sdk),
     requestHandler: timeouts,
     // Other servers than that of AWS do not know the newer checksums.
     ...(process.env['AWS_REQUEST_CHECKSUM_CALCULATION'] === undefined && {
       requestChecksumCalculation: 'WHEN_REQUIRED',
     }),
-    responseChecksumValidation: 'WHEN_REQUIRED',
+    ...(process.env['AWS_RESPONSE_CHECKSUM_VALIDATION'] === undefined && {
+      responseChecksumValidation: 'WHEN_REQUIRED',
+    }),
     ...(endpoint === null ? {} : { endpoint, forcePathStyle: true }),
   })
-  return new BucketArchive(sdk, client, { bucket: hostname, prefix: pathname.slice(1) })
+  const typed = /^[^/]*\/\/[^/?#]*\/([^?#]*)/.exec(place)?.[1] ?? ''
+  const prefixes = { typed: asFolder(typed), encoded: asFolder(url.pathname.slice(1)) }
+  return new BucketArchive(sdk, client, url.hostname, prefixes)
+}
+
+/** The region that the SDK finds in the environment or the AWS profile. Other servers than that of AWS need none. */
+function regionOf(sdk: Sdk): () => Promise<string> {
+  let found: Promise<string> | undefined
+  return () => (found ??= new sdk.S3Client({}).config.region().catch(() => 'us-east-1'))
+}
+
+const asFolder = (prefix: string): string => (prefix === '' ? '' : `${prefix.replace(/\/$/, '')}/`)
+
+/** The prefix as the user wrote it, and percent-encoded, as earlier versions used it. */
+interface Prefixes {
+  readonly typed: string
+  readonly encoded: string
 }
 
 type Sdk = typeof AwsSdk
@@ -45,19 +62,45 @@ class BucketArchive {
   readonly #sdk: Sdk
   readonly #client: S3Client
   readonly #bucket: string
-  readonly #prefix: string
+  readonly #prefixes: Prefixes
+  #chosen: string | undefined
 
-  constructor(sdk: Sdk, client: S3Client, place: { bucket: string; prefix: string }) {
+  constructor(sdk: Sdk, client: S3Client, bucket: string, prefixes: Prefixes) {
     this.#sdk = sdk
     this.#client = client
-    this.#bucket = place.bucket
-    this.#prefix = place.prefix === '' ? '' : `${place.prefix.replace(/\/$/, '')}/`
+    this.#bucket = bucket
+    this.#prefixes = prefixes
+    if (prefixes.typed === prefixes.encoded) this.#chosen = prefixes.typed
+  }
+
+  /** A backup that exists only under the encoded prefix continues there, so that it stays whole and older nodes can share it. */
+  async #prefix(signal?: AbortSignal): Promise<string> {
+    if (this.#chosen !== undefined) return this.#chosen
+    const { typed, encoded } = this.#prefixes
+    if (await this.#holdsObjects(typed, signal)) return (this.#chosen = typed)
+    // An older node may still begin the backup, so the choice stays open while both are empty.
+    return (await this.#holdsObjects(encoded, signal)) ? (this.#chosen = encoded) : typed
+  }
+
+  async #holdsObjects(prefix: string, signal?: AbortSignal): Promise<boolean> {
+    const request = { Bucket: this.#bucket, Prefix: prefix, MaxKeys: 1 }
+    try {
+      const page = await this.#client.send(
+        new this.#sdk.ListObjectsV2Command(request),
+        until(signal),
+      )
+      return (page.Contents ?? []).length > 0
+    } catch (error) {
+      // A policy may allow only one of the two.
+      if ((error as Error).name === 'AccessDenied') return false
+      throw error
+    }
   }
 
   async put(key: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void> {
     const object = {
       Bucket: this.#bucket,
-      Key: this.#prefix + key,
+      Key: (await this.#prefix(signal)) + key,
       Body: bytes,
       ...checksumOf(bytes),
     }
@@ -79,7 +122,7 @@ class BucketArchive {
   }
 
   async #open(key: string, signal?: AbortSignal): Promise<GetObjectCommandOutput | null> {
-    const object = { Bucket: this.#bucket, Key: this.#prefix + key }
+    const object = { Bucket: this.#bucket, Key: (await this.#prefix(signal)) + key }
     try {
       return await this.#client.send(new this.#sdk.GetObjectCommand(object), until(signal))
     } catch (error) {
@@ -89,19 +132,20 @@ class BucketArchive {
   }
 
   async list(prefix: string, signal?: AbortSignal): Promise<readonly string[]> {
+    const root = await this.#prefix(signal)
     const keys: string[] = []
     let after: string | undefined
     do {
       const page = await this.#client.send(
         new this.#sdk.ListObjectsV2Command({
           Bucket: this.#bucket,
-          Prefix: this.#prefix + prefix,
+          Prefix: root + prefix,
           ContinuationToken: after,
         }),
         until(signal),
       )
       for (const { Key: key } of page.Contents ?? []) {
-        if (key !== undefined) keys.push(key.slice(this.#prefix.length))
+        if (key !== undefined) keys.push(key.slice(root.length))
       }
       after = page.NextContinuationToken
     } while (after !== undefined)
@@ -109,7 +153,7 @@ class BucketArchive {
   }
 
   async remove(key: string, signal?: AbortSignal): Promise<void> {
-    const object = { Bucket: this.#bucket, Key: this.#prefix + key }
+    const object = { Bucket: this.#bucket, Key: (await this.#prefix(signal)) + key }
     await this.#client.send(new this.#sdk.DeleteObjectCommand(object), until(signal))
   }
 }

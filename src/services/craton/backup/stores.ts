@@ -109,18 +109,8 @@ class S3Store implements BackupStore {
 
 async function openBucket(place: string): Promise<Archive> {
   const { openArchive } = await import('clustor/snapshot')
-  const url = URL.parse(place)
-  const region = url === null || url.searchParams.has('region') ? null : await configuredRegion()
-  if (url === null || region === null) return openArchive(place)
-  url.searchParams.set('region', region)
-  return openArchive(url.href)
+  return openArchive(place)
 }
-
-/** The engine reads only AWS_REGION, and the SDK also the profile. Without a region or the SDK, `openArchive` decides. */
-const configuredRegion = (): Promise<string | null> =>
-  import('@aws-sdk/client-s3')
-    .then(({ S3Client }) => new S3Client({}).config.region())
-    .catch(() => null)
 
 /** Only `unavailable` is retried. */
 function codeOf({ code, cause }: NodeJS.ErrnoException): ErrorCode {
