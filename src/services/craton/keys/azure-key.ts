@@ -1,18 +1,20 @@
 import { CratonError } from '../core/errors.js'
 import { authorizedCall, azure } from './cloud-tokens.js'
 import type { AuthorizedCall } from './cloud-tokens.js'
-import { statusOf, unusable } from './key-service.js'
+import { bytesIn, statusOf, textIn, unusable } from './key-service.js'
+import type { ServiceAnswer } from './key-service.js'
 import type { MasterKey } from './master-key.js'
 
 interface Operation {
   /** The key's URL, with the version that was used. */
-  readonly kid?: string
-  readonly value?: string
+  readonly kid: string | undefined
+  readonly value: Buffer
 }
 
 interface VersionPage {
-  readonly value?: readonly { readonly kid: string }[]
-  readonly nextLink?: string | null
+  readonly versions: readonly string[]
+  /** Empty on the last page. */
+  readonly nextQuery: string
 }
 
 const apiVersion = 'api-version=7.4'
@@ -30,17 +32,13 @@ export class AzureMasterKey implements MasterKey {
   constructor(keyId: string, environment: NodeJS.ProcessEnv, storesVersion: () => boolean) {
     this.#configured = keyId.replace(/\/$/, '')
     this.#key = this.#configured.replace(/(\/keys\/[^/]+)\/[^/]+$/, '$1')
-    this.#call = authorizedCall(azure, environment)
+    this.#call = authorizedCall(azure(keyId), environment)
     this.#storesVersion = storesVersion
   }
 
   async wrap(key: Buffer): Promise<string> {
-    const { kid, value = '' } = await this.#run(
-      this.#configured,
-      'wrapkey',
-      key.toString('base64url'),
-    )
-    const wrapped = Buffer.from(value, 'base64url').toString('base64url')
+    const { kid, value } = await this.#run(this.#configured, 'wrapkey', key.toString('base64url'))
+    const wrapped = value.toString('base64url')
     return kid !== undefined && this.#storesVersion() ? `${wrapped}.${versionOf(kid)}` : wrapped
   }
 
@@ -80,12 +78,9 @@ export class AzureMasterKey implements MasterKey {
   async #versions(): Promise<string[]> {
     const versions: string[] = []
     for (let query = `?${apiVersion}`; query !== '';) {
-      const { value = [], nextLink } = await this.#call<VersionPage>(
-        `${this.#key}/versions${query}`,
-      )
-      versions.push(...value.map(({ kid }) => versionOf(kid)))
-      // Only the query is followed, so the token goes to no other host.
-      query = nextLink ? new URL(nextLink).search : ''
+      const page = await this.#call(`${this.#key}/versions${query}`, readVersionPage)
+      versions.push(...page.versions)
+      query = page.nextQuery
     }
     return versions
   }
@@ -95,11 +90,25 @@ export class AzureMasterKey implements MasterKey {
   }
 
   async #unwrapWith(key: string, value: string): Promise<Buffer> {
-    return Buffer.from((await this.#run(key, 'unwrapkey', value)).value ?? '', 'base64url')
+    return (await this.#run(key, 'unwrapkey', value)).value
   }
 
   #run(key: string, verb: string, value: string): Promise<Operation> {
-    return this.#call(`${key}/${verb}?${apiVersion}`, { alg: 'RSA-OAEP-256', value })
+    return this.#call(`${key}/${verb}?${apiVersion}`, readOperation, { alg: 'RSA-OAEP-256', value })
+  }
+}
+
+const readOperation = (answer: ServiceAnswer): Operation => ({
+  kid: answer['kid'] === undefined ? undefined : textIn(answer, 'kid'),
+  value: bytesIn(answer, 'value'),
+})
+
+function readVersionPage({ value, nextLink }: ServiceAnswer): VersionPage {
+  if (!Array.isArray(value)) throw new Error('its answer has no list of versions')
+  return {
+    versions: value.map((each: ServiceAnswer) => versionOf(textIn(each, 'kid'))),
+    // Only the query is followed, so the token goes to no other host.
+    nextQuery: typeof nextLink === 'string' && nextLink !== '' ? new URL(nextLink).search : '',
   }
 }
 

@@ -3,7 +3,7 @@ import type * as Sdk from '@aws-sdk/client-kms'
 import { loadOptional } from '../core/optional-package.js'
 import { authorizedCall, google } from './cloud-tokens.js'
 import type { AuthorizedCall } from './cloud-tokens.js'
-import { callTimeoutMs, unusable } from './key-service.js'
+import { bytesIn, callTimeoutMs, unusable } from './key-service.js'
 import type { MasterKey } from './master-key.js'
 
 /** A key of AWS KMS, by its SDK, which is installed by who needs it. Region and credentials are found as the SDK finds them. */
@@ -19,7 +19,7 @@ export class AwsMasterKey implements MasterKey {
     const { EncryptCommand } = await loadSdk()
     const command = new EncryptCommand({ KeyId: this.#keyId, Plaintext: key })
     const { CiphertextBlob: wrapped } = await this.#send((client) => client.send(command))
-    return Buffer.from(wrapped ?? []).toString('base64url')
+    return this.#present(wrapped, 'CiphertextBlob').toString('base64url')
   }
 
   async unwrap(wrapped: string): Promise<Buffer> {
@@ -34,7 +34,12 @@ export class AwsMasterKey implements MasterKey {
         return decrypt(client)
       }),
     )
-    return Buffer.from(key ?? [])
+    return this.#present(key, 'Plaintext')
+  }
+
+  #present(bytes: Uint8Array | undefined, field: string): Buffer {
+    if (bytes !== undefined && bytes.length > 0) return Buffer.from(bytes)
+    throw unusable(this.#keyId, new Error(`its answer has no "${field}"`))
   }
 
   async #send<Output>(send: (client: KMSClient) => Promise<Output>): Promise<Output> {
@@ -76,13 +81,16 @@ export class GoogleMasterKey implements MasterKey {
 
   async wrap(key: Buffer): Promise<string> {
     const body = { plaintext: key.toString('base64') }
-    const { ciphertext } = await this.#call<{ ciphertext?: string }>(`${this.#key}:encrypt`, body)
-    return Buffer.from(ciphertext ?? '', 'base64').toString('base64url')
+    const wrapped = await this.#call(
+      `${this.#key}:encrypt`,
+      (answer) => bytesIn(answer, 'ciphertext'),
+      body,
+    )
+    return wrapped.toString('base64url')
   }
 
   async unwrap(wrapped: string): Promise<Buffer> {
     const body = { ciphertext: Buffer.from(wrapped, 'base64url').toString('base64') }
-    const { plaintext } = await this.#call<{ plaintext?: string }>(`${this.#key}:decrypt`, body)
-    return Buffer.from(plaintext ?? '', 'base64')
+    return await this.#call(`${this.#key}:decrypt`, (answer) => bytesIn(answer, 'plaintext'), body)
   }
 }

@@ -2,10 +2,15 @@
 import { once } from 'node:events'
 import { CratonError } from '../core/errors.js'
 import { loadOptional } from '../core/optional-package.js'
-import { callKeyService, callTimeoutMs, statusOf, unusable } from './key-service.js'
+import { callKeyService, callTimeoutMs, statusOf, textIn, unusable } from './key-service.js'
+import type { ReadAnswer } from './key-service.js'
 
 /** Calls a key service with a bearer token: a POST of `body`, or a GET without one. */
-export type AuthorizedCall = <Answer>(url: string, body?: object) => Promise<Answer>
+export type AuthorizedCall = <Value>(
+  url: string,
+  read: ReadAnswer<Value>,
+  body?: object,
+) => Promise<Value>
 
 type TokenSource = () => Promise<string>
 
@@ -38,7 +43,14 @@ export const google: Vendor = {
   },
 }
 
-export const azure: Vendor = {
+/** A token is valid for one service of one cloud, which the vault's address names: `NAME.managedhsm.azure.net`, `NAME.vault.azure.cn`.
+ *  Any other address is taken for a proxy to the public cloud. */
+export function azureScopeOf(keyId: string): string {
+  const service = /\.((?:vault|managedhsm)\..+)$/.exec(URL.parse(keyId)?.hostname ?? '')?.[1]
+  return `https://${service ?? 'vault.azure.net'}/.default`
+}
+
+export const azure = (keyId: string): Vendor => ({
   name: 'Azure',
   tokenVariable: 'AZURE_KEYVAULT_ACCESS_TOKEN',
   urlVariable: 'CRATON_AZURE_TOKEN_URL',
@@ -49,9 +61,9 @@ export const azure: Vendor = {
       packages: '@azure/identity',
     })
     const credential = new library.DefaultAzureCredential()
-    return library.getBearerTokenProvider(credential, 'https://vault.azure.net/.default')
+    return library.getBearerTokenProvider(credential, azureScopeOf(keyId))
   },
-}
+})
 
 export function authorizedCall(vendor: Vendor, environment: NodeJS.ProcessEnv): AuthorizedCall {
   const fixed = environment[vendor.tokenVariable]
@@ -62,13 +74,13 @@ export function authorizedCall(vendor: Vendor, environment: NodeJS.ProcessEnv): 
       : url !== undefined
         ? () => fromEndpoint(url, vendor)
         : fromLibrary(vendor)
-  return async <Answer>(target: string, body?: object): Promise<Answer> => {
+  return async <Value>(target: string, read: ReadAnswer<Value>, body?: object): Promise<Value> => {
     const headers = {
       authorization: `Bearer ${await tokenOf()}`,
       'content-type': 'application/json',
     }
     const post = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }
-    return callKeyService<Answer>(target, { headers, ...post }).catch((error: unknown) => {
+    return callKeyService(target, { headers, ...post }, read).catch((error: unknown) => {
       if (fixed === undefined || statusOf(error) !== 401) throw error
       const message = `the token in ${vendor.tokenVariable} is expired or invalid, and cannot be refreshed: unset it and restart, to use a key file or the machine's identity`
       throw new CratonError('unavailable', message, {}, { cause: error })
@@ -76,8 +88,8 @@ export function authorizedCall(vendor: Vendor, environment: NodeJS.ProcessEnv): 
   }
 }
 
-async function fromEndpoint(url: string, { urlHeaders: headers }: Vendor): Promise<string> {
-  return (await callKeyService<{ access_token?: string }>(url, { headers })).access_token ?? ''
+function fromEndpoint(url: string, { urlHeaders: headers }: Vendor): Promise<string> {
+  return callKeyService(url, { headers }, (answer) => textIn(answer, 'access_token'))
 }
 
 function fromLibrary({ name, openLibrary }: Vendor): TokenSource {
@@ -85,7 +97,9 @@ function fromLibrary({ name, openLibrary }: Vendor): TokenSource {
   return async () => {
     source ??= await openLibrary()
     try {
-      return await withDeadline(source())
+      const token = await withDeadline(source())
+      if (token === '') throw new Error('the library returned an empty one')
+      return token
     } catch (error) {
       // The libraries would share a request that hangs with every later caller.
       source = undefined
