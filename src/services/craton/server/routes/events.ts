@@ -42,9 +42,9 @@ export function eventRoutes(services: Services): (app: FastifyInstance) => Promi
     app.post<{ Params: TenantParameters }>(
       '/v1/tenants/:tenant/events',
       { config: { leader: true, access: 'write' } },
-      async (request) => {
+      async (request, reply) => {
         const startMs = performance.now()
-        const span = tracer.start('craton.write', request.headers['traceparent'])
+        const span = tracer.start('craton.write', reply)
         const answer = await writer.append(
           tenantOf(services, request.params),
           readAppend(request, services.config.limits),

@@ -30,12 +30,11 @@ export function sqlRoutes(services: Services): (app: FastifyInstance) => Promise
         }
         const asked = typeof consistency === 'string' ? { consistency } : request.query
         const position = await eventually(services, asked)
-        const { traceparent } = request.headers
         const result = await queryAsJson(
           services,
           tenant,
           { sql, params },
-          { position, traceparent, isAbandoned: () => request.socket.destroyed },
+          { position, reply, isAbandoned: () => request.socket.destroyed },
         )
         return reply.type('application/json').send(formatResult(result))
       },

@@ -1,3 +1,4 @@
+import type { FastifyReply } from 'fastify'
 import { readStatement } from '../../sql/client-statement.js'
 import {
   columnsOf,
@@ -28,7 +29,8 @@ export interface JsonResult {
 interface QueryOptions extends Pick<Limits, 'isAbandoned'> {
   /** The tables must show the log up to here. */
   readonly position: number
-  readonly traceparent?: unknown
+  /** That of the HTTP request, for its trace. */
+  readonly reply?: FastifyReply
 }
 
 type Ask = (read: Omit<Read, 'settings'>) => Promise<Buffer[]>
@@ -39,7 +41,7 @@ const builtInTypes = new Map<number, SqlType>()
 
 /** Answers one statement outside a session. */
 export const queryAsJson: typeof answerQuery = (services, tenant, query, options) =>
-  measured(services, options.traceparent, () => answerQuery(services, tenant, query, options))
+  measured(services, options.reply, () => answerQuery(services, tenant, query, options))
 
 async function answerQuery(
   services: Services,

@@ -1,3 +1,4 @@
+import type { FastifyReply } from 'fastify'
 import { CratonError } from '../../core/errors.js'
 import { parseHead } from '../../core/record.js'
 import type { AsOf } from '../../sql/client-statement.js'
@@ -94,15 +95,19 @@ function explained(message: Buffer, failures: readonly TableWarning[]): Buffer {
 /** Counts and traces work as one query. */
 export async function measured<Value>(
   { metrics, tracer }: Services,
-  traceparent: unknown,
+  reply: FastifyReply | undefined,
   work: () => Promise<Value>,
 ): Promise<Value> {
   const end = metrics.querySeconds.startTimer()
-  const span = tracer.start('craton.query', traceparent)
+  const span = tracer.start('craton.query', reply)
   try {
-    return await work()
-  } finally {
+    const value = await work()
     span?.end()
+    return value
+  } catch (error) {
+    span?.end(error)
+    throw error
+  } finally {
     end()
   }
 }

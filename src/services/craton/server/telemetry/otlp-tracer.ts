@@ -1,18 +1,27 @@
-import { ROOT_CONTEXT, SpanKind, defaultTextMapGetter, trace } from '@opentelemetry/api'
-import type { Tracer } from '@opentelemetry/api'
+import {
+  ROOT_CONTEXT,
+  SpanKind,
+  SpanStatusCode,
+  defaultTextMapGetter,
+  trace,
+} from '@opentelemetry/api'
+import type { Attributes, Span, Tracer } from '@opentelemetry/api'
 import { W3CTraceContextPropagator } from '@opentelemetry/core'
 import type { ExportResult } from '@opentelemetry/core'
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources'
 import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import type { SpanExporter } from '@opentelemetry/sdk-trace-base'
+import type { FastifyReply } from 'fastify'
 import { version } from '../../core/version.js'
 import type { Logger } from './log.js'
 
 /** A span that has begun. Times are those of `performance.now()`. */
 export interface OpenSpan {
   addChild(name: string, startMs: number, endMs: number): void
-  end(): void
+  /** The span of an HTTP request lasts until its response is sent, and takes its status from that.
+   *  @param error what the work has failed with. */
+  end(error?: unknown): void
 }
 
 const batching = { scheduledDelayMillis: 2_000, maxQueueSize: 10_000 }
@@ -49,15 +58,27 @@ export class OtlpTracer {
     this.#tracer = this.#provider.getTracer('craton', version)
   }
 
-  start(name: string, traceparent: unknown): OpenSpan {
+  /** @param reply that of the HTTP request which the work serves. */
+  start(name: string, reply: FastifyReply | undefined): OpenSpan {
+    const traceparent = reply?.request.headers['traceparent']
     const parent = this.#propagator.extract(ROOT_CONTEXT, { traceparent }, defaultTextMapGetter)
-    const span = this.#tracer.startSpan(name, { kind: SpanKind.SERVER }, parent)
+    const span = this.#tracer.startSpan(
+      name,
+      { kind: SpanKind.SERVER, attributes: reply === undefined ? {} : attributesOf(reply) },
+      parent,
+    )
+    reply?.raw.once('close', () => {
+      endRequest(span, reply)
+    })
     const inside = trace.setSpan(parent, span)
     return {
       addChild: (child, startTime, endTime) => {
         this.#tracer.startSpan(child, { startTime }, inside).end(endTime)
       },
-      end: () => {
+      end: (error) => {
+        if (reply !== undefined && !reply.raw.destroyed) return
+        if (!span.isRecording()) return
+        if (error !== undefined) fail(span, typeOf(error))
         span.end()
       },
     }
@@ -75,6 +96,36 @@ export class OtlpTracer {
       this.#logger.warn({}, `spans were lost: ${problem}`)
     this.problem = problem ?? null
   }
+}
+
+/** OpenTelemetry's semantic conventions for HTTP servers. The query string is left out, because it may hold a tenant's data. */
+const attributesOf = ({ request }: FastifyReply): Attributes => ({
+  'http.request.method': request.method,
+  'http.route': request.routeOptions.url,
+  'url.path': request.url.split('?')[0],
+  'url.scheme': request.protocol,
+  'network.protocol.version': request.raw.httpVersion,
+  'client.address': request.ip,
+  'user_agent.original': request.headers['user-agent'],
+})
+
+/** By the conventions, a 4xx response is the client's error and leaves a server's span without a status. */
+function endRequest(span: Span, { raw }: FastifyReply): void {
+  if (!span.isRecording()) return
+  if (raw.headersSent) span.setAttribute('http.response.status_code', raw.statusCode)
+  if (raw.statusCode >= 500) fail(span, String(raw.statusCode))
+  else if (!raw.writableEnded) fail(span, 'connection_closed')
+  span.end()
+}
+
+function fail(span: Span, type: string): void {
+  span.setAttribute('error.type', type).setStatus({ code: SpanStatusCode.ERROR })
+}
+
+/** Messages are left out, because they may quote a tenant's data. */
+function typeOf(error: unknown): string {
+  const { code, name = '_OTHER' } = error instanceof Error ? (error as NodeJS.ErrnoException) : {}
+  return code ?? name
 }
 
 /** A base URL gets the standard path. Jaeger's Thrift address is replaced by its OTLP one. */

@@ -1,3 +1,4 @@
+import type { FastifyReply } from 'fastify'
 import { loadOptional } from '../../core/optional-package.js'
 import type { Config } from '../config/config.js'
 import type { Logger } from './log.js'
@@ -31,8 +32,8 @@ export class Tracer {
   }
 
   /** @returns null while tracing is off. */
-  start(name: string, traceparent: unknown): OpenSpan | null {
-    return this.#otlp?.start(name, traceparent) ?? null
+  start(name: string, reply: FastifyReply | undefined): OpenSpan | null {
+    return this.#otlp?.start(name, reply) ?? null
   }
 
   /** Sends the remaining spans. */
