@@ -62,8 +62,25 @@ const rows = {
     ['Event loop is late by', 'ms', { '{{instance}}': 'clustor_event_loop_lag_ms' }],
     ['Free space', 'bytes', { '{{instance}}': 'clustor_disk_free_bytes' }],
     ['Logs', 'bytes', { '{{instance}}': 'clustor_disk_log_bytes' }],
+    [
+      'Resources in use',
+      'percentunit',
+      { '{{resource}} {{instance}}': 'clustor_resource_used / clustor_resource_limit' },
+    ],
+    [
+      'Resources that are low (1) or exhausted (2)',
+      'short',
+      { '{{resource}} {{instance}}': 'clustor_resource_state' },
+    ],
+    ['Settings that differ', 'short', { '{{instance}}': 'clustor_settings_differing' }],
+    ['Age of backups', 'ms', { '{{instance}}': 'clustor_backup_age_ms' }],
   ],
   Partitions: [
+    [
+      'Time that work has waited',
+      'ms',
+      { '{{activity}} {{partition}} {{instance}}': 'topk(10, clustor_partition_progress_age_ms)' },
+    ],
     [
       'Leaders on each node',
       'short',

@@ -35,6 +35,7 @@ export type {
 export type { Mark, MarkKind, Message, Picture, Track } from './console/picture.js'
 export type { Caller } from './security/identity.js'
 export type {
+  BoundedResource,
   Explain,
   Explanations,
   ProgramCommands,

@@ -210,3 +210,62 @@ tests:
       - eval_time: 7h
         expr: count by (alertname) (ALERTS{alertstate="firing"})
         exp_samples: [{ labels: '{alertname="ClustorVersionsDiffer"}', value: 1 }]
+
+  - name: 'Backups stop without an error.'
+    interval: 1m
+    input_series:
+      - { series: 'clustor_backup_age_ms{job="clustor", instance="n1"}', values: '0+60000x90' }
+      - { series: 'clustor_backups_failing{job="clustor", instance="n1"}', values: '0x90' }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{alertname="ClustorBackupOld"}', value: 1 }]
+
+  - name: 'A state machine hangs.'
+    interval: 1m
+    input_series:
+      - {
+          series: 'clustor_partition_progress_age_ms{job="clustor", instance="n1", partition="orders", activity="apply"}',
+          values: '0+60000x90',
+        }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{alertname="ClustorProgressStalled"}', value: 1 }]
+
+  - name: 'The heap is nearly full.'
+    interval: 1m
+    input_series:
+      - {
+          series: 'clustor_resource_state{job="clustor", instance="n1", resource="heap"}',
+          values: '1x90',
+        }
+      - {
+          series: 'clustor_resource_state{job="clustor", instance="n1", resource="state"}',
+          values: '0x90',
+        }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{alertname="ClustorResourceLow"}', value: 1 }]
+
+  - name: 'The state is full.'
+    interval: 1m
+    input_series:
+      - {
+          series: 'clustor_resource_state{job="clustor", instance="n1", resource="state"}',
+          values: '2x90',
+        }
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{alertname="ClustorResourceExhausted"}', value: 1 }]
+
+  - name: 'A rolling change of a setting stops half-way.'
+    interval: 1m
+    input_series:
+      - { series: 'clustor_settings_differing{job="clustor", instance="n1"}', values: '1x90' }
+    promql_expr_test:
+      - eval_time: 70m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{alertname="ClustorSettingsDiffer"}', value: 1 }]

@@ -84,6 +84,46 @@ groups:
           summary: '{{ $value }} partitions of {{ $labels.job }} are not being backed up.'
           description: 'clustor why names the partitions and the error. Writes continue meanwhile.'
 
+      - alert: ClustorBackupOld
+        expr: max by (job) (clustor_backup_age_ms) > 15 * 60e3 and on (job) sum by (job) (clustor_backups_failing) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Writes of {{ $labels.job }} have waited more than 15 minutes for their backup.'
+          description: 'No upload reports an error. clustor why names the partitions, and any node without backupTo.'
+
+      - alert: ClustorProgressStalled
+        expr: clustor_partition_progress_age_ms{activity=~"commit|apply"} > 60e3
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.partition }} on {{ $labels.instance }} does not {{ $labels.activity }} its writes.'
+          description: 'clustor why gives the cause, or the last error.'
+
+      - alert: ClustorResourceLow
+        expr: clustor_resource_state == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The resource {{ $labels.resource }} of {{ $labels.instance }} is near its limit.'
+          description: 'clustor why gives its use, its limit and the remedy.'
+
+      - alert: ClustorResourceExhausted
+        expr: max_over_time(clustor_resource_state[2m]) == 2
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The resource {{ $labels.resource }} of {{ $labels.instance }} is exhausted.'
+          description: 'clustor why says what is refused, and gives the remedy.'
+
+      - alert: ClustorSettingsDiffer
+        expr: max by (job) (clustor_settings_differing) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'Settings that must agree have differed between the nodes of {{ $labels.job }} for an hour.'
+          description: 'clustor why names the settings and the nodes.'
+
       - alert: ClustorCertificateEnds
         expr: clustor_certificate_expiry_ms < 7 * 86400e3
         for: 5m

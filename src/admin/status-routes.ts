@@ -1,4 +1,5 @@
 import { ClustorError } from '../base/errors.js'
+import { parseDuration } from '../config/units.js'
 import { flatten, rankReasons } from '../telemetry/ranking.js'
 import type { AdminRequest } from './http.js'
 import { parameter, readRoute } from './route.js'
@@ -28,7 +29,19 @@ export function statusRoutes(subject: AdminSubject): readonly Route[] {
       'Current problems, filtered by partition, node or reason code.',
       why,
     ),
+    readRoute(
+      '/v1/incidents',
+      'The incidents of all nodes; `?since=12h` sets the period, by default 24 hours.',
+      (request) => subject.incidents(periodOf(request)),
+    ),
   ]
+}
+
+function periodOf({ query }: AdminRequest): number {
+  const { since = '24h' } = query as { readonly since?: unknown }
+  const withinMs = typeof since === 'string' ? parseDuration(since) : null
+  if (withinMs !== null) return withinMs
+  throw new ClustorError('ERR_INVALID_ARGUMENT', 'since must be one duration, such as 30min or 12h')
 }
 
 /** @throws ERR_PARTITION_UNKNOWN */

@@ -68,6 +68,8 @@ export interface AdminSubject {
   diagnostics(): Promise<object>
   /** Ends a pause that the program itself has set. */
   resumeSnapshots(partition: string): void
+  /** The incidents of all nodes that lasted into the last milliseconds. */
+  incidents(withinMs: number): Promise<object>
   /** What the charts of the console begin with. */
   past(): readonly object[]
   /** The whole cluster as this node sees it: what the console shows. */

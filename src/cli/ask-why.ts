@@ -3,8 +3,10 @@ import { setMaxListeners } from 'node:events'
 import { Client, ClustorError } from '../client.js'
 import type { NodeRow } from '../client.js'
 import type { Reason } from '../telemetry/explanations.js'
-import { rankReasons } from '../telemetry/ranking.js'
+import type { IncidentReport } from '../telemetry/incidents.js'
+import { rankReasons, unresponsive } from '../telemetry/ranking.js'
 import type { Problem, ReportedReason } from '../telemetry/ranking.js'
+import { isListening } from '../transport/probe.js'
 import type { CommandContext } from './context.js'
 import type { ClientFlags } from './flags.js'
 import { defaultEndpoints } from './flags.js'
@@ -19,7 +21,12 @@ type Answer =
       /** The nodes that it knows. */
       readonly members: readonly NodeRow[]
     }
-  | { readonly endpoint: string; readonly node: null; readonly error: ClustorError }
+  | {
+      readonly endpoint: string
+      readonly node: null
+      readonly error: ClustorError /** Whether a process listens there. */
+      readonly isRunning: boolean
+    }
 
 /** A node that takes longer to answer has a problem that the others report. */
 const askMs = 2_000
@@ -44,7 +51,11 @@ export async function askCluster(flags: ClientFlags, context: CommandContext): P
     const member = members.find(({ clientListen }) => clientListen === answer.endpoint)
     // The default addresses are guesses: a cluster of one node has only the first.
     const isGuess = flags.endpoints === defaultEndpoints && members.length > 0 && !member
-    return isGuess ? [] : [noAnswer(answer.endpoint, member?.node, answer.error)]
+    if (isGuess) return []
+    const silence = noAnswer(answer.endpoint, member?.node, answer.error)
+    if (!answer.isRunning) return [silence]
+    const detail = `it accepts connections at ${answer.endpoint}, but does not reply`
+    return [unresponsive(member?.node ?? `The node at ${answer.endpoint}`, detail, '')]
   })
   return rankReasons(
     reasons,
@@ -58,6 +69,7 @@ async function askNode(
   context: CommandContext,
 ): Promise<Answer> {
   const options = { signal: context.signal, timeoutMs: Math.min(timeout, askMs) }
+  const startMs = performance.now()
   try {
     const { signal, timeoutMs: requestTimeoutMs } = options
     await using client = await Client.connect({
@@ -77,8 +89,39 @@ async function askNode(
   } catch (error) {
     context.signal.throwIfAborted()
     if (!(error instanceof ClustorError)) throw error
-    return { endpoint, node: null, error }
+    const isLate = error.retryable && performance.now() - startMs >= options.timeoutMs / 2
+    return {
+      endpoint,
+      node: null,
+      error,
+      isRunning: isLate && isSilence(error) && (await isListening(endpoint)),
+    }
   }
+}
+
+/** Any other cause is a refusal, or comes from a node that was not listening yet. */
+const isSilence = ({ cause }: ClustorError): boolean =>
+  !(cause instanceof ClustorError) || cause.code === 'ERR_TIMEOUT'
+
+/** Asks the first node that answers, which asks the others. @returns null if none does. */
+export async function askIncidents(
+  { endpoints, identity, cluster, timeout }: ClientFlags,
+  withinMs: number,
+  { signal }: CommandContext,
+): Promise<IncidentReport | null> {
+  const requestTimeoutMs = Math.min(timeout, 2 * askMs)
+  for (const endpoint of endpoints) {
+    try {
+      const options = { endpoints: [endpoint], identity, cluster, signal, requestTimeoutMs }
+      await using client = await Client.connect(options)
+      const operation = { operation: 'incidents', withinMs }
+      return (await client.operate(null, operation, { signal })) as IncidentReport
+    } catch (error) {
+      signal.throwIfAborted()
+      if (!(error instanceof ClustorError)) throw error
+    }
+  }
+  return null
 }
 
 function noAnswer(endpoint: string, node: string | undefined, error: ClustorError): ReportedReason {

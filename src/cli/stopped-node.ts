@@ -1,12 +1,17 @@
-/** What `clustor why` can tell about the node of this machine while it is not running. */
+/** What `clustor why` can tell about the node of this machine while it does not answer. */
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { shellWord } from '../base/shell-word.js'
 import { fileLayer } from '../config/config-layers.js'
+import { verifyDirectory } from '../log.js'
 import { readLastError } from '../node/last-error.js'
 import type { LastError } from '../node/last-error.js'
+import { readLastState, uncleanExit } from '../telemetry/node-record.js'
+import { unresponsive } from '../telemetry/ranking.js'
 import type { ReportedReason } from '../telemetry/ranking.js'
+import { isListening } from '../transport/probe.js'
 import { dataDirectory, usualConfigFile } from './local-node.js'
+import { findLogDirectories } from './log-directories.js'
 
 /** The configuration file of this machine's node. */
 interface LocalConfig {
@@ -26,6 +31,9 @@ export async function explainStoppedNode(
   const owner = await ownerOf(directory)
   const node = owner ?? config?.settings['nodeId']
   if (node === undefined) return null
+  const lock = await testLock(directory)
+  if (lock === 'held')
+    return unresponsive(node, `a process holds its data directory ${directory}`, node)
   const last = await readLastError(directory)
   const byHand =
     config === null ? '' : `, or with \`clustor start --config ${shellWord(config.file)}\``
@@ -35,6 +43,15 @@ export async function explainStoppedNode(
     const sentence = `${node} exited at ${last.at}: ${last.message}${last.code === null ? '' : ` (${last.code})`}.`
     const help = `${fixOf(last, config)} Keep the data directory. Then ${start}.`
     return { ...reason, code: 'node-failed', sentence, help, evidence: { ...last } }
+  }
+  const state = await readLastState(directory)
+  if (lock === 'abandoned' || state !== null) {
+    const { sentence, help, evidence = {} } = uncleanExit(node, state)
+    return {
+      ...{ ...reason, code: 'node-stopped', evidence },
+      sentence: sentence.replace(node, () => `${node} is not running, and`),
+      help: `To run it, ${start}. ${help}`,
+    }
   }
   if (owner !== undefined) {
     return {
@@ -47,6 +64,19 @@ export async function explainStoppedNode(
   const sentence = `${node} is not running, and has no data in ${directory}.`
   const help = `If a volume is missing, mount it. If the cluster is new or its other nodes have the data, ${start}.${restoreOf(directory, config)}`
   return { ...reason, code: 'node-empty', sentence, help }
+}
+
+/** The owner of a log empties its lock file when it closes, so one that is neither locked nor empty shows an unclean exit. */
+async function testLock(directory: string): Promise<'held' | 'abandoned' | 'free'> {
+  // This is quicker than reading a log, and works for a node that has none yet.
+  if (await isListening(`unix:${path.join(directory, 'admin.sock')}`)) return 'held'
+  const logs = await findLogDirectories(directory).catch(() => [])
+  for (const log of logs) {
+    if ((await readFile(path.join(log, 'LOCK'), 'utf8').catch(() => '')) === '') continue
+    const report = await verifyDirectory(log).catch(() => null)
+    if (report !== null) return report.locked ? 'held' : 'abandoned'
+  }
+  return 'free'
 }
 
 function fixOf({ code }: LastError, config: LocalConfig | null): string {

@@ -12,6 +12,8 @@ export interface NumberRow<Group extends string = string> {
   readonly max: number
   readonly powerOfTwo: boolean
   readonly doc: string
+  /** Whether nodes compare it, because it must agree or protects data. */
+  readonly isCompared?: true
 }
 
 /** An option whose value is one of a few words. */
@@ -28,6 +30,8 @@ export interface ChoiceRow<Choice extends string = string, Group extends string 
   readonly alias: string | null
   /** The option's description for users. */
   readonly doc: string
+  /** Whether nodes compare it, because it must agree or protects data. */
+  readonly isCompared?: true
 }
 
 /** An option that is on or off. */
@@ -40,6 +44,8 @@ export interface SwitchRow<Group extends string = string> {
   readonly default: boolean
   /** The option's description for users. */
   readonly doc: string
+  /** Whether nodes compare it, because it must agree or protects data. */
+  readonly isCompared?: true
 }
 
 /** An option of an earlier release: any value is accepted with a warning, and ignored. */
@@ -99,6 +105,9 @@ export function switched<const Group extends string>(
 ): SwitchRow<Group> {
   return { kind: 'switch', group, default: initial, doc }
 }
+
+/** Marks an option that must agree on all nodes, or that protects data: `clustor why` names a node on which it differs. */
+export const compared = <Row extends OptionRow>(row: Row): Row => ({ ...row, isCompared: true })
 
 /** No longer in effect. */
 export function retired<const Group extends string>(group: Group, doc: string): RetiredRow<Group> {

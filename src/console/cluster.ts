@@ -124,7 +124,7 @@ function memberView(
     here,
     known,
   })
-  const as = learns ? 'learns' : 'votes'
+  const as = learns ? 'learner' : 'voter'
   if (node.silentSinceMs !== null) {
     return view('gone', '✕', `${as}, no answer since ${moment(node.silentSinceMs, atMs)}`)
   }
@@ -133,7 +133,7 @@ function memberView(
   if (leader === null) return view('behind', 'waits', `${as}, has no leader`)
   if (known !== null && here !== leader) return follower(view, as, { here, known, leader })
   const rate = count(leader.writesPerSecond)
-  return view('leads', rate === '0' ? 'leads' : rate, `leads, ${rate} writes a second`)
+  return view('leads', rate === '0' ? 'leader' : rate, `leader, ${rate} writes a second`)
 }
 
 function timesOf(
@@ -157,7 +157,7 @@ function ownDiskMs({ stages, diskMs }: PartitionFacts): number | null {
 
 function follower(
   view: (state: MemberState, seen: string, said: string) => MemberView,
-  as: 'learns' | 'votes',
+  as: 'learner' | 'voter',
   {
     here,
     known,
@@ -177,7 +177,7 @@ function follower(
       `${as}, its disk takes ${milliseconds(diskMs)} ms`,
     )
   }
-  return view(as, '', `${as}, in sync`)
+  return view(as === 'learner' ? 'learns' : 'votes', '', `${as}, in sync`)
 }
 
 /** The two sentences over the Overview: how it is, and what is not right. */
@@ -213,7 +213,8 @@ function silenceOf({ nodes, seenThrough }: ClusterFacts): string | null {
   return `${spelled(length)} of ${spelled(nodes.length).toLowerCase()} nodes ${length === 1 ? 'does' : 'do'} not answer ${seenThrough}.`
 }
 
-function reasonsInShort({ reasons }: ClusterFacts): string {
+function reasonsInShort(facts: ClusterFacts): string {
+  const reasons = facts.reasons.filter(({ isNote }) => isNote !== true)
   if (reasons.length > 1) return `${spelled(reasons.length)} problems need attention.`
   const sentence = reasons[0]?.sentence ?? ''
   return sentence.length > headlineCharactersMax ? 'One problem needs attention.' : sentence

@@ -99,6 +99,17 @@ export interface ReasonFacts {
   readonly sinceMs: number
   /** Whether it does not act on writes or copies yet. */
   readonly canWait: boolean
+  /** It is for information, and needs no attention. */
+  readonly isNote?: boolean
+}
+
+/** An earlier or lasting problem, as `/v1/incidents` tells it. */
+export interface IncidentFacts extends Pick<ReasonFacts, 'code' | 'subject' | 'sentence' | 'help'> {
+  readonly effects: readonly string[]
+  readonly nodes: readonly string[]
+  readonly startMs: number
+  readonly endMs: number | null
+  readonly count: number
 }
 
 /** Work that takes its time, as `node.operations` tells it. */

@@ -143,7 +143,7 @@ function partOf(member: MemberView, view: PartitionView): Part {
   const why = obstacleOf(member, view)
   return {
     name: member.node,
-    note: isLeader ? 'leads' : member.learns ? 'learns' : 'votes',
+    note: isLeader ? 'leader' : member.learns ? 'learner' : 'voter',
     counts: !member.learns,
     isLeader,
     why,

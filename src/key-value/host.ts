@@ -31,3 +31,6 @@ export const detachedHost: KeyValueHost = {
   gateRefusal: notAttached,
   changeBytesMax: () => changeBytesMax,
 }
+
+/** The key of the method by which the node reads a machine's use of bounded resources. */
+export const usageOf = Symbol('usage')

@@ -19,7 +19,7 @@ import type {
 import { decodeExtendedCommand, encodeOutcome, isExtended } from './extended-commands.js'
 import { decodeExtendedQuery, encodeLeaseInfo, encodePage } from './extended-queries.js'
 import type { ExtendedQuery } from './extended-queries.js'
-import { detachedHost } from './host.js'
+import { detachedHost, usageOf } from './host.js'
 import type { KeyValueHost } from './host.js'
 import { LeaseExpiry } from './lease-expiry.js'
 import { rowBytes } from './rows.js'
@@ -53,6 +53,11 @@ export class KeyValueMachine implements StateMachine {
   /** The estimated memory used by keys, values and leases. */
   get stateBytes(): number {
     return this.#store.rows.bytes + this.#store.leases.bytes
+  }
+
+  /** @internal */
+  [usageOf](): { readonly watchCount: number; readonly leaseBytes: number } {
+    return { watchCount: this.#watchers.count, leaseBytes: this.#store.leases.bytes }
   }
 
   /** Called by the node when the partition starts. Without it, transactions and leases are refused. */

@@ -10,7 +10,7 @@ import type { Store } from './store.js'
 /** The longest that a poll waits for a change. The next poll confirms the leadership again. */
 export const pollMs = 2_000
 const checkMs = 100
-const waitersMax = 10_000
+export const waitersMax = 10_000
 /** With more waiters, sorting the changed keys once is cheaper than comparing each with each. */
 const unsortedWaitersMax = 16
 
@@ -35,6 +35,10 @@ export class Watchers {
   constructor(store: Store, host: () => KeyValueHost) {
     this.#store = store
     this.#host = host
+  }
+
+  get count(): number {
+    return this.#waiters.size
   }
 
   /** @param version the current one. @throws ERR_INDEX_COMPACTED; ERR_BUSY at waitersMax. */

@@ -3,7 +3,9 @@
 import { EventEmitter } from 'node:events'
 
 import type { ReplicaId } from '../base/ids.js'
+import { comparedSettings } from '../config/compared.js'
 import type { ClusterFacts } from '../console/facts.js'
+import { votersMax as defaultVotersMax } from '../control-plane/wanted-members.js'
 import type { Partition } from '../replica/replica.js'
 import { CallGuard } from '../security/call-guard.js'
 import type { TcpPeerTransport } from '../transport/peer/peer-transport.js'
@@ -37,6 +39,8 @@ import { ClientListeners } from './serve/client-listeners.js'
 import { listenForPeers } from './serve/listen-for-peers.js'
 import { nodeService } from './serve/node-service.js'
 import type { NodeRepairs } from './replicas/repairs.js'
+
+const auditRetryMs = 5_000
 
 /** Opens a node's parts and its listeners. @throws as Node.open. */
 export async function openParts({ admin, registry, ...options }: NodeOptions): Promise<NodeParts> {
@@ -134,7 +138,8 @@ export class NodeParts {
     this.administration = this.#openAdministration(network, catchUp, writes)
 
     for (const part of [membership.contact, anchors, this.typed]) calls.add(part.peerHandlers())
-    calls.add({ facts: () => this.administration.watch.answer() })
+    calls.add({ facts: (request) => this.administration.watch.answer(request) })
+    tasks.every('write its audit log', auditRetryMs, () => this.guard.recordLoss())
     events.on('opened', ({ name }) => this.typed.opened(name))
     events.on('closed', (name) => writes.forget(name))
     tasks.signal.addEventListener('abort', () => {
@@ -225,7 +230,7 @@ export class NodeParts {
     catchUp: CatchUp,
     writes: WriteTelemetry,
   ): Administration {
-    const { config, members, keys, tasks } = this.base
+    const { config, members, keys, tasks, logger, credentials, votersMax } = this.base
     const { reconciler, operations, overrides, comparisons, copies } = this.cluster
     return new Administration({
       cluster: config.cluster,
@@ -235,6 +240,18 @@ export class NodeParts {
       directories: directoriesOf(config),
       members,
       writes,
+      tasks,
+      logger,
+      settings: comparedSettings(config, {
+        hasKeys: keys.ringOf() !== undefined,
+        hasCertificates: credentials !== undefined,
+        votersMax: votersMax ?? defaultVotersMax,
+      }),
+      resources: () => [
+        ...this.host.resources(),
+        ...(this.#clients?.resources(config.options) ?? []),
+      ],
+      peerStatus: () => this.transport.status(),
       wanted: () => this.authority.state,
       whyNotSettled: (partition) => reconciler.whyNotSettled(partition),
       call: (address, request) => call(address, request),

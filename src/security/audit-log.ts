@@ -45,7 +45,12 @@ export interface AuditVerification {
   readonly brokenAt: number | null
   /** Hash of the last line: note it elsewhere, and nothing before it can be changed unseen. */
   readonly head: string
+  /** How many lines could not be written, according to the log itself; absent if none. */
+  readonly lostLines?: number
 }
+
+/** The `call` of a line that counts the lines that were lost before it, in its argument `count`. */
+export const lossCall = 'auditLinesLost'
 
 const keptMs = 400 * 24 * 60 * 60_000
 const argumentBytesMax = 4_096
@@ -179,7 +184,11 @@ export async function verifyAuditLog(file: string): Promise<AuditVerification> {
   }
   const broken = lines.findIndex((line, at) => !follows(line, at))
   const last = lines.at(-1)
+  const lostLines = lines
+    .map((line) => (line.includes(lossCall) ? readRecord(line) : null))
+    .reduce((sum, each) => sum + (each?.call === lossCall ? Number(each.arguments['count']) : 0), 0)
   return {
+    ...(lostLines > 0 && { lostLines }),
     lines: lines.length,
     brokenAt: broken === -1 ? null : broken + 1,
     head: last === undefined ? noHash : hashOf(last),

@@ -1,6 +1,6 @@
-import { ClustorError } from '../base/errors.js'
+import { ClustorError, messageOf } from '../base/errors.js'
 import { hasCertificate } from './admission.js'
-import { AuditLog, auditFileIn, isRecordable } from './audit-log.js'
+import { AuditLog, auditFileIn, isRecordable, lossCall } from './audit-log.js'
 import type { AuditEntry, OpenedAuditLog } from './audit-log.js'
 import type { BreakGlass } from './break-glass.js'
 import { breakGlassScopes } from './break-glass.js'
@@ -26,6 +26,14 @@ interface GuardedNode {
   assertServes(call: GuardedCall): void
 }
 
+/** Lines that could not be written, and that the log does not count yet. */
+interface AuditLoss {
+  readonly count: number
+  /** When the first was lost, in ISO 8601 format. */
+  readonly since: string
+  readonly error: string
+}
+
 const settledNode: GuardedNode = { knowsRules: () => true, assertServes: () => undefined }
 
 /** Who is refused again and again fills no disk: the same refusal is written once a minute. */
@@ -43,6 +51,9 @@ export class CallGuard {
   readonly #used = new Map<string, string | null>()
   /** When each refusal was written last. */
   readonly #refusals = new Map<string, number>()
+
+  #loss: AuditLoss | null = null
+  #recordingLoss: Promise<void> | null = null
 
   /** The guard of a node, which writes into its data directory. */
   static of(
@@ -88,7 +99,7 @@ export class CallGuard {
       throw new ClustorError('ERR_TOO_LARGE', message)
     } else if (isAllowed) {
       // A disk that is full must not keep anybody from mending it.
-      await this.#write(caller, call, 'allowed').catch(this.#onProblem)
+      await this.#write(caller, call, 'allowed').catch(this.#noteLoss)
     } else {
       await this.#breakGlass(caller, call)
     }
@@ -101,13 +112,44 @@ export class CallGuard {
     if (nowMs - (this.#refusals.get(key) ?? 0) < refusalMs) return
     if (this.#refusals.size >= refusalsMax) this.#refusals.clear()
     this.#refusals.set(key, nowMs)
-    await this.#write(caller, call, 'refused').catch(this.#onProblem)
+    await this.#write(caller, call, 'refused').catch(this.#noteLoss)
+  }
+
+  /** @internal Null while no line is missing from the log. */
+  get loss(): AuditLoss | null {
+    return this.#loss
+  }
+
+  /** @internal Writes a line that counts the lost ones, if there are any. A failure leaves them to the next attempt. */
+  recordLoss(): Promise<void> {
+    if (this.#loss === null) return Promise.resolve()
+    return (this.#recordingLoss ??= this.#writeLoss(this.#loss)
+      .catch(() => undefined)
+      .finally(() => (this.#recordingLoss = null)))
   }
 
   /** Waits for pending audit records, then closes the audit log if it was opened. */
   async close(): Promise<void> {
+    await this.recordLoss()
     const opened = await this.#opening?.catch(() => null)
     await opened?.log.close()
+  }
+
+  readonly #noteLoss = (error: ClustorError): void => {
+    const { count = 0, since = new Date().toISOString() } = this.#loss ?? {}
+    this.#loss = { count: count + 1, since, error: messageOf(error) }
+    this.#onProblem(error)
+  }
+
+  async #writeLoss(loss: AuditLoss): Promise<void> {
+    const log = await this.#log()
+    await log.write({
+      ...{ caller: 'local', role: 'admin', call: lossCall, arguments: { ...loss } },
+      ...{ decision: 'allowed', breakGlass: null },
+    })
+    // More may have been lost meanwhile.
+    const count = (this.#loss?.count ?? 0) - loss.count
+    this.#loss = count > 0 ? { ...loss, count } : null
   }
 
   async #log(): Promise<AuditLog> {
@@ -137,6 +179,7 @@ export class CallGuard {
   }
 
   async #write(caller: Caller, call: GuardedCall, decision: AuditEntry['decision']): Promise<void> {
+    if (this.#loss !== null) await this.recordLoss()
     const log = await this.#log()
     const { name, role, breakGlass = null } = caller
     const { call: called, arguments: given } = call

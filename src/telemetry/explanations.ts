@@ -1,4 +1,6 @@
 import { ClustorError, messageOf } from '../base/errors.js'
+import type { ResourceUse } from './resource-table.js'
+import { resourceTable } from './resource-table.js'
 
 /** The order in which reasons are listed.
  *
@@ -44,9 +46,22 @@ export interface ProgramCommands {
   readonly forceRecovery?: string
 }
 
+/** A bounded resource of a program. It gets the metrics `clustor_resource_*`, a warning at 80 % of its limit, and a reason at the limit. */
+export interface BoundedResource {
+  /** Completes "… of n1 is full": `The job queue`. */
+  readonly title: string
+  /** What happens at the limit: `new jobs are refused`. */
+  readonly effect: string
+  /** The remedy, with commands in backticks. */
+  readonly help: string
+  /** Called every few seconds, and for each probe. */
+  measure(): { readonly used: number; readonly limit: number }
+}
+
 /** Collects the reasons of the engine and of the program that embeds it. */
 export class Explanations {
   readonly #explainers = new Map<string, Explain>()
+  readonly #resources = new Map<string, BoundedResource>()
   /** When each present reason was seen first. */
   #since = new Map<string, string>()
   #commands: ProgramCommands | null = null
@@ -59,6 +74,32 @@ export class Explanations {
       throw new ClustorError('ERR_INVALID_ARGUMENT', message)
     }
     this.#explainers.set(name, explain)
+  }
+
+  /** Adds a row to the table of resources (docs/guide/troubleshooting.md); its name is the metrics' label.
+   *  @throws ERR_INVALID_ARGUMENT when the name is taken. */
+  addResource(name: string, resource: BoundedResource): void {
+    if (Object.hasOwn(resourceTable, name))
+      throw new ClustorError('ERR_INVALID_ARGUMENT', `the engine has a resource named ${name}`)
+    // This reports a `measure` that throws.
+    this.add(`resource ${name}`, () => {
+      resource.measure()
+      return []
+    })
+    this.#resources.set(name, resource)
+  }
+
+  /** @internal The use of the added resources. */
+  measureResources(): ResourceUse[] {
+    return [...this.#resources].flatMap(([name, resource]) => {
+      const { title, effect, help } = resource
+      try {
+        const { used, limit } = resource.measure()
+        return { resource: name, used, limit, texts: { title, effect, help } }
+      } catch {
+        return []
+      }
+    })
   }
 
   /** Names this program's own commands. Remedies suggest them instead of clustor's. */

@@ -1,5 +1,7 @@
 import type { ThrottleReason } from '../flow/throttle.js'
 import type { ProgramCommands } from './explanations.js'
+import type { Activity } from './progress-watch.js'
+import type { ResourceUse } from './resource-table.js'
 
 /** What a node knows of itself and its neighbours at one moment: all that reasons are found in. Plain data. */
 export interface Facts extends StandingFacts {
@@ -40,9 +42,39 @@ export interface Facts extends StandingFacts {
   readonly isInsecure: boolean
   /** Options by which an acknowledged write can be lost: `answerBeforeSync`, `unsafeFileSystem`. */
   readonly riskyOptions: readonly string[]
+  readonly resources?: readonly ResourceUse[]
+  readonly progress?: readonly ProgressFacts[]
+  readonly failingWrites?: readonly FailingWriteFacts[]
+  readonly differences?: readonly SettingDifference[]
   /** These two are absent unless the other nodes were asked. */
   readonly clockSkew?: ClockSkewFacts | null
   readonly intactCopies?: readonly IntactCopyFacts[]
+}
+
+/** Whether one kind of work of a partition advances. */
+export interface ProgressFacts {
+  readonly partition: string
+  readonly activity: Activity
+  readonly doneIndex: number
+  readonly wantedIndex: number
+  /** For how long work has waited since the last success; 0 while none waits. */
+  readonly ageMs: number
+  readonly isOverdue: boolean
+  readonly lastError?: string
+}
+
+/** All recent writes to a partition have failed; `code` and `error` are those of the last. */
+export interface FailingWriteFacts {
+  readonly partition: string
+  readonly count: number
+  readonly code: string
+  readonly error: string
+}
+
+export interface SettingDifference {
+  readonly option: string
+  /** The rarest value comes first. */
+  readonly values: readonly { readonly value: string; readonly nodes: readonly string[] }[]
 }
 
 /** The values that remedies put into commands. Paths are absolute. */

@@ -14,7 +14,7 @@ export interface Health {
   readonly fields?: Readonly<Record<string, unknown>>
 }
 
-/** Looks at one thing. One that throws, or takes longer than a second, counts as unhealthy. */
+/** Looks at one thing. One that throws, returns an unknown status, or takes longer than a second, counts as unhealthy. */
 export type HealthCheck = () => Health | Promise<Health>
 
 /** One check in the report. */
@@ -96,7 +96,10 @@ async function answerOf(check: HealthCheck): Promise<Health> {
     })
   })
   try {
-    return await Promise.race([check(), late])
+    const health = await Promise.race([check(), late])
+    if (healthStates.includes(health.status)) return health
+    const message = `returned the unknown status ${JSON.stringify(health.status)}; use one of ${healthStates.join(', ')}`
+    return { ...health, status: 'unhealthy', message }
   } catch (error) {
     return { status: 'unhealthy', message: messageOf(error) }
   } finally {

@@ -62,6 +62,24 @@ export const metricTable = {
   ),
   clustor_disk_log_bytes: gauge('Bytes of all logs of this node.'),
   clustor_backups_failing: gauge('Partitions led by this node whose last backup upload failed.'),
+  clustor_backup_age_ms: gauge(
+    'The longest that a partition led by this node has had entries waiting since its last backup upload. Absent unless some node has `backupTo`.',
+  ),
+  clustor_partition_progress_age_ms: gauge(
+    'How long work has waited since the last success, by activity: commit, apply, snapshot or backup; 0 while none waits.',
+    'partition',
+    'activity',
+  ),
+  clustor_resource_used: gauge(
+    'Use of a bounded resource, in bytes or as a count; of the fullest partition if each has its own limit.',
+    'resource',
+  ),
+  clustor_resource_limit: gauge('The limit of a bounded resource.', 'resource'),
+  clustor_resource_state: gauge(
+    '1 while a bounded resource is near its limit, 2 while it is exhausted, otherwise 0.',
+    'resource',
+  ),
+  clustor_settings_differing: gauge('Compared settings that differ between the running nodes.'),
 } as const satisfies Record<string, MetricRow>
 
 export type MetricName = keyof typeof metricTable

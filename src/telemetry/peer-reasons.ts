@@ -1,6 +1,6 @@
 import type { Facts, IntactCopyFacts } from './facts.js'
 import { row, when } from './reason-row.js'
-import { forceCommand } from './remedies.js'
+import { forceCommand, formatSpan } from './remedies.js'
 
 /** The rows of the table in reasons.ts that a node finds by asking the other nodes. */
 export const peerReasons = {
@@ -26,7 +26,7 @@ export const peerReasons = {
     find: ({ clockSkew = null, node }) =>
       when(clockSkew !== null, node, clockSkew ?? { aheadMs: 0, others: [] }),
     sentence: ({ aheadMs, others }, node) =>
-      `The clock of ${node} is ${formatSkew(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} that of ${others.join(' and ')}`,
+      `The clock of ${node} is ${formatSpan(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} that of ${others.join(' and ')}`,
     help: 'Synchronize the clock of NODE (NTP), and check with `clustor why NODE`. Certificates and point-in-time restores depend on it.',
   }),
 } as const
@@ -44,10 +44,4 @@ function continueFrom(
       ? ''
       : ` There is also an intact copy on ${alsoIntact.join(' and ')}; none is more advanced than this one.`
   return `${first}To continue from this copy, stop ${node}, run \`${forceCommand(site, partition)}\` on its machine, and start ${node} again. The other replicas are then replaced automatically. Entries after ${lastIndex}, if the others had any, are lost. Delete nothing.${compare}`
-}
-
-function formatSkew(ms: number): string {
-  const seconds = Math.round(ms / 1_000)
-  if (seconds < 120) return `${seconds} s`
-  return seconds < 7_200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3_600)} h`
 }

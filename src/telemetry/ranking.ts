@@ -2,6 +2,7 @@
 import type { Reason, ReasonRank } from './explanations.js'
 import { reasonCodes, reasonTable } from './reasons.js'
 import type { ReasonCode } from './reasons.js'
+import { listOf } from './remedies.js'
 
 /** A reason and the node that reports it. */
 export interface ReportedReason extends Reason {
@@ -40,6 +41,10 @@ const leaderless = [
 ]
 const unopened = ['starting', 'partition-opening']
 const lagging = ['replica-behind', 'slow-writes']
+/** These report a symptom without a cause. */
+const outcomes = ['writes-failing', 'progress-overdue']
+/** An event loop that lags this much makes other nodes give up on its node. */
+const blockedMsMin = 2_000
 
 const valuesOf = ({ evidence }: Reason, name: string): readonly unknown[] =>
   [evidence?.[name]].flat()
@@ -67,10 +72,62 @@ const diskTrouble: Rule = (cause, other) =>
   slowsDown(cause, other) ||
   (onSameNode(cause, other) && isOneOf(other, cause.code, 'disk-slow', 'overloaded'))
 
+const isOverdue = (reason: Reason, activity: string): boolean =>
+  reason.code === 'progress-overdue' && reason.evidence?.['activity'] === activity
+
+const stopsWrites = (reason: Reason): boolean =>
+  reason.code === 'writes-failing' || isOverdue(reason, 'commit')
+
+/** One error, such as an unreachable bucket, hits many partitions. */
+const sameError: Rule = (cause, other) =>
+  cause.code === other.code &&
+  cause.evidence?.['value'] !== undefined &&
+  cause.evidence['value'] === other.evidence?.['value']
+
+/** What a lack of each resource causes on its node, besides failed writes. */
+const shortages: Readonly<Partial<Record<string, readonly string[]>>> = {
+  heap: ['event-loop-lag', 'slow-writes'],
+  descriptors: ['disk-full', 'snapshot-failed', 'backup-failed', 'task-failing', ...absences],
+}
+
+const exhausted: Rule = (cause, other) =>
+  (isOneOf(other, cause.code, 'resource-low') &&
+    (other.subject === cause.subject ||
+      (cause.subject === 'leases' && other.subject === 'state'))) ||
+  (cause.subject === 'descriptors' && cutOff({ ...cause, subject: cause.toldBy }, other)) ||
+  (onSameNode(cause, other) &&
+    (isOneOf(other, shortages[cause.subject] ?? []) ||
+      (other.code === 'writes-failing' &&
+        other.evidence?.['error'] === cause.evidence?.['refusal'])))
+
+const differs: Rule = (cause, other) =>
+  repeats(cause, other) ||
+  (cause.subject === 'backupTo' && isOverdue(other, 'backup')) ||
+  (cause.subject === 'tls' && cutOff({ ...cause, subject: cause.toldBy }, other)) ||
+  (other.code === 'writes-failing' &&
+    other.evidence?.['code'] === 'ERR_TOO_LARGE' &&
+    ['proposalBytesMax', 'payloadBytesMax'].includes(cause.subject))
+
 /** Which later reasons a reason explains. One that has no rule here explains none. */
 const explains: Readonly<Partial<Record<string, Rule>>> = {
   'node-halted': cutOff,
   'node-removed': cutOff,
+  'node-unresponsive': (cause, other) =>
+    repeats(cause, other) ||
+    cutOff(cause, other) ||
+    isOneOf(other, leaderless) ||
+    (other.toldBy === cause.subject && isOneOf(other, 'event-loop-lag', lagging, outcomes)),
+  'resource-exhausted': exhausted,
+  'resource-low': repeats,
+  'setting-differs': differs,
+  frozen: (cause, other) => other.subject === cause.subject && stopsWrites(other),
+  'state-machine-behind': (cause, other) =>
+    other.subject === cause.subject && onSameNode(cause, other) && isOverdue(other, 'apply'),
+  'progress-overdue': (cause, other) =>
+    repeats(cause, other) && cause.evidence?.['activity'] === other.evidence?.['activity'],
+  'backup-failed': sameError,
+  'snapshot-failed': (cause, other) => onSameNode(cause, other) && sameError(cause, other),
+  'event-loop-lag': (cause, other) => other.code === cause.code,
   'majority-damaged': ({ subject }, other) =>
     isOneOf(other, unopened) ||
     (other.subject === subject && isOneOf(other, leaderless, 'partition-repairing')),
@@ -78,7 +135,7 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     other.subject === cause.subject && isOneOf(other, 'partition-stopped', lagging),
   'apply-failed': (cause, other) =>
     other.subject === cause.subject &&
-    isOneOf(other, cause.code, leaderless, lagging, 'state-machine-behind'),
+    isOneOf(other, cause.code, leaderless, lagging, outcomes, 'state-machine-behind'),
   'partition-stopped': (cause, other) => other.subject === cause.subject && slowsDown(cause, other),
   'partition-repairing': (cause, other) =>
     (onSameNode(cause, other) && isOneOf(other, unopened)) ||
@@ -89,6 +146,7 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     (repeats(cause, other) || cutOff(cause, other) || other.evidence?.['check'] === 'expired'),
   'disk-full': (cause, other) =>
     diskTrouble(cause, other) ||
+    (other.subject === cause.subject && stopsWrites(other)) ||
     (onSameNode(cause, other) &&
       isOneOf(other, 'disk-space', 'snapshot-failed', 'transfer-failed', 'task-failing')),
   'transfer-failed': (cause, other) =>
@@ -100,13 +158,30 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     (isOneOf(other, absences, lagging, cause.code) &&
       blamedBy(other).every((node) => blamedBy(cause).includes(node))) ||
     (isOneOf(other, unopened) && onSameNode(cause, other)) ||
+    (stopsWrites(other) && valuesOf(cause, 'partitions').includes(other.subject)) ||
     isOneOf(other, leaderless),
   'node-unreachable': (cause, other) => cutOff(cause, other) || isOneOf(other, leaderless),
   'no-leader': repeats,
-  'snapshots-paused': (cause, other) => repeats(cause, other) && cause.help === other.help,
+  // The remedy names the override, if there is one.
+  'snapshots-paused': (cause, other) =>
+    (other.code === cause.code && cause.help === other.help) ||
+    (other.code === 'override-active' && commandIn(other) === commandIn(cause)),
   'control-plane-silent': (cause, other) =>
     isOneOf(other, cause.code, 'strict-fallback', 'control-plane-expired'),
-} satisfies Partial<Record<ReasonCode, Rule>>
+} satisfies Partial<Record<ReasonCode | 'node-unresponsive', Rule>>
+
+const commandIn = ({ help }: Reason): string | undefined => help.split('`')[1]
+
+/** A node whose process exists, but does not answer. Only others can report that. */
+export const unresponsive = (node: string, detail: string, toldBy: string): ReportedReason => ({
+  code: 'node-unresponsive',
+  rank: 'outage',
+  subject: node,
+  sentence: `${node} is running but does not answer: ${detail}.`,
+  help: 'Do not start it again. Its event loop is blocked, or its process is suspended or short of CPU time or memory. Move heavy work to a worker thread, or run the node in its own thread (docs/guide/threads.md). If `clustor why` keeps reporting it, restart it.',
+  evidence: { node },
+  toldBy,
+})
 
 /** @param running the nodes that have answered, with or without reasons. */
 export function rankReasons(
@@ -116,7 +191,8 @@ export function rankReasons(
   const problems: { cause: ReportedReason; consequences: ReportedReason[] }[] = []
   // Thousands of partitions may each have a reason, but few reasons have a rule.
   const causes: typeof problems = []
-  for (const reason of ordered(distinct(reasons).flatMap((each) => checked(each, running)))) {
+  const all = distinct([...reasons, ...blockedNodes(reasons)])
+  for (const reason of ordered(all.flatMap((each) => checked(each, running)))) {
     const found = causes.find(({ cause }) => explains[cause.code]?.(cause, reason))
     if (found === undefined) {
       const problem = { cause: reason, consequences: [] }
@@ -124,7 +200,38 @@ export function rankReasons(
       if (Object.hasOwn(explains, reason.code)) causes.push(problem)
     } else found.consequences.push(reason)
   }
-  return problems
+  return withoutMassDrain(problems)
+}
+
+/** A node that is blocked again and again may answer in between, while the others miss it. */
+function blockedNodes(reasons: readonly ReportedReason[]): ReportedReason[] {
+  return reasons.flatMap(({ code, subject, evidence, toldBy }) => {
+    const lagMs = code === 'event-loop-lag' ? Number(evidence?.['lagMs']) : 0
+    const isMissed = (other: Reason): boolean =>
+      isOneOf(other, absences) && blamedBy(other).includes(subject)
+    return lagMs >= blockedMsMin && reasons.some(isMissed)
+      ? unresponsive(subject, `its event loop is blocked for up to ${lagMs} ms at a time`, toldBy)
+      : []
+  })
+}
+
+/** Draining helps only if the other nodes can take over, so it is advised for one node at most, and not while another is out. */
+function withoutMassDrain(problems: readonly Problem[]): Problem[] {
+  const drains = ({ help }: Reason): boolean => help.includes('`clustor nodes drain ')
+  const out = problems
+    .flatMap(({ cause, consequences }) => [cause, ...consequences])
+    .flatMap((each) => {
+      if (drains(each) || each.code === 'node-idle') return [each.toldBy]
+      return isOneOf(each, 'node-unreachable', 'node-unresponsive') ? each.subject : []
+    })
+  if (new Set(out).size < 2) return [...problems]
+  return problems.map(({ cause, consequences }) => {
+    if (!drains(cause)) return { cause, consequences }
+    const kept = cause.help.split(/(?<=\.) /).filter((text) => !/nodes (drain|resume) /.test(text))
+    const advice =
+      'Do not drain it, because other nodes are affected or out of service too: `clustor nodes list`.'
+    return { cause: { ...cause, help: [...kept, advice].join(' ') }, consequences }
+  })
 }
 
 /** Each cause, followed by its consequences. */
@@ -149,7 +256,16 @@ export function effectsOf({ cause, consequences }: Problem): string[] {
   const nodes = new Set(
     alike.flatMap(({ toldBy }) => (toldBy === '' || toldBy === cause.toldBy ? [] : toldBy)),
   )
-  return nodes.size === 0 ? effects : [`Also reported by ${[...nodes].join(', ')}.`, ...effects]
+  const subjects = new Set(
+    alike.flatMap(({ subject, toldBy }) =>
+      [cause.subject, toldBy].includes(subject) ? [] : subject,
+    ),
+  )
+  return [
+    ...(nodes.size === 0 ? [] : [`Also reported by ${[...nodes].join(', ')}.`]),
+    ...(subjects.size === 0 ? [] : [`Also affects ${listOf([...subjects])}.`]),
+    ...effects,
+  ]
 }
 
 /** An older node sends no rank. */
@@ -186,7 +302,7 @@ function ordered(reasons: readonly ReportedReason[]): ReportedReason[] {
     return {
       reason,
       rank: ranks.indexOf(rankOf(reason)),
-      row: row < 0 ? reasonCodes.length : row,
+      row: reason.code === 'node-unresponsive' ? -1 : row < 0 ? reasonCodes.length : row,
       missedBy:
         reason.code === 'node-unreachable'
           ? missing.filter((node) => node === reason.subject).length

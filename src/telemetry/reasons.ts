@@ -9,13 +9,17 @@ import type { Reason } from './explanations.js'
 import type { Facts, LagFacts, SlowWriteFacts } from './facts.js'
 import { nodeReasons } from './node-reasons.js'
 import { clearCommand, overrideReasons } from './override-reasons.js'
+import { outcomeReasons, settingReasons } from './outcome-reasons.js'
 import { peerReasons } from './peer-reasons.js'
 import { inPartitions, row, when } from './reason-row.js'
 import type { ReasonRow } from './reason-row.js'
 import { forceCommand, logCommand } from './remedies.js'
+import { resourceReasons } from './resources.js'
 
 const mib = 1024 * 1024
 const lagMsMax = 250
+/** A busy node delays its event loop and its writes too. Shorter delays than this are only notes. */
+const harmfulDelayMs = 1_000
 /** Committed entries that may wait for a state machine before it is worth a word. */
 const unappliedMax = 10_000
 /** A replica that lacks more than this needs help, or a snapshot; one that lacks less catches up. */
@@ -128,10 +132,13 @@ export const reasonTable = {
       `${node} has no leader for ${partition} in term ${value}`,
     help: 'An election normally ends within seconds. If this persists, check that a majority of the members is running: `clustor status --partition PARTITION`. Keep every data directory.',
   }),
+  ...resourceReasons,
   ...diskReasons,
-  'slow-writes': row({
+  ...settingReasons,
+  'slow-writes': row<SlowWriteFacts>({
+    rank: ({ durationMs }) => (durationMs < harmfulDelayMs ? 'note' : 'symptom'),
     meaning:
-      'Writes took longer than `slowMs` in three or more different seconds, most recently within the last 10 s.',
+      'Writes took longer than `slowMs` in three or more different seconds, most recently within the last 10 s. It is a note below 1 s.',
     check: null,
     errors: ['ERR_TIMEOUT'],
     find: ({ slowWrites }) =>
@@ -244,16 +251,19 @@ export const reasonTable = {
       `${node} cannot ${task} (${count} attempts): ${error}`,
     help: 'Fix the cause; the task is retried automatically. `clustor why NODE` shows whether it has recovered.',
   }),
-  'event-loop-lag': row({
-    meaning: 'The event loop lagged by more than 250 ms within the last minute.',
+  'event-loop-lag': row<{ lagMs: number }>({
+    rank: ({ lagMs }) => (lagMs < harmfulDelayMs ? 'note' : 'symptom'),
+    meaning:
+      'The event loop lagged by more than 250 ms within the last minute. It is a note below 1 s.',
     check: null,
     errors: [],
     find: ({ eventLoopLagMs, node }) =>
       when(eventLoopLagMs > lagMsMax, node, { lagMs: eventLoopLagMs }),
     sentence: ({ lagMs }, node) =>
       `The event loop of ${node} lagged by up to ${lagMs} ms within the last minute`,
-    help: 'Transfer its leaderships with `clustor nodes drain NODE`. Move heavy work to a worker thread, or run the node in its own thread (docs/guide/threads.md).',
+    help: 'Give the process more CPU time, move heavy work to a worker thread, or run the node in its own thread (docs/guide/threads.md). `clustor why NODE` shows whether the lag persists.',
   }),
+  ...outcomeReasons,
   ...certificateReasons,
   'risky-options': row({
     canWait: true,

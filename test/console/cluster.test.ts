@@ -221,8 +221,8 @@ test('a silence that began on another day is told with its date', (t) => {
   const saidAfter = (ms: number) =>
     partitionsOf({ ...facts, atMs: silent.silentSinceMs + ms })[0]?.members[1]?.said
 
-  t.is(saidAfter(60_000), 'votes, no answer since 14:21:08')
-  t.is(saidAfter(86_460_000), 'votes, no answer since 2026-01-01 14:21:08')
+  t.is(saidAfter(60_000), 'voter, no answer since 14:21:08')
+  t.is(saidAfter(86_460_000), 'voter, no answer since 2026-01-01 14:21:08')
 })
 
 test('a report with very many reasons is cut to what an answer between nodes holds', (t) => {

@@ -31,6 +31,8 @@ function watchOf(first: Changes, second: Changes = {}): ClusterWatch {
       peers: () => [{ node: 'n2', address: 'there' }],
       call: () => other.answer(),
       mayUse: () => false,
+      incidents: () => [],
+      isListening: () => Promise.resolve(false),
       channel: (_, listener) => {
         listeners.set(node, listener)
         const send = (to: string, payload: Uint8Array): boolean => {

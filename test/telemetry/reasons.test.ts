@@ -68,6 +68,47 @@ const refused = { partition: 'orders', count: 7, waitingEntries: 2_000, entriesP
 /** For every reason what brings it about, and what is said then. */
 const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
   starting: [{ startWaitsFor: 'it waits' }, 'n1 has not started: it waits.'],
+  'resource-exhausted': [
+    { resources: [{ resource: 'heap', used: 251 * 2 ** 20, limit: 2 ** 28 }] },
+    'The JavaScript heap of n1 is full (98 % of 256 MiB): the process is about to abort.',
+  ],
+  'resource-low': [
+    { resources: [{ resource: 'watches', partition: 'orders', used: 90, limit: 100 }] },
+    'The watch table of orders on n1 is at 90 % of 100; at the limit, new watches are refused.',
+  ],
+  'setting-differs': [
+    {
+      differences: [
+        {
+          option: 'leaseMs',
+          values: [
+            { value: '1 s', nodes: ['n3'] },
+            { value: '0 ms', nodes: ['n1', 'n2'] },
+          ],
+        },
+      ],
+    },
+    'leaseMs differs between the nodes: 1 s on n3; 0 ms on n1 and n2.',
+  ],
+  'writes-failing': [
+    { failingWrites: [{ partition: 'orders', count: 9, code: 'ERR_IO', error: 'odd' }] },
+    'The last 9 writes to orders on n1 have failed, most recently with: odd (ERR_IO).',
+  ],
+  'progress-overdue': [
+    {
+      progress: [
+        {
+          partition: 'orders',
+          activity: 'backup',
+          doneIndex: 23,
+          wantedIndex: 85,
+          ageMs: 180_000,
+          isOverdue: true,
+        },
+      ],
+    },
+    'n1 has not backed up orders for 3 min, although entries up to 85 are waiting; no error was reported.',
+  ],
   'catching-up': [
     { catchingUp: [{ partition: 'orders', lag: 'it does not vote yet' }] },
     'The replica of orders on n1 has not caught up since the start: it does not vote yet.',

@@ -34,12 +34,17 @@ export function addAudit(program: Command, context: CommandContext): void {
     .option('--json', 'print JSON')
     .action(async (flags: AuditFlags) => {
       const file = await fileOf(flags, context)
-      const { lines, brokenAt, head } = await verifyAuditLog(file)
+      const verification = await verifyAuditLog(file)
+      const { lines, brokenAt, head, lostLines } = verification
       if (brokenAt !== null) context.exitCode = exitCodes.failed
-      if (flags.json) context.output.json({ file, lines, brokenAt, head })
+      if (flags.json) context.output.json({ file, ...verification })
       else if (brokenAt === null)
         context.output.line(`${lines} lines verified; the last hash is ${head}`)
       else context.output.line(`line ${brokenAt} of ${file} does not follow from the one before`)
+      if (!flags.json && lostLines !== undefined)
+        context.output.line(
+          `lines that could not be written: ${lostLines}; see auditLinesLost in clustor audit list`,
+        )
     })
 }
 

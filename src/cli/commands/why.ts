@@ -2,17 +2,21 @@ import type { Command } from 'commander'
 import { shellWord } from '../../base/shell-word.js'
 import { ClustorError } from '../../client.js'
 import type { Reason } from '../../telemetry/explanations.js'
+import { endsBefore } from '../../telemetry/incidents.js'
+import type { IncidentReport } from '../../telemetry/incidents.js'
+import { readIncidents } from '../../telemetry/node-record.js'
 import { effectsOf, flatten, rankOf } from '../../telemetry/ranking.js'
 import type { Problem } from '../../telemetry/ranking.js'
-import { askCluster } from '../ask-why.js'
+import { askCluster, askIncidents } from '../ask-why.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
 import type { ClientFlags } from '../flags.js'
-import { addConnectionFlags, defaultEndpoints, useLocalNode } from '../flags.js'
+import { addConnectionFlags, defaultEndpoints, readDuration, useLocalNode } from '../flags.js'
+import { dataDirectory } from '../local-node.js'
 import type { Output } from '../output.js'
 import { explainStoppedNode } from '../stopped-node.js'
 
-type WhyFlags = ClientFlags & { readonly dataDir?: string }
+type WhyFlags = ClientFlags & { readonly dataDir?: string; readonly since?: number }
 
 /** `clustor why`: each current problem once, causes first, with its remedy. */
 export function addWhy(program: Command, context: CommandContext): void {
@@ -20,6 +24,11 @@ export function addWhy(program: Command, context: CommandContext): void {
     .command('why')
     .argument('[subject]', 'a partition, a node or a reason; by default everything')
     .description('list current problems and their remedies')
+    .option(
+      '--since <duration>',
+      'also list the incidents of this period, such as 12h',
+      readDuration,
+    )
   addConnectionFlags(command, context).action(async (subject: string | undefined) => {
     const connection = connectionFlags(command)
     const all = (await findProblems(command, context)).map(({ cause, consequences }) => ({
@@ -30,7 +39,11 @@ export function addWhy(program: Command, context: CommandContext): void {
     const reasons = flatten(all).filter(matches)
     context.exitCode = reasons.every(isNote) ? exitCodes.ok : exitCodes.notReady
     const shown = all.filter((problem) => flatten([problem]).some(matches))
-    if (command.opts<WhyFlags>().json) context.output.json({ reasons })
+    const { json, since } = command.opts<WhyFlags>()
+    const found = since === undefined ? null : await findIncidents(command, since, all, context)
+    const past = found && { ...found, incidents: found.incidents.filter(matches) }
+    if (past !== null && !json) printIncidents(past, context.output)
+    if (json) context.output.json({ reasons, ...past })
     else if (shown.length === 0 && all.length > 0)
       context.output.line(
         `Nothing is reported about ${subject}; clustor why lists ${all.length} more.`,
@@ -54,7 +67,7 @@ async function findProblems(command: Command, context: CommandContext): Promise<
   const flags = command.opts<WhyFlags>()
   const local = flags.endpoints === defaultEndpoints ? await stopped() : null
   const { CLUSTOR_CONFIG: file, CLUSTOR_DATA_DIR: directory } = context.environment
-  if (local !== null && (file ?? directory) !== undefined)
+  if (local !== null && (local.code === 'node-unresponsive' || (file ?? directory) !== undefined))
     return [{ cause: local, consequences: [] }]
   // A machine with a configuration in the usual place may be running `clustor dev` instead.
   const problems = await askCluster(flags, context)
@@ -62,6 +75,45 @@ async function findProblems(command: Command, context: CommandContext): Promise<
   return local !== null && unanswered.length === defaultEndpoints.length
     ? [{ cause: local, consequences: [] }]
     : problems
+}
+
+/** A node that does not answer has left its own incidents in its data directory. */
+async function findIncidents(
+  command: Command,
+  withinMs: number,
+  problems: readonly Problem[],
+  context: CommandContext,
+): Promise<IncidentReport> {
+  const flags = command.opts<WhyFlags>()
+  const directory = await dataDirectory(flags.dataDir, context.environment)
+  const isLocalOnly =
+    directory !== undefined &&
+    flags.endpoints === defaultEndpoints &&
+    problems.some(({ cause }) => localCodes.includes(cause.code))
+  const report = isLocalOnly ? null : await askIncidents(flags, withinMs, context)
+  if (report !== null) return report
+  if (!isLocalOnly) return { incidents: [], unheard: ['any node'] }
+  const own = await readIncidents(directory)
+  const incidents = own.filter((each) => !endsBefore(each, Date.now() - withinMs))
+  return { incidents, unheard: ['the other nodes'] }
+}
+
+/** What `explainStoppedNode` finds. */
+const localCodes = ['node-stopped', 'node-failed', 'node-empty', 'node-unresponsive']
+
+function printIncidents({ incidents, unheard }: IncidentReport, output: Output): void {
+  const timeOf = (atMs: number): string => `${new Date(atMs).toISOString().slice(0, 19)}Z`
+  if (incidents.length === 0) output.line('No incidents found in that period.')
+  for (const { startMs, endMs, count, nodes, sentence, effects } of incidents) {
+    const end = endMs === null ? 'now' : timeOf(endMs)
+    const times = count > 1 ? `, ${count} times` : ''
+    output.line(`${timeOf(startMs)} to ${end}${times}, reported by ${nodes.join(', ')}:`)
+    output.line(`  ${sentence}`)
+    for (const effect of effects) output.line(`  - ${effect}`)
+  }
+  if (unheard.length > 0) output.line(`Incidents could not be read from ${unheard.join(', ')}.`)
+  output.line('')
+  output.line('Now:')
 }
 
 function print(problems: readonly Problem[], output: Output): void {

@@ -1,6 +1,7 @@
 import {
   bytes,
   choice,
+  compared,
   count,
   GiB,
   hourMs,
@@ -62,10 +63,12 @@ export const logRows = {
     'Encoding of the durability ledger. auto: that of an existing log, else binary. Other values must match an existing log. Also `CLUSTOR_WAL_CODEC`.',
     'CLUSTOR_WAL_CODEC',
   ),
-  unsafeFileSystem: switched(
-    'log',
-    false,
-    'Allow in-memory, network and FUSE file systems, where a sync may not be durable. For disposable data only.',
+  unsafeFileSystem: compared(
+    switched(
+      'log',
+      false,
+      'Allow in-memory, network and FUSE file systems, where a sync may not be durable. For disposable data only.',
+    ),
   ),
   blockAlignmentBytes: bytes(
     'log',
@@ -75,12 +78,14 @@ export const logRows = {
     'Blocks start at multiples of this; smaller saves space and wears the disk more.',
     { powerOfTwo: true },
   ),
-  payloadBytesMax: bytes(
-    'log',
-    4 * MiB,
-    1 * KiB,
-    64 * MiB,
-    'Largest payload of one log entry; it must fit into a segment.',
+  payloadBytesMax: compared(
+    bytes(
+      'log',
+      4 * MiB,
+      1 * KiB,
+      64 * MiB,
+      'Largest payload of one log entry; it must fit into a segment.',
+    ),
   ),
   groupBytesMax: bytes('log', 4 * MiB, 64 * KiB, 64 * MiB, 'Maximum bytes per group commit.'),
   groupEntriesMax: count('log', 16_384, 1, 1_000_000, 'Maximum entries per group commit.'),

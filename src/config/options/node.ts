@@ -1,13 +1,27 @@
-import { bytes, choice, count, GiB, KiB, MiB, milliseconds, switched } from '../option-rows.js'
+import {
+  bytes,
+  choice,
+  compared,
+  count,
+  GiB,
+  KiB,
+  MiB,
+  milliseconds,
+  switched,
+} from '../option-rows.js'
 
 /** The options of a node. */
 export const nodeRows = {
-  allowPlainSegments: switched(
-    'node',
-    false,
-    'With keysFile, accept unprotected segments and snapshots that predate the keys. They cannot be authenticated.',
+  allowPlainSegments: compared(
+    switched(
+      'node',
+      false,
+      'With keysFile, accept unprotected segments and snapshots that predate the keys. They cannot be authenticated.',
+    ),
   ),
-  proposalBytesMax: bytes('node', 2 * MiB, 1 * KiB, 3 * MiB, 'Maximum size of a proposal.'),
+  proposalBytesMax: compared(
+    bytes('node', 2 * MiB, 1 * KiB, 3 * MiB, 'Maximum size of a proposal.'),
+  ),
   proposalQueueMax: count(
     'node',
     65_536,
@@ -29,12 +43,14 @@ export const nodeRows = {
     "rate: size the leader's queue by its drain rate. pid: also shrink it while writes wait longer than `admissionMs`.",
   ),
   selfTest: switched('node', false, 'Run clustor selftest at startup, and exit if it fails.'),
-  stateBytesMax: bytes(
-    'node',
-    0,
-    0,
-    1024 * GiB,
-    "Memory limit for all state machines of a node, above which writes fail with ERR_STATE_FULL; 0 means half of the process's limit.",
+  stateBytesMax: compared(
+    bytes(
+      'node',
+      0,
+      0,
+      1024 * GiB,
+      "Memory limit for all state machines of a node, above which writes fail with ERR_STATE_FULL; 0 means half of the process's limit.",
+    ),
   ),
   slowMs: milliseconds(
     'node',
@@ -68,11 +84,13 @@ export const nodeRows = {
     600_000,
     'How long a starting node waits for its peers to confirm that its data was not rolled back.',
   ),
-  readGate: choice(
-    'node',
-    'quorum',
-    ['quorum', 'proven'],
-    'What a linearizable read waits for. quorum: a quorum of its partition. proven: also a durability proof in `_control`.',
+  readGate: compared(
+    choice(
+      'node',
+      'quorum',
+      ['quorum', 'proven'],
+      'What a linearizable read waits for. quorum: a quorum of its partition. proven: also a durability proof in `_control`.',
+    ),
   ),
   proofMs: milliseconds(
     'node',

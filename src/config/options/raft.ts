@@ -1,4 +1,14 @@
-import { bytes, choice, count, GiB, KiB, MiB, milliseconds, switched } from '../option-rows.js'
+import {
+  bytes,
+  choice,
+  compared,
+  count,
+  GiB,
+  KiB,
+  MiB,
+  milliseconds,
+  switched,
+} from '../option-rows.js'
 
 /** The options of Raft's timing and windows. */
 export const raftRows = {
@@ -44,34 +54,44 @@ export const raftRows = {
     30_000,
     'Interval between heartbeats of an idle leader.',
   ),
-  preVote: switched(
-    'raft',
-    true,
-    'Hold a pre-vote before raising the term, so that an isolated node cannot disrupt the leader.',
+  preVote: compared(
+    switched(
+      'raft',
+      true,
+      'Hold a pre-vote before raising the term, so that an isolated node cannot disrupt the leader.',
+    ),
   ),
-  answerBeforeSync: switched(
-    'raft',
-    false,
-    'Acknowledge writes before they are synced. A power failure can then lose acknowledged writes.',
+  answerBeforeSync: compared(
+    switched(
+      'raft',
+      false,
+      'Acknowledge writes before they are synced. A power failure can then lose acknowledged writes.',
+    ),
   ),
-  checkQuorum: switched(
-    'raft',
-    true,
-    'A leader steps down after an election timeout without contact with a quorum.',
+  checkQuorum: compared(
+    switched(
+      'raft',
+      true,
+      'A leader steps down after an election timeout without contact with a quorum.',
+    ),
   ),
-  leaseMs: milliseconds(
-    'raft',
-    0,
-    0,
-    60_000,
-    'Duration of the leader lease, during which reads need no quorum round; 0 disables it. Must be equal on all nodes.',
+  leaseMs: compared(
+    milliseconds(
+      'raft',
+      0,
+      0,
+      60_000,
+      'Duration of the leader lease, during which reads need no quorum round; 0 disables it. Must be equal on all nodes.',
+    ),
   ),
-  leaseDriftMs: milliseconds(
-    'raft',
-    10,
-    0,
-    60_000,
-    'Maximum clock drift between nodes per election timeout; used only by leases.',
+  leaseDriftMs: compared(
+    milliseconds(
+      'raft',
+      10,
+      0,
+      60_000,
+      'Maximum clock drift between nodes per election timeout; used only by leases.',
+    ),
   ),
   longestLogWaitMs: milliseconds(
     'raft',
@@ -80,12 +100,14 @@ export const raftRows = {
     60_000,
     'How long a candidate with a majority waits for the other nodes, in case one has a longer log; below electionTimeoutMsMin.',
   ),
-  quiesceMs: milliseconds(
-    'raft',
-    0,
-    0,
-    3_600_000,
-    'Idle time after which a partition stops its heartbeats; 0 disables this. Must be equal on all nodes; incompatible with leaseMs.',
+  quiesceMs: compared(
+    milliseconds(
+      'raft',
+      0,
+      0,
+      3_600_000,
+      'Idle time after which a partition stops its heartbeats; 0 disables this. Must be equal on all nodes; incompatible with leaseMs.',
+    ),
   ),
   quiesceCreatedMs: milliseconds(
     'raft',

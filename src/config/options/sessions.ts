@@ -1,19 +1,17 @@
-import { count } from '../option-rows.js'
+import { compared, count } from '../option-rows.js'
 
 /** The options of exactly-once sessions. */
 export const sessionRows = {
-  sessionsMax: count(
-    'sessions',
-    4_096,
-    1,
-    1_000_000,
-    'Sessions a partition remembers; the least recently used one expires first.',
+  sessionsMax: compared(
+    count(
+      'sessions',
+      4_096,
+      1,
+      1_000_000,
+      'Sessions a partition remembers; the least recently used one expires first.',
+    ),
   ),
-  sessionResultsMax: count(
-    'sessions',
-    16_384,
-    1,
-    1_000_000,
-    'Maximum unacknowledged results retained per session.',
+  sessionResultsMax: compared(
+    count('sessions', 16_384, 1, 1_000_000, 'Maximum unacknowledged results retained per session.'),
   ),
 } as const

@@ -1,4 +1,4 @@
-import { bytes, count, GiB, KiB, MiB, milliseconds } from '../option-rows.js'
+import { bytes, compared, count, GiB, KiB, MiB, milliseconds } from '../option-rows.js'
 
 /** The options of snapshots, compaction and backup. */
 export const snapshotRows = {
@@ -30,12 +30,8 @@ export const snapshotRows = {
     100,
     'Snapshots of a partition that stay on disk, the newest one included.',
   ),
-  backupLagMs: milliseconds(
-    'snapshots',
-    10_000,
-    100,
-    3_600_000,
-    'Interval between backup uploads.',
+  backupLagMs: compared(
+    milliseconds('snapshots', 10_000, 100, 3_600_000, 'Interval between backup uploads.'),
   ),
   snapshotStallMs: milliseconds(
     'snapshots',
@@ -51,19 +47,23 @@ export const snapshotRows = {
     1024 * GiB,
     'Rate limit for sending snapshots, per partition; 0 means unlimited.',
   ),
-  retainLogMs: milliseconds(
-    'snapshots',
-    0,
-    0,
-    3_650 * 86_400_000,
-    'Keep entries for this long even if a snapshot covers them, for example for subscribers.',
+  retainLogMs: compared(
+    milliseconds(
+      'snapshots',
+      0,
+      0,
+      3_650 * 86_400_000,
+      'Keep entries for this long even if a snapshot covers them, for example for subscribers.',
+    ),
   ),
-  retainLogBytes: bytes(
-    'snapshots',
-    0,
-    0,
-    1024 * GiB,
-    'Keep this much log before the newest snapshot. With `retainLogMs`, it caps what is kept; 0 means no cap.',
+  retainLogBytes: compared(
+    bytes(
+      'snapshots',
+      0,
+      0,
+      1024 * GiB,
+      'Keep this much log before the newest snapshot. With `retainLogMs`, it caps what is kept; 0 means no cap.',
+    ),
   ),
   logKeepBytes: bytes(
     'snapshots',

@@ -5,6 +5,7 @@ import { spanPicture } from '../journal.js'
 import type { Span } from '../journal.js'
 import { memory, partitions } from '../live.js'
 import type { CellFacts, SectionFacts } from '../page-facts.js'
+import { Incidents } from '../parts/incidents.js'
 import { Steps } from '../parts/running.js'
 import { Say } from '../parts/say.js'
 import { Section } from '../parts/section.js'
@@ -12,7 +13,7 @@ import { clock, count, spelled } from '../words.js'
 
 const rowsMax = 20
 
-/** What runs and what it waits for, what has ended, and how far the backups are. */
+/** What runs and what it waits for, what has ended, how far the backups are, and what went wrong earlier. */
 export function Operations({ facts }: { facts: ClusterFacts }): JSX.Element {
   const { length } = facts.operations
   const { spans } = memory.value
@@ -34,6 +35,7 @@ export function Operations({ facts }: { facts: ClusterFacts }): JSX.Element {
         </div>
         <div>
           <Section section={backups(partitions.value)} />
+          <Incidents nowMs={facts.atMs} />
         </div>
       </div>
     </section>
@@ -75,7 +77,10 @@ function backups(views: readonly PartitionView[]): SectionFacts {
     return { cells: [name, index === null ? '–' : count(index), behind] }
   })
   if (rows.length === 0) {
-    return { title: 'Backups', note: 'No backup is configured. Set backupTo to enable it.' }
+    return {
+      title: 'Backups',
+      note: 'No leader has a backup configured. Set backupTo on every node.',
+    }
   }
   return {
     title: 'Backups',

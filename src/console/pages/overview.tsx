@@ -98,15 +98,15 @@ const Legend = (): JSX.Element => (
   <span class="aside keys">
     <span>
       <i class="cell leads" />
-      leads, writes/s
+      leader, writes/s
     </span>
     <span>
       <i class="cell" />
-      votes
+      voter
     </span>
     <span>
       <i class="cell learns" />
-      learns
+      learner
     </span>
     <span>
       <i class="cell behind" />

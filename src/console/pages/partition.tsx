@@ -109,7 +109,7 @@ function logPicture(leader: PartitionFacts, members: readonly MemberView[]): Pic
     ],
     tracks: members.map((member) => ({
       name: member.node,
-      note: member.state === 'leads' ? 'leads' : member.learns ? 'learns' : 'votes',
+      note: member.state === 'leads' ? 'leader' : member.learns ? 'learner' : 'voter',
       marks: marks(member),
     })),
     messages: [],

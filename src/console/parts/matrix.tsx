@@ -83,7 +83,7 @@ export function Matrix({
 function noteOf({ silentSinceMs, state = 'active', zone = '' }: NodeFacts): JSX.Element | string {
   if (silentSinceMs !== null) return <span class="bad">no answer</span>
   if (state !== 'active') return state
-  return zone === '' ? 'answers' : `zone ${zone}`
+  return zone === '' ? 'up' : `zone ${zone}`
 }
 
 function row({ name, leader, members }: PartitionView): JSX.Element {

@@ -66,7 +66,7 @@ export function Rail({ facts }: { facts: ClusterFacts }): JSX.Element {
           seen through {facts.seenThrough}
         </p>
         <FootButton run={actions.theme} text="light or dark" hint="t" />
-        <FootButton run={actions.wall} text="for the wall" hint="w" />
+        <FootButton run={actions.wall} text="wall display" hint="w" />
         <FootButton run={actions.hold} text="pause" hint="p" />
         <FootButton run={actions.keys} text="all keys" hint="?" />
       </div>

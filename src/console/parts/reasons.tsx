@@ -8,7 +8,7 @@ import { moment } from '../words.js'
 const solvedMs = 60_000
 const wallReasonsMax = 4
 
-/** One sentence and one command for each thing. Warnings come last; a resolved problem stays for a minute, greyed out. */
+/** Each cause with its consequences, its whole remedy, and its first command to copy. Warnings come last; a resolved problem stays for a minute, greyed out. */
 export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
   const { reasons, atMs } = facts
   const room = isWall.value ? wallReasonsMax : Infinity
@@ -25,7 +25,7 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
       </div>
       <ol class="reasons" aria-live="polite">
         {chosen(sorted, room).map((reason) => (
-          <li key={reason.id} class={reason.canWait ? '' : 'now'} title={reason.help}>
+          <li key={reason.id} class={reason.canWait ? '' : 'now'}>
             <p>{reason.sentence}</p>
             {!isWall.value &&
               reason.effects?.map((effect) => (
@@ -33,11 +33,10 @@ export function Reasons({ facts }: { facts: ClusterFacts }): JSX.Element {
                   {effect}
                 </p>
               ))}
-            {reason.command === null ? (
+            {(!isWall.value || reason.command === null) && (
               <p class="help">{withCode(reason.help)}</p>
-            ) : (
-              <Command command={reason.command} on={reason.on ?? ''} />
             )}
+            {reason.command !== null && <Command command={reason.command} on={reason.on ?? ''} />}
           </li>
         ))}
         {solved.map((reason) => (
@@ -65,7 +64,7 @@ function chosen(sorted: readonly ReasonFacts[], room: number): ReasonFacts[] {
 }
 
 /** What stands between backticks is code. */
-const withCode = (text: string): (JSX.Element | string)[] =>
+export const withCode = (text: string): (JSX.Element | string)[] =>
   text.split('`').map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))
 
 /** Those of the last minute that are gone, as they were told last. */

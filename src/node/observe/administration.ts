@@ -22,6 +22,9 @@ import { packageVersion } from '../../telemetry/package-version.js'
 import { checkNames } from '../../telemetry/reason-row.js'
 import { explain } from '../../telemetry/reasons.js'
 import { RunningWork } from '../../telemetry/running-work.js'
+import { SelfWatch, watchedSamples } from '../../telemetry/self-watch.js'
+import type { SelfWatchPorts } from '../../telemetry/self-watch.js'
+import { isListening } from '../../transport/probe.js'
 import { createRegistry, registerMetrics } from '../../telemetry/registry.js'
 import type { MetricsRegistry } from '../../telemetry/registry.js'
 import { controlPartition } from '../control/control-plane.js'
@@ -49,10 +52,10 @@ import { ReplacedReplicas } from './replaced-replicas.js'
 import type { WriteTelemetry } from './write-telemetry.js'
 
 /** What the node shows of itself. */
-export interface NodeView extends Pick<
-  ClusterWatchPorts,
-  'cluster' | 'call' | 'channel' | 'mayUse' | 'wanted'
-> {
+export interface NodeView
+  extends
+    Pick<ClusterWatchPorts, 'cluster' | 'call' | 'channel' | 'mayUse' | 'wanted'>,
+    Pick<SelfWatchPorts, 'tasks' | 'logger' | 'settings' | 'resources'> {
   readonly node: string
   readonly dataDir: string
   readonly keysFile: string | null
@@ -64,6 +67,7 @@ export interface NodeView extends Pick<
   readonly options: Options
   readonly writes: WriteTelemetry
   status(): NodeStatus
+  peerStatus(): NodeStatus['peers']
   standing(): StandingFacts
   /** See CatchUp.settle. */
   settle(): Promise<void>
@@ -99,6 +103,7 @@ export class Administration {
   readonly pages = new ConsolePages()
   readonly watch: ClusterWatch
   readonly #view: NodeView
+  readonly #self: SelfWatch
   readonly #busiest: BusiestPartitions
   readonly #eventLoop = new EventLoopLag()
   readonly #disk: DiskSpace
@@ -120,7 +125,10 @@ export class Administration {
     this.#disk = new DiskSpace(...view.directories)
     this.#unsafeMounts = findUnsafeMounts(view.directories)
     this.#busiest = new BusiestPartitions(options.metricsPartitionsMax)
+    this.#self = this.#openSelfWatch()
     this.watch = new ClusterWatch({
+      isListening,
+      incidents: () => this.#self.record.incidents,
       cluster: view.cluster,
       node,
       disk: this.#disk,
@@ -168,6 +176,7 @@ export class Administration {
   ): Promise<void> {
     this.#credentials = credentials
     this.#syncs.start()
+    await this.#self.start()
     if (admin === undefined && registry === undefined) return
     this.#registry = registry ?? (await createRegistry())
     this.#unregister = registerMetrics(this.#registry, () => this.#samples())
@@ -180,7 +189,7 @@ export class Administration {
     this.#unregister()
     this.#eventLoop.close()
     this.#syncs.close()
-    await this.#listener?.close()
+    await Promise.all([this.#listener?.close(), this.#self.close()])
   }
 
   /** The engine's reasons, without asking the other nodes. */
@@ -202,6 +211,33 @@ export class Administration {
   /** From here on the node tells everybody to send traffic elsewhere. */
   stopping(): void {
     this.#isStopping = true
+  }
+
+  #openSelfWatch(): SelfWatch {
+    const view = this.#view
+    return new SelfWatch({
+      ...view,
+      peers: () => view.members.peers.map(({ node }) => node),
+      peersRequiringTls: () =>
+        view
+          .peerStatus()
+          .filter(
+            ({ state, lastError }) =>
+              state !== 'connected' && lastError?.code === 'ERR_TLS_REQUIRED',
+          )
+          .map(({ node }) => node),
+      resources: () => {
+        const { count: used = 0, error } = view.guard.loss ?? {}
+        const refusal = error === undefined ? {} : { refusal: error }
+        return [
+          ...view.resources(),
+          ...this.why.measureResources(),
+          { resource: 'audit-log', used, limit: null, ...refusal },
+        ]
+      },
+      failuresOf: (partition) => view.writes.failuresOf(partition),
+      reasons: () => this.why.reasons(),
+    })
   }
 
   /** Whoever asks why also gets what takes a look at the disk or a question to the other nodes. */
@@ -274,6 +310,7 @@ export class Administration {
       riskyOptions: riskyOptions.filter((name) => this.#view.options[name]),
       eventLoopLagMs: this.#eventLoop.lagMs,
       disk: this.#disk.space,
+      ...this.#self.facts(status.partitions, this.#disk.space),
       certificateMs: this.#certificateMs(),
       ...(this.#credentials && { certificate: certificateFactsOf(this.#credentials, node) }),
     }
@@ -289,21 +326,23 @@ export class Administration {
   }
 
   async #samples(): Promise<Samples> {
-    const status = this.#status()
-    const { proofs, isControlExpired = false } = this.#facts()
+    const disk = await this.#disk.recent()
+    const [status, facts] = [this.#status(), this.#facts()]
+    const { proofs, isControlExpired = false } = facts
+    const shown = this.#busiest.of(status.partitions)
     const health = await this.health.report()
     const gauges = nodeSamples({
       status,
-      diskFreeBytes: (await this.#disk.recent())?.freeBytes ?? null,
+      diskFreeBytes: disk?.freeBytes ?? null,
       isReady: health.status !== 'unhealthy',
       eventLoopLagMs: this.#eventLoop.lagMs,
       controlAgeMs: this.#controlAgeMs(),
       certificateMs: this.#certificateMs(),
       isInStrictFallback: isControlExpired || proofs.some(({ state }) => state === 'LocalOnly'),
       syncTimes: this.#view.syncTimes(),
-      shown: this.#busiest.of(status.partitions),
+      shown,
     })
-    return { ...gauges, ...this.#view.writes.samples() }
+    return { ...gauges, ...watchedSamples(facts, shown), ...this.#view.writes.samples() }
   }
 
   #subject(registry: MetricsRegistry): AdminSubject {
@@ -334,6 +373,7 @@ export class Administration {
       controlAgeMs: () => this.#controlAgeMs(),
       cluster: async () => ({ ...(await this.watch.facts()), pages: pages.links }),
       past: () => this.watch.past,
+      incidents: (withinMs) => this.watch.incidents(withinMs),
       administration: this.#view.administration(),
       feeds: this.#view.feeds,
       signed: (document) => this.#credentials?.signed(document) ?? { ...document, signature: '' },

@@ -1,6 +1,6 @@
 /** The reasons of all nodes as the console shows them. Pure. */
 import type { ReasonFacts } from '../../console/facts.js'
-import { effectsOf, rankReasons } from '../../telemetry/ranking.js'
+import { effectsOf, rankOf, rankReasons, unresponsive } from '../../telemetry/ranking.js'
 import type { Problem, ReportedReason } from '../../telemetry/ranking.js'
 import { reasonTable } from '../../telemetry/reasons.js'
 import type { Report } from './node-report.js'
@@ -11,10 +11,15 @@ export function clusterProblems(reports: readonly Report[], self: string): Probl
     reasons.map((reason) => ({ ...reason, toldBy: facts.node })),
   )
   const nodes = reports.map(({ facts }) => facts)
-  const silent = nodes.filter(({ silentSinceMs }) => silentSinceMs !== null)
+  const silent = reports.flatMap(({ facts: { node, silentSinceMs }, isListening }) => {
+    if (silentSinceMs === null) return []
+    return isListening === true
+      ? unresponsive(node, `it accepts connections, but sends ${self} no report`, self)
+      : unreported(node, self)
+  })
   const running = nodes.filter(({ silentSinceMs }) => silentSinceMs === null)
   return rankReasons(
-    [...told, ...silent.map(({ node }) => unreported(node, self))],
+    [...told, ...silent],
     running.map(({ node }) => node),
   )
 }
@@ -37,6 +42,7 @@ export function reasonFactsOf(problems: readonly Problem[]): Omit<ReasonFacts, '
       effects,
       help,
       canWait,
+      ...(rankOf(problem.cause) === 'note' && { isNote: true }),
       ...commandOf(problem.cause),
     }
   })
@@ -62,7 +68,13 @@ function commandOf({
 }: ReportedReason): Pick<ReasonFacts, 'command' | 'on'> {
   const command =
     help.split('`').find((part, at) => at % 2 === 1 && /^[a-z][a-z-]* [a-z-]/.test(part)) ?? null
-  if (command === null || rank === 'data' || help.includes('recover')) return { command: null }
+  if (
+    command === null ||
+    rank === 'data' ||
+    code === 'node-unresponsive' ||
+    help.includes('recover')
+  )
+    return { command: null }
   const isAbsent = code === 'node-unreachable' || code === 'replica-silent'
   if (!isAbsent && !/^clustor (start|bench|log verify|log dump|security issue) /.test(command))
     return { command }

@@ -1,7 +1,10 @@
+import { ClustorError } from '../../base/errors.js'
 import type { ClusterFacts, NodeFacts, PastFacts, ReasonFacts } from '../../console/facts.js'
 import type { ControlState } from '../../control-plane/control-state.js'
 import type { PartitionStatus } from '../../replica/partition-status.js'
 import type { Reason } from '../../telemetry/explanations.js'
+import { endsBefore, mergeIncidents, newestIncidents } from '../../telemetry/incidents.js'
+import type { Incident, IncidentReport } from '../../telemetry/incidents.js'
 import { packageVersion } from '../../telemetry/package-version.js'
 import { flatten } from '../../telemetry/ranking.js'
 import type { Problem } from '../../telemetry/ranking.js'
@@ -10,7 +13,7 @@ import type { RecentWrites } from '../../telemetry/recent-writes.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { clusterProblems, reasonFactsOf } from './cluster-reasons.js'
 import { clusterWork } from './cluster-work.js'
-import { PartitionReporter, encodeReport, pauseMsMax } from './node-report.js'
+import { PartitionReporter, encodeReport, pauseMsMax, reportBytesMax } from './node-report.js'
 import type { Report } from './node-report.js'
 import { ReportExchange } from './report-exchange.js'
 import type { ReportPorts, ReportingPeer } from './report-exchange.js'
@@ -32,6 +35,9 @@ export interface ClusterWatchPorts extends ReportPorts {
   /** What `_control` wants; empty without one. */
   wanted(): Pick<ControlState, 'nodes' | 'partitions'>
   peers(): readonly ReportingPeer[]
+  /** Those of this node. */
+  incidents(): readonly Incident[]
+  isListening(address: string): Promise<boolean>
 }
 
 const freshMs = 900
@@ -77,9 +83,30 @@ export class ClusterWatch {
     return this.#history.pastAt(Date.now())
   }
 
+  /** The incidents of all nodes that lasted into the last milliseconds. */
+  async incidents(withinMs: number): Promise<IncidentReport> {
+    const unheard: string[] = []
+    const asked = this.#ports.peers().map(async ({ node, address }) => {
+      const request = { call: 'facts', incidentsWithinMs: withinMs }
+      const text = (await this.#ports.call(address, request).catch(() => null))?.['incidents']
+      if (typeof text !== 'string') unheard.push(node)
+      return typeof text === 'string' ? (JSON.parse(text) as Incident[]) : []
+    })
+    const all = [...this.#ownIncidents(withinMs), ...(await Promise.all(asked)).flat()]
+    return { incidents: mergeIncidents(all), unheard: unheard.sort() }
+  }
+
   /** What another node's watch asks for. */
-  async answer(): Promise<ControlMap> {
+  async answer({ incidentsWithinMs: withinMs }: ControlMap = {}): Promise<ControlMap> {
+    if (typeof withinMs === 'number')
+      return {
+        incidents: JSON.stringify(newestIncidents(this.#ownIncidents(withinMs), reportBytesMax)),
+      }
     return { report: encodeReport(await this.#ownReport()) }
+  }
+
+  #ownIncidents(withinMs: number): Incident[] {
+    return this.#ports.incidents().filter((each) => !endsBefore(each, Date.now() - withinMs))
   }
 
   async #gather(atMs: number): Promise<ClusterFacts> {
@@ -108,12 +135,14 @@ export class ClusterWatch {
       this.#silentSince.delete(peer.node)
       this.#lastReports.set(peer.node, found)
       return found
-    } catch {
+    } catch (error) {
       // Whatever the reason: it is shown as a node without an answer, with what it said last.
       const silentSinceMs = this.#silentSince.get(peer.node) ?? atMs
       this.#silentSince.set(peer.node, silentSinceMs)
       const last = this.#lastReports.get(peer.node)?.facts ?? unknownNode(peer.node)
-      return { facts: { ...last, silentSinceMs }, reasons: [] }
+      const isLate = error instanceof ClustorError && error.code === 'ERR_TIMEOUT'
+      const isListening = isLate && (await this.#ports.isListening(peer.address))
+      return { facts: { ...last, silentSinceMs }, reasons: [], isListening }
     }
   }
 

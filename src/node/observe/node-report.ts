@@ -11,12 +11,14 @@ export interface Report {
   readonly reasons: readonly Reason[]
   /** Older versions tell none. */
   readonly operations?: readonly Operation[]
+  /** Of a node that has sent no report: whether its process exists. */
+  readonly isListening?: boolean
 }
 
 /** As many as the matrix of the console has rows. */
 const partitionsMax = 50
 /** An answer of a call has at most 60 KiB. */
-const reportBytesMax = 58 * 1024
+export const reportBytesMax = 58 * 1024
 /** What was seen before a longer pause between two looks says nothing about now. */
 export const pauseMsMax = 5_000
 /** Consoles on two nodes may look within a moment of each other, which is too short for a rate. */

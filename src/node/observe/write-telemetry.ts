@@ -5,6 +5,7 @@ import type { ReplicaObserver, TimedBatch } from '../../replica/proposal-times.j
 import { Histogram, latencyBoundsMs } from '../../telemetry/histogram.js'
 import type { Throttle } from '../../flow/throttle.js'
 import type { RefusedWriteFacts, SlowWriteFacts } from '../../telemetry/facts.js'
+import { FailedWrites } from '../../telemetry/failed-writes.js'
 import type { Logger } from '../../telemetry/logger.js'
 import { RecentWrites } from '../../telemetry/recent-writes.js'
 import type { Sample, Samples } from '../../telemetry/metrics.js'
@@ -47,6 +48,7 @@ export class WriteTelemetry {
   readonly #slow = new Map<string, SlowWrite>()
   /** The newest refusal for overload of each partition, and of each tenant that is over its rate there. */
   readonly #overloads = new Map<string, RefusedWriteFacts & { readonly atMs: number }>()
+  readonly #failures = new Map<string, FailedWrites>()
   #answered = 0
   #unknown = 0
   #elections = 0
@@ -57,6 +59,8 @@ export class WriteTelemetry {
 
   /** Hears the replica of one partition. */
   observerOf(partition: string): ReplicaObserver {
+    const failures = new FailedWrites()
+    this.#failures.set(partition, failures)
     return {
       applied: (batch) => {
         this.#applied(partition, batch)
@@ -66,9 +70,11 @@ export class WriteTelemetry {
       },
       answered: () => {
         this.#answered += 1
+        failures.succeeded()
       },
       refused: (error) => {
         this.#refused(partition, error)
+        failures.failed(error, performance.now())
       },
       elected: () => {
         this.#elections += 1
@@ -80,6 +86,7 @@ export class WriteTelemetry {
   forget(partition: string): void {
     this.#recent.delete(partition)
     this.#slow.delete(partition)
+    this.#failures.delete(partition)
     for (const [key, refused] of this.#overloads) {
       if (refused.partition === partition) this.#overloads.delete(key)
     }
@@ -96,6 +103,10 @@ export class WriteTelemetry {
   /** How long the writes of a partition took lately. */
   recentOf(partition: string): RecentWrites | undefined {
     return this.#recent.get(partition)
+  }
+
+  failuresOf(partition: string): FailedWrites | undefined {
+    return this.#failures.get(partition)
   }
 
   samples(): Samples {

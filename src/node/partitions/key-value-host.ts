@@ -2,9 +2,11 @@
 import type { StateMachine } from '../../apply/state-machine.js'
 import { ClustorError } from '../../base/errors.js'
 import { gateClosedText } from '../../control-plane/gates.js'
-import { changeBytesMax } from '../../key-value/host.js'
+import { changeBytesMax, usageOf } from '../../key-value/host.js'
 import type { KeyValueMachine } from '../../key-value/machine.js'
+import { waitersMax } from '../../key-value/watchers.js'
 import type { Replica } from '../../replica/replica.js'
+import type { ResourceUse } from '../../telemetry/resource-table.js'
 import type { PartitionHostPorts } from './host-ports.js'
 import type { StateBudget } from './state-budget.js'
 
@@ -26,6 +28,26 @@ export function attachKeyValue(
     gateRefusal: () => gateRefusal(ports),
     changeBytesMax: () => Math.min(changeBytesMax, changeShare * budget.shareBytes),
   })
+}
+
+/** The state of all machines, and the leases and watches of the key-value ones. */
+export function machineResources(
+  running: readonly { replica: Replica; machine: StateMachine }[],
+  { bytesMax: limit, bytesLeft }: StateBudget,
+): ResourceUse[] {
+  const stores = running.flatMap(({ replica, machine }) => {
+    const usage = (machine as Partial<KeyValueMachine>)[usageOf]?.()
+    return usage === undefined ? [] : { partition: replica.name, ...usage }
+  })
+  const leaseBytes = stores.reduce((sum, store) => sum + store.leaseBytes, 0)
+  return [
+    { resource: 'state', used: limit - bytesLeft, limit },
+    { resource: 'leases', used: leaseBytes, limit },
+    ...stores.map(
+      ({ partition, watchCount: used }) =>
+        ({ resource: 'watches', partition, used, limit: waitersMax }) as const,
+    ),
+  ]
 }
 
 /** An earlier release would skip a transaction that the others apply. Without a control plane each peer must have announced the gate. */

@@ -8,6 +8,7 @@ import type { TimeCount } from '../../native/log-stats.js'
 import type { Partition, Replica } from '../../replica/replica.js'
 import { SystemTicks } from '../../replica/ticks.js'
 import type { FailedReplicaFacts } from '../../telemetry/facts.js'
+import type { ResourceUse } from '../../telemetry/resource-table.js'
 import type { PieceSource } from '../../transport/peer/pull.js'
 import type { PartitionService } from '../../transport/wire/client-service.js'
 import { readInteger, readText } from '../../transport/wire/control-codec.js'
@@ -29,6 +30,7 @@ import type { PartitionHostPorts } from './host-ports.js'
 import { internalService } from './internal-service.js'
 import { startPartition, stopPartition } from './running-partition.js'
 import type { OpenPartitionOptions, RunningPartition } from './running-partition.js'
+import { machineResources } from './key-value-host.js'
 import { StateBudget } from './state-budget.js'
 
 export type HostedReplica = ReplicaLifecycle<RunningPartition>
@@ -76,6 +78,10 @@ export class PartitionHost {
   /** Without the node's own. */
   ofUser(): Partition[] {
     return this.all().filter(({ name }) => !isInternal(name))
+  }
+
+  resources(): ResourceUse[] {
+    return machineResources(this.#running(), this.#shared.stateBudget)
   }
 
   /** Names of those whose logs are being recovered or replaced. */

@@ -1,6 +1,7 @@
 import type { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { Credentials } from '../../security/credentials.js'
+import type { ResourceUse } from '../../telemetry/resource-table.js'
 import type { ClientService } from '../../transport/wire/client-service.js'
 import { ClientServer } from '../../transport/server/client-server.js'
 import { listenLocally } from './local-listener.js'
@@ -40,6 +41,14 @@ export class ClientListeners {
     this.#closing = closing
     this.address = address
     this.#servers = servers
+  }
+
+  /** Each listener has its own limits. */
+  resources({ clientConnectionsMax, subscriptionsMax }: NodeConfig['options']): ResourceUse[] {
+    return this.#servers.flatMap((server) => [
+      { resource: 'connections', used: server.connectionCount, limit: clientConnectionsMax },
+      { resource: 'subscriptions', used: server.subscriptionCount, limit: subscriptionsMax },
+    ])
   }
 
   async close(): Promise<void> {

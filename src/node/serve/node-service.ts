@@ -1,3 +1,4 @@
+import { ClustorError } from '../../base/errors.js'
 import type { NodeConfig } from '../../config/node-config.js'
 import type { ClusterAdministration } from '../../control-plane/administration.js'
 import { proposalLimitBytes } from '../../replica/settings.js'
@@ -55,6 +56,13 @@ export const nodeService = (
       if (operation.operation === 'readiness') return health.report()
       // Without client ports the caller cannot ask the other nodes itself.
       return clientListen === '' ? watch.reasons() : why.reasons()
+    }
+    if (operation.operation === 'incidents') {
+      await guard.pass(caller, { call: 'incidents', needed: 'observer', arguments: {} })
+      const { withinMs } = operation
+      if (typeof withinMs === 'number' && withinMs >= 0)
+        return administration.watch.incidents(withinMs)
+      throw new ClustorError('ERR_INVALID_ARGUMENT', 'incidents needs withinMs, a duration in ms')
     }
     if (operation.operation === 'diagnostics') {
       await guard.pass(caller, { call: 'diagnostics', needed: 'admin', arguments: {} })

@@ -62,6 +62,8 @@ export interface SnapshotStatus {
   readonly ageMs: number | null
   /** The size of the newest snapshot before encryption; 0 without one. */
   readonly bytes: number
+  /** Whether it is time for the next one. */
+  readonly isDue: boolean
   /** Whether one is being taken. */
   readonly taking: boolean
   /** How far that is, or the check of all snapshots; null while neither is under way. */
@@ -256,6 +258,7 @@ export class Snapshots {
       takenMs,
       ageMs: takenMs === null ? null : Math.max(0, this.#store.nowMs() - takenMs),
       bytes: newest?.bytes ?? 0,
+      isDue: this.#isDue(),
       taking: this.#taking !== null,
       progress: this.#progress,
       logBytes: this.#cutter.logBytes,

@@ -91,6 +91,10 @@ export class ClientServer {
     return this.#sockets.size
   }
 
+  get subscriptionCount(): number {
+    return this.#subscriptions.count
+  }
+
   /** Tells the clients and ends their connections; what they have under way gets no answer. */
   close(): Promise<void> {
     this.#closed ??= this.#closeAll()

@@ -14,6 +14,7 @@ const remedies: Readonly<Partial<Record<string, Remedy>>> = {
   'snapshot-failed': runCommand,
   'backup-failed': runCommand,
   'no-answer': startExited,
+  'node-unresponsive': startExited,
   'node-unreachable': startExited,
   'quorum-lost': startExited,
   'replica-silent': startExited,

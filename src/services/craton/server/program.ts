@@ -154,6 +154,7 @@ export class ServerProgram implements NodeProgram {
     this.#cleanups.push(() => socket?.close().closeAllConnections())
     api.server.keepAliveTimeout = server.idle_timeout
     countConnections(api.server, services)
+    watchConnections(api.server, services)
     return listen(api.server, 'server.bind_address', server.bind_address)
   }
 }
@@ -167,6 +168,21 @@ function reportMissingSocket({ logger, replica, members }: Services, error: unkn
   const reason = { code: 'admin-socket-missing', subject: members.self.name, sentence, help }
   replica.why.add('craton-socket', () => [{ ...reason, canWait: true }])
   return null
+}
+
+/** Gives the API's connections a row in the engine's table of resources. */
+function watchConnections(server: Server, { config, replica }: Services): void {
+  let openCount = 0
+  server.on('connection', (socket: Socket) => {
+    openCount += 1
+    socket.once('close', () => (openCount -= 1))
+  })
+  replica.why.addResource('craton-connections', {
+    title: "The connection table of craton's API",
+    effect: 'new connections are refused',
+    help: 'Close idle clients, or raise `server.max_connections` and restart the nodes one at a time.',
+    measure: () => ({ used: openCount, limit: config.server.max_connections }),
+  })
 }
 
 /** @returns what ends the counting. */

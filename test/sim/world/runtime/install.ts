@@ -1,6 +1,7 @@
 /** Puts Node.js on the simulated world. Import it before any module of the engine, since some capture functions as they load. */
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
+import v8 from 'node:v8'
 import zlib from 'node:zlib'
 
 import { installNativeLog } from './native-log.js'
@@ -17,6 +18,8 @@ installFiles()
 installNativeLog()
 // Root makes extra file calls, and a seed must give the same run for every user.
 replace(process, 'geteuid', () => 1_000)
+// All simulated processes share the real heap, whose use no seed determines.
+replace(v8, 'getHeapStatistics', () => ({ used_heap_size: 0, heap_size_limit: 2 ** 32 }))
 syncBuiltinESMExports()
 
 function installRandomness(): void {

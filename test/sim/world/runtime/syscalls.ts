@@ -64,6 +64,8 @@ export function open(world: World, path: string, flags = 'r'): OpenFile {
     return new OpenFile(disk, created, path)
   }
   if (flags.includes('x')) throw systemError('EEXIST', 'open', path)
+  if (inode instanceof Directory && !flags.startsWith('r'))
+    throw systemError('EISDIR', 'open', path)
   const file = new OpenFile(disk, inode, path)
   if (flags.startsWith('w')) file.resize(0)
   return file

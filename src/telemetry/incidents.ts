@@ -1,0 +1,145 @@
+/** What went wrong earlier: one record for each cause, with its repeats folded in. Pure. */
+import { effectsOf, rankOf } from './ranking.js'
+import type { Problem } from './ranking.js'
+
+/** A problem that has lasted for a while. Times are ms since 1970. */
+export interface Incident {
+  readonly code: string
+  readonly subject: string
+  /** The first report of the cause, its consequences, and its remedy. */
+  readonly sentence: string
+  readonly effects: readonly string[]
+  readonly help: string
+  readonly evidence: Readonly<Record<string, unknown>>
+  /** The nodes that have reported it. */
+  readonly nodes: readonly string[]
+  readonly startMs: number
+  /** Null while it lasts. */
+  readonly endMs: number | null
+  /** How often it has begun between these times. */
+  readonly count: number
+}
+
+/** The incidents of a cluster, the oldest first. */
+export interface IncidentReport {
+  readonly incidents: readonly Incident[]
+  /** The nodes whose records are missing, because they do not answer or run an older version. */
+  readonly unheard: readonly string[]
+}
+
+export const incidentsMax = 200
+/** A cause that returns within this time continues its incident. */
+const repeatMs = 15 * 60_000
+/** A fault in each of a thousand partitions must not displace all earlier incidents. */
+const causesMax = 20
+const textLengthMax = 1_000
+
+const keyOf = ({ code, subject }: Pick<Incident, 'code' | 'subject'>): string =>
+  `${code} ${subject}`
+
+/** The incidents of one node. */
+export class IncidentLog {
+  #incidents: Incident[]
+  /** When each cause of the previous look was first seen. */
+  #seen = new Map<string, number>()
+
+  constructor(earlier: readonly Incident[] = []) {
+    this.#incidents = [...earlier]
+  }
+
+  get incidents(): readonly Incident[] {
+    return this.#incidents
+  }
+
+  /** A cause becomes an incident when two looks in a row find it, so an election or a quick restart leaves none.
+   *  @returns whether the record has changed. */
+  observe(problems: readonly Problem[], nowMs: number): boolean {
+    const causes = problems.filter(({ cause }) => rankOf(cause) !== 'note').slice(0, causesMax)
+    const before = this.#seen
+    this.#seen = new Map(
+      causes.map(({ cause }) => [keyOf(cause), before.get(keyOf(cause)) ?? nowMs]),
+    )
+    let hasChanged = this.end(nowMs, (incident) => !this.#seen.has(keyOf(incident)))
+    for (const problem of causes) {
+      const key = keyOf(problem.cause)
+      const startMs = before.get(key)
+      const isOpen = this.#incidents.some((each) => each.endMs === null && keyOf(each) === key)
+      if (startMs === undefined || isOpen) continue
+      this.add(incidentOf(problem, startMs))
+      hasChanged = true
+    }
+    return hasChanged
+  }
+
+  /** Ends open incidents, by default all. @returns whether there were any. */
+  end(atMs: number, isOver: (incident: Incident) => boolean = () => true): boolean {
+    const ended = this.#incidents.filter((each) => each.endMs === null && isOver(each))
+    this.#incidents = this.#incidents.map((each) =>
+      ended.includes(each) ? { ...each, endMs: Math.max(each.startMs, atMs) } : each,
+    )
+    return ended.length > 0
+  }
+
+  add(incident: Incident): void {
+    const earlier = this.#incidents.findLast(
+      (each) => keyOf(each) === keyOf(incident) && !endsBefore(each, incident.startMs - repeatMs),
+    )
+    const others = this.#incidents.filter((each) => each !== earlier)
+    const folded = earlier && { ...earlier, endMs: incident.endMs, count: earlier.count + 1 }
+    const evicted = others.length < incidentsMax ? null : others.find(({ endMs }) => endMs !== null)
+    this.#incidents = [...others.filter((each) => each !== evicted), folded ?? incident]
+  }
+}
+
+export function incidentOf(problem: Problem, startMs: number): Incident {
+  const { code, subject, sentence, help, evidence = {}, toldBy } = problem.cause
+  const cut = (text: string): string => text.slice(0, textLengthMax)
+  return {
+    ...{ code, subject: cut(subject), sentence: cut(sentence), help: cut(help) },
+    effects: effectsOf(problem).slice(0, 3).map(cut),
+    evidence: boundedCopy(evidence),
+    ...{ nodes: [toldBy], startMs, endMs: null, count: 1 },
+  }
+}
+
+/** A program's evidence may be large, or not be JSON at all. */
+function boundedCopy(evidence: object): Incident['evidence'] {
+  try {
+    const text = JSON.stringify(evidence)
+    return text.length > textLengthMax ? {} : (JSON.parse(text) as Incident['evidence'])
+  } catch {
+    return {}
+  }
+}
+
+export const endsBefore = ({ endMs }: Incident, atMs: number): boolean =>
+  endMs !== null && endMs < atMs
+
+/** Joins the records of several nodes: overlapping incidents with one cause become one. The oldest comes first. */
+export function mergeIncidents(incidents: readonly Incident[]): Incident[] {
+  const merged: Incident[] = []
+  for (const next of incidents.toSorted((a, b) => a.startMs - b.startMs)) {
+    const at = merged.findLastIndex(
+      (each) => keyOf(each) === keyOf(next) && !endsBefore(each, next.startMs),
+    )
+    const first = merged[at]
+    if (first === undefined) merged.push(next)
+    else merged[at] = joined(first, next)
+  }
+  return merged
+}
+
+const joined = (first: Incident, next: Incident): Incident => ({
+  ...first,
+  nodes: [...new Set([...first.nodes, ...next.nodes])].sort(),
+  endMs: first.endMs === null || next.endMs === null ? null : Math.max(first.endMs, next.endMs),
+  count: Math.max(first.count, next.count),
+})
+
+/** The newest incidents whose JSON fits a size. */
+export function newestIncidents(incidents: readonly Incident[], bytesMax: number): Incident[] {
+  let bytes = 0
+  const fits = (incident: Incident): boolean =>
+    (bytes += Buffer.byteLength(JSON.stringify(incident)) + 1) < bytesMax
+  return incidents.toReversed().filter(fits).reverse()
+}

@@ -1,0 +1,54 @@
+import test from 'ava'
+import { IncidentLog, incidentsMax, mergeIncidents } from '../../src/telemetry/incidents.js'
+import type { Problem } from '../../src/telemetry/ranking.js'
+
+const problem = (subject: string, toldBy = 'n1'): Problem => ({
+  cause: { code: 'disk-full', subject, sentence: `${subject} is full.`, help: '', toldBy },
+  consequences: [],
+})
+
+/** A problem that is seen twice, and is over 10 ms after its start. */
+function suffer(log: IncidentLog, found: Problem, startMs: number): IncidentLog {
+  log.observe([found], startMs)
+  log.observe([found], startMs + 5)
+  log.observe([], startMs + 10)
+  return log
+}
+
+test('a problem that one look finds is no incident, and neither is a note', (t) => {
+  const log = new IncidentLog()
+
+  log.observe([problem('a')], 0)
+  suffer(log, { cause: { ...problem('b').cause, rank: 'note' }, consequences: [] }, 5)
+
+  t.deepEqual(log.incidents, [])
+})
+
+test('a cause that returns soon continues its incident, and later begins another', (t) => {
+  const log = new IncidentLog()
+
+  for (const startMs of [0, 60_000, 3_600_000]) suffer(log, problem('a'), startMs)
+
+  t.like(log.incidents, [
+    { startMs: 0, endMs: 60_010, count: 2 },
+    { startMs: 3_600_000, endMs: 3_600_010, count: 1 },
+  ])
+})
+
+test('the record is bounded, and loses its oldest incidents', (t) => {
+  const log = new IncidentLog()
+
+  for (let at = 0; at <= incidentsMax; at++) suffer(log, problem(`p${at}`), 100 * at)
+
+  t.deepEqual([log.incidents.length, log.incidents[0]?.subject], [incidentsMax, 'p1'])
+})
+
+test('overlapping incidents of several nodes are one', (t) => {
+  const of = (node: string, startMs: number) =>
+    suffer(new IncidentLog(), problem('a', node), startMs).incidents
+
+  t.like(mergeIncidents([...of('n2', 5), ...of('n1', 0), ...of('n3', 99)]), [
+    { nodes: ['n1', 'n2'], startMs: 0, endMs: 15 },
+    { nodes: ['n3'] },
+  ])
+})
