@@ -14,6 +14,8 @@ export const patientElections = {
   heartbeatMs: 100,
   tickMs: 25,
   promotionRounds: 1,
+  // When the whole machine stalls, the followers stall too, and the leader need not step down.
+  loopStallMsMax: 60_000,
 }
 
 /** The same for `clustor start`, whose flags take precedence over these variables. */
@@ -32,6 +34,19 @@ export class KeyValueNodes extends ProcessCluster {
   /** Runs a command against some nodes. */
   command(words: readonly string[], of = this.names): Promise<Ended> {
     return clustor([...words, '--endpoints', of.map((name) => this.endpoint(name)).join(',')])
+  }
+
+  /** Runs `repair --forget` until it succeeds: a node keeps its files while their partition has no leader.
+   *  @returns what all attempts printed. */
+  async forgetRepairs(of = this.names): Promise<string> {
+    let printed = ''
+    await until(async () => {
+      const { code, stdout, stderr } = await this.command(['repair', '--forget'], of)
+      printed += stdout
+      if (code !== 0) throw new Error(stderr)
+      return true
+    })
+    return printed
   }
 
   /** A client of some nodes, which the caller closes. */
