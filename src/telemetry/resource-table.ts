@@ -39,7 +39,7 @@ export const resourceTable = {
     lowAt: 0.85,
     exhaustedAt: 0.95,
     effect: 'the process is about to abort',
-    help: 'Raise `--max-old-space-size` in NODE_OPTIONS, or lower `stateBytesMax`, and restart the node. `clustor diagnostics export` records its memory use.',
+    help: 'Raise the flag `--max-old-space-size` of Node.js, or lower `stateBytesMax`, and restart the node. `clustor diagnostics export` records its memory use.',
   },
   descriptors: {
     title: 'The file descriptor table',

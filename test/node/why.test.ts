@@ -89,10 +89,10 @@ test('each compared option that differs on one node is named first, with that no
   const lines: string[] = []
   const note = (_: object, line: string): void => void lines.push(line)
   const logger = { info: note, warn: note, error: note }
-  // Leases and quiescence exclude each other.
-  const { quiesceMs, ...others } = otherValues
+  // Neither of these goes with leases.
+  const { quiesceMs, checkQuorum, ...others } = otherValues
 
-  for (const changed of [others, { quiesceMs }]) {
+  for (const changed of [others, { quiesceMs }, { checkQuorum }]) {
     await cluster.stop('n3')
     await cluster.run('n3', undefined, { ...changed, logger })
     const names = Object.keys(changed).sort()

@@ -177,8 +177,8 @@ test("the vendors' libraries get the token of the machine, and reuse it", async 
   const host = `127.0.0.1:${(server.address() as AddressInfo).port}`
   const program = `
     const { authorizedCall, google, azure } = await import('${new URL('../../keys/cloud-tokens.js', import.meta.url).href}')
-    for (const call of [google, azure].map((vendor) => authorizedCall(vendor, {})))
-      for (const _ of [1, 2]) console.log((await call('http://${host}/key')).seen)`
+    for (const call of [google, azure('https://v.vault.azure.net/keys/k')].map((vendor) => authorizedCall(vendor, {})))
+      for (const _ of [1, 2]) console.log(await call('http://${host}/key', ({ seen }) => seen))`
   // Nothing is inherited, and both libraries are pointed to this server.
   const env = {
     GCE_METADATA_HOST: host,
