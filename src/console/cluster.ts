@@ -187,7 +187,8 @@ export function headline(facts: ClusterFacts): { readonly state: string; readonl
   const dead = views.filter(({ obstacle }) => obstacle !== null)
   const unlisted = unlistedCount(facts)
   const deadCount = total - unlisted - (views.length - dead.length)
-  if (deadCount <= 0) return { state: wellState(views, total), wrong: reasonsInShort(facts) }
+  if (deadCount <= 0)
+    return { state: failingState(facts) ?? wellState(views, total), wrong: reasonsInShort(facts) }
   const wrong = silenceOf(facts) ?? reasonsInShort(facts)
   if (deadCount === total) return { state: 'No partition accepts writes.', wrong }
   if (deadCount === 1 && dead[0]) return { state: `${dead[0].name} rejects writes.`, wrong }
@@ -197,6 +198,13 @@ export function headline(facts: ClusterFacts): { readonly state: string; readonl
     state: `${many} of ${spelled(total).toLowerCase()} partitions ${reject} writes.`,
     wrong,
   }
+}
+
+/** A partition with a leader and a quorum may still fail every write. */
+function failingState({ reasons }: ClusterFacts): string | null {
+  const names = reasons.flatMap(({ failing = [] }) => failing)
+  if (names.length === 0) return null
+  return `Writes to ${names.length === 1 ? names.join() : `${count(names.length)} partitions`} are failing.`
 }
 
 function wellState([first]: readonly PartitionView[], total: number): string {

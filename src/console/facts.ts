@@ -101,6 +101,8 @@ export interface ReasonFacts {
   readonly canWait: boolean
   /** It is for information, and needs no attention. */
   readonly isNote?: boolean
+  /** The partitions whose writes all fail because of it. */
+  readonly failing?: readonly string[]
 }
 
 /** An earlier or lasting problem, as `/v1/incidents` tells it. */

@@ -23,7 +23,7 @@ const incidentsIn = (dataDir: string): string => path.join(dataDir, 'incidents.j
 const stateIn = (dataDir: string): string => path.join(dataDir, 'last-state.json')
 
 /** The state is written again after this time, or when the heap has grown by this share of its limit. */
-const stateMs = 30_000
+const stateMs = 10_000
 const heapStep = 0.03
 
 export class NodeRecord {
@@ -75,7 +75,11 @@ export class NodeRecord {
   }
 
   noteProblems(problems: readonly Problem[]): Promise<void> {
-    if (this.#log.observe(problems, Date.now())) this.#isUnsaved = true
+    if (this.#log.observe(problems, Date.now())) {
+      this.#isUnsaved = true
+      // After a crash, open incidents end at the time of the last state.
+      this.#state = null
+    }
     return this.#isUnsaved ? this.#inTurn(() => this.#save()) : Promise.resolve()
   }
 

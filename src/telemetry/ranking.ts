@@ -245,7 +245,7 @@ export const flatten = (problems: readonly Problem[]): ReportedReason[] =>
 export function effectsOf({ cause, consequences }: Problem): string[] {
   const isRepetition = (other: ReportedReason): boolean =>
     other.code === cause.code ||
-    isOneOf(other, absences, 'quorum-lost', 'disk-space') ||
+    isOneOf(other, absences, 'quorum-lost', 'disk-space', 'resource-low') ||
     (cause.code === 'quorum-lost' && isOneOf(other, 'no-leader', 'control-plane-silent'))
   const news = consequences.filter((other) => !isRepetition(other))
   const effects = [...new Set(news.map(({ code }) => code))].map((code) => {

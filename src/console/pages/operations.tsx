@@ -32,10 +32,10 @@ export function Operations({ facts }: { facts: ClusterFacts }): JSX.Element {
           ))}
           <Section section={ended(spans)} />
           <Section section={nodes(facts)} />
+          <Incidents nowMs={facts.atMs} />
         </div>
         <div>
           <Section section={backups(partitions.value)} />
-          <Incidents nowMs={facts.atMs} />
         </div>
       </div>
     </section>

@@ -25,7 +25,8 @@ export function Overview({ facts }: { facts: ClusterFacts }): JSX.Element {
   const view = views.find(({ name }) => name === chosen.value) ?? mostTelling(views, shown.current)
   shown.current = view?.name ?? ''
   const isNew =
-    facts.reasons.length === 0 && views.every(({ leader }) => (leader?.commitIndex ?? 0) < 50)
+    facts.reasons.every(({ isNote }) => isNote === true) &&
+    views.every(({ leader }) => (leader?.commitIndex ?? 0) < 50)
   return (
     <section>
       <Say title={state} wrong={wrong} />

@@ -1,6 +1,6 @@
 /** The reasons of all nodes as the console shows them. Pure. */
 import type { ReasonFacts } from '../../console/facts.js'
-import { effectsOf, rankOf, rankReasons, unresponsive } from '../../telemetry/ranking.js'
+import { effectsOf, flatten, rankOf, rankReasons, unresponsive } from '../../telemetry/ranking.js'
 import type { Problem, ReportedReason } from '../../telemetry/ranking.js'
 import { reasonTable } from '../../telemetry/reasons.js'
 import type { Report } from './node-report.js'
@@ -33,6 +33,9 @@ export function reasonFactsOf(problems: readonly Problem[]): Omit<ReasonFacts, '
     const earlier = counts.get(key) ?? 0
     counts.set(key, earlier + 1)
     const [id, effects] = [`${key} ${earlier}`, effectsOf(problem)]
+    const failing = flatten([problem]).flatMap((each) =>
+      each.code === 'writes-failing' ? each.subject : [],
+    )
     return {
       id,
       toldBy,
@@ -43,6 +46,7 @@ export function reasonFactsOf(problems: readonly Problem[]): Omit<ReasonFacts, '
       help,
       canWait,
       ...(rankOf(problem.cause) === 'note' && { isNote: true }),
+      ...(failing.length > 0 && { failing }),
       ...commandOf(problem.cause),
     }
   })
