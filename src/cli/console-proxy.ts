@@ -16,7 +16,7 @@ export interface ConsolePlace {
 
 /** What the console asks for, and no more: the certificate may be an admin's. */
 const shown =
-  /^\/(console(\/[\w.-]+\.js)?|clustor\/v1\/(cluster(\/live|\/past)?|pages\/\w[\w.%-]*(\/query)?))(\?|$)/
+  /^\/(console(\/[\w.-]+\.js)?|clustor\/v1\/(cluster(\/live|\/past)?|incidents|pages\/\w[\w.%-]*(\/query)?))(\?|$)/
 /** A page whose name was pointed at this machine (DNS rebinding) sends that name. */
 const ownHost = /^(127\.0\.0\.1|localhost):\d+$/
 const passedHeaders = ['accept', 'accept-encoding', 'sec-fetch-site']

@@ -198,7 +198,10 @@ test('O04: the audit log names what the path names, whatever the body claims', a
 })
 
 test('a scrape has every metric of the table with its labels, and no other', async (t) => {
-  const { partition, call } = await stage(t, { metricsPlain: false })
+  const { partition, call } = await stage(t, {
+    metricsPlain: false,
+    backupTo: temporaryDirectory(t),
+  })
   await partition.snapshot()
   await t.throwsAsync(partition.propose(new Uint8Array(4_000_000)), { code: 'ERR_TOO_LARGE' })
 
