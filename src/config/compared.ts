@@ -27,7 +27,6 @@ export function comparedSettings(config: NodeConfig, given: Given): ComparedSett
     name,
     formatOption(optionTable[name], config.options[name]),
   ])
-  const { payloadBytesMax, proposalBytesMax } = config.options
   return {
     keysFile: given.hasKeys ? 'set' : notSet,
     tls: given.hasCertificates ? 'set' : notSet,
@@ -35,8 +34,6 @@ export function comparedSettings(config: NodeConfig, given: Given): ComparedSett
     tenants: describeTenants(config.tenants),
     votersMax: String(given.votersMax),
     ...Object.fromEntries(options),
-    // Its default follows the segment size, which may differ. It matters only if it limits proposals.
-    ...(payloadBytesMax >= proposalBytesMax && { payloadBytesMax: 'at least proposalBytesMax' }),
   }
 }
 

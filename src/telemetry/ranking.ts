@@ -106,7 +106,7 @@ const differs: Rule = (cause, other) =>
   (cause.subject === 'tls' && cutOff({ ...cause, subject: cause.toldBy }, other)) ||
   (other.code === 'writes-failing' &&
     other.evidence?.['code'] === 'ERR_TOO_LARGE' &&
-    ['proposalBytesMax', 'payloadBytesMax'].includes(cause.subject))
+    cause.subject === 'proposalBytesMax')
 
 /** Which later reasons a reason explains. One that has no rule here explains none. */
 const explains: Readonly<Partial<Record<string, Rule>>> = {

@@ -68,7 +68,6 @@ const otherValues = {
   checkQuorum: false,
   leaseDriftMs: 11,
   leaseMs: 100,
-  payloadBytesMax: 1 << 16,
   preVote: false,
   proposalBytesMax: 1 << 17,
   quiesceMs: 60_000,

@@ -78,14 +78,12 @@ export const logRows = {
     'Blocks start at multiples of this; smaller saves space and wears the disk more.',
     { powerOfTwo: true },
   ),
-  payloadBytesMax: compared(
-    bytes(
-      'log',
-      4 * MiB,
-      1 * KiB,
-      64 * MiB,
-      'Largest payload of one log entry; it must fit into a segment.',
-    ),
+  payloadBytesMax: bytes(
+    'log',
+    4 * MiB,
+    1 * KiB,
+    64 * MiB,
+    'Largest payload of one log entry; it must fit into a segment.',
   ),
   groupBytesMax: bytes('log', 4 * MiB, 64 * KiB, 64 * MiB, 'Maximum bytes per group commit.'),
   groupEntriesMax: count('log', 16_384, 1, 1_000_000, 'Maximum entries per group commit.'),
