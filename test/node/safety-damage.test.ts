@@ -45,7 +45,7 @@ function filesIn(directory: string, below = ''): Files {
   return new Map(
     readdirSync(join(directory, below)).flatMap((each): [string, Buffer][] => {
       const name = join(below, each)
-      if (/^(damaged-|admin\.sock|LOCK|boot_record)/.test(each)) return []
+      if (/^(damaged-|admin\.sock|LOCK|boot_record|last-state)/.test(each)) return []
       const file = join(directory, name)
       return statSync(file).isDirectory()
         ? [...filesIn(directory, name)]
