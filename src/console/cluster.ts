@@ -124,7 +124,7 @@ function memberView(
     here,
     known,
   })
-  const as = learns ? 'learns' : 'votes'
+  const as = learns ? 'learner' : 'voter'
   if (node.silentSinceMs !== null) {
     return view('gone', '✕', `${as}, no answer since ${moment(node.silentSinceMs, atMs)}`)
   }
@@ -133,7 +133,7 @@ function memberView(
   if (leader === null) return view('behind', 'waits', `${as}, has no leader`)
   if (known !== null && here !== leader) return follower(view, as, { here, known, leader })
   const rate = count(leader.writesPerSecond)
-  return view('leads', rate === '0' ? 'leads' : rate, `leads, ${rate} writes a second`)
+  return view('leads', rate === '0' ? 'leader' : rate, `leader, ${rate} writes a second`)
 }
 
 function timesOf(
@@ -157,7 +157,7 @@ function ownDiskMs({ stages, diskMs }: PartitionFacts): number | null {
 
 function follower(
   view: (state: MemberState, seen: string, said: string) => MemberView,
-  as: 'learns' | 'votes',
+  as: 'learner' | 'voter',
   {
     here,
     known,
@@ -177,7 +177,7 @@ function follower(
       `${as}, its disk takes ${milliseconds(diskMs)} ms`,
     )
   }
-  return view(as, '', `${as}, in sync`)
+  return view(as === 'learner' ? 'learns' : 'votes', '', `${as}, in sync`)
 }
 
 /** The two sentences over the Overview: how it is, and what is not right. */
@@ -187,7 +187,8 @@ export function headline(facts: ClusterFacts): { readonly state: string; readonl
   const dead = views.filter(({ obstacle }) => obstacle !== null)
   const unlisted = unlistedCount(facts)
   const deadCount = total - unlisted - (views.length - dead.length)
-  if (deadCount <= 0) return { state: wellState(views, total), wrong: reasonsInShort(facts) }
+  if (deadCount <= 0)
+    return { state: failingState(facts) ?? wellState(views, total), wrong: reasonsInShort(facts) }
   const wrong = silenceOf(facts) ?? reasonsInShort(facts)
   if (deadCount === total) return { state: 'No partition accepts writes.', wrong }
   if (deadCount === 1 && dead[0]) return { state: `${dead[0].name} rejects writes.`, wrong }
@@ -197,6 +198,13 @@ export function headline(facts: ClusterFacts): { readonly state: string; readonl
     state: `${many} of ${spelled(total).toLowerCase()} partitions ${reject} writes.`,
     wrong,
   }
+}
+
+/** A partition with a leader and a quorum may still fail every write. */
+function failingState({ reasons }: ClusterFacts): string | null {
+  const names = reasons.flatMap(({ failing = [] }) => failing)
+  if (names.length === 0) return null
+  return `Writes to ${names.length === 1 ? names.join() : `${count(names.length)} partitions`} are failing.`
 }
 
 function wellState([first]: readonly PartitionView[], total: number): string {
@@ -213,7 +221,8 @@ function silenceOf({ nodes, seenThrough }: ClusterFacts): string | null {
   return `${spelled(length)} of ${spelled(nodes.length).toLowerCase()} nodes ${length === 1 ? 'does' : 'do'} not answer ${seenThrough}.`
 }
 
-function reasonsInShort({ reasons }: ClusterFacts): string {
+function reasonsInShort(facts: ClusterFacts): string {
+  const reasons = facts.reasons.filter(({ isNote }) => isNote !== true)
   if (reasons.length > 1) return `${spelled(reasons.length)} problems need attention.`
   const sentence = reasons[0]?.sentence ?? ''
   return sentence.length > headlineCharactersMax ? 'One problem needs attention.' : sentence

@@ -77,6 +77,7 @@ const answers: Readonly<Record<string, RegExp>> = {
   '/v1/partitions/:partition/members': /"node":"n1","replica":1,"role":"leader"/,
   '/v1/why': /The certificate of n1 expires/,
   '/v1/why/:subject': /The certificate of n1 expires/,
+  '/v1/incidents': /"unheard":\[\]/,
   '/v1/nodes': /"node":"n1".*"active"/,
   '/v1/placement': /"routingEpoch":1/,
   '/v1/upgrade': /"isDone":true/,
@@ -197,7 +198,10 @@ test('O04: the audit log names what the path names, whatever the body claims', a
 })
 
 test('a scrape has every metric of the table with its labels, and no other', async (t) => {
-  const { partition, call } = await stage(t, { metricsPlain: false })
+  const { partition, call } = await stage(t, {
+    metricsPlain: false,
+    backupTo: temporaryDirectory(t),
+  })
   await partition.snapshot()
   await t.throwsAsync(partition.propose(new Uint8Array(4_000_000)), { code: 'ERR_TOO_LARGE' })
 

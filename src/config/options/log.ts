@@ -1,6 +1,7 @@
 import {
   bytes,
   choice,
+  compared,
   count,
   GiB,
   hourMs,
@@ -62,10 +63,12 @@ export const logRows = {
     'Encoding of the durability ledger. auto: that of an existing log, else binary. Other values must match an existing log. Also `CLUSTOR_WAL_CODEC`.',
     'CLUSTOR_WAL_CODEC',
   ),
-  unsafeFileSystem: switched(
-    'log',
-    false,
-    'Allow in-memory, network and FUSE file systems, where a sync may not be durable. For disposable data only.',
+  unsafeFileSystem: compared(
+    switched(
+      'log',
+      false,
+      'Allow in-memory, network and FUSE file systems, where a sync may not be durable. For disposable data only.',
+    ),
   ),
   blockAlignmentBytes: bytes(
     'log',
