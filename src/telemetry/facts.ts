@@ -1,6 +1,5 @@
 import type { ThrottleReason } from '../flow/throttle.js'
 import type { ProgramCommands } from './explanations.js'
-import type { Activity } from './progress-watch.js'
 import type { ResourceUse } from './resource-table.js'
 
 /** What a node knows of itself and its neighbours at one moment: all that reasons are found in. Plain data. */
@@ -50,6 +49,8 @@ export interface Facts extends StandingFacts {
   readonly clockSkew?: ClockSkewFacts | null
   readonly intactCopies?: readonly IntactCopyFacts[]
 }
+
+export type Activity = 'commit' | 'apply' | 'snapshot' | 'backup'
 
 /** Whether one kind of work of a partition advances. */
 export interface ProgressFacts {

@@ -1,5 +1,4 @@
-import type { Facts, PartitionFacts, ProgressFacts, SettingDifference } from './facts.js'
-import type { Activity } from './progress-watch.js'
+import type { Activity, Facts, PartitionFacts, ProgressFacts, SettingDifference } from './facts.js'
 import { row } from './reason-row.js'
 import { formatSpan, listOf } from './remedies.js'
 

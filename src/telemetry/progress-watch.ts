@@ -1,8 +1,7 @@
 /** Checks outcomes: whether each partition commits, applies, takes snapshots and is backed up, whatever may prevent it. Pure. */
-import type { ProgressFacts } from './facts.js'
+import type { Activity, ProgressFacts } from './facts.js'
 
-export const activities = ['commit', 'apply', 'snapshot', 'backup'] as const
-export type Activity = (typeof activities)[number]
+const activities: readonly Activity[] = ['commit', 'apply', 'snapshot', 'backup']
 
 /** The part of a partition's status that shows progress. */
 export interface WatchedPartition {
