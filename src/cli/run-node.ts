@@ -25,6 +25,7 @@ export async function runKeyValueNode(
   lifetime: NodeLifetime,
   context: CommandContext,
 ): Promise<void> {
+  tuneServerHeap()
   if (config.options.selfTest) await assertSelfTest()
   const parentGone = lifetime.ephemeral || lifetime.endWithStdin ? stdinEnds() : null
   try {
@@ -76,7 +77,6 @@ async function openProgram(
   return {
     node,
     start: async () => {
-      tuneServerHeap()
       await node.ready()
       sayWhere(node.status(), config, json === true, context)
       watch = sayTroubles(node, logger)

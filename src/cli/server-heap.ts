@@ -10,4 +10,6 @@ export function tuneServerHeap(): void {
     .replaceAll('_', '-')
   // Dead Buffers count against the old generation's room to grow, and each time that is used up costs a full collection.
   if (!given.includes('--heap-growing-percent')) setFlagsFromString('--heap-growing-percent=300')
+  // They stay until the young generation is full, so it keeps its present size. Its maximum cannot be set once V8 runs.
+  if (!given.includes('semi-space')) setFlagsFromString('--semi-space-growth-factor=1')
 }
