@@ -1,15 +1,19 @@
 import type { TickDriver } from './ticks.js'
 
-/** The longest wait after a commit. */
-const lingerMs = 2
+/** The longest wait. */
+const lingerMs = 3
+/** A proposal that comes later than this after a commit does not wait. */
+const returnMsMax = 10
 /** The share of the expected proposals that ends the wait. */
 const expectedShare = 0.9
+/** What remains of an earlier peak after a commit. Callers whose answers are on their way are not seen at every commit. */
+const expectedDecay = 0.98
 /** With fewer proposals under way, none waits. */
 const expectedCountMin = 8
 /** Lingering stops when the confidence is zero. */
 const confidenceMax = 8
-const confidenceChanges = { closedLoop: 1, openLoop: -2, waitedInVain: -3 }
-const trialConfidence = 2
+const confidenceChanges = { closedLoop: 1, openLoop: -2, waitedInVain: -4 }
+const trialConfidence = 4
 /** Between two trials; it doubles with each that fails. */
 const pauseMsMin = 100
 const pauseMsMax = 6_400
@@ -33,10 +37,11 @@ export class BatchLinger {
   #confidence = 0
   #pauseMs = pauseMsMin
   #trialMs = 0
-  /** The proposals that were waiting or under way at the last commit. */
+  /** The most proposals that were waiting or under way at a recent commit. */
   #expectedCount = 0
   #startedMs = 0
   #probe: Probe | null = null
+  #committedMs = -Infinity
   #waitEndMs = 0
   /** How many proposals there were when they began to wait for nothing but this; 0 if they have not. */
   #heldCount = 0
@@ -52,18 +57,25 @@ export class BatchLinger {
   holds(waitingCount: number, uncommittedCount: number): boolean {
     if (this.#confidence === 0 || waitingCount >= expectedShare * this.#expectedCount) return false
     if (uncommittedCount > 0) return true
+    const nowMs = this.#ticks.nowMs()
+    if (this.#heldCount === 0) {
+      if (nowMs - this.#committedMs > returnMsMax) return false
+      this.#heldCount = waitingCount
+      this.#waitEndMs = nowMs + lingerMs
+    }
     // By the clock, so that the next tick ends the wait if a test has replaced the timers.
-    const leftMs = this.#waitEndMs - this.#ticks.nowMs()
+    const leftMs = this.#waitEndMs - nowMs
     if (leftMs <= 0) return false
-    if (this.#heldCount === 0) this.#heldCount = waitingCount
     this.#cancelWait ??= this.#ticks.after?.(leftMs, this.#runOut)
     return true
   }
 
   /** A batch has started. @param isAlone no other is uncommitted. */
   started(count: number, isAlone: boolean, nowMs: number): void {
-    if (count <= this.#heldCount) this.#rate('waitedInVain', nowMs)
-    else if (isAlone && this.#confidence > 0) {
+    if (count <= this.#heldCount) {
+      this.#rate('waitedInVain', nowMs)
+      this.#expectedCount = 0
+    } else if (isAlone && this.#confidence > 0) {
       this.#probe = { startedMs: nowMs, rate: count / (nowMs - this.#startedMs) }
     }
     this.#startedMs = nowMs
@@ -75,13 +87,13 @@ export class BatchLinger {
   committed(count: number, laterCount: number, isNear: boolean, nowMs: number): void {
     const probe = this.#probe
     this.#probe = null
-    this.#expectedCount = count + laterCount
+    this.#expectedCount = Math.max(count + laterCount, expectedDecay * this.#expectedCount)
     this.#endWait()
     if (!isNear || this.#expectedCount < expectedCountMin || this.#ticks.after === undefined) {
       this.#confidence = 0
       return
     }
-    this.#waitEndMs = nowMs + lingerMs
+    this.#committedMs = nowMs
     if (probe !== null) {
       const isQuiet = laterCount <= (probe.rate * (nowMs - probe.startedMs)) / 2
       this.#rate(isQuiet ? 'closedLoop' : 'openLoop', nowMs)

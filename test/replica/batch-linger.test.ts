@@ -59,7 +59,7 @@ test('callers that wait for their answers share one batch instead of two', (t) =
   const { meanCount, heldMsMax } = simulate({ callers: 200 })
 
   t.true(meanCount > 170, `${meanCount}`)
-  t.true(heldMsMax < 2.2, `${heldMsMax}`)
+  t.true(heldMsMax < 3.2, `${heldMsMax}`)
 })
 
 test('proposals that arrive regardless of answers are delayed in less than one batch of 200', (t) => {
@@ -86,5 +86,5 @@ test('a caller whose bursts differ in size is soon not delayed any more', (t) =>
 test('a wait ends by the clock when its timer never fires', (t) => {
   const { heldMsMax, heldShare } = simulate({ bursts: [20, 1] }, { hasTimers: false })
 
-  t.true(heldShare > 0 && heldShare < 0.005 && heldMsMax < 2.2)
+  t.true(heldShare > 0 && heldShare < 0.005 && heldMsMax < 3.2)
 })
