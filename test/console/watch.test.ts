@@ -32,7 +32,6 @@ function watchOf(first: Changes, second: Changes = {}): ClusterWatch {
       call: () => other.answer(),
       mayUse: () => false,
       incidents: () => [],
-      isListening: () => Promise.resolve(false),
       channel: (_, listener) => {
         listeners.set(node, listener)
         const send = (to: string, payload: Uint8Array): boolean => {

@@ -24,7 +24,6 @@ import { explain } from '../../telemetry/reasons.js'
 import { RunningWork } from '../../telemetry/running-work.js'
 import { SelfWatch, watchedSamples } from '../../telemetry/self-watch.js'
 import type { SelfWatchPorts } from '../../telemetry/self-watch.js'
-import { isListening } from '../../transport/probe.js'
 import { createRegistry, registerMetrics } from '../../telemetry/registry.js'
 import type { MetricsRegistry } from '../../telemetry/registry.js'
 import { controlPartition } from '../control/control-plane.js'
@@ -127,7 +126,6 @@ export class Administration {
     this.#busiest = new BusiestPartitions(options.metricsPartitionsMax)
     this.#self = this.#openSelfWatch()
     this.watch = new ClusterWatch({
-      isListening,
       incidents: () => this.#self.record.incidents,
       cluster: view.cluster,
       node,

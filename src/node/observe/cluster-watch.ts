@@ -37,7 +37,6 @@ export interface ClusterWatchPorts extends ReportPorts {
   peers(): readonly ReportingPeer[]
   /** Those of this node. */
   incidents(): readonly Incident[]
-  isListening(address: string): Promise<boolean>
 }
 
 const freshMs = 900
@@ -140,8 +139,7 @@ export class ClusterWatch {
       const silentSinceMs = this.#silentSince.get(peer.node) ?? atMs
       this.#silentSince.set(peer.node, silentSinceMs)
       const last = this.#lastReports.get(peer.node)?.facts ?? unknownNode(peer.node)
-      const isLate = error instanceof ClustorError && error.code === 'ERR_TIMEOUT'
-      const isListening = isLate && (await this.#ports.isListening(peer.address))
+      const isListening = error instanceof ClustorError && error.fields['isConnected'] === true
       return { facts: { ...last, silentSinceMs }, reasons: [], isListening }
     }
   }

@@ -29,7 +29,8 @@ export interface CallPeerOptions {
 }
 
 /** Asks the node that listens for its peers at an address. Request and answer have at most 60 KiB.
- *  @throws ERR_CONNECTION_LOST when it cannot be reached; ERR_TIMEOUT; ERR_CLUSTER_MISMATCH; what the other node throws. */
+ *  @throws ERR_CONNECTION_LOST when it cannot be reached; ERR_TIMEOUT, whose field `isConnected` says whether a process
+ *  listens there; ERR_CLUSTER_MISMATCH; what the other node throws. */
 export function callPeer(
   address: string,
   request: ControlMap,
@@ -50,9 +51,12 @@ export function callPeer(
         reject(error)
       },
     })
+    let isConnected = false
+    raw.once('connect', () => (isConnected = true))
     const deadline = timers.after(timeoutMs, () => {
       const message = `${address} did not answer within ${timeoutMs} ms`
-      socket.close(new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown' }))
+      const fields = { isConnected }
+      socket.close(new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown', fields }))
     })
   })
 }
