@@ -55,6 +55,24 @@ test('expired certificate: its node is named, and the renewal keeps its hosts', 
   t.is(namesNow(), 'URI:spiffe://drill/node/n2, DNS:n2.example, IP Address:127.0.0.1')
 })
 
+test('a node that starts without its certificate says that its TLS setting differs', async (t) => {
+  const drill = await Drill.create(t)
+  await createAuthority(drill.path('ca'), { cluster: 'drill', days: 90 })
+  for (const name of three) {
+    const identity = { cluster: 'drill', kind: 'node', name, tenant: null } as const
+    const directory = drill.path(`${name}-identity`)
+    await issueCertificate(drill.path('ca'), directory, { identity, hosts: [], validMs: 2 ** 31 })
+    drill.configure(name, { identity: directory })
+  }
+  await drill.start()
+  await drill.kill('n3', 'SIGTERM')
+  drill.configure('n3', {})
+  drill.launchNode('n3')
+
+  const sentence = /^tls differs between the nodes: not set on n3; set on n1 and n2/
+  t.truthy(await drill.firstReason('n3', 'setting-differs', sentence))
+})
+
 test('wrong key: the machine of the stopped node shows its last error, and the right file heals', async (t) => {
   const drill = await Drill.create(t)
   await drill.run(

@@ -221,7 +221,7 @@ export class Administration {
           .peerStatus()
           .filter(
             ({ state, lastError }) =>
-              state !== 'connected' && lastError?.code === 'ERR_TLS_REQUIRED',
+              state !== 'connected' && lastError?.fields['check'] === 'missing',
           )
           .map(({ node }) => node),
       resources: () => {
