@@ -71,9 +71,12 @@ test('slow disk: its node is named after many fast writes, and is drained until 
     }
   })
 
-  const { help } = await drill.firstReason('n1', 'disk-slow', /^The disk of n2 is slow/)
+  // While other tests make the disk slow for a second node, the remedy is not to drain.
+  const [drain, resume] = await until(async () => {
+    const { help } = await drill.firstReason('n1', 'disk-slow', /^The disk of n2 is slow/)
+    return help.includes('nodes drain') && commandsIn(help)
+  })
 
-  const [drain, resume] = commandsIn(help)
   await drill.run('n1', drain)
   await until(async () => (await drill.status('n2')).role === 'follower')
   repair.abort()
