@@ -32,8 +32,8 @@ export interface ReplicaObserver {
   applied(batch: TimedBatch): void
   /** A follower has answered that a batch is on its disk, `heardMs` after that became entries here. */
   copied(by: ReplicaId, times: { readonly diskMs: number; readonly heardMs: number }): void
-  /** A proposal was answered with its result. */
-  answered(): void
+  /** A proposal was answered with its result. @param isCommand false for a change of sessions or members. */
+  answered(isCommand: boolean): void
   refused(error: ClustorError): void
   /** This replica won an election. */
   elected(): void

@@ -305,7 +305,7 @@ export class ProposalQueue {
       this.#reject(proposal, new ClustorError(code, message, { fields, outcome }))
     } else {
       const index = answer?.index ?? proposal.index
-      this.#observer.answered()
+      this.#observer.answered(proposal.kind === entryKinds.normal)
       this.#release(proposal)?.resolve({ index, term, result: answer?.result }, proposal.position)
     }
   }

@@ -275,6 +275,22 @@ test('failing writes and a hanging apply are reported although no cause is known
   await written
 })
 
+test('writes count as failing although each comes from a new client, whose session opens', async (t) => {
+  const admit = (): never => {
+    throw new Error('the moon is full')
+  }
+  const odd = (): StateMachine => ({ admit, apply: (batch) => batch.map(() => null) })
+  const [cluster] = await alone(t, { machines: { odd } })
+
+  for (let second = 0; second < 3; second++) {
+    await using client = await Client.connect({ endpoints: [cluster.endpoint('n1')] })
+    await t.throwsAsync(client.propose('default', Buffer.of(1)), { code: 'ERR_COMMAND_INVALID' })
+    await sleep(1_001)
+  }
+
+  await untilFirst(cluster, 'writes-failing', 'default')
+})
+
 test('an unclean exit is reported with the last heap, and becomes an incident at the next start', async (t) => {
   const [cluster] = await alone(t)
   const file = (name: string): string => path.join(cluster.dataDir('n1'), name)

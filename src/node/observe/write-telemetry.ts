@@ -68,9 +68,10 @@ export class WriteTelemetry {
       copied: (by, times) => {
         this.#recent.get(partition)?.addAnswer(by, times, performance.now())
       },
-      answered: () => {
+      answered: (isCommand) => {
         this.#answered += 1
-        failures.succeeded()
+        // A short-lived client opens and closes a session around each failing write.
+        if (isCommand) failures.succeeded()
       },
       refused: (error) => {
         this.#refused(partition, error)
