@@ -32,6 +32,19 @@ const cutting =
     else response.end('content')
   }
 
+test('an error does not quote the credentials in an address', async (t) => {
+  const server = createServer((_, response) => response.writeHead(403).end()).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  t.teardown(() => server.close().closeAllConnections())
+  const endpoint = `http://ann:hunter2@127.0.0.1:${(server.address() as AddressInfo).port}`
+
+  for (const written of [endpoint, encodeURIComponent(endpoint)]) {
+    const archive = await openArchive(`s3://ann:hunter2@bucket/prefix?endpoint=${written}`)
+    const error = await t.throwsAsync(archive.list(''), { message: /s3:\/\/bucket.*127\.0\.0\.1/ })
+    t.notRegex(`${error.message} ${JSON.stringify(error)}`, /hunter2/)
+  }
+})
+
 test('an upload carries the checksum that Object Lock requires', async (t) => {
   const checksums: unknown[] = []
   const archive = await bucketServedBy(t, (request, response) => {

@@ -40,7 +40,8 @@ export async function openArchive(place: string): Promise<Archive> {
   }
 }
 
-function unavailable(place: string, cause: unknown): ClustorError {
+function unavailable(given: string, cause: unknown): ClustorError {
+  const place = withoutCredentials(given)
   const { name, message, code = name } = cause as NodeJS.ErrnoException
   const reason = message.includes(code) ? message : `${code}: ${message}`
   const help = place.includes('://')
@@ -49,6 +50,10 @@ function unavailable(place: string, cause: unknown): ClustorError {
   const text = `the backup at ${place} cannot be used (${reason}); ${help}`
   return new ClustorError('ERR_BACKUP_UNAVAILABLE', text, { cause, fields: { place } })
 }
+
+/** The error is shown to observers, and stored in incidents. The endpoint may be percent-encoded. */
+const withoutCredentials = (place: string): string =>
+  place.replace(/(?<=:\/\/)[^/?]*@|(?<=%2F%2F)[^&]*(?:@|%40)/gi, '')
 
 class DirectoryArchive implements Archive {
   readonly #root: string
