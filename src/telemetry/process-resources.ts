@@ -1,5 +1,5 @@
 /** Measures the resources that belong to the process. */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 
@@ -26,7 +26,9 @@ export class Descriptors {
     if (this.#limit === null) return []
     const limit = (this.#limit = readLimit() ?? this.#limit)
     try {
-      return [{ resource: 'descriptors', used: readdirSync('/proc/self/fd').length, limit }]
+      // Since Linux 6.2 the size is the count. Listing thousands of them would hold the event loop.
+      const used = statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length
+      return [{ resource: 'descriptors', used, limit }]
     } catch (error) {
       const isFull = (error as NodeJS.ErrnoException).code === 'EMFILE'
       return isFull ? [{ resource: 'descriptors', used: limit, limit }] : []
