@@ -24,10 +24,12 @@ export class Descriptors {
 
   use(): ResourceUse[] {
     if (this.#limit === null) return []
-    const limit = (this.#limit = readLimit() ?? this.#limit)
+    const current = readLimit()
+    const limit = (this.#limit = current ?? this.#limit)
     try {
       // Since Linux 6.2 the size is the count. Listing thousands of them would hold the event loop.
-      const used = statSync('/proc/self/fd').size || readdirSync('/proc/self/fd').length
+      const size = current === null ? 0 : statSync('/proc/self/fd').size
+      const used = size || readdirSync('/proc/self/fd').length
       return [{ resource: 'descriptors', used, limit }]
     } catch (error) {
       const isFull = (error as NodeJS.ErrnoException).code === 'EMFILE'
