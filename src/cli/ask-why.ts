@@ -58,9 +58,37 @@ export async function askCluster(flags: ClientFlags, context: CommandContext): P
     return [unresponsive(member?.node ?? `The node at ${answer.endpoint}`, detail, '')]
   })
   return rankReasons(
-    reasons,
+    [...reasons, ...(await askThroughPeer(answers, reasons, flags, context))],
     answers.flatMap(({ node }) => node ?? []),
   )
+}
+
+/** A node that is out of connections or descriptors turns this command away, but still reports to the nodes that are connected to it. */
+async function askThroughPeer(
+  answers: readonly Answer[],
+  reasons: readonly Reason[],
+  { identity, cluster, timeout }: ClientFlags,
+  { signal }: CommandContext,
+): Promise<ReportedReason[]> {
+  const peer = answers.find(({ node }) => node !== null)
+  const isConnected = (node: unknown): boolean =>
+    !reasons.some(({ code, subject }) => code === 'node-unreachable' && subject === node)
+  const closed = reasons
+    .flatMap(({ code, evidence }) => (code === 'no-answer' ? (evidence?.['node'] ?? []) : []))
+    .filter(isConnected)
+  if (peer === undefined || closed.length === 0) return []
+  const requestTimeoutMs = Math.min(timeout, askMs)
+  try {
+    const options = { endpoints: [peer.endpoint], identity, cluster, signal, requestTimeoutMs }
+    await using client = await Client.connect(options)
+    const told = await client.operate(null, { operation: 'why', ofCluster: true }, { signal })
+    // An older node answers with its own reasons, which have no `toldBy`.
+    return (told as ReportedReason[]).filter(({ toldBy }) => closed.includes(toldBy))
+  } catch (error) {
+    signal.throwIfAborted()
+    if (!(error instanceof ClustorError)) throw error
+    return []
+  }
 }
 
 async function askNode(

@@ -94,6 +94,9 @@ const exhausted: Rule = (cause, other) =>
   (isOneOf(other, cause.code, 'resource-low') &&
     (other.subject === cause.subject ||
       (cause.subject === 'leases' && other.subject === 'state'))) ||
+  (cause.subject === 'connections' &&
+    other.code === 'no-answer' &&
+    blamedBy(other).includes(cause.toldBy)) ||
   (cause.subject === 'descriptors' && cutOff({ ...cause, subject: cause.toldBy }, other)) ||
   (onSameNode(cause, other) &&
     (isOneOf(other, shortages[cause.subject] ?? []) ||
@@ -178,7 +181,7 @@ export const unresponsive = (node: string, detail: string, toldBy: string): Repo
   rank: 'outage',
   subject: node,
   sentence: `${node} is running but does not answer: ${detail}.`,
-  help: 'Do not start it again. Its event loop is blocked, or its process is suspended or short of CPU time or memory. Move heavy work to a worker thread, or run the node in its own thread (docs/guide/threads.md). If `clustor why` keeps reporting it, restart it.',
+  help: 'Do not start it again. Its event loop is blocked, or its process is suspended or short of CPU time, memory or file descriptors. Move heavy work to a worker thread, or run the node in its own thread (docs/guide/threads.md). If `clustor why` keeps reporting it, restart it.',
   evidence: { node },
   toldBy,
 })

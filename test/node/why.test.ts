@@ -191,6 +191,20 @@ test('exhausted subscriptions and connections are named first', async (t) => {
   t.truthy(await untilFirst(cluster, 'resource-exhausted', 'connections'))
 })
 
+test('a node that has no connection left for the command is asked through another one', async (t) => {
+  const cluster = await OperatedCluster.found(t, undefined, calm)
+  await cluster.fill('default', 'k', 1)
+  await cluster.stop('n3')
+  await cluster.run('n3', undefined, { clientConnectionsMax: 1 })
+  await using subscriber = await Client.connect({ endpoints: [cluster.endpoint('n3')] })
+  const entries = subscriber.subscribe('default')
+  await entries.next()
+
+  t.is((await untilFirst(cluster, 'resource-exhausted', 'connections')).length, 1)
+  t.true((await why(cluster)).reasons.some(({ code }) => code === 'no-answer'))
+  await entries.return()
+})
+
 test('a full session table is a note until a session in use expires', async (t) => {
   const [cluster, node] = await alone(t, { sessionsMax: 2 })
   const partition = node.partition('default')!

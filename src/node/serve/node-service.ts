@@ -55,7 +55,9 @@ export const nodeService = (
       const { why, health, watch } = administration
       if (operation.operation === 'readiness') return health.report()
       // Without client ports the caller cannot ask the other nodes itself.
-      return clientListen === '' ? watch.reasons() : why.reasons()
+      return clientListen === '' || operation['ofCluster'] === true
+        ? watch.reasons()
+        : why.reasons()
     }
     if (operation.operation === 'incidents') {
       await guard.pass(caller, { call: 'incidents', needed: 'observer', arguments: {} })
