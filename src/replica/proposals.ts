@@ -375,7 +375,7 @@ export class ProposalQueue implements Settler {
   #answer(head: ProposalRun, count: number, results: Results, first: number): void {
     const { index: firstIndex, term, position } = head
     this.#countDone(head, count)
-    this.#observer.answered(count)
+    this.#observer.answered(count, true)
     const waiter = this.#advance(head, count)
     if (waiter === null) return
     const packed = results instanceof PackedResults ? results : null
@@ -401,7 +401,7 @@ export class ProposalQueue implements Settler {
     } else {
       const { position } = proposal
       const index = answer?.index ?? proposal.index
-      this.#observer.answered(1)
+      this.#observer.answered(1, proposal.call.kind === entryKinds.normal)
       this.#advance(proposal, 1)?.resolve({ index, term, result: answer?.result }, position)
     }
   }

@@ -1,5 +1,5 @@
 /** Measures the resources that belong to the process. */
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 
@@ -24,9 +24,13 @@ export class Descriptors {
 
   use(): ResourceUse[] {
     if (this.#limit === null) return []
-    const limit = (this.#limit = readLimit() ?? this.#limit)
+    const current = readLimit()
+    const limit = (this.#limit = current ?? this.#limit)
     try {
-      return [{ resource: 'descriptors', used: readdirSync('/proc/self/fd').length, limit }]
+      // Since Linux 6.2 the size is the count. Listing thousands of them would hold the event loop.
+      const size = current === null ? 0 : statSync('/proc/self/fd').size
+      const used = size || readdirSync('/proc/self/fd').length
+      return [{ resource: 'descriptors', used, limit }]
     } catch (error) {
       const isFull = (error as NodeJS.ErrnoException).code === 'EMFILE'
       return isFull ? [{ resource: 'descriptors', used: limit, limit }] : []

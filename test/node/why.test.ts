@@ -191,6 +191,20 @@ test('exhausted subscriptions and connections are named first', async (t) => {
   t.truthy(await untilFirst(cluster, 'resource-exhausted', 'connections'))
 })
 
+test('a node that has no connection left for the command is asked through another one', async (t) => {
+  const cluster = await OperatedCluster.found(t, undefined, calm)
+  await cluster.fill('default', 'k', 1)
+  await cluster.stop('n3')
+  await cluster.run('n3', undefined, { clientConnectionsMax: 1 })
+  await using subscriber = await Client.connect({ endpoints: [cluster.endpoint('n3')] })
+  const entries = subscriber.subscribe('default')
+  await entries.next()
+
+  t.is((await untilFirst(cluster, 'resource-exhausted', 'connections')).length, 1)
+  t.true((await why(cluster)).reasons.some(({ code }) => code === 'no-answer'))
+  await entries.return()
+})
+
 test('a full session table is a note until a session in use expires', async (t) => {
   const [cluster, node] = await alone(t, { sessionsMax: 2 })
   const partition = node.partition('default')!
@@ -273,6 +287,22 @@ test('failing writes and a hanging apply are reported although no cause is known
   t.regex(overdue?.sentence ?? '', /^n1 has not applied an entry of default for /)
   release.abort()
   await written
+})
+
+test('writes count as failing although each comes from a new client, whose session opens', async (t) => {
+  const admit = (): never => {
+    throw new Error('the moon is full')
+  }
+  const odd = (): StateMachine => ({ admit, apply: (batch) => batch.map(() => null) })
+  const [cluster] = await alone(t, { machines: { odd } })
+
+  for (let second = 0; second < 3; second++) {
+    await using client = await Client.connect({ endpoints: [cluster.endpoint('n1')] })
+    await t.throwsAsync(client.propose('default', Buffer.of(1)), { code: 'ERR_COMMAND_INVALID' })
+    await sleep(1_001)
+  }
+
+  await untilFirst(cluster, 'writes-failing', 'default')
 })
 
 test('an unclean exit is reported with the last heap, and becomes an incident at the next start', async (t) => {

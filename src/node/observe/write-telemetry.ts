@@ -68,9 +68,10 @@ export class WriteTelemetry {
       copied: (by, times) => {
         this.#recent.get(partition)?.addAnswer(by, times, performance.now())
       },
-      answered: (count) => {
+      answered: (count, isCommand) => {
         this.#answered += count
-        failures.succeeded()
+        // A short-lived client opens and closes a session around each failing write.
+        if (isCommand) failures.succeeded()
       },
       refused: (error) => {
         this.#refused(partition, error)
