@@ -124,6 +124,20 @@ type PartitionCall = (
   options: CallOptions,
 ) => Promise<unknown>
 
+/** A partition can change between the program's `status` and its `nextChange`, which must not wait for another change then. */
+const watches = new WeakMap<Replica, { hasChanged: boolean }>()
+
+function watchFromNow(partition: Replica): void {
+  if (watches.get(partition)?.hasChanged === false) return
+  const watch = { hasChanged: false }
+  watches.set(partition, watch)
+  partition.nextChange().then(
+    () => (watch.hasChanged = true),
+    // The program's own `nextChange` reports that the partition has stopped.
+    () => undefined,
+  )
+}
+
 const partitionCalls: Readonly<Record<string, PartitionCall>> = {
   propose: async (partition, [payload], callOptions) => {
     const { result, ...applied } = await partition.propose(payload as Uint8Array, callOptions)
@@ -155,8 +169,15 @@ const partitionCalls: Readonly<Record<string, PartitionCall>> = {
     partition.transferLeadership(to as ReplicaId, callOptions),
   snapshot: (partition) => partition.snapshot(),
   compact: (partition) => partition.compact(),
-  status: (partition) => Promise.resolve(plainStatus(partition.status())),
-  nextChange: (partition) => partition.nextChange(),
+  status: (partition) => {
+    watchFromNow(partition)
+    return Promise.resolve(plainStatus(partition.status()))
+  },
+  nextChange: (partition) => {
+    const watch = watches.get(partition)
+    watches.delete(partition)
+    return watch?.hasChanged === true ? Promise.resolve() : partition.nextChange()
+  },
 }
 
 /** Calls a method of a machine by its name. */

@@ -62,6 +62,16 @@ test('a node in a thread of its own is proposed to, read and subscribed to as an
   t.is(text((await client.propose('words', Buffer.from('b'))).result), '2')
 })
 
+test('a change between status and nextChange is not missed', async (t) => {
+  const [, words] = await open(t)
+  const before = await words.status()
+  await words.propose(Buffer.from('a'))
+
+  await words.nextChange()
+
+  t.true((await words.status()).appliedIndex > before.appliedIndex)
+})
+
 test('what cannot be said to a thread, or by it, is refused with its reason', async (t) => {
   const [node, words] = await open(t)
   const aborted = new AbortController()

@@ -146,7 +146,7 @@ export class ThreadPartition<Machine extends StateMachine = StateMachine> {
     return this.#call('status')
   }
 
-  /** As `Partition.nextChange`. */
+  /** As `Partition.nextChange`; it also resolves for a change since the last `status`. */
   nextChange(): Promise<void> {
     return this.#call('nextChange')
   }
