@@ -121,6 +121,8 @@ export class Installation {
       this.#isDiskError = coded !== error
       this.#lastError = asClustorError(coded)
       const { code } = this.#lastError
+      // The files of the transfer may be gone, so the next attempt looks at the disk again.
+      if (this.#isDiskError && code !== 'ERR_DISK_FULL') this.#incoming = null
       // Nobody has the rest: the leader's newest one is asked for, also after a restart.
       if (code === 'ERR_SNAPSHOT_UNAVAILABLE') {
         this.#incoming = null
