@@ -63,7 +63,7 @@ export class Drill extends KeyValueNodes {
 
   /** The environment of a node that runs this module first. It can use `KeyValueMachine`, the nodes' state machine. */
   preload(source: string): Environment {
-    const imports = `import { KeyValueMachine } from '${sourceUrl('key-value/machine.js')}'\n`
+    const imports = `import { KeyValueMachine } from '${import.meta.resolve('clustor')}'\n`
     writeFileSync(this.path('preload.mjs'), imports + source)
     return { NODE_OPTIONS: `--import=${pathToFileURL(this.path('preload.mjs')).href}` }
   }
