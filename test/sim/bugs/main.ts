@@ -36,14 +36,14 @@ const replicas =
   ]
 
 const world =
-  (step: string): Simulator =>
+  ({ step, isRepeated = false }: NodeBug): Simulator =>
   (firstSeed, seedCount) => [
     'test/sim/world/main.js',
     '--first-seed',
     firstSeed,
     '--seeds',
     seedCount,
-    '--step',
+    isRepeated ? '--repeat' : '--step',
     step,
     '--first',
   ]
@@ -75,7 +75,7 @@ try {
 function isFound(bug: PlantedBug | LogBug | NodeBug): boolean {
   // For bugs that are not in the log a model of it does, and does it faster.
   const disk = 'logBug' in bug ? 'real' : 'memory'
-  const simulator = 'step' in bug ? world(bug.step) : replicas('--disk', disk)
+  const simulator = 'step' in bug ? world(bug) : replicas('--disk', disk)
   const finding =
     'logBug' in bug
       ? search(bug.name, build, replicas('--disk', disk, '--log-bug', bug.logBug))

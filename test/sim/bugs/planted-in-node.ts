@@ -5,6 +5,8 @@ import type { PlantedBug } from './planted.js'
 export interface NodeBug extends PlantedBug {
   /** The kind of step that can show it. Seeds are slow, so only those with such a step are searched. */
   readonly step: WorldStep['kind']
+  /** The step shows it so rarely that the seeds do nothing else. */
+  readonly isRepeated?: boolean
 }
 
 export const nodeBugs: readonly NodeBug[] = [
@@ -48,6 +50,7 @@ export const nodeBugs: readonly NodeBug[] = [
   {
     name: 'a learner is promoted before _control knows it as a holder',
     step: 'hasty-moves',
+    isRepeated: true,
     file: 'node/members/membership-steward.js',
     text: 'await this.#ports.source().beforePromotion?.(status);',
     replacement: '',
@@ -55,6 +58,7 @@ export const nodeBugs: readonly NodeBug[] = [
   {
     name: 'a copy is dropped before the others have stored that its removal is committed',
     step: 'hasty-moves',
+    isRepeated: true,
     file: 'node/members/membership-steward.js',
     text: 'partition.closeSession(asIndex(0))',
     replacement: 'Promise.resolve()',

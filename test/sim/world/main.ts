@@ -8,11 +8,12 @@ import { describeError } from '../../campaign/violation.js'
 import { crashPointPlan, procedures } from './crash-points.js'
 import type { ProcedureName } from './crash-points.js'
 import { interruptions } from './faults/troubles.js'
-import { drawWorldPlan, faultRules } from './plan.js'
+import { drawRepeatedFault, drawWorldPlan, faultRules } from './plan.js'
+import type { FaultKind } from './plan.js'
 import { Report } from './report.js'
 import { WorldThread } from './world-thread.js'
 
-const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--first]] [--jobs N]
+const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--first]] [--repeat FAULT] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
 
 type Job = (thread: WorldThread) => Promise<void>
@@ -37,9 +38,15 @@ async function work(): Promise<void> {
 
 function seedJobs(): Job[] {
   return options.seeds.map((seed) => async (thread) => {
-    const result = await thread.run(drawWorldPlan(seed))
+    const { repeated } = options
+    const plan = repeated === undefined ? drawWorldPlan(seed) : drawRepeatedFault(seed, repeated)
+    const result = await thread.run(plan)
     if (options.journalFile !== undefined) writeFileSync(options.journalFile, result.journal)
-    report.add(`seed ${seed}`, `--seed ${seed}`, result)
+    report.add(
+      `seed ${seed}`,
+      `--seed ${seed}${repeated === undefined ? '' : ` --repeat ${repeated}`}`,
+      result,
+    )
   })
 }
 
@@ -87,6 +94,7 @@ function parseOptions() {
       journal: text,
       procedure: text,
       step: text,
+      repeat: text,
       first: flag,
       'crash-points': flag,
     },
@@ -108,7 +116,10 @@ function parseOptions() {
   if (procedureNames.length === 0) throw new Error(`--procedure must be one of ${names.join(', ')}`)
   const first = count('seed', count('first-seed', 1))
   const length = values.seed === undefined ? count('seeds', 10) : 1
-  const { step } = values
+  const { step, repeat } = values
+  if (repeat !== undefined && !(repeat in faultRules)) {
+    throw new Error(`--repeat must be one of ${Object.keys(faultRules).join(', ')}`)
+  }
   const kinds: readonly string[] = [...stepKinds, ...Object.keys(faultRules)]
   if (step !== undefined && !kinds.includes(step)) {
     throw new Error(`--step must be one of ${kinds.join(', ')}`)
@@ -117,7 +128,8 @@ function parseOptions() {
     step === undefined || drawWorldPlan(seed).steps.some(({ kind }) => kind === step)
   return {
     seeds: Array.from({ length }, (_, offset) => first + offset).filter(hasStep),
-    isCampaign: !values['crash-points'] && step === undefined && length >= 100,
+    isCampaign: !values['crash-points'] && (step ?? repeat) === undefined && length >= 100,
+    repeated: repeat as FaultKind | undefined,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,
     stopsAtFirst: values.first,

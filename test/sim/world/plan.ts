@@ -117,6 +117,18 @@ export function drawWorldPlan(seed: number): WorldPlan {
   return { ...cluster, founding, startFlags, slowStartPercent, foundingTrouble, steps }
 }
 
+/** A plan that does nothing but one fault, twice to each partition. */
+export function drawRepeatedFault(seed: number, kind: FaultKind): WorldPlan {
+  const random = new SeededRandom(seed)
+  const partitions = Object.keys(initialPartitions)
+  const steps = [...partitions, ...partitions].map((partition) => ({
+    ...drawFault(random, kind),
+    partition,
+  }))
+  const calm = { founding: 'table', foundingTrouble: null, slowStartPercent: 0 } as const
+  return { ...drawWorldPlan(seed), ...calm, steps }
+}
+
 function drawTrouble(random: Random): Trouble | null {
   if (integerBetween(random, 0, 1) === 0) return null
   return {
