@@ -6,7 +6,9 @@ interface Manifest {
   readonly version: string
   readonly scripts: Readonly<Record<string, string>>
   readonly files: readonly string[]
-  readonly exports: Readonly<Record<string, string | { readonly default: string }>>
+  readonly exports: Readonly<
+    Record<string, string | { readonly default: string; readonly types: string }>
+  >
   readonly typesVersions: { readonly '*': Readonly<Record<string, readonly string[]>> }
   readonly bin: Readonly<Record<string, string>>
   readonly dependencies: Readonly<Record<string, string>>
@@ -40,9 +42,7 @@ test('every export and the command have a source file', (t) => {
 
 test('every entry has types for TypeScript settings that ignore `exports`', (t) => {
   const types = Object.entries(manifest.exports).flatMap(([name, entry]) =>
-    typeof entry === 'string' || name === '.'
-      ? []
-      : [[name.slice('./'.length), [entry.default.replace(/\.js$/, '.d.ts')]]],
+    typeof entry === 'string' || name === '.' ? [] : [[name.slice('./'.length), [entry.types]]],
   )
 
   t.deepEqual(manifest.typesVersions['*'], Object.fromEntries(types))
@@ -78,7 +78,7 @@ test('CMake and node-gyp build the same sources of the core, and all of them', (
     .split('\n')
     .filter((line) => line.endsWith('.cc'))
   const existing = projectFiles(
-    ['native/base', 'native/os', 'native/crypto', 'native/wal'],
+    ['native/base', 'native/os', 'native/crypto', 'native/rows', 'native/wal'],
     ['.cc'],
   ).map((file) => file.split(path.sep).slice(1).join('/'))
 
