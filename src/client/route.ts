@@ -66,7 +66,7 @@ export class Route implements ConnectionUser {
     this.#users.delete(user)
   }
 
-  /** The connection to use now, or null: then routeReady follows. */
+  /** The connection to use now, or null: then routeReady follows. It never calls a user, who would send its request twice. */
   get connection(): NodeConnection | null {
     if (this.#connection === null && this.#retry === null && !this.#closed) this.#connectNext()
     return this.#connection?.ready === true ? this.#connection : null
@@ -153,7 +153,7 @@ export class Route implements ConnectionUser {
     this.#retry?.cancel()
     this.#retry = this.#context.timers.after(pauseMs, () => {
       this.#retry = null
-      this.#connect(address)
+      if (this.#connect(address).ready) this.connectionReady()
     })
   }
 
@@ -162,11 +162,11 @@ export class Route implements ConnectionUser {
     this.#connect(endpoints[this.#position % endpoints.length] ?? '')
   }
 
-  #connect(address: string): void {
+  #connect(address: string): NodeConnection {
     const connection = this.#pool.get(address)
     this.#connection = connection
     connection.addUser(this)
-    if (connection.ready) this.connectionReady()
+    return connection
   }
 }
 

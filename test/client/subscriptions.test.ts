@@ -133,3 +133,23 @@ async function restartServingNode(cluster: FakeCluster): Promise<void> {
   await serving?.stop()
   await serving?.start()
 }
+
+test('a subscription that begins on a connection which is already open is sent once', async (t) => {
+  const cluster = await FakeCluster.start(1)
+  const client = await Client.connect({ endpoints: cluster.endpoints })
+  fill(cluster, 2)
+  await restartServingNode(cluster)
+  // A proposal connects again, over a route of its own.
+  const { index: last } = await client.propose('orders', Buffer.from('a'))
+  const indexes: number[] = []
+
+  for await (const { index } of client.subscribe('orders')) {
+    indexes.push(index)
+    if (indexes.length === 3) setTimeout(() => fill(cluster, 1), 50)
+    if (indexes.length === 4) break
+  }
+
+  await client.close()
+  await cluster.stop()
+  t.deepEqual(indexes, [1, 2, last, last + 1])
+})
