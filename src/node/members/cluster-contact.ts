@@ -40,9 +40,10 @@ export class ClusterContact {
     this.#discovery = new PeerDiscovery(ports)
     this.#former.contested.then((reason) => this.#contest(reason)).catch(ports.onProblem)
     this.found = this.#find()
-    this.firstStart = this.#search.foundsAlone
-      ? Promise.race([this.found, this.#search.whenClaimed()])
-      : Promise.resolve()
+    this.firstStart =
+      ports.members.start === 'found-alone'
+        ? Promise.race([this.found, this.#search.whenClaimed()])
+        : Promise.resolve()
     // A node that fails to open closes before it waits for this.
     this.firstStart.catch(() => undefined)
   }
@@ -85,9 +86,12 @@ export class ClusterContact {
 
   peerHandlers(): PeerHandlers {
     return {
-      invite: ({ addresses }) => {
+      invite: async ({ addresses }) => {
         this.#search.invite(readList(addresses).map(String))
-        return Promise.resolve({ ...this.#search.whereabouts() })
+        const whereabouts = this.#search.whereabouts()
+        // The caller stops inviting when the answer names a cluster.
+        await this.#ports.members.written()
+        return { ...whereabouts }
       },
       whereabouts: (request) => {
         const isForeign = areOtherClusters(request['clusterId'], this.#ports.members.clusterId)
@@ -99,7 +103,7 @@ export class ClusterContact {
 
   async #find(): Promise<void> {
     const { members, config, signal } = this.#ports
-    if (members.record.isContested === true) {
+    if (members.start === 'contested') {
       await this.#former.listen(signal)
       signal.throwIfAborted()
       await members.update({ isContested: undefined })

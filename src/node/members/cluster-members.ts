@@ -17,13 +17,15 @@ import {
   writeNodeFile,
 } from './node-file.js'
 import { clusterIdOf } from './cluster-id.js'
+import { decideStart } from './decide-start.js'
+import type { StartEvidence, StartKind } from './decide-start.js'
 import { isWildcard, OwnAddresses } from './own-addresses.js'
 import type { Announcement } from './own-addresses.js'
 import {
-  assertRestoredAlone,
   readRestoredCluster,
   removeRestoredCluster,
   restoredGates,
+  restoredWithOthers,
 } from './restored-cluster.js'
 import type { RestoredCluster } from './restored-cluster.js'
 
@@ -48,6 +50,7 @@ export class ClusterMembers {
   /** Where members have said that they listen, until `_control` says so too. */
   readonly #announced = new Map<ReplicaId, Announcement>()
   #restored: RestoredCluster | null = null
+  #start: StartKind = 'restart'
   #changed: () => void = () => undefined
 
   /** Reads what the directory says, and decides what its configuration alone can decide.
@@ -62,9 +65,10 @@ export class ClusterMembers {
     assertGatesKnown(record.belonging?.gates ?? [], knownGates)
     const members = new ClusterMembers(config, record, knownGates)
     if (members.version === 0) members.#restored = readRestoredCluster(dataDir)
-    const belonging = record.belonging ?? members.#evident()
+    const start = (members.#start = decideStart(members.#startEvidence()))
+    if (start === 'refuse') throw restoredWithOthers(dataDir)
     if (members.#restored !== null) members.#record = { ...record, rules: members.#restored.rules }
-    if (belonging !== null) await members.belongTo(belonging)
+    if (start === 'configured' || start === 'restored') await members.belongTo(members.#evident())
     else if (found === null) await writeNodeFile(dataDir, record)
     return members
   }
@@ -74,6 +78,11 @@ export class ClusterMembers {
     this.#config = config
     this.#record = record
     this.#own = new OwnAddresses(config, record.addresses?.at(-1))
+  }
+
+  /** How this process has started. */
+  get start(): StartKind {
+    return this.#start
   }
 
   /** 0 while the node belongs to no cluster. */
@@ -381,12 +390,22 @@ export class ClusterMembers {
     return this.#writing
   }
 
-  /** Where a node belongs that needs to ask nobody: one that its table tells to join, one restored from a backup, and one whose
-   *  directory was made before there was a `node.json`. */
-  #evident(): Belonging | null {
-    const { members, nodeId, dataDir } = this.#config
-    const self = members.find(({ name }) => name === nodeId)
-    if (self?.joins !== true && !holdsPartitions(dataDir)) return null
+  #startEvidence(): StartEvidence {
+    const { members, nodeId, join, dataDir } = this.#config
+    const { belonging, isContested = false } = this.#record
+    const isJoiner = members.some(({ name, joins }) => name === nodeId && joins)
+    const isAlone = this.configuredFounders.every(({ node }) => node === nodeId)
+    return {
+      membership: belonging === null ? 'none' : isContested ? 'contested' : 'member',
+      hasLogs: holdsPartitions(dataDir),
+      isRestored: this.#restored !== null,
+      discovery: isJoiner ? 'joiner' : join !== null ? 'join' : isAlone ? 'alone' : 'table',
+    }
+  }
+
+  /** Where a node belongs that needs to ask nobody. */
+  #evident(): Belonging {
+    const self = this.#config.members.find(({ name }) => name === this.#config.nodeId)
     const belonging = {
       version: 0,
       partitions: [],
@@ -395,8 +414,7 @@ export class ClusterMembers {
       members: this.#configured(),
       gates: [],
     }
-    if (this.#restored === null) return belonging
-    assertRestoredAlone(this.#config)
+    if (this.#restored === null || this.#start !== 'restored') return belonging
     const gates = restoredGates(this.#restored, this.knownGates)
     return { ...belonging, clusterId: clusterIdOf(belonging.members), gates }
   }

@@ -23,9 +23,6 @@ export class ClusterSearch {
   readonly #ports: ClusterSearchPorts
   /** Name or address → address. */
   readonly #others: Map<string, string>
-
-  /** Whether the configuration lets this node found a cluster without asking anybody. */
-  readonly foundsAlone: boolean
   readonly #rounds = new EventEmitter().setMaxListeners(0)
   /** The former cluster has dialled: this node founds none. */
   readonly #claimed = new AbortController()
@@ -36,7 +33,6 @@ export class ClusterSearch {
     const founders = members.configuredFounders.filter(({ node }) => node !== config.nodeId)
     const named = founders.map(({ node, listen }) => [node, listen] as const)
     this.#others = new Map(config.join?.map((address) => [address, address]) ?? named)
-    this.foundsAlone = members.belonging === null && config.join === null && named.length === 0
   }
 
   /** Resolves when the node knows where it belongs, and that is on its disk.
@@ -45,13 +41,13 @@ export class ClusterSearch {
     const { members, config, signal, onProblem } = this.#ports
     if (members.belonging !== null) return
     const { hasControl } = this.whereabouts()
-    const isClaimed = this.foundsAlone && (await this.#isClaimed())
+    const isClaimed = members.start === 'found-alone' && (await this.#isClaimed())
     const step = await whereToBelong({
       self: config.nodeId,
       directory: members.directory,
       hasControl,
       gates: members.knownGates,
-      mayFound: config.join === null && !isClaimed,
+      mayFound: members.start !== 'join' && !isClaimed,
       founders: members.configuredFounders,
       others: this.#others,
       ask: (address) => this.#ask(address),

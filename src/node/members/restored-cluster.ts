@@ -3,7 +3,6 @@ import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { ClustorError } from '../../base/errors.js'
-import type { NodeConfig } from '../../config/node-config.js'
 import { readRules } from '../../control-plane/control-command.js'
 import type { ClusterRules } from '../../control-plane/control-state.js'
 import { assertGatesKnown, gateTable } from '../../control-plane/gates.js'
@@ -82,11 +81,9 @@ export function restoredGates(
   return known.filter((gate) => gate in gateTable || gates?.includes(gate) === true)
 }
 
-/** The restored logs name this node as their only voter. @throws ERR_INVALID_ARGUMENT */
-export function assertRestoredAlone({ dataDir, members, join }: NodeConfig): void {
-  if (join === null && members.filter(({ joins }) => !joins).length === 1) return
+export function restoredWithOthers(dataDir: string): ClustorError {
   const message = `${dataDir} was restored as a new cluster: start this node without other members and without join, then add the others`
-  throw new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: dataDir } })
+  return new ClustorError('ERR_INVALID_ARGUMENT', message, { fields: { path: dataDir } })
 }
 
 function readEntry(value: unknown): RestoredPartitionEntry {
