@@ -229,3 +229,25 @@ test('behind a cut a peer that was removed may still come back with a newer log,
   await again.admit(two, said(1, 11))
   t.throws(() => again.admit(two, said(1, 12)), { code: 'ERR_REPLICA_REPLACED' })
 })
+
+test('the epoch in a file without a checksum counts only if the log can have forced it', async (t) => {
+  const forcedEpoch = Date.UTC(2026, 0)
+  const plainLog = (firstIndex: number): MemoryLog => {
+    const payloads = [Buffer.from('a')]
+    const frames = new MemoryLog().encode(asTerm(1), asIndex(firstIndex), entryKinds.noop, payloads)
+    return new MemoryLog({ ...emptyContents(), firstIndex: asIndex(firstIndex), entries: [frames] })
+  }
+  const epochWith = async (claim: number, log: MemoryLog): Promise<number> => {
+    const directory = temporaryDirectory(t)
+    const file = { format: 1, epoch: String(claim), peers: {} }
+    writeFileSync(join(directory, 'peers.json'), JSON.stringify(file))
+    await open(directory, { log })
+    return (await open(directory, { log })).epoch
+  }
+
+  t.is(await epochWith(3, plainLog(1)), 1)
+  t.is(await epochWith(3, plainLog(50)), 1)
+  t.is(await epochWith(forcedEpoch, plainLog(1)), 1)
+  t.is(await epochWith(forcedEpoch + 8, forcedLog(forcedEpoch)), forcedEpoch)
+  t.is(await epochWith(forcedEpoch, plainLog(50)), forcedEpoch)
+})

@@ -34,6 +34,21 @@ export const newestForcedOf = (log: ReplicaLog): Promise<ForcedEntry | null> =>
     log.payload(await log.read(index, index, 1), 0),
   )
 
+/** A forced epoch is a time in milliseconds, so no smaller number above `firstEpoch` is one. */
+const forcedEpochMin = Date.UTC(2000, 0)
+
+/** The epoch that `peers.json` proves. Without a checksum it counts only if compaction may have removed the entry that forced it. */
+export function provenEpoch(
+  { epoch, lacksChecksum }: { readonly epoch: number; readonly lacksChecksum: boolean },
+  { firstIndex, lastIndex }: RecoveredEntries,
+  forced: ForcedEntry | null,
+): number {
+  if (!lacksChecksum || epoch <= firstEpoch) return epoch
+  if (forced !== null) return forced.epoch
+  const isComplete = firstIndex === 1 && lastIndex > 0
+  return isComplete || epoch < forcedEpochMin ? firstEpoch : epoch
+}
+
 function membershipIndexes({ firstIndex, runs }: RecoveredEntries): LogIndex[] {
   const indexes: LogIndex[] = []
   let index: number = firstIndex

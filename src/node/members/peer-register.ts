@@ -5,9 +5,9 @@ import { memberIds } from '../../raft/membership.js'
 import type { MembershipConfiguration } from '../../raft/membership.js'
 import type { ChannelGreeting, PeerAdmission } from '../../transport/peer/transport.js'
 import type { ReplicaLog } from '../../wal/replica-log.js'
-import { firstEpoch, newestForcedOf } from './log-epoch.js'
-import { lacksChecksum, peersFileOf, readPeersFile, writePeersFile } from './peers-file.js'
-import type { KnownPeer } from './peers-file.js'
+import { firstEpoch, newestForcedOf, provenEpoch } from './log-epoch.js'
+import { peersFileOf, readPeersFile, writePeersFile } from './peers-file.js'
+import type { KnownPeer, PeersFile } from './peers-file.js'
 
 /** How to open a register. */
 export interface PeerRegisterOptions {
@@ -35,8 +35,6 @@ export class PeerRegister implements PeerAdmission {
   readonly #replica: ReplicaId
   readonly #incarnation: number
   readonly #onRefused: PeerRegisterOptions['onRefused']
-  /** Of the file, when it was read. */
-  readonly #knownEpoch: number
   #epoch: number
   #peers: ReadonlyMap<ReplicaId, KnownPeer>
   /** Those that were removed, and have not been in contact as members since. */
@@ -55,15 +53,16 @@ export class PeerRegister implements PeerAdmission {
   /** @throws ERR_LOG_CORRUPT when the file cannot be read; as newestForcedOf. */
   static async open(options: PeerRegisterOptions): Promise<PeerRegister> {
     const forced = await newestForcedOf(options.log)
-    const { epochOfRelease = 0 } = options
-    const register = new PeerRegister(options, Math.max(forced?.epoch ?? 0, epochOfRelease))
-    if (register.#epoch > Math.max(register.#knownEpoch, firstEpoch)) register.#learn()
-    if (epochOfRelease > register.#knownEpoch) {
+    const { directory, log, epochOfRelease = 0 } = options
+    const found = readPeersFile(peersFileOf(directory))
+    const known = { epoch: provenEpoch(found, log.recovered.entries, forced), peers: found.peers }
+    const register = new PeerRegister(options, known, Math.max(forced?.epoch ?? 0, epochOfRelease))
+    if (register.#epoch > Math.max(known.epoch, firstEpoch)) register.#learn()
+    if (epochOfRelease > known.epoch) {
       register.#learn()
       await register.save()
-    } else if (lacksChecksum(register.#file)) {
+    } else if (found.lacksChecksum) {
       // It can wait for the next start if the disk is full.
-      const known = { epoch: register.#knownEpoch, peers: register.#peers }
       await writePeersFile(register.#file, known).catch(() => undefined)
     }
     return register
@@ -71,6 +70,7 @@ export class PeerRegister implements PeerAdmission {
 
   private constructor(
     { partition, replica, directory, log, isFounder, onRefused }: PeerRegisterOptions,
+    { epoch, peers }: PeersFile,
     logEpoch: number,
   ) {
     this.#file = peersFileOf(directory)
@@ -78,9 +78,7 @@ export class PeerRegister implements PeerAdmission {
     this.#onRefused = onRefused
     this.#replica = replica
     this.#incarnation = log.recovered.incarnation
-    const { epoch, peers } = readPeersFile(this.#file)
     const hasJoined = isFounder || log.recovered.entries.lastIndex > 0
-    this.#knownEpoch = epoch
     this.#epoch = Math.max(epoch, logEpoch, hasJoined ? firstEpoch : 0)
     this.#peers = peers
     for (const [id, { isReleased }] of peers) if (isReleased) this.#released.add(id)

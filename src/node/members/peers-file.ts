@@ -29,13 +29,14 @@ const format = 1
 /** Where it stands in the directory of a partition. */
 export const peersFileOf = (directory: string): string => join(directory, 'peers.json')
 
-/** Reads the file; a missing one knows nothing.
+/** Reads the file; a missing one knows nothing. An older version has written it if it `lacksChecksum`.
  *  @throws ERR_LOG_CORRUPT when it has not its form, ERR_FORMAT_NEWER; what the file system says. */
-export function readPeersFile(path: string): PeersFile {
+export function readPeersFile(path: string): PeersFile & { readonly lacksChecksum: boolean } {
   const text = readIfThere(path)
-  if (text === null) return { epoch: 0, peers: new Map() }
+  if (text === null) return { epoch: 0, peers: new Map(), lacksChecksum: false }
   try {
-    return parse(parseCheckedJson(text) as unknown as Written)
+    const known = parse(parseCheckedJson(text) as unknown as Written)
+    return { ...known, lacksChecksum: !text.includes('"checksum"') }
   } catch (cause) {
     if (cause instanceof ClustorError) throw cause
     throw new ClustorError('ERR_LOG_CORRUPT', `${path} is corrupt (${messageOf(cause)})`, {
@@ -44,10 +45,6 @@ export function readPeersFile(path: string): PeersFile {
     })
   }
 }
-
-/** Whether there is a file that an older version has written without a checksum. */
-export const lacksChecksum = (path: string): boolean =>
-  readIfThere(path)?.includes('"checksum"') === false
 
 /** Replaces the file, durably. @throws what the file system says. */
 export async function writePeersFile(path: string, { epoch, peers }: PeersFile): Promise<void> {

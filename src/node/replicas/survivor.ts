@@ -10,7 +10,7 @@ import { diskFiles } from '../../snapshot/files.js'
 import { inspectReplicaLog, proveEntry } from '../../wal/inspect.js'
 import type { InspectOptions } from '../../wal/inspect.js'
 import { entryOfProof } from '../../wal/proof.js'
-import { firstEpoch, newestForced } from '../members/log-epoch.js'
+import { firstEpoch, newestForced, provenEpoch } from '../members/log-epoch.js'
 import { readAnyNodeFile } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
 import { peersFileOf, readPeersFile } from '../members/peers-file.js'
@@ -52,7 +52,7 @@ export async function inspectSurvivor(
   const { entries, hardState } = recovered
   const { cluster, partition, replica } = identity
   const forced = await newestForced(entries, (index) => payloadAt(directory, index, options))
-  const { epoch } = readPeersFile(peersFileOf(directory))
+  const epoch = provenEpoch(readPeersFile(peersFileOf(directory)), entries, forced)
   return {
     directory,
     cluster,
