@@ -133,6 +133,25 @@ export function replaceMembers(state: ControlState, views: readonly NodeView[]):
   return { ...state, partitions }
 }
 
+/** A move into the first place that a departed node still has, because no other node could take it then; null if there is none. */
+export function vacancyMove(
+  state: ControlState,
+  views: readonly NodeView[],
+): ChangeOf<'move-partition'> | null {
+  const present = new Set(membersOf(state, { replicas: null, members: [] }).map(({ node }) => node))
+  let loads: ReadonlyMap<string, number> | undefined
+  for (const { name, members } of state.partitions) {
+    const from = members.find((node) => !present.has(node))
+    if (from === undefined) continue
+    const kept = members.filter((node) => present.has(node))
+    if (kept.length === present.size) continue
+    const request = { nodes: state.nodes, loads: (loads ??= loadsOf(state)), views, kept }
+    const to = placePartition({ ...request, count: kept.length + 1 }).members[kept.length]
+    if (to !== undefined) return { kind: 'move-partition', name, from, to }
+  }
+  return null
+}
+
 function obstacleTo(
   { nodes }: ControlState,
   { replicas, members }: ControlPartition,

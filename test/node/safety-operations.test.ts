@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+
 import { test } from '../sim/world/virtual-test.js'
 import { until } from '../../src/testing.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
@@ -76,4 +78,53 @@ test('creating a partition again with another number of replicas is refused', as
 
   await t.throwsAsync(create(3), { code: 'ERR_INVALID_ARGUMENT', message: /exists with 1 replica/ })
   await t.notThrowsAsync(create(1))
+})
+
+test('the place of a removed node is filled once a drained node is resumed', async (t) => {
+  const cluster = await OperatedCluster.found(t, ['n1', 'n2', 'n3', 'n4'])
+  const holders = await cluster.createFilled('orders', 3)
+  const [node = '', other = ''] = holders
+  const spare = cluster.running.find((name) => !holders.includes(name)) ?? ''
+  const { cluster: operations } = cluster.node(other)
+  await operations.drainNode({ node: spare })
+  await operations.removeNode({ node })
+  await cluster.stop(node)
+
+  await operations.resumeNode({ node: spare })
+
+  await cluster.untilVoters('orders', 3)
+  t.is(await cluster.count('orders', [spare]), 50)
+})
+
+test('a leaving node follows _control until its only replica has moved', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const [node = ''] = await cluster.createFilled('solo', 1)
+  const [to = '', drained = ''] = cluster.running.filter((name) => name !== node)
+  const { cluster: operations } = cluster.node(drained)
+  await operations.drainNode({ node: drained })
+  // `to` is down when the removal is decided, so the replica has nowhere to go yet.
+  await cluster.stop(to)
+  await t.throwsAsync(operations.removeNode({ node, timeoutMs: 8_000 }), { code: 'ERR_TIMEOUT' })
+  await cluster.run(to)
+
+  await until(async () => (await operations.nodes()).length === 2, { what: `${node} to leave` })
+
+  await cluster.stop(node)
+  t.is(await cluster.count('solo'), 50)
+})
+
+test('a node that restarts before it has joined is invited again', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const invited = { join: 'invitation' } as const
+  await cluster.run('n4', 'alone', invited)
+  // Without a majority, `_control` admits nobody.
+  await Promise.all(['n2', 'n3'].map((name) => cluster.stop(name)))
+  const added = cluster.node('n1').cluster.addNode({ address: cluster.listenOf('n4') })
+  await sleep(1_000)
+  await cluster.stop('n4')
+  await cluster.run('n4', 'alone', invited)
+  await Promise.all(['n2', 'n3'].map((name) => cluster.run(name)))
+
+  t.like(await added, { node: 'n4' })
+  await cluster.untilVoters('default', 4)
 })

@@ -18,6 +18,7 @@ import type { Override, OverrideChange, OverrideScope } from '../../control-plan
 import { certificateName, readSerial } from '../../security/certificate.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { readWhereabouts } from '../members/cluster-search.js'
+import type { Whereabouts } from '../members/founding.js'
 import { isInternal } from '../common/partition-settings.js'
 import { rebuildReplicas } from '../recovery/rebuild.js'
 import { readNewOverride, readOverrideScope } from './override-requests.js'
@@ -48,19 +49,20 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     const { call, members } = this.#ports
     // Until a cluster has adopted `_control`, the leaders of its partitions admit the node.
     if (!members.awaitsAdoption) this.control()
-    const addresses = [members.own.listen, ...members.peers.map((peer) => peer.address)]
-    const answer = await call(address, { call: 'invite', addresses }).catch((cause: unknown) => {
+    const invite = async (): Promise<Whereabouts> => {
+      const addresses = [members.own.listen, ...members.peers.map((peer) => peer.address)]
+      return readWhereabouts(await call(address, { call: 'invite', addresses }))
+    }
+    const { node, directory, belonging } = await invite().catch((cause: unknown) => {
       throw noNodeAt(address, cause)
     })
-    const { node, directory, belonging } = readWhereabouts(answer)
     const find = (): ControlNode | undefined =>
       this.#nodes().find((each) => each.directory === directory)
     if (belonging !== null && find() === undefined) throw belongsElsewhere(node, address)
-    await until(
-      () => find() !== undefined,
-      timeoutMs,
-      () => `${node} has not joined`,
-    )
+    // A node that restarts before it has stored its membership has forgotten the invitation.
+    const hasJoined = async (): Promise<boolean> =>
+      Boolean((await invite().catch(() => null))?.belonging) && find() !== undefined
+    await until(hasJoined, timeoutMs, () => `${node} has not joined`)
     return this.#rowOf(find() as ControlNode)
   }
 

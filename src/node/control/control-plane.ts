@@ -3,7 +3,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
 import { asReplica } from '../../base/ids.js'
+import type { ReplicaId } from '../../base/ids.js'
 import type { NodeConfig } from '../../config/node-config.js'
+import { vacancyMove } from '../../control-plane/apply-partition.js'
 import type { ControlChange, ControlCommand } from '../../control-plane/control-command.js'
 import { readControlCommand } from '../../control-plane/control-command.js'
 import { fateOf } from '../../control-plane/control-epochs.js'
@@ -85,6 +87,7 @@ export class ControlPlane {
     partition: (name) => this.#ports.host.get(name),
     decide: (change) => this.decide(change, { timeoutMs: choreTimeoutMs }),
     votersMax: () => this.#ports.votersMax,
+    followers: (name) => (name === controlPartition ? this.#leavingFollowers() : null),
   })
   readonly #ports: ControlPlanePorts
   readonly #keeper: Keeper
@@ -287,8 +290,40 @@ export class ControlPlane {
 
   #choreOfLeader(): ControlChange | null {
     return (
-      this.#prerequisite() ?? identification(this.state, this.#ports.members) ?? this.#farewell()
+      this.#prerequisite() ??
+      identification(this.state, this.#ports.members) ??
+      this.#farewell() ??
+      this.#vacancy()
     )
+  }
+
+  #vacancy(): ControlChange | null {
+    const state = this.#ports.authority.currentState
+    if (state === null) return null
+    const views = state.nodes
+      .filter((each) => each.state === 'active' && !this.#reaches(each.replica))
+      .map(({ node }) => ({ node, bytes: 0, whyNot: 'does not answer' }))
+    return vacancyMove(state, views)
+  }
+
+  #reaches(replica: ReplicaId): boolean {
+    return replica === this.#ports.members.self || this.#ports.isConnected(replica)
+  }
+
+  /** The leaving nodes that must still hear `_control`: one that leads another partition would not learn whom to hand it to.
+   *  @returns null if no node is leaving. */
+  #leavingFollowers(): readonly ReplicaId[] | null {
+    const leaving = this.state.nodes.filter(({ state }) => state === 'leaving')
+    if (leaving.length === 0) return null
+    const held = this.#replicasIn(this.#ports.host.ofUser())
+    return leaving.map(({ replica }) => replica).filter((id) => held.has(id) && this.#reaches(id))
+  }
+
+  /** The members of these partitions, and the holders of all placed ones. */
+  #replicasIn(partitions: readonly Partition[]): ReadonlySet<ReplicaId> {
+    const configurations = partitions.map((each) => memberIds(each.status().configuration))
+    const placed = this.state.partitions.filter(({ replicas }) => replicas !== null)
+    return new Set([...configurations, ...placed.map((each) => each.holders.replicas)].flat())
   }
 
   /** Deletes expired copies, and forgets the logs of partitions that can no longer be undeleted. */
@@ -311,15 +346,12 @@ export class ControlPlane {
     if (leaving.length === 0) return null
     const own = [...this.#ports.partitions()]
     const names = new Set(own.map(({ name }) => name))
-    const placed = this.state.partitions.filter(({ replicas }) => replicas !== null)
-    // The others are on every node, so what is open here tells of them.
+    // Those that are not placed are on every node, so what is open here tells of them.
     const isComplete = this.state.partitions.every(
       (each) => each.replicas !== null || names.has(each.name),
     )
     if (!isComplete) return null
-    const configurations = own.map((each) => memberIds(each.status().configuration))
-    const holders = placed.map((each) => each.holders.replicas)
-    const held = new Set([...configurations, ...holders].flat())
+    const held = this.#replicasIn(own)
     const gone = leaving.find(({ replica }) => !held.has(replica))
     return gone === undefined ? null : { kind: 'forget-replica', replica: gone.replica }
   }

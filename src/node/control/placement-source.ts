@@ -25,6 +25,8 @@ export interface PlacementSourcePorts {
   readonly decide: (change: ControlChange) => Promise<unknown>
   /** See NodeOptions. */
   readonly votersMax?: () => number | undefined
+  /** Leaving nodes that stay learners of a partition for now; null if there can be none. */
+  readonly followers?: (name: string) => readonly ReplicaId[] | null
 }
 
 /** Tells the steward what `_control` wants, and `_control` who belongs to the placed partitions that this node leads. */
@@ -40,7 +42,8 @@ export class PlacementSource implements StewardSource {
     this.#ports = ports
   }
 
-  revisionOf(name: string): number {
+  revisionOf(name: string): number | undefined {
+    if (this.#ports.followers?.(name)) return undefined
     const state = this.#ports.state()
     if (state?.nodes !== this.#nodes) this.#revision += 1
     this.#nodes = state?.nodes
@@ -62,7 +65,9 @@ export class PlacementSource implements StewardSource {
       note !== null && (!isSameSet(note.replicas, replicas) || (note.epoch ?? 1) > epoch)
     if (isNews) this.#notes.set(note.name, note)
     else this.#notes.delete(status.partition)
-    return wantedMembers(state, known, status.configuration.incoming, this.#ports.votersMax?.())
+    const { incoming } = status.configuration
+    const { voters, learners } = wantedMembers(state, known, incoming, this.#ports.votersMax?.())
+    return { voters, learners: [...learners, ...(this.#ports.followers?.(status.partition) ?? [])] }
   }
 
   /** As `wanted`, for a replica on any node. Until this node's copy of `_control` lists the replica, it is taken to be a voter. */

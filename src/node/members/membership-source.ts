@@ -6,8 +6,8 @@ import type { PartitionStatus } from '../../replica/partition-status.js'
 export interface StewardSource {
   /** Who is to belong to a partition that this node leads; null: whoever does. */
   wanted(status: PartitionStatus): WantedMembers | null
-  /** Changes whenever `wanted` has to be asked again for a partition in which nothing happened; absent: always. */
-  revisionOf?(partition: string): number
+  /** Changes whenever `wanted` has to be asked again for a partition in which nothing happened; undefined: always. */
+  revisionOf?(partition: string): number | undefined
   /** What travels with the entry that adds a replica. */
   contextOf?(replica: ReplicaId): Uint8Array | undefined
   /** Replicas that are to lead nothing. */
