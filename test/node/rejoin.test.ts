@@ -34,6 +34,7 @@ test('a node that joins takes the snapshot from the backup, and the rest from th
   const dataDir = `${beside}-4`
   const what = { from: place, cluster: 'test', partition: partitionName }
 
+  await rejoinFromBackup({ ...what, to: dataDir })
   const restored = await rejoinFromBackup({ ...what, to: dataDir })
   t.is(restored.index, Number(index))
   const fetchedMs = writtenMs(join(dataDir, partitionName, 'incoming'))
@@ -51,4 +52,5 @@ test('a node that joins takes the snapshot from the backup, and the rest from th
   await until(() => leader.status().configuration.incoming.length === 4, { what: 'n4 votes' })
   await until(() => machine.keyCount === 41, { what: 'n4 has all keys' })
   t.is(writtenMs(join(dataDir, partitionName, 'snapshots')), fetchedMs)
+  await t.throwsAsync(rejoinFromBackup({ ...what, to: dataDir }), { message: /exists/ })
 })

@@ -136,14 +136,14 @@ export async function restoreTo(
 
 /** Saves a node that is about to join its cluster the way of a snapshot: the newest one of the backup lies in the directory of the
  *  partition as if its transfer had been interrupted. The node takes it only when its leader offers that very one, and
- *  gets the rest, or a newer one, from the members.
+ *  gets the rest, or a newer one, from the members. It may be repeated until the node has started.
  *  @param options `to` is the data directory that the node will have. @throws as `restoreBackup`. */
 export async function rejoinFromBackup(
   options: RestoreSource & Pick<RestoreOptions, 'to'>,
 ): Promise<RestoredPartition> {
   const { to, partition } = options
   const directory = path.join(to, partition)
-  assertMissing(directory)
+  if (!(await holdsOnlyTransfer(directory))) assertMissing(directory)
   const { plan, backup, lastIndexOfBackup, warnings } = await findBackup(options)
   if (plan.snapshot === null) {
     const message = `the backup of ${partition} has no snapshot yet: start the node, it gets the log from the others`
@@ -155,11 +155,15 @@ export async function rejoinFromBackup(
   await staging(options, async (staged) => {
     await prepareDataDirectory(staged)
     await fetchSnapshot(snapshot, backup, { directory: staged, source: options })
+    if (await holdsOnlyTransfer(directory)) await diskFiles.remove(directory)
     await diskFiles.move(staged, directory)
   })
   const { index } = snapshot
   return { directory, snapshotIndex: index, index, lastIndexOfBackup, warnings }
 }
+
+const holdsOnlyTransfer = async (directory: string): Promise<boolean> =>
+  (await diskFiles.list(directory)).every((name) => name === 'incoming')
 
 /** @throws ERR_INVALID_ARGUMENT if the directory exists. */
 export function assertMissing(directory: string): void {
@@ -255,7 +259,7 @@ async function restoreLog(
 }
 
 /** @returns the index behind the entries. */
-async function append(log: ReplicaLog, frames: FrameBatch): Promise<LogIndex> {
+export async function append(log: ReplicaLog, frames: FrameBatch): Promise<LogIndex> {
   const { lastIndex, byteLengths, firstIndex } = frames.range
   for (let next = firstIndex; next <= lastIndex;) {
     const position = next - firstIndex
