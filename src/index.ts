@@ -63,6 +63,7 @@ export type { MemberAddresses, NodeOptions, ThreadNodeOptions } from './node/nod
 export type { ThreadNode } from './node/thread/thread-node.js'
 export type { ThreadPartition } from './node/thread/thread-partition.js'
 export type { DamagedFiles, LogRepair, NodeRepairs } from './node/replicas/repairs.js'
+export { putBack } from './node/recovery/put-back.js'
 export { setAside } from './node/replicas/copies.js'
 export type { NodeStatus } from './replica/node-status.js'
 export {

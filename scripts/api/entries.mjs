@@ -65,6 +65,6 @@ export const recoveryTools = {
   names:
     `BackupContents ClusterRestore DamagedFiles ForcedRecovery PrunedPartition PruneOptions ReplacedPartition ReplaceOptions
     RestoreClusterOptions RestoredPartition RestoreOptions StoppedMember Survivor forceNodeRecovery forceRecovery inspectMember
-    inspectSurvivor listBackup missingPartitions mostAdvancedFirst onlyCopies pruneBackup readRevocations rejoinFromBackup
+    inspectSurvivor listBackup missingPartitions mostAdvancedFirst onlyCopies pruneBackup putBack readRevocations rejoinFromBackup
     replaceFromBackup restoreBackup restoreCluster setAside verifyBackup`.split(/\s+/),
 }

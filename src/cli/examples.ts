@@ -105,6 +105,7 @@ export const examples: Readonly<Record<string, readonly string[]>> = {
   'recover compare': ['clustor recover compare data/n1 data/n3'],
   'recover force': ['clustor recover force data/n1'],
   'recover set-aside': ['clustor recover set-aside data/n3'],
+  'recover put-back': ['clustor recover put-back data/n3/damaged-1784000000000/orders'],
   'keys create': ['clustor keys create keys.json'],
   'keys status': ['clustor keys status'],
   'keys activate': ['clustor keys activate', 'clustor keys activate 2 --timeout 5min'],

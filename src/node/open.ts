@@ -263,6 +263,7 @@ export class NodeParts {
         failedReplicas: this.host.failures(),
         failingTasks: tasks.failing(),
         catchingUp: catchUp.facts(),
+        timesAhead: this.typed.timesAhead(),
         keyProblem: keys.problem,
         overrides: overrides.inForce,
         divergences: comparisons.divergences(),

@@ -15,6 +15,22 @@ export const copyReasons = {
     sentence: ({ halted }) => halted ?? '',
     help: 'Follow those steps without deleting anything, and check the result with `clustor nodes list`.',
   }),
+  'only-replica-lost': row({
+    rank: 'data',
+    meaning:
+      '`clustor recover set-aside` has taken the only replica of a partition out of service.',
+    check: null,
+    errors: [],
+    find: ({ keptCopies = [] }) =>
+      keptCopies
+        .filter(({ isOnlyReplica = false }) => isOnlyReplica)
+        .map((evidence) => ({ subject: evidence.partition, evidence })),
+    sentence: ({ partition, directory }, node) =>
+      `${partition} is unavailable: its only replica was set aside on ${node}, in ${directory}`,
+    help: 'Stop the node, run `clustor recover put-back` with that directory on its machine, and start it again. No write is lost.',
+    helpOf: ({ directory }, { node, site }) =>
+      `Stop ${node}, run \`clustor recover put-back ${shellWord(directory)}${keysFlag(site)}\` on its machine, and start it again. No write is lost.`,
+  }),
   'copy-kept': row({
     canWait: true,
     meaning:
@@ -22,10 +38,9 @@ export const copyReasons = {
     check: null,
     errors: [],
     find: ({ keptCopies = [] }) =>
-      keptCopies.map((evidence) => ({
-        subject: evidence.partition,
-        evidence,
-      })),
+      keptCopies
+        .filter(({ isOnlyReplica = false }) => !isOnlyReplica)
+        .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, directory, why }, node) =>
       `${node} keeps ${directory}, which may be the last copy of writes to ${partition}: ${why}`,
     help: 'Do not delete it while the partition lacks a leader. `clustor recover compare DATA_DIR` ranks the copies.',

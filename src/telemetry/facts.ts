@@ -137,6 +137,7 @@ export interface CopyFacts {
     readonly partition: string
     readonly directory: string
     readonly why: string
+    readonly isOnlyReplica?: boolean
   }[]
 }
 
@@ -147,6 +148,7 @@ export interface StandingFacts extends CopyFacts {
   /** Replicas with which it has started, and that have not caught up since. */
   readonly catchingUp?: readonly CatchUpFacts[]
   readonly failingTasks?: readonly FailingTaskFacts[]
+  readonly timesAhead?: readonly TimeAheadFacts[]
   readonly state: 'active' | 'drained' | 'leaving'
   /** Another node has shown that the cluster no longer lists this one. */
   readonly isRemoved?: boolean
@@ -184,6 +186,12 @@ export interface FailingTaskFacts {
   /** How many times in a row it has failed, and the last error. */
   readonly count: number
   readonly error: string
+}
+
+/** The time of a typed partition with timers is ahead of its leader's clock. */
+export interface TimeAheadFacts {
+  readonly partition: string
+  readonly aheadMs: number
 }
 
 export interface CatchUpFacts {

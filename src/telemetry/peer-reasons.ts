@@ -2,7 +2,7 @@ import type { Facts, IntactCopyFacts } from './facts.js'
 import { row, when } from './reason-row.js'
 import { forceCommand, formatSpan } from './remedies.js'
 
-/** The rows of the table in reasons.ts that a node finds by asking the other nodes. */
+/** The rows of the table in reasons.ts that compare a node with the others. */
 export const peerReasons = {
   'majority-damaged': row({
     rank: 'data',
@@ -28,6 +28,19 @@ export const peerReasons = {
     sentence: ({ aheadMs, others }, node) =>
       `The clock of ${node} is ${formatSpan(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} that of ${others.join(' and ')}`,
     help: 'Synchronize the clock of NODE (NTP), and check with `clustor why NODE`. Certificates and point-in-time restores depend on it.',
+  }),
+  'time-ahead': row({
+    rank: 'note',
+    canWait: true,
+    meaning:
+      "The time of a typed partition with timers is more than 2 s ahead of its leader's clock, because a clock was ahead earlier.",
+    check: null,
+    errors: [],
+    find: ({ timesAhead = [] }) =>
+      timesAhead.map((evidence) => ({ subject: evidence.partition, evidence })),
+    sentence: ({ partition, aheadMs }, node) =>
+      `The time of ${partition} is ${formatSpan(aheadMs)} ahead of the clock of ${node}, so its timers are late by up to that much`,
+    help: "Synchronize the clocks (NTP). A partition's time never goes back: it stands still until the clock has caught up, which `clustor why NODE` shows.",
   }),
 } as const
 

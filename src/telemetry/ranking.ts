@@ -164,6 +164,8 @@ const explains: Readonly<Partial<Record<string, Rule>>> = {
     (stopsWrites(other) && valuesOf(cause, 'partitions').includes(other.subject)) ||
     isOneOf(other, leaderless),
   'node-unreachable': (cause, other) => cutOff(cause, other) || isOneOf(other, leaderless),
+  'only-replica-lost': (cause, other) =>
+    other.subject === cause.subject && isOneOf(other, leaderless, 'catching-up'),
   'no-leader': repeats,
   // The remedy names the override, if there is one.
   'snapshots-paused': (cause, other) =>

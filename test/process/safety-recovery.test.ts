@@ -152,11 +152,53 @@ test('repair --forget keeps the last copy of a partition, until that is deleted'
   t.is(refused.code, 1)
   t.regex(refused.stderr, /solo is kept, because it may be the last copy/)
   t.true(existsSync(join(aside, 'solo', 'identity.json')))
-  t.regex(await cluster.untilReason(holder, 'copy-kept'), /solo has no leader/)
+  t.regex(await cluster.untilReason(holder, 'only-replica-lost'), /solo is unavailable/)
   await cluster.node(holder).cluster.deletePartition({ partition: 'solo' })
   await until(async () => (await clustor(forget)).code === 0)
   t.false(existsSync(aside))
 })
+
+for (const isCompacted of [false, true]) {
+  test(`the remedy returns an only replica that was set aside${isCompacted ? ', with its snapshot' : ''}`, async (t) => {
+    const small = { segmentBytes: 64 * 1024, payloadBytesMax: 16 * 1024, logKeepBytes: 0 }
+    const cluster = await OperatedCluster.found(t, undefined, small)
+    const [holder = ''] = await cluster.createFilled('solo', 1)
+    if (isCompacted) {
+      await cluster.fill('solo', 'k'.repeat(900), 200)
+      const replica = cluster.node(holder).partition('solo')!
+      await replica.snapshot()
+      await until(async () => (await replica.compact()).firstIndex > 1)
+    }
+    await cluster.fill('solo', 'late', 5)
+    const count = await cluster.count('solo')
+    await cluster.stop(holder)
+    const aside = await setAside(cluster.dataDir(holder))
+    const putBack = (name = 'solo') => clustor(['recover', 'put-back', join(aside, name)])
+    t.regex((await putBack()).stderr, /has not joined its cluster again/)
+    await cluster.run(holder)
+    await cluster.untilVoters('default', 3)
+    await cluster.untilReason(holder, 'only-replica-lost')
+    const [reason] = await cluster.node(holder).why.reasons('only-replica-lost')
+    t.true(reason?.help.includes(`clustor recover put-back ${join(aside, 'solo')}`))
+    t.regex((await putBack()).stderr, /stop its node first/)
+    await cluster.stop(holder)
+    t.regex((await putBack('default')).stderr, /default has other replicas/)
+    t.regex((await putBack('typo')).stderr, /is not a partition/)
+
+    t.like(await putBack(), { code: 0 })
+
+    t.regex((await putBack()).stderr, /has entries already/)
+    await cluster.run(holder)
+    await cluster.fill('solo', 'new', 5)
+    t.is(await cluster.count('solo'), count + 5)
+    const other = cluster.running.find((name) => name !== holder) ?? ''
+    await until(async () => (await cluster.node(other).cluster.nodes()).length === 3)
+    await cluster.stop(holder)
+    t.not((await putBack()).code, 0)
+    await cluster.run(holder)
+    t.is(await cluster.count('solo'), count + 5)
+  })
+}
 
 test('a forced recovery passes over a replica that has no entries yet', async (t) => {
   const cluster = await OperatedCluster.found(t)

@@ -211,9 +211,17 @@ const cases: Record<ReasonCode, readonly [Partial<Facts>, string]> = {
     { halted: 'n1 has lost its data directory', ...orders({ role: 'stopped', stopped: 'closed' }) },
     'n1 has lost its data directory.',
   ],
+  'only-replica-lost': [
+    { keptCopies: [{ partition: 'solo', directory: '/d/solo', why: '', isOnlyReplica: true }] },
+    'solo is unavailable: its only replica was set aside on n1, in /d/solo.',
+  ],
   'copy-kept': [
     { keptCopies: [{ partition: 'orders', directory: '/d/trash/1', why: 'it has no leader' }] },
     'n1 keeps /d/trash/1, which may be the last copy of writes to orders: it has no leader.',
+  ],
+  'time-ahead': [
+    { timesAhead: [{ partition: 'jobs', aheadMs: 3_600_000 }] },
+    'The time of jobs is 60 min ahead of the clock of n1, so its timers are late by up to that much.',
   ],
   'apply-failed': [
     orders({ role: 'stopped', stopped: 'entry 7 threw', isApplyFault: true }),

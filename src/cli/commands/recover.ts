@@ -44,6 +44,20 @@ export function addRecover(program: Command, context: CommandContext): void {
   addLogFlags(settingAside, '').action((path: string, flags: ForceFlags) =>
     setAside(path, flags, context),
   )
+  const puttingBack = recover
+    .command('put-back')
+    .description('return the only replica of a partition to its stopped node, after set-aside')
+    .argument('<dir>', 'the directory of the partition, below damaged-<ms>')
+  addLogFlags(puttingBack, '').action((path: string, flags: LogFlags) =>
+    putBack(path, flags, context),
+  )
+}
+
+async function putBack(copy: string, flags: LogFlags, { output }: CommandContext): Promise<void> {
+  const engine = await loadEngine()
+  const forced = await withKeyFile(flags, (options) => engine.putBack(copy, options))
+  if (flags.json) output.json({ ...forced })
+  else output.line(`${copy} is back with ${forced.index - 1} entries; start the node`)
 }
 
 async function setAside(

@@ -16,6 +16,7 @@ import { Timekeeper } from '../../machine/timekeeper.js'
 import { TypedMachine } from '../../machine/typed-machine.js'
 import { memberIds } from '../../raft/membership.js'
 import type { Replica } from '../../replica/replica.js'
+import type { TimeAheadFacts } from '../../telemetry/facts.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerStatus } from '../../transport/peer/transport.js'
 import type { Machines } from '../control/keeper.js'
@@ -46,6 +47,8 @@ interface Tracked {
 
 const lookMs = 50
 const retryMs = 500
+/** Synchronized clocks differ by less. */
+const aheadMsMax = 2_000
 
 /** Keeps each typed partition at the newest version, and with the commands, that all its replicas have. What a node has can change
  *  only when it restarts, so a leader asks again only after a connection was made anew. */
@@ -70,6 +73,16 @@ export class Activations {
     if (!this.#isLooking)
       this.#ports.tasks.every('activate machine versions', lookMs, () => this.#look())
     this.#isLooking = true
+  }
+
+  /** The partitions led here whose timers are late, because an earlier entry was stamped by a clock that was ahead. */
+  timesAhead(): TimeAheadFacts[] {
+    return [...this.#tracked].flatMap(({ replica }) => {
+      const ledger = replica.activity.leads ? typedMachineOf(replica)?.ledger : undefined
+      if (ledger === undefined || ledger.timers.nextDueMs === Infinity) return []
+      const aheadMs = ledger.nowMs - Date.now()
+      return aheadMs > aheadMsMax ? { partition: replica.name, aheadMs } : []
+    })
   }
 
   peerHandlers(): PeerHandlers {

@@ -13,6 +13,7 @@ import { assertInitialState } from '../../machine/new-state.js'
 import { TypedMachine } from '../../machine/typed-machine.js'
 import { keysOf, warnUnknown } from '../../options/check.js'
 import type { Replica } from '../../replica/replica.js'
+import type { TimeAheadFacts } from '../../telemetry/facts.js'
 import type { CallOptions } from '../../transport/wire/call-options.js'
 import type { PeerTransport } from '../../transport/peer/transport.js'
 import type { Machines } from '../control/keeper.js'
@@ -79,6 +80,11 @@ export class TypedPartitions {
   opened(name: string): void {
     const replica = this.#replica(name)
     if (replica !== undefined && !this.#closing.signal.aborted) this.#activations.opened(replica)
+  }
+
+  /** See Activations.timesAhead. */
+  timesAhead(): TimeAheadFacts[] {
+    return this.#activations.timesAhead()
   }
 
   peerHandlers(): PeerHandlers {

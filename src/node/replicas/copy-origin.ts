@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, basename } from 'node:path'
 
 import { readCount, readRecord, readWord } from '../../control-plane/known-member.js'
+import { isHeldBy } from '../../control-plane/wanted-members.js'
 import { diskFiles } from '../../snapshot/files.js'
 import { readAnyNodeFile } from '../members/node-file.js'
 
@@ -50,4 +51,24 @@ export function readCopyOrigin(directory: string): CopyOrigin {
       return { clusterId: null, created: null }
     throw error
   }
+}
+
+/** Why a copy in `damaged-<ms>/` is not the only replica of a partition that its node is to hold; null if it is.
+ *  @throws as readAnyNodeFile. */
+export function obstacleToPutBack(directory: string): string | null {
+  const [name, aside] = [basename(directory), dirname(directory)]
+  const before = existsSync(join(directory, 'identity.json')) ? readAnyNodeFile(aside) : null
+  if (!before?.belonging) return 'it is not a partition that clustor recover set-aside has moved'
+  const { node = '', belonging = null } = readAnyNodeFile(dirname(aside)) ?? {}
+  const moveBack = `move the contents of ${aside} back into an empty data directory instead`
+  if (belonging === null) return `the node has not joined its cluster again; ${moveBack}`
+  if (belonging.clusterId !== before.belonging.clusterId)
+    return `the node belongs to another cluster now; ${moveBack}`
+  const known = belonging.partitions.find((each) => each.name === name)
+  if (known === undefined || known.created !== before.held[name]) return `${name} was deleted`
+  if (known.replicas === null || known.holders.replicas.join() !== String(before.belonging.replica))
+    return `${name} has other replicas`
+  return isHeldBy(known, { node, replica: belonging.replica })
+    ? null
+    : `${name} is not placed on ${node}; move it there with clustor partitions move`
 }

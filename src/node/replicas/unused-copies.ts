@@ -7,7 +7,7 @@ import { directoryBytes } from '../common/directory-bytes.js'
 import { withVolumes } from '../common/volumes.js'
 import { listAside, removeCopies, Trash } from './copies.js'
 import type { CopyGuard } from './copy-guard.js'
-import { readCopyOrigin } from './copy-origin.js'
+import { obstacleToPutBack, readCopyOrigin } from './copy-origin.js'
 import type { DamagedFiles } from './repairs.js'
 
 /** A copy that may be the last one of some writes. */
@@ -15,6 +15,8 @@ export interface KeptCopy {
   readonly partition: string
   readonly directory: string
   readonly why: string
+  /** Whether `recover put-back` can return it to service. */
+  readonly isOnlyReplica?: boolean
 }
 
 /** What the copies need from their node. */
@@ -108,8 +110,13 @@ export class UnusedCopies {
     const names = (await diskFiles.list(aside)).filter((name) => !name.endsWith('.json'))
     const copies = names.map(async (partition) => {
       const directory = join(aside, partition)
-      const why = await this.#whyNeeded(partition, directory).catch(messageOf)
-      return why === null ? [] : [{ partition, directory, why }]
+      try {
+        const why = await this.#whyNeeded(partition, directory)
+        if (why === null) return []
+        return [{ partition, directory, why, isOnlyReplica: obstacleToPutBack(directory) === null }]
+      } catch (error) {
+        return [{ partition, directory, why: messageOf(error) }]
+      }
     })
     return (await Promise.all(copies)).flat()
   }
