@@ -4,7 +4,7 @@ import type { Journal } from '../../campaign/journal.js'
 import { Operator } from '../../campaign/operator.js'
 import { describeError, Violation } from '../../campaign/violation.js'
 import type { WorldNodes } from './nodes.js'
-import { applyRemedy, askWhy } from './remedies.js'
+import { applyRemedy, askWhy, reports } from './remedies.js'
 import { TypedClient, typedPartition } from './typed-clients.js'
 
 /** How long the cluster gets to heal by itself, and after each remedy. */
@@ -13,7 +13,7 @@ const patienceMs = 15_000
 /** The campaign's operator, with a typed partition, and with `clustor why` for a cluster that does not heal. */
 export class WorldOperator extends Operator {
   declare readonly nodes: WorldNodes
-  readonly typed = new TypedClient()
+  readonly typed = new TypedClient(() => reports(this.nodes, 'time-ahead'))
   readonly #note: (event: string) => void
 
   /** @param note records a remedy. */

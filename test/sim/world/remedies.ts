@@ -20,12 +20,18 @@ const remedies: Readonly<Partial<Record<string, Remedy>>> = {
   'replica-silent': startExited,
 }
 
-/** The current problems of the cluster, the most important first. */
-export async function askWhy(nodes: WorldNodes): Promise<ReportedReason[]> {
+async function allReasons(nodes: WorldNodes): Promise<ReportedReason[]> {
   const { stdout } = await nodes.command('why', '--json')
-  const { reasons } = JSON.parse(stdout) as { reasons: ReportedReason[] }
-  return reasons.filter((reason) => rankOf(reason) !== 'note')
+  return (JSON.parse(stdout) as { reasons: ReportedReason[] }).reasons
 }
+
+/** The current problems of the cluster, the most important first. */
+export const askWhy = async (nodes: WorldNodes): Promise<ReportedReason[]> =>
+  (await allReasons(nodes)).filter((reason) => rankOf(reason) !== 'note')
+
+/** Whether `clustor why` gives a reason, if only as a note. */
+export const reports = async (nodes: WorldNodes, code: string): Promise<boolean> =>
+  (await allReasons(nodes)).some((reason) => reason.code === code)
 
 export async function applyRemedy(nodes: WorldNodes, reason: ReportedReason): Promise<void> {
   await remedies[reason.code]?.(nodes, reason)

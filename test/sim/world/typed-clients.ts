@@ -20,6 +20,12 @@ export class TypedClient {
   readonly #refused = new Set<number>()
   #session: { client: Client; handle: MachineHandle<typeof tally> } | null = null
   #count = 0
+  readonly #mayBeLate: () => Promise<boolean>
+
+  /** @param mayBeLate whether the cluster reports that timers are late. */
+  constructor(mayBeLate: () => Promise<boolean>) {
+    this.#mayBeLate = mayBeLate
+  }
 
   async start(endpoints: readonly string[]): Promise<void> {
     const client = await eventually('a client connects', () =>
@@ -73,7 +79,8 @@ export class TypedClient {
     if (lost.length > 0) fail(`${lost.length} acknowledged writes are missing or changed`)
     if (new Set(ids).size < ids.length) fail('a command ran twice')
     if (ids.some((id) => this.#refused.has(id))) fail('a command ran although it was refused')
-    if (drawsTimers()) await verifyTimersAndEvents(this.#session!.client, ids, fail)
+    if (drawsTimers())
+      await verifyTimersAndEvents(this.#session!.client, ids, this.#mayBeLate, fail)
   }
 }
 
@@ -81,6 +88,7 @@ export class TypedClient {
 async function verifyTimersAndEvents(
   client: Client,
   ids: readonly number[],
+  mayBeLate: () => Promise<boolean>,
   fail: (problem: string) => never,
 ): Promise<void> {
   const handle = await eventually(`${typedPartition} is readable`, () =>
@@ -88,8 +96,8 @@ async function verifyTimersAndEvents(
   )
   const ended = await eventually(`the timers of ${typedPartition} fire`, async () => {
     const found = await handle.queries.ended(undefined, { timeoutMs })
-    if (!ids.every((id) => found.includes(id))) throw new Error('a timer has not fired')
-    return found
+    if (ids.every((id) => found.includes(id)) || (await mayBeLate())) return found
+    throw new Error('a timer has not fired')
   })
   if (new Set(ended).size < ended.length) fail('a timer fired twice, or although it was cancelled')
   const events = await eventually(`the events of ${typedPartition} are readable`, async () => {

@@ -62,6 +62,8 @@ export async function restoreVolume(step: FaultContext): Promise<void> {
 export async function loseDataUnseen(step: FaultContext): Promise<void> {
   const { nodes, node, variant } = step
   await step.makeDispensable()
+  // Without `--join` it may found a new cluster while its peers are down (docs/guide/recovery.md, "A node lost its disk").
+  if (nodes.settings(node).discovery === 'lone') nodes.settings(node).discovery = 'join'
   await besideStalePeer(step, async (stop) => {
     await sleep(3_000)
     await stop()
