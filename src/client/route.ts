@@ -28,7 +28,8 @@ export class Route implements ConnectionUser {
   #connection: NodeConnection | null = null
   #retry: Timer | null = null
   #position: number
-  #followedHint = false
+  /** The addresses that refusals have named in a row. A hint may be outdated, and then they can form a circle. */
+  #hints: string[] = []
   /** The address that failed last: old leaders are named for as long as an election takes. */
   #failedAddress = ''
   #lastError: ClustorError | null = null
@@ -76,7 +77,7 @@ export class Route implements ConnectionUser {
   confirm(): void {
     if (this.#lastError === null) return
     this.#backoff.reset()
-    this.#followedHint = false
+    this.#hints = []
     this.#failedAddress = ''
     this.#lastError = null
     this.#failures = 0
@@ -89,7 +90,10 @@ export class Route implements ConnectionUser {
     connection.removeUser(this)
     this.#noteFailure(connection, error)
     const hint = hintOf(error)
-    if (hint !== null && hint !== connection.address && hint !== this.#failedAddress) {
+    if (
+      hint !== null &&
+      ![connection.address, this.#failedAddress, ...this.#hints].includes(hint)
+    ) {
       this.#follow(hint)
     } else {
       this.#retryNext(connection, error)
@@ -128,13 +132,13 @@ export class Route implements ConnectionUser {
   }
 
   #follow(hint: string): void {
-    const pauseMs = this.#followedHint ? this.#backoff.next() : 0
-    this.#followedHint = true
+    const pauseMs = this.#hints.length > 0 ? this.#backoff.next() : 0
+    this.#hints.push(hint)
     this.#later(pauseMs, hint)
   }
 
   #retryNext(connection: NodeConnection, error: ClustorError): void {
-    this.#followedHint = false
+    this.#hints = []
     const fresh = this.#failures === 1 && this.#endpoints().length > 1
     const address = this.#nextEndpoint(connection.address)
     this.#later(fresh && error.code !== 'ERR_NOT_LEADER' ? 0 : this.#backoff.next(), address)

@@ -427,3 +427,18 @@ test('closing fails what is under way and tells how far it may have gone', async
   await cluster.nodes[0]!.hasClients(0)
   await cluster.stop()
 })
+
+test('outdated hints that form a circle do not keep a client from the leader', async (t) => {
+  const cluster = await FakeCluster.start(3)
+  t.teardown(() => cluster.stop())
+  cluster.nodes[1]!.believedLeader = 2
+  cluster.nodes[2]!.believedLeader = 1
+
+  // A client begins at a random endpoint.
+  for (let round = 0; round < 8; round++) {
+    await using client = await Client.connect({ endpoints: cluster.endpoints })
+    await client.propose('orders', Buffer.from('a'), { timeoutMs: 10_000 })
+  }
+
+  t.is(cluster.entries.length, 8)
+})

@@ -128,3 +128,23 @@ test('a node that restarts before it has joined is invited again', async (t) => 
   t.like(await added, { node: 'n4' })
   await cluster.untilVoters('default', 4)
 })
+
+test('the table is not trusted again when a node that moved loses its disk', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const addressOfN3 = (): string | undefined =>
+    cluster
+      .node('n1')
+      .status()
+      .peers.find(({ node }) => node === 'n3')?.address
+  await cluster.stop('n3')
+  await cluster.move('n3')
+  await cluster.run('n3')
+  await until(() => addressOfN3() === cluster.listenOf('n3'))
+
+  await cluster.stop('n3')
+  cluster.wipe('n3')
+  await cluster.run('n3')
+  await cluster.untilVoters('default', 3)
+
+  t.is(addressOfN3(), cluster.listenOf('n3'))
+})

@@ -150,6 +150,8 @@ export class FakeNode implements ClientService, PartitionService {
   address = '127.0.0.1:0'
   server: ClientServer | null = null
   queries = 0
+  /** The node that its refusals name, if not the leader. */
+  believedLeader: number | null = null
   readonly problems: ClustorError[] = []
   readonly #cluster: FakeCluster
   readonly #options: Partial<OptionsOf<'transport'>>
@@ -266,7 +268,7 @@ export class FakeNode implements ClientService, PartitionService {
   #refuse(reply: Reply): boolean {
     const { leader, hints, nodes } = this.#cluster
     if (leader === this.id) return false
-    const leaderHint = nodes[leader]?.address
+    const leaderHint = nodes[this.believedLeader ?? leader]?.address
     const fields = hints && leaderHint !== undefined ? { leaderHint } : {}
     reply.fail(new ClustorError('ERR_NOT_LEADER', `n${this.id} does not lead`, { fields }))
     return true

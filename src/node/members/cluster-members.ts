@@ -49,6 +49,8 @@ export class ClusterMembers {
   }
   /** Where members have said that they listen, until `_control` says so too. */
   readonly #announced = new Map<ReplicaId, Announcement>()
+  /** By name, the addresses that a node has left: one that loses its disk no longer says so. */
+  readonly #left = new Map<string, readonly string[]>()
   #restored: RestoredCluster | null = null
   #start: StartKind = 'restart'
   #changed: () => void = () => undefined
@@ -211,6 +213,9 @@ export class ClusterMembers {
     if (member === null || replica === this.self) return
     const before = this.#reachable(member).listen
     this.#announced.set(replica, announcement)
+    const left = new Set([...(this.#left.get(member.node) ?? []), ...announcement.former])
+    left.delete(announcement.listen)
+    this.#left.set(member.node, [...left].slice(-addressesMax))
     if (this.#reachable(member).listen !== before) this.#changed()
   }
 
@@ -449,7 +454,8 @@ export class ClusterMembers {
   #reachable(member: KnownMember): Pick<KnownMember, 'listen' | 'clientListen'> {
     const listed = this.#config.members.find(({ name }) => name === member.node)
     const announced = this.#announced.get(member.replica)
-    if (listed === undefined) return announced ?? member
-    return announced?.former.includes(listed.listen) === true ? announced : listed
+    const hasLeft = (address: string): boolean =>
+      this.#left.get(member.node)?.includes(address) === true
+    return listed === undefined || hasLeft(listed.listen) ? (announced ?? member) : listed
   }
 }
