@@ -128,7 +128,7 @@ function parseOptions() {
     step === undefined || drawWorldPlan(seed).steps.some(({ kind }) => kind === step)
   return {
     seeds: Array.from({ length }, (_, offset) => first + offset).filter(hasStep),
-    isCampaign: !values['crash-points'] && (step ?? repeat) === undefined && length >= 100,
+    isCampaign: !values['crash-points'] && (step ?? repeat) === undefined && length >= 300,
     repeated: repeat as FaultKind | undefined,
     threadCount: count('jobs', availableParallelism()),
     journalFile: values.journal,
