@@ -21,10 +21,6 @@ const zig = { 'zig=0.15.2': 'zig' }
 
 /** @type {Record<string, Part>} */
 export const releaseParts = {
-  processes: {
-    subject: 'the costly process tests of features; they need the programs that .ci/run installs',
-    jobs: fileJobs('processes'),
-  },
   asan: {
     subject: "the C++ tests and the log's JavaScript tests under AddressSanitizer and UBSan",
     // With clang, the C++ tests share their objects with the fuzzers.
@@ -61,7 +57,7 @@ export const releaseParts = {
   docs: {
     subject: 'the commands in the docs and in the help texts, typed into a shell',
     jobs: fileJobs('docs'),
-    debian: [...systemd, 'jq', 'openssl', 'nftables', 'zsh', 'fish', 'postgresql'],
+    debian: [...systemd, 'jq', 'openssl', 'nftables', 'zsh', 'fish', 'postgresql', 'sysstat'],
     conda: { seaweedfs: 'weed' },
     needsRoot: true,
   },

@@ -12,23 +12,17 @@ const patternsBySet = {
   runtimes: [/^test\/runtimes\//],
   containers: [/^test\/process\/containers\./],
   debian: [/\/caxton\/test\/process\/upgrade-apt\./],
-  docs: [/\/process\/(typed-pages|pages|help)\./],
+  docs: [
+    /\/process\/(typed-pages|pages|help|runbook|seed-commands)\./,
+    /\/ceptra\/test\/process\/five-minutes\./,
+    /\/craton\/test\/process\/guide\./,
+  ],
   /** `npm test`: one real start and kill of each program. */
   smoke: [/^test\/process\/start-and-kill\./],
   /** CI, stage 4. These need a SQLite driver, and run once with each. */
   sqlite: [/^test\/sqlite\//, /^examples\/jobs\//],
   /** CI, stage 4. */
   packaging: [/^test\/packaging\//],
-  /** `npm run test:release`: tests of features that take more than 15 CPU seconds each, and half an hour together. */
-  processes: [
-    /^test\/process\/(admin-tables|browser-.*|cli-(bench.*|cluster|encryption)|dev-by-hand|gate)\./,
-    /^test\/process\/(input-commands|members|readme|seed-commands)\./,
-    /\/craton\/test\/process\/(flood|follow|foreign|guide|monitoring|outside-services)\./,
-    /\/craton\/test\/process\/(refusals|sessions|sql|start|tables)\./,
-    /\/ceptra\/test\/process\/(boot|five-minutes|flood|partitions|runbook|settings|sinks)\./,
-    /\/caxton\/test\/process\/(agents|controls|five-minutes|flood|foreign-modules|libraries)\./,
-    /\/caxton\/test\/process\/(mcp|remote|runbook|security)\./,
-  ],
   /** CI, stage 3: all other process tests. */
   process: [/\/process\//],
   /** CI, stage 2: tests in worker threads that need external programs or much processor time. */
