@@ -4,7 +4,8 @@ import type { Serializable } from 'node:child_process'
 import type { NodeOptions } from '../../src/index.js'
 import type { PreparedCluster } from '../../src/testing.js'
 import type { Hosts } from '../../src/testing/layout.js'
-import { KeyValueNodes, patientElections } from './key-value-nodes.js'
+import { KeyValueNodes } from './key-value-nodes.js'
+import { patientElections } from './patient-elections.js'
 
 interface Plan {
   /** Nodes that found the cluster, `n1` and so on. Default: 3. */

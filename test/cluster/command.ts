@@ -8,6 +8,7 @@ import { freePortRange, TestProcess, until } from '../../src/testing.js'
 import type { Ended } from '../../src/testing.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
 import { runInProcess } from './in-process-command.js'
+import { patientVariables } from './patient-elections.js'
 
 const commandPath = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url))
 
@@ -85,7 +86,12 @@ export interface ReadyCluster {
   }[]
 }
 
-/** A running `clustor dev`. */
+/** `dev` withholds the variables `CLUSTOR_*` from its nodes, so each node sets them before it loads. */
+const patientPreload = `--import=data:text/javascript,${encodeURIComponent(
+  `if (process.argv[2] === 'start') Object.assign(process.env, ${JSON.stringify(patientVariables)})`,
+)}`
+
+/** A running `clustor dev`, whose nodes have the election timeouts of the other harnesses. */
 export class DevCluster {
   readonly child: ChildProcess
   readonly ready: ReadyCluster
@@ -102,7 +108,9 @@ export class DevCluster {
     around: Surroundings = {},
   ): Promise<DevCluster> {
     const port = `--port=${await freePortRange(30)}`
-    const started = new TestProcess(startCommand(['dev', '--json', port, ...words], around))
+    const environment = { NODE_OPTIONS: patientPreload, ...around.environment }
+    const child = startCommand(['dev', '--json', port, ...words], { ...around, environment })
+    const started = new TestProcess(child)
     const [line] = await started.printed()
     const cluster = new DevCluster(started, JSON.parse(line) as ReadyCluster)
     // `dev` reports as soon as there is a leader, which a slow node may not follow yet.

@@ -12,7 +12,8 @@ import { until } from '../../src/testing.js'
 import type { Ended, PreparedCluster, TestProcess } from '../../src/testing.js'
 import { temporaryDirectory } from '../support/temporary-directory.js'
 import { clustor, startCommand } from './command.js'
-import { KeyValueNodes, patientVariables } from './key-value-nodes.js'
+import { KeyValueNodes } from './key-value-nodes.js'
+import { patientVariables } from './patient-elections.js'
 
 export const three = ['n1', 'n2', 'n3'] as const
 type Environment = Readonly<Record<string, string>>

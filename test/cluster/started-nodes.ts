@@ -7,7 +7,8 @@ import type { LogRepair } from '../../src/node/replicas/repairs.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
 import { startCommand } from './command.js'
 import type { Surroundings } from './command.js'
-import { KeyValueNodes, patientVariables } from './key-value-nodes.js'
+import { KeyValueNodes } from './key-value-nodes.js'
+import { patientVariables } from './patient-elections.js'
 
 export const names = ['n1', 'n2', 'n3', 'n4'] as const
 export type Name = (typeof names)[number]

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import test from 'ava'
 import { clustor, DevCluster, nothingLeft } from '../cluster/command.js'
+import { patientVariables } from '../cluster/patient-elections.js'
 
 test('a node that was started by hand counts as alive, and ends with the cluster', async (t) => {
   const cluster = await DevCluster.start()
@@ -11,12 +12,13 @@ test('a node that was started by hand counts as alive, and ends with the cluster
   process.kill(first?.pid ?? 0, 'SIGKILL')
   const [, command = ''] = await cluster.note(/start it again: (.*)\n/)
   const [program = '', ...words] = command.split(' ')
-  const byHand = spawn(program, words, { stdio: ['ignore', 'pipe', 'ignore'] })
+  const env = { ...process.env, ...patientVariables }
+  const byHand = spawn(program, words, { env, stdio: ['ignore', 'pipe', 'ignore'] })
   const ended = once(byHand, 'exit')
   await once(byHand.stdout, 'data')
   process.kill(second?.pid ?? 0, 'SIGKILL')
   await cluster.note(/node n2 ended[^]*start it again/)
-  const { code } = await cluster.run(['put', 'a', 'two of three'])
+  const { code } = await cluster.run(['put', 'a', 'two of three', '--timeout=90s'])
   const exitCode = await cluster.interrupt()
 
   t.is(code, 0)

@@ -4,7 +4,7 @@ import path from 'node:path'
 import { Client } from '../../../src/client.js'
 import { createAuthority, issueCertificate } from '../../../src/security.js'
 import { until } from '../../../src/testing.js'
-import { patientVariables } from '../../cluster/key-value-nodes.js'
+import { patientVariables } from '../../cluster/patient-elections.js'
 import { addressOf, call } from './program.js'
 import type { NodePlace, Program } from './program.js'
 
