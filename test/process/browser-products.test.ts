@@ -20,6 +20,7 @@ const env = {
   CRATON_SERVER_CLUSTER_ADDRESS: '127.0.0.1:0',
   CRATON_SERVER_HTTP_ADDRESS: '127.0.0.1:0',
   CRATON_TELEMETRY_METRICS_ADDRESS: '127.0.0.1:0',
+  CEPTRA_ELECTION_TIMEOUT_MS: '3000',
   CAXTON_SERVER: '',
 }
 const around = { cwd: packageRoot, env }
@@ -196,7 +197,13 @@ browserTest(
 )
 
 browserTest('caxton: a conversation over time', async (t, page) => {
-  const address = await serve(t, 'caxton', 'dev', '--api-port', String(caxtonPort))
+  const address = await serve(
+    t,
+    'caxton',
+    'dev',
+    `--api-port=${caxtonPort}`,
+    '--election-timeout=3s',
+  )
   await page.goto(address)
   await returnByKey(page, 'x')
   await page.getByRole('row', { name: /^intake .* 0\.0 0\.0$/ }).waitFor()

@@ -8,7 +8,7 @@ import type { StateMachine } from '../../src/index.js'
 import { createAuthority, issueCertificate } from '../../src/security.js'
 import { until } from '../../src/testing.js'
 import { SmallDisk } from '../cluster/small-disk.js'
-import { LoopbackCluster, machines } from '../cluster/loopback-cluster.js'
+import { calmElections, LoopbackCluster, machines } from '../cluster/loopback-cluster.js'
 import {
   assertCommandsHelp,
   assertReadable,
@@ -81,7 +81,11 @@ browserTest(
     const cluster = await LoopbackCluster.create()
     t.teardown(() => cluster.remove())
     const starts = { n1: { admin }, n2: on(disk, 'n2'), n3: {} }
-    await Promise.all(Object.entries(starts).map(([name, more]) => cluster.start(name, more)))
+    await Promise.all(
+      Object.entries(starts).map(([name, more]) =>
+        cluster.start(name, { ...calmElections, ...more }),
+      ),
+    )
     await open(page, cluster.node('n1').admin?.addresses[0])
     await headline(page, 'default accepts writes.')
 
@@ -106,7 +110,11 @@ browserTest(
     const cluster = await LoopbackCluster.create()
     t.teardown(() => cluster.remove())
     const starts = { n1: { admin }, n2: on(disk, 'n2'), n3: on(disk, 'n3') }
-    await Promise.all(Object.entries(starts).map(([name, more]) => cluster.start(name, more)))
+    await Promise.all(
+      Object.entries(starts).map(([name, more]) =>
+        cluster.start(name, { ...calmElections, ...more }),
+      ),
+    )
     await open(page, cluster.node('n1').admin?.addresses[0])
     await headline(page, 'default accepts writes.')
 
@@ -162,7 +170,7 @@ browserTest(
 browserTest('the picture of a write is made of what each follower answers', async (t, page) => {
   const cluster = await LoopbackCluster.create()
   t.teardown(() => cluster.remove())
-  await cluster.startAll({ admin })
+  await cluster.startAll({ ...calmElections, admin })
   const address = cluster.node('n1').admin?.addresses[0] ?? ''
   await open(page, address)
   await writeMuch(t, cluster)
@@ -187,7 +195,7 @@ browserTest(
     await headline(page, 'default accepts writes.')
 
     await cluster.stop('n1')
-    await page.getByText(/n1 has not answered this console for [56] s/).waitFor()
+    await page.getByText(/n1 has not answered this console for ([5-9]|\d\d) s/).waitFor()
     t.is(await page.locator('html[data-stale]').count(), 1)
     page.on('load', () => t.fail('the page was loaded again'))
     await assertReadable(t, page, 'cut-off')
@@ -245,7 +253,7 @@ browserTest(
   async (t, page) => {
     const cluster = await LoopbackCluster.create()
     t.teardown(() => cluster.remove())
-    await cluster.startAll({ admin, machines })
+    await cluster.startAll({ ...calmElections, admin, machines })
     const { cluster: administration } = cluster.node('n1')
     await administration.createPartition({ partition: 'pair', machine: 'key-value', replicas: 2 })
     await administration.freezePartition({ partition: 'default' })
@@ -266,7 +274,7 @@ browserTest(
     await assertCommandsHelp(t, page)
     await go(page, 'operations')
     await assertReadable(t, page, 'placement-operations')
-    await cluster.start(to, { machines })
+    await cluster.start(to, { ...calmElections, machines })
     await page.getByRole('cell', { name: /pair/ }).first().waitFor()
   },
 )

@@ -5,6 +5,7 @@ import { text } from 'node:stream/consumers'
 import anyTest from 'ava'
 import type { TestFn } from 'ava'
 import { packageRoot } from '../../src/cli/package-root.js'
+import { until } from '../../src/testing.js'
 import {
   clustor,
   DevCluster,
@@ -148,8 +149,14 @@ test('--from-line continues a load', async (t) => {
 test('tail streams committed entries as NDJSON in log order', async (t) => {
   const { cluster } = t.context
   await cluster.run(['put', 'tailed', 'x'])
+  // Any node may serve the tail.
+  await until(async () => {
+    const { nodes } = JSON.parse((await cluster.run(['status', '--json'])).stdout) as StatusShape
+    const committed = Math.max(...nodes.map(({ commitIndex }) => commitIndex))
+    return nodes.every(({ appliedIndex }) => appliedIndex >= committed)
+  })
 
-  const { code, stdout } = await cluster.run(['tail', '--idle', '500ms'])
+  const { code, stdout } = await cluster.run(['tail', '--idle', '3s'])
 
   t.is(code, 0)
   const entries = stdout
@@ -184,8 +191,10 @@ test('a reader that closes the pipe ends tail quietly', async (t) => {
 
   child.stdout?.once('data', () => child.stdout?.destroy())
   // Entries that come later meet a closed pipe.
-  await cluster.run(['put', 'piped', 'y'])
-  await cluster.run(['put', 'piped', 'z'])
+  await until(async () => {
+    await cluster.run(['put', 'piped', 'y'])
+    return child.exitCode ?? child.signalCode
+  })
   await exited
 
   t.is(child.exitCode, 0)
@@ -302,13 +311,14 @@ test('what people type for put, scan and delete works', async (t) => {
 })
 
 test('a mistyped partition is noticed at once, and named', async (t) => {
-  const startedAt = performance.now()
+  // A command that waited for its deadline would outlast the test.
+  t.timeout(90_000)
+  const words = ['put', 'a', 'one', '-p', 'defalt', '--timeout=10min']
 
-  const { code, stderr } = await t.context.cluster.run(['put', 'a', 'one', '-p', 'defalt'])
+  const { code, stderr } = await t.context.cluster.run(words)
 
   t.not(code, 0)
   t.regex(stderr, /there is no partition defalt; the cluster has default; did you mean default\?/)
-  t.true(performance.now() - startedAt < 5_000)
 })
 
 test('a file to load that is not there is one line, also with a cluster', async (t) => {

@@ -126,13 +126,16 @@ test('a development cluster runs encrypted with keys of the moment', async (t) =
     const read = await cluster.run(['get', 'kept'])
 
     t.is(read.stdout, `${secret}\n`)
-    for (const { name } of cluster.ready.nodes) {
+    for (const { name, pid } of cluster.ready.nodes) {
+      // A running node renames the files of its log.
+      process.kill(pid, 'SIGSTOP')
       const wal = join(cluster.ready.directory, name, 'default', 'wal')
       for (const file of await readdir(wal)) {
         t.false((await readFile(join(wal, file))).includes('no disk in plain'), file)
       }
     }
   } finally {
+    for (const { pid } of cluster.ready.nodes) process.kill(pid, 'SIGCONT')
     await cluster.interrupt()
   }
   await nothingLeft(cluster.ready)

@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises'
 import test from 'ava'
 
 import type { MemberRow, NodeRow } from '../../src/client.js'
-import { clustor } from '../cluster/command.js'
+import { clustor, untilOutput } from '../cluster/command.js'
 import { countRows, rowCount, StartedNodes, writeRows } from '../cluster/started-nodes.js'
 
 const founders = ['n1', 'n2', 'n3'] as const
@@ -40,7 +40,12 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
   t.regex(unknown.stderr, /no node n9; it has n1, n2, n3, n4/)
   await nodes.ask(['n1'], ({ cluster }) => cluster.replaceNode({ node: 'n1', by: 'n4' }))
   t.is((await nodes.ask(['n2'], ({ cluster }) => cluster.nodes())).length, 3)
-  for (const words of [['list'], ['remove', 'n3'], ['drain', 'n3']]) {
+  // The others have decided; n1 hears of it later.
+  await untilOutput(() => nodes.command(['nodes', 'list'], ['n1']), /n1 was removed/)
+  for (const words of [
+    ['remove', 'n3'],
+    ['drain', 'n3'],
+  ]) {
     t.regex((await nodes.command(['nodes', ...words], ['n1'])).stderr, /n1 was removed/)
   }
   const { stdout: why } = await nodes.command(['why'], ['n1'])

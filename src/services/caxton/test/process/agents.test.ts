@@ -100,8 +100,10 @@ test('a fast agent answers on every node without the log, and reaches durable ag
   await caxton('agent', 'deploy', await write('quick.js', source), '--fast')
   await caxton('agent', 'deploy', await write('sink.js', 'export default () => {}'))
 
-  for (const node of nodes.keys())
+  for (const node of nodes.keys()) {
+    await until(() => api('/v1/agents', undefined, node), /sink/)
     t.like(await api('/v1/ask', { receiver: 'quick' }, node), { content: 'old' })
+  }
   await t.throwsAsync(caxton('ask', 'quick', 'keep'), { message: /without --fast/ })
   await caxton('send', 'quick', 'pass')
   await until(() => api('/v1/agents/sink'), /"messages":1/)

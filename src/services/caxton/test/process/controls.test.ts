@@ -10,8 +10,8 @@ import { attempt, inPackage, until } from '../support/commands.js'
 import type { Ran } from '../support/commands.js'
 
 const folder = await mkdtemp(path.join(tmpdir(), 'caxton-controls-'))
-// These tests kill any node, also the leader, and go on at once, so the election timeout stays short.
-const cluster = await LocalCluster.plan(folder, 0)
+// These tests kill any node, also the leader, and wait for the election.
+const cluster = await LocalCluster.plan(folder, 0, { electionTimeoutMs: 1_500 })
 await cluster.startAll()
 const apis = new Map(cluster.running().map(({ name, api }) => [name, api]))
 const calls: string[] = []
@@ -39,6 +39,11 @@ async function api(node: string, route: string, body?: unknown): Promise<unknown
   return (await fetch(`${apis.get(node)}${route}`, options)).json()
 }
 
+async function loseNode3(): Promise<void> {
+  await cluster.kill('node-3')
+  await until(() => api('node-1', '/v1/cluster'), /"leader":"node-[12]"/)
+}
+
 test.serial('deploying warns about an unset variable that has no default', async (t) => {
   const app = path.join(folder, 'app')
   await mkdir(app)
@@ -60,7 +65,7 @@ test.serial('deploying warns about an unset variable that has no default', async
 })
 
 test.serial('every command that misses a node names it and exits with 1', async (t) => {
-  await cluster.kill('node-3')
+  await loseNode3()
   await until(() => api('node-1', '/v1/cluster/verify', {}), /"sound":false/)
 
   for (const line of [
@@ -100,7 +105,7 @@ test.serial('nodes that were down obey an emergency stop, and later its resume',
   await until(() => api('node-2', '/v1/cluster/verify', {}), /"sound":true/)
   t.deepEqual(calls, [])
 
-  await cluster.kill('node-3')
+  await loseNode3()
   t.is((await caxton('emergency resume')).code, 1)
   await cluster.start('node-3')
   await until(() => new Set(calls).size === 3)
@@ -117,7 +122,7 @@ test.serial('an order that reached one node spreads through the log', async (t) 
 })
 
 test.serial('cluster stop exits with 1 when a node does not answer', async (t) => {
-  await cluster.kill('node-3')
+  await loseNode3()
 
   const { code, output } = await caxton('cluster stop --all')
 

@@ -11,8 +11,9 @@ import { electionTimeoutMs, eventually } from '../support/run.js'
 test('partitions with different leaders take one request, and one barrier changes the rules of all', async (t) => {
   const cluster = await Cluster.start(t, { env: { CEPTRA_PARTITIONS: '2' } })
   const client = cluster.client('n3')
-  await client.post('/admin/transfer-leader', { partition: 'p0', target_replica_id: 'n1' })
-  await client.post('/admin/transfer-leader', { partition: 'p1', target_replica_id: 'n2' })
+  await cluster.whole()
+  await cluster.transfer('p0', 'n1')
+  await cluster.transfer('p1', 'n2')
   await client.define(watchBundle())
 
   const lines = [...failures(10, ['u0', 'u1']), ...failures(5, ['u2', 'u3'])]
@@ -48,7 +49,11 @@ test('partitions with different leaders take one request, and one barrier change
     state: 'Ready',
   })
 
-  await cluster.kill('n1')
+  await cluster.stop('n1', 'SIGKILL')
+  await until(async () => {
+    const { control, partitions } = await client.state()
+    return [control, ...partitions].every(({ leader }) => leader === 'n2' || leader === 'n3')
+  })
   t.regex(await cluster.must('n3', 'ceptra activate watch'), /version 2 is in force/)
   t.is(await client.get('/activation'), null)
   const events = await client.events(9)
@@ -61,6 +66,7 @@ test('partitions with different leaders take one request, and one barrier change
     /CEPTRA_PARTITIONS must be 2/,
   )
   await cluster.startNodes(['n1'])
+  await cluster.whole()
   t.regex(await cluster.must('n1', 'ceptra digest'), /3 of 3 nodes are equal at entry \d+ of p1/)
   await cluster.must('n1', 'ceptra freeze p1')
   t.like(await client.append(failures(1, ['u0', 'u1'])), {
@@ -102,6 +108,7 @@ test('founders with names from elsewhere enter themselves as nodes, and a later 
 test('a rule that works for seconds costs neither the office nor the time of another partition', async (t) => {
   const cluster = await Cluster.start(t, { env: { CEPTRA_PARTITIONS: '2' } })
   const client = cluster.client('n1')
+  await cluster.whole()
   // With one event, this takes minutes on any machine, so the test does not depend on how long its own requests take.
   const when = 'payload.rounds.exists(n, payload.text.matches("(a|b)*a(a|b){40}$"))'
   await client.define(watchBundle().replace(/when: .*/, `when: '${when}'`))

@@ -11,14 +11,15 @@ test('settings reach every partition and node, outlast a kill, and can be taken 
   const [change = '', takeBack = ''] = blocksIn(readPage('docs/settings.md'))
   const windowOfP1 = async () => (await client.state()).partitions[1]?.dedupWindowMs
   const isPending = async () => (await client.state()).reasons.includes('restart_pending')
-  await client.post('/admin/transfer-leader', { partition: 'p0', target_replica_id: 'n1' })
+  await cluster.whole()
+  await cluster.transfer('p0', 'n1')
 
   t.regex(await cluster.must('n2', change), /version 2: .*\(Reconfigure.*\nversion 3: .*\(Restart/)
   await eventually(async () => (await windowOfP1()) === 7_200_000 && isPending())
   t.like(await client.get('/readyz'), {
     partitions: { p0: { critical: true }, p1: { critical: false } },
   })
-  await cluster.kill('n2')
+  await cluster.stop('n2', 'SIGKILL')
   await cluster.startNodes(['n2'])
   t.false(await isPending())
 

@@ -143,6 +143,7 @@ test('a bundle is removed through any node, and its sink gets the ends from the 
   const hook = await Webhook.start(t)
   const bundle = (version: number): string =>
     noteBundle([{ url: hook.url }], { version, rule: { hold: '1h' } })
+  await cluster.whole()
   await client.define(bundle(1))
   for (const user of ['u0', 'u1']) await client.append(notes([user], { user, partitionkey: user }))
   await eventually(async () => (await client.state()).partitions.every((p) => p.backlog === 0))

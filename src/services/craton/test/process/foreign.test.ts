@@ -14,6 +14,9 @@ const program = fileURLToPath(new URL('../../../test/process/verify.go', import.
 /** Where Debian's golang-golang-x-mod-dev puts its sources. */
 const packages = '/usr/share/gocode'
 
+/** Most of the time goes into compiling the standard library. */
+const unoptimized = '-gcflags=all=-N -l -dwarf=false'
+
 const withGo = existsSync(`${packages}/src/golang.org/x/mod/sumdb`) ? test : test.skip
 
 withGo(
@@ -28,7 +31,7 @@ withGo(
       GOCACHE: `${directory}/cache`,
     }
     const verify = path.join(directory, 'verify')
-    await promisify(execFile)('go', ['build', '-o', verify, program], { env })
+    await promisify(execFile)('go', ['build', unoptimized, '-o', verify, program], { env })
 
     const leaves = Array.from({ length: 1000 }, (_, position) => `{"position":${position}}`)
     const at: HashAt = (level, index) =>

@@ -132,11 +132,13 @@ test('a client that asks too often is told when to come back', async (t) => {
   const { client } = await startServer(t, bench, path.join(bench.directory, 'c'), {
     CRATON_SERVER_RATE_LIMIT_RPS: '5',
   })
-  const answers = await Promise.allSettled(Array.from({ length: 20 }, () => client.read()))
+  const startMs = performance.now()
+  const answers = await Promise.allSettled(Array.from({ length: 100 }, () => client.read()))
+  const allowed = 5 + (5 * (performance.now() - startMs)) / 1_000
   const refusals = answers.flatMap((answer) =>
     answer.status === 'rejected' ? [answer.reason as CratonError] : [],
   )
-  t.true(refusals.length >= 10, `${refusals.length} refused`)
+  t.true(refusals.length >= Math.max(10, answers.length - allowed), `${refusals.length} refused`)
   const metrics = await (await client.request('GET', '/metrics')).text()
   t.true(metrics.includes(`vdb_rate_limited_total ${refusals.length}\n`))
   for (const { code, fields } of refusals) {
