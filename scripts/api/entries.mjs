@@ -38,14 +38,17 @@ export const entries = {
   './control': {
     introduction:
       'Calls and results of the control plane, such as [barriers](../feeds.md#barriers).',
+    main: { ControlFeeds: 'docs/examples/barrier.mjs' },
   },
   './security': {
     introduction:
       'Certificates, identities, [signing requests](../service.md#signing-requests) and the audit log.',
+    main: { issueCertificate: 'docs/examples/certificates.mjs' },
   },
   './snapshot': {
     introduction:
       'Snapshots and backups, without a running node. [Backup and restore](../../guide/backup.md) shows the same operations as commands.',
+    main: { openArchive: 'docs/examples/inspect-backup.mjs' },
   },
   './service': {
     introduction: 'Listeners, commands and input files for programs built on clustor.',
@@ -54,6 +57,7 @@ export const entries = {
   './completion': {
     introduction:
       'Shell completion for programs built with commander, as in [the `clustor` command](../cli.md).',
+    main: { completionScript: 'docs/examples/completion.mjs' },
   },
 }
 

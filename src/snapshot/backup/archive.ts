@@ -22,7 +22,7 @@ export interface Archive {
 
 /** Opens `s3://bucket/prefix?endpoint=URL&region=NAME`, or a directory. Credentials of a bucket come from the surroundings, as for
  *  every program of AWS.
- *  @throws ERR_INVALID_ARGUMENT; ERR_PACKAGE_MISSING when @aws-sdk/client-s3 is not installed. */
+ *  @throws ERR_INVALID_ARGUMENT; ERR_PACKAGE_MISSING when `@aws-sdk/client-s3` is not installed. */
 export async function openArchive(place: string): Promise<Archive> {
   const archive = place.includes('://') ? await openBucket(place) : new DirectoryArchive(place)
   const call = async <Value>(work: () => Promise<Value>, signal?: AbortSignal): Promise<Value> => {
