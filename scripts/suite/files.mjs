@@ -11,7 +11,7 @@ const patternsBySet = {
   /** `npm run test:release`, as the parts of the same names. */
   runtimes: [/^test\/runtimes\//],
   containers: [/^test\/process\/containers\./],
-  debian: [/\/caxton\/test\/process\/upgrade-apt\./],
+  debian: [/\/caxton\/test\/process\/(upgrade-apt|foreign-modules)\./],
   docs: [
     /\/process\/(typed-pages|pages|help|runbook|seed-commands)\./,
     /\/ceptra\/test\/process\/five-minutes\./,
