@@ -156,7 +156,7 @@ export const rooms = {
       'src/machine/describe-entry.ts',
       'src/security/certificate.ts',
       'src/security/identity.ts',
-      'src/service/node-process.ts',
+      'src/service/local-cluster.ts',
       'src/service/probe-ports.ts',
       'src/service/run-program.ts',
       'src/service/table.ts',

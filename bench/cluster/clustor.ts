@@ -2,8 +2,8 @@ import { rm } from 'node:fs/promises'
 import type { KeyValueClient } from '../../src/client.js'
 import { Client } from '../../src/client.js'
 import type { TlsSettings } from '../../src/security.js'
-import type { NodeAddresses } from '../../src/cli/dev/local-cluster.js'
-import { LocalCluster } from '../../src/cli/dev/local-cluster.js'
+import type { NodeAddresses } from '../../src/cli/dev/dev-cluster.js'
+import { DevCluster } from '../../src/cli/dev/dev-cluster.js'
 import { waitForLeader } from '../../src/cli/cluster-view.js'
 import { measureLoad } from './measure-load.js'
 import type { LoadedSystem, LoadSample, LoadShape } from './systems.js'
@@ -32,14 +32,14 @@ export interface ClustorPlan {
 /** Three node processes on loopback, loaded from this process through `clustor/client`. */
 export class ClustorSystem implements LoadedSystem {
   readonly name: string
-  readonly #cluster: LocalCluster
+  readonly #cluster: DevCluster
   readonly #plan: ClustorPlan
   readonly #clients: Client[] = []
   readonly #keys: readonly string[]
   #isFilled = false
   #insertedCount = 0
 
-  private constructor(cluster: LocalCluster, plan: ClustorPlan) {
+  private constructor(cluster: DevCluster, plan: ClustorPlan) {
     this.#cluster = cluster
     this.#plan = plan
     this.name = plan.name ?? 'clustor'
@@ -52,7 +52,7 @@ export class ClustorSystem implements LoadedSystem {
   static async start(plan: ClustorPlan, signal: AbortSignal): Promise<ClustorSystem> {
     const lines: string[] = []
     const failed = new AbortController()
-    const cluster = new LocalCluster({
+    const cluster = new DevCluster({
       cluster: 'bench',
       directory: plan.directory,
       addresses: plan.addresses,

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { missingAdminPackage } from '../../src/admin.js'
 import { freeAddresses, freePorts } from '../../src/cli/dev/free-ports.js'
-import type { NodeAddresses } from '../../src/cli/dev/local-cluster.js'
+import type { NodeAddresses } from '../../src/cli/dev/dev-cluster.js'
 import type { Options } from '../../src/config/options.js'
 import { createAuthority, filesIn, issueCertificate } from '../../src/security.js'
 import { ClustorSystem } from './clustor.js'

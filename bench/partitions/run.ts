@@ -2,7 +2,7 @@ import { readdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { freeAddresses } from '../../src/cli/dev/free-ports.js'
-import { LocalCluster } from '../../src/cli/dev/local-cluster.js'
+import { DevCluster } from '../../src/cli/dev/dev-cluster.js'
 import { Client } from '../../src/client.js'
 import { runClosedLoop } from '../cluster/closed-loop.js'
 import type { Machine } from '../cluster/machine.js'
@@ -56,7 +56,7 @@ const clientsOfSession = 1_000
 /** Three node processes with default options that hold many partitions: idle, busy, and without one of the nodes. */
 export async function benchPartitions(bench: PartitionsBench): Promise<PartitionsReport> {
   const directory = await makeWorkDirectory(bench.directory)
-  const cluster = new LocalCluster({
+  const cluster = new DevCluster({
     cluster: 'bench',
     directory,
     addresses: await freeAddresses(3),
@@ -74,7 +74,7 @@ export async function benchPartitions(bench: PartitionsBench): Promise<Partition
   }
 }
 
-async function measure(cluster: LocalCluster, bench: PartitionsBench): Promise<PartitionsReport> {
+async function measure(cluster: DevCluster, bench: PartitionsBench): Promise<PartitionsReport> {
   const { count, busy, clients, directory, signal } = bench
   const { pids } = cluster
   await using client = await connect(cluster, signal)
@@ -105,7 +105,7 @@ async function measure(cluster: LocalCluster, bench: PartitionsBench): Promise<P
   }
 }
 
-async function connect({ endpoints }: LocalCluster, signal: AbortSignal): Promise<Client> {
+async function connect({ endpoints }: DevCluster, signal: AbortSignal): Promise<Client> {
   for (;;) {
     try {
       const client = await Client.connect({ endpoints, signal })
@@ -126,7 +126,7 @@ async function createAll(client: Client, bench: PartitionsBench): Promise<number
 }
 
 async function failOver(
-  cluster: LocalCluster,
+  cluster: DevCluster,
   client: Client,
   bench: PartitionsBench,
 ): Promise<number> {
@@ -155,7 +155,7 @@ async function forEachPartition(
 
 /** Of the busiest process. */
 async function idleCpuPercent(
-  { pids }: LocalCluster,
+  { pids }: DevCluster,
   { seconds, signal, onProgress }: PartitionsBench,
 ): Promise<number> {
   onProgress(`idle for ${seconds} s`)
@@ -165,7 +165,7 @@ async function idleCpuPercent(
   return (Math.max(...before.map(({ pid, used }) => cpuSecondsOf([pid]) - used)) * 100) / seconds
 }
 
-async function writesPerSecond(cluster: LocalCluster, bench: PartitionsBench): Promise<number> {
+async function writesPerSecond(cluster: DevCluster, bench: PartitionsBench): Promise<number> {
   const { busy, clients, signal } = bench
   bench.onProgress(`${clients} clients write to ${busy} of them`)
   const length = Math.ceil(clients / busy / clientsOfSession)

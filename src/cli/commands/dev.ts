@@ -11,8 +11,8 @@ import { addEncryptionFlags, nodeFlagsOf, withKeys } from '../encryption-flags.j
 import { exitCodes } from '../exit-codes.js'
 import { defaultEndpoints, readPositive } from '../flags.js'
 import { addressesFrom, freeAddresses, wellKnownOrFreeAddresses } from '../dev/free-ports.js'
-import { LocalCluster } from '../dev/local-cluster.js'
-import type { NodeAddresses } from '../dev/local-cluster.js'
+import { DevCluster } from '../dev/dev-cluster.js'
+import type { NodeAddresses } from '../dev/dev-cluster.js'
 import type { Output } from '../output.js'
 import { runTour, sampleFile, tourFile } from '../dev/tour.js'
 
@@ -119,12 +119,12 @@ async function createCluster(
   { output }: CommandContext,
   failure: AbortController,
   remarks: NodeRemarks,
-): Promise<LocalCluster> {
+): Promise<DevCluster> {
   const addresses = await chooseAddresses(flags)
   const { missingAdminPackage } = await import('../../admin.js')
   const missing = await missingAdminPackage()
   if (missing !== null) output.note(`no admin listeners: ${missing.message}`)
-  const cluster = new LocalCluster({
+  const cluster = new DevCluster({
     cluster: 'dev',
     directory,
     addresses: missing === null ? addresses : addresses.map(withoutAdmin),
@@ -150,7 +150,7 @@ async function createCluster(
 
 /** Says where everything is and stays until Ctrl-C. */
 async function stay(
-  cluster: LocalCluster,
+  cluster: DevCluster,
   directory: string,
   flags: DevFlags,
   context: CommandContext,
@@ -172,7 +172,7 @@ const withoutAdmin = (addresses: NodeAddresses): NodeAddresses => ({
 })
 
 /** What scripts learn of each node. */
-const readyNodes = (cluster: LocalCluster): readonly object[] =>
+const readyNodes = (cluster: DevCluster): readonly object[] =>
   cluster.addresses.map(({ name, listen, clientListen, adminListen }) => ({
     name,
     pid: cluster.pidOf(name),
@@ -185,7 +185,7 @@ const readyNodes = (cluster: LocalCluster): readonly object[] =>
 const consoleOf = (adminListen: string | null): string | null =>
   adminListen === null ? null : `http://${adminListen}/console`
 
-function describe(cluster: LocalCluster, directory: string, { output }: CommandContext): void {
+function describe(cluster: DevCluster, directory: string, { output }: CommandContext): void {
   const count = String(cluster.addresses.length)
   output.line(output.bold(`${count} nodes are running, and partition ${partition} has a leader.`))
   for (const { name, listen, clientListen, adminListen } of cluster.addresses) {

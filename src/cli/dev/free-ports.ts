@@ -1,6 +1,6 @@
 import { ClustorError } from '../../base/errors.js'
 import { probePorts } from '../../service/probe-ports.js'
-import type { NodeAddresses } from './local-cluster.js'
+import type { NodeAddresses } from './dev-cluster.js'
 
 const host = '127.0.0.1'
 const firstNodePort = 26_021

@@ -5,7 +5,7 @@ import type { ReachedNode } from '../cluster-view.js'
 import { leaderOf, viewCluster } from '../cluster-view.js'
 import type { AcknowledgedLine, LoadSummary } from '../loader.js'
 import { loadLines } from '../loader.js'
-import type { LocalCluster } from './local-cluster.js'
+import type { DevCluster } from './dev-cluster.js'
 
 /** Where lines go. */
 interface Store {
@@ -22,7 +22,7 @@ export interface Round {
 }
 
 export interface KillPlan {
-  readonly cluster: LocalCluster
+  readonly cluster: DevCluster
   readonly partition: string
   readonly file: string
   readonly store: Store
@@ -110,8 +110,10 @@ interface Election {
 }
 
 function killLeader(plan: KillPlan, linesUnderWay: number): Kill {
-  const pid = plan.cluster.killNow(plan.leader.nodeId) ?? 0
-  const newLeader = watchElection(plan, performance.now())
+  const pid = plan.cluster.pidOf(plan.leader.nodeId) ?? 0
+  const exited = plan.cluster.kill(plan.leader.nodeId)
+  const elected = watchElection(plan, performance.now())
+  const newLeader = Promise.all([elected, exited]).then(([election]) => election)
   return { pid, linesBefore: plan.acknowledged.length, linesUnderWay, newLeader }
 }
 

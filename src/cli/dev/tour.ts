@@ -6,7 +6,7 @@ import type { ReachedNode } from '../cluster-view.js'
 import { waitForApplied, waitForLeader } from '../cluster-view.js'
 import type { CommandContext } from '../context.js'
 import { exitCodes } from '../exit-codes.js'
-import type { LocalCluster } from './local-cluster.js'
+import type { DevCluster } from './dev-cluster.js'
 import { packageRoot } from '../package-root.js'
 import type { AcknowledgedLine, LoadSummary } from '../loader.js'
 import type { KillReport } from './tour-kill.js'
@@ -16,7 +16,7 @@ import { checkNode, describeCheck, isComplete } from './tour-check.js'
 
 /** What the tour works with. */
 export interface Tour {
-  readonly cluster: LocalCluster
+  readonly cluster: DevCluster
   readonly partition: string
   /** NDJSON file to load. */
   readonly file: string

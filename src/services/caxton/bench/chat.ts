@@ -8,7 +8,8 @@ import path from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { ApiClient } from '../cli/api-client.js'
 import { bundle } from '../cli/bundle.js'
-import { LocalCluster } from '../cli/local-cluster.js'
+import { planCluster, startNodes } from '../cli/dev-cluster.js'
+import type { DevCluster } from '../cli/dev-cluster.js'
 import { ConfigError } from '../config/config.js'
 import { CaxtonClient } from '../sdk/client.js'
 
@@ -67,7 +68,7 @@ export async function benchChat({
   const origin = `http://127.0.0.1:${(model.address() as AddressInfo).port}`
   const agent = { name: 'chat', code, hosts: [origin], env: { BASE_URL: origin } }
   try {
-    const measure = (cluster: LocalCluster): ReturnType<typeof chat> => chat(cluster, agent, chats)
+    const measure = (cluster: DevCluster): ReturnType<typeof chat> => chat(cluster, agent, chats)
     const rows = [{ build: 'this', ...(await withCluster(dir, undefined, measure)) }]
     if (against !== undefined)
       rows.push({ build: 'other', ...(await withCluster(dir, against, measure)) })
@@ -81,12 +82,12 @@ export async function benchChat({
 async function withCluster<Result>(
   dir: string,
   program: string | undefined,
-  measure: (cluster: LocalCluster) => Promise<Result>,
+  measure: (cluster: DevCluster) => Promise<Result>,
 ): Promise<Result> {
   const folder = await mkdtemp(path.join(dir, 'caxton-bench-'))
-  const cluster = await LocalCluster.plan(folder, 0, { program })
+  const cluster = await planCluster(folder, 0, { program })
   try {
-    await cluster.startAll()
+    await startNodes(cluster)
     return await measure(cluster)
   } finally {
     await cluster.stopAll()
@@ -94,10 +95,10 @@ async function withCluster<Result>(
   }
 }
 
-const serversOf = (cluster: LocalCluster): string[] => cluster.running().map(({ api }) => api)
+const serversOf = (cluster: DevCluster): string[] => cluster.nodes.map(({ api }) => api)
 
 async function chat(
-  cluster: LocalCluster,
+  cluster: DevCluster,
   agent: object,
   count: number,
 ): Promise<Omit<ChatRow, 'build'>> {
@@ -135,7 +136,7 @@ async function chat(
   }
 }
 
-async function wait(cluster: LocalCluster, count: number): Promise<ChatReport['waiting']> {
+async function wait(cluster: DevCluster, count: number): Promise<ChatReport['waiting']> {
   const api = new ApiClient(serversOf(cluster), undefined)
   const memory = async (): Promise<number[]> => {
     const { rows } = await api.post<{ rows: { after: number }[] }>('/v1/memory/gc')
@@ -158,9 +159,9 @@ async function wait(cluster: LocalCluster, count: number): Promise<ChatReport['w
   return { count, grownBytes: Math.max(...grown) }
 }
 
-async function processorMicrosOf(cluster: LocalCluster): Promise<number> {
+async function processorMicrosOf(cluster: DevCluster): Promise<number> {
   let ticks = 0
-  for (const { pid } of cluster.running()) {
+  for (const pid of cluster.nodes.flatMap(({ name }) => cluster.pidOf(name) ?? [])) {
     const stat = await readFile(`/proc/${pid}/stat`, 'utf8')
     const [user, system] = stat
       .slice(stat.lastIndexOf(')') + 2)

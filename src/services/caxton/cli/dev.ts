@@ -5,7 +5,8 @@ import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import { ApiClient } from './api-client.js'
 import { readApp } from './app-files.js'
-import { LocalCluster } from './local-cluster.js'
+import { planCluster, startNodes } from './dev-cluster.js'
+import type { DevCluster } from './dev-cluster.js'
 import { readElectionTimeoutMs, readPort } from './flags.js'
 
 const sample = fileURLToPath(new URL('../../examples/incident-desk', import.meta.url))
@@ -39,7 +40,7 @@ export function devCommand(program: Command): void {
 
 async function dev(flags: DevFlags): Promise<void> {
   const directory = flags.dataDir ?? (await mkdtemp(path.join(tmpdir(), 'caxton-')))
-  const cluster = await LocalCluster.plan(directory, flags.apiPort, {
+  const cluster = await planCluster(directory, flags.apiPort, {
     electionTimeoutMs: flags.electionTimeout,
   })
   const ended = new Promise<void>((resolve) => {
@@ -54,14 +55,14 @@ async function dev(flags: DevFlags): Promise<void> {
   }
 }
 
-async function begin(cluster: LocalCluster, { sample: wantsSample }: DevFlags): Promise<void> {
-  await cluster.startAll()
-  const nodes = cluster.running()
-  for (const { name, pid, api } of nodes) console.log(`${name}  pid ${pid}  ${api}`)
+async function begin(cluster: DevCluster, { sample: wantsSample }: DevFlags): Promise<void> {
+  await startNodes(cluster)
+  const { nodes } = cluster
+  for (const { name, api } of nodes) console.log(`${name}  pid ${cluster.pidOf(name)}  ${api}`)
   const servers = nodes.map(({ api }) => api)
   if (wantsSample) await deploySample(new ApiClient(servers, undefined))
   console.log(`console  ${servers[0] ?? ''}/console#/caxton`)
-  printHints(servers, nodes[1]?.pid)
+  printHints(servers, cluster.pidOf('node-2'))
 }
 
 async function deploySample(api: ApiClient): Promise<void> {
@@ -70,7 +71,7 @@ async function deploySample(api: ApiClient): Promise<void> {
   console.log(`deployed ${path.basename(sample)}: ${agents.map(({ name }) => name).join(', ')}`)
 }
 
-function printHints(servers: readonly string[], pid: number | undefined): void {
+function printHints(servers: readonly string[], pid: number | null): void {
   const isUsual = servers[0]?.endsWith(':8080') === true
   const hints = [
     ...(isUsual ? [] : [`export CAXTON_SERVER=${servers.join(',')}`]),

@@ -1,17 +1,13 @@
-import type { ChildProcess } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { spawnNode, stopNode } from 'clustor/service'
+import { LocalCluster } from 'clustor/service'
 import { Command } from 'commander'
 import { whyTaken } from '../address.js'
 import { clientAddressOf, partitionsMax, readElections } from '../boot/environment.js'
-import { send } from '../http-request.js'
 import type { CeptraOptions } from '../node/ceptra.js'
 import { SystemLog } from '../telemetry/system-log.js'
-import { until } from '../waiting.js'
 import { countUpTo } from './arguments.js'
 import { inputEnded, signalled } from './start.js'
 
@@ -46,11 +42,9 @@ export function devCommand(): Command {
     .action(async (options: DevOptions) => {
       const stop = signalled()
       const folder = options.dataDir ?? (await mkdtemp(path.join(tmpdir(), 'ceptra-dev-')))
-      const cluster = new DevCluster()
       try {
-        await Promise.race([cluster.run(await plan(options, folder)), stop])
+        await runCluster(await plan(options, folder), stop)
       } finally {
-        await cluster.end()
         if (options.dataDir === undefined)
           await rm(folder, { recursive: true, force: true, maxRetries: 5 })
       }
@@ -97,62 +91,49 @@ async function plan(
   }))
 }
 
-class DevCluster {
-  readonly #children = new Set<ChildProcess>()
-  /** Nodes that start or end miss each other for a moment; that is told only when the start fails. */
-  #phase: 'starting' | 'running' | 'ending' = 'starting'
-  readonly #held: string[] = []
-
-  /** @throws when a node ends by itself. */
-  async run(plans: readonly DevNodePlan[]): Promise<void> {
-    console.error(`ceptra: starting ${plans.map(({ node }) => node.nodeId).join(', ')}`)
-    await Promise.all([...plans.map((each) => this.#keep(each)), this.#greet(plans)])
+/** Runs the nodes until `stop`, and restarts those that were killed or ended in order. @throws when a node fails. */
+async function runCluster(plans: readonly DevNodePlan[], stop: Promise<unknown>): Promise<void> {
+  // Nodes that start miss each other for a moment; their lines are shown only if the start fails.
+  let held: string[] | null = []
+  const tell = (line: string): void => {
+    if (held === null) console.error(line)
+    else held.push(line)
   }
-
-  async end(): Promise<void> {
-    this.#phase = 'ending'
-    await Promise.all([...this.#children].map((child) => stopNode(child, 'stdin')))
-  }
-
-  async #keep(plan: DevNodePlan): Promise<void> {
-    const { nodeId } = plan.node
-    while (this.#phase !== 'ending') {
-      const child = spawnNode([main, 'dev-node', JSON.stringify(plan)], (line) =>
-        this.#tell(`${nodeId}: ${line}`),
-      )
-      this.#children.add(child)
-      await once(child, 'close')
-      this.#children.delete(child)
-      if (child.exitCode !== 0 && child.signalCode !== 'SIGKILL') {
-        throw new Error([`${nodeId} has failed, so the cluster ends`, ...this.#held].join('\n'))
+  let fail: (error: Error) => void
+  const failed = new Promise<never>((_, reject) => (fail = reject))
+  const cluster: LocalCluster = new LocalCluster({
+    nodes: plans.map((each) => ({
+      name: each.node.nodeId,
+      args: [main, 'dev-node', JSON.stringify(each)],
+      readyUrl: `http://${each.adminBind}/readyz`,
+    })),
+    onLine: (name, line) => tell(`${name}: ${line}`),
+    onExit: (name, code, signal) => {
+      if (code === 0 || signal === 'SIGKILL') {
+        tell(`ceptra: ${name} exited; restarting`)
+        cluster.start(name)
+      } else {
+        fail(new Error([`${name} has failed, so the cluster ends`, ...(held ?? [])].join('\n')))
       }
-      this.#tell(`ceptra: ${nodeId} exited; restarting`)
-    }
+    },
+  })
+  console.error(`ceptra: starting ${plans.map(({ node }) => node.nodeId).join(', ')}`)
+  const ended = Promise.race([stop, failed]).then(() => false)
+  try {
+    cluster.startAll()
+    if (!(await Promise.race([cluster.ready().then(() => true), ended]))) return
+    held = null
+    printHints(`http://${plans[0]?.adminBind}`)
+    await ended
+  } finally {
+    await cluster.stopAll()
   }
+}
 
-  async #greet(plans: readonly DevNodePlan[]): Promise<void> {
-    const urls = plans.map(({ adminBind }) => `http://${adminBind}`)
-    for (const url of urls) {
-      const isReady = (): Promise<boolean> =>
-        send(`${url}/readyz`).then(
-          ({ status }) => status === 200,
-          () => false,
-        )
-      await until(() => this.#phase === 'ending' || isReady(), Infinity, 100)
-    }
-    if (this.#phase === 'ending') return
-    this.#phase = 'running'
-    this.#held.length = 0
-    const [server = ''] = urls
-    const flag = server.endsWith(':26020') ? '' : ` --server ${server}`
-    console.log(`ceptra answers at ${server}; press Ctrl-C to stop it. In another terminal:`)
-    console.log(`  npx ceptra define examples/quakes.yaml${flag}`)
-    console.log(`  npx ceptra load data/earthquakes.ndjson${flag}`)
-    console.log(`The console: ${server}/console#/ceptra`)
-  }
-
-  #tell(line: string): void {
-    if (this.#phase === 'starting') this.#held.push(line)
-    if (this.#phase === 'running') console.error(line)
-  }
+function printHints(server: string): void {
+  const flag = server.endsWith(':26020') ? '' : ` --server ${server}`
+  console.log(`ceptra answers at ${server}; press Ctrl-C to stop it. In another terminal:`)
+  console.log(`  npx ceptra define examples/quakes.yaml${flag}`)
+  console.log(`  npx ceptra load data/earthquakes.ndjson${flag}`)
+  console.log(`The console: ${server}/console#/ceptra`)
 }

@@ -5,15 +5,15 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import test from 'ava'
-import { LocalCluster } from '../../cli/local-cluster.js'
+import { planCluster, startNodes } from '../../cli/dev-cluster.js'
 import { attempt, inPackage, until } from '../support/commands.js'
 import type { Ran } from '../support/commands.js'
 
 const folder = await mkdtemp(path.join(tmpdir(), 'caxton-controls-'))
 // These tests kill any node, also the leader, and go on at once, so the election timeout stays short.
-const cluster = await LocalCluster.plan(folder, 0)
-await cluster.startAll()
-const apis = new Map(cluster.running().map(({ name, api }) => [name, api]))
+const cluster = await planCluster(folder, 0)
+await startNodes(cluster)
+const apis = new Map(cluster.nodes.map(({ name, api }) => [name, api]))
 const calls: string[] = []
 const witness = createServer(({ url = '' }, response) => {
   calls.push(url)
@@ -94,7 +94,7 @@ test.serial('nodes that were down obey an emergency stop, and later its resume',
   calls.length = 0
 
   t.is((await caxton('emergency stop --all-agents')).code, 1)
-  await Promise.all([cluster.start('node-2'), cluster.start('node-3')])
+  await startNodes(cluster)
   await until(() => api('node-2', '/v1/agents-resume', { priority: 'critical' }), /resumed/)
   for (const node of apis.keys()) await until(() => api(node, '/v1/cluster'), stopped)
   await until(() => api('node-2', '/v1/cluster/verify', {}), /"sound":true/)
@@ -102,7 +102,7 @@ test.serial('nodes that were down obey an emergency stop, and later its resume',
 
   await cluster.kill('node-3')
   t.is((await caxton('emergency resume')).code, 1)
-  await cluster.start('node-3')
+  await startNodes(cluster)
   await until(() => new Set(calls).size === 3)
   await until(async () => !stopped.test(JSON.stringify(await api('node-3', '/v1/cluster'))))
 })
