@@ -44,6 +44,9 @@ export interface ProgramCommands {
   readonly start: string
   /** Replaces `clustor recover force` for the program's partitions, if it must do more than the engine does. */
   readonly forceRecovery?: string
+  /** Replaces the steps for the only node that is left of a cluster. It completes "force a recovery: …", with commands in
+   *  backticks and a full stop. Default: stop the node, run `forceRecovery`, and start it again. */
+  readonly lostMajority?: string
 }
 
 /** A bounded resource of a program. It gets the metrics `clustor_resource_*`, a warning at 80 % of its limit, and a reason at the limit. */

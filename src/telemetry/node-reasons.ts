@@ -80,7 +80,10 @@ function regainQuorum({ nodes }: LostQuorums, facts: Facts): string {
   }
   const removals = nodes.map((lost) => `\`clustor nodes remove ${lost}\``).join(' and ')
   const cleanUp = site.commands === null ? ` Then run ${removals}.` : ''
-  return `${restart} Only if they are permanently lost, force a recovery, ${risk}: stop ${node}, run \`${forceCommand(site)}\` on its machine, and start it again.${cleanUp}`
+  const steps =
+    site.commands?.lostMajority ??
+    `stop ${node}, run \`${forceCommand(site)}\` on its machine, and start it again.${cleanUp}`
+  return `${restart} Only if they are permanently lost, force a recovery, ${risk}: ${steps}`
 }
 
 /** Forcing is suggested only where no better copy is in sight: no other node shows a sign of life, and the replicas here are intact. */

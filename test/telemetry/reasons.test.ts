@@ -424,6 +424,15 @@ test("remedies suggest a program's own commands, but not to force _control", (t)
   )
 })
 
+test("a program's steps for a lost majority go to a sole survivor, and not to one damaged partition", (t) => {
+  const commands = { start: 'shop serve', lostMajority: 'run `shop rescue`.' }
+  const site = { ...fine.site, commands }
+
+  t.regex(helpOf('quorum-lost', { site }), /acknowledged writes: run `shop rescue`\.$/)
+  t.notRegex(helpOf('quorum-lost', { site, connected: ['n4'] }), /shop rescue/)
+  t.regex(helpOf('majority-damaged', { site }), /`clustor recover force \S+orders --yes`/)
+})
+
 test('a full disk is not told to compact when no snapshot fits', (t) => {
   const stuck = orders({ diskFull: 'no space', snapshotError: 'no space' })
 

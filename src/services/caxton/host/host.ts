@@ -159,7 +159,10 @@ export class Host {
       ...electionOptions(values['coordination.cluster.election_timeout']),
       onProblem: reportProblem,
     })
-    this.node.why.setCommands({ start: 'caxton server start' })
+    this.node.why.setCommands({
+      start: 'caxton server start',
+      lostMajority: `stop ${this.id}, run \`caxton server force-recover --yes\` on its machine with the same \`--config\`, and start it again. Then run \`caxton cluster remove --force --node NODE\` for each lost node.`,
+    })
     await this.#openDoors()
   }
 

@@ -135,7 +135,10 @@ export class Ceptra {
   #show(): void {
     const { node } = this.services
     node.health.add('ceptra', () => healthOf(this.services))
-    node.why.setCommands({ start: 'ceptra start' })
+    node.why.setCommands({
+      start: 'ceptra start',
+      lostMajority: `leave ${node.nodeId} running, mark the lost nodes "ready": false in spec.json, start standby pods or lower cp_quorum, and run \`bootstrapper plan spec.json --apply\` on its machine. Then continue with ceptra's docs/disaster_recovery.md, "Control-plane quorum loss".`,
+    })
     const page = new ConsolePage(this.services)
     node.pages.add(
       { name: 'ceptra', key: 'e' },

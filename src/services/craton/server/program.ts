@@ -76,6 +76,7 @@ export class ServerProgram implements NodeProgram {
     node.why.setCommands({
       start: 'craton-server --config FILE',
       forceRecovery: 'craton-server --config FILE --force-recover',
+      lostMajority: `stop ${node.nodeId}, and start it with \`craton-server --config FILE --force-recover\`.`,
     })
     return (program = new ServerProgram(node, parts))
   }
