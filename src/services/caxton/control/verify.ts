@@ -1,4 +1,6 @@
 import path from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Comparison } from 'clustor/control'
 import { verifyDirectory } from 'clustor/log'
 import { CaxtonError } from '../base/errors.js'
 import type { Host } from '../host/host.js'
@@ -11,6 +13,8 @@ interface DigestRow {
 }
 
 const timeoutMs = 30_000
+/** A node that is behind gives up first, and says so. */
+const answerTimeoutMs = timeoutMs + 5_000
 
 /** The digest of this node's state at an entry, once it is applied here; with `deep` its log is read as well. */
 export async function ownDigest(
@@ -37,18 +41,23 @@ async function disk({ directory }: Host): Promise<string> {
   return verdict === null ? 'sound' : `damaged: ${verdict.message}`
 }
 
-/** Compares the digests of all nodes after one and the same entry. */
+/** Compares the states of all nodes. The engine decides which differ, so `why` reports the same nodes. Each node also reports its
+ *  digest after a `digest` entry: released versions tell the state of their disk and a pending restore only with it. */
 export async function verifyCluster(
   host: Host,
   { deep = false, node }: { deep?: boolean; node?: string },
 ): Promise<unknown> {
   const { index } = await host.proposals.proposeAlone({ kind: 'digest', at: Date.now() })
   const query = { index: String(index), ...(deep ? { deep: 'yes' } : {}) }
-  const { rows, silent } = await host.reports.gather<DigestRow>('digest', query, {
-    timeoutMs: timeoutMs + 5_000,
-  })
-  const agreed = mostFrequent(rows.map(({ digest }) => digest))
-  const verified = rows.map((row) => ({ ...row, status: judge(row, agreed) }))
+  const [{ rows, silent }, comparison] = await Promise.all([
+    host.reports.gather<DigestRow>('digest', query, { timeoutMs: answerTimeoutMs }),
+    compareReplicas(host),
+  ])
+  const differing = differingNodes(rows, comparison)
+  const verified = rows.map((row) => ({
+    ...row,
+    status: differing.includes(row.node) ? 'CORRUPT' : diskStatus(row),
+  }))
   const shown = verified.filter((row) => node === undefined || row.node === node)
   const missing = silent.filter((entry) => node === undefined || entry.node === node)
   return {
@@ -58,10 +67,30 @@ export async function verifyCluster(
   }
 }
 
-function judge({ digest, disk: found }: DigestRow, agreed: string | undefined): string {
-  if (digest !== agreed) return 'CORRUPT'
-  return found === 'sound' || found === 'not read' ? 'OK' : 'DAMAGED'
+/** @returns null if the engine cannot compare in time, or while its gate `comparisons` is closed. */
+function compareReplicas({ node, partition }: Host): Promise<Comparison | null> {
+  const request = { partition: partition.name, timeoutMs: answerTimeoutMs }
+  return Promise.race([
+    node.cluster.compareReplicas(request).catch(() => null),
+    // The timeout of the request does not apply on the leader itself.
+    delay(answerTimeoutMs, null, { ref: false }),
+  ])
 }
+
+/** The engine's result if it covers every node that answered; otherwise the nodes without the most frequent digest. */
+function differingNodes(
+  rows: readonly (DigestRow & { readonly node: string })[],
+  comparison: Comparison | null,
+): readonly string[] {
+  const compared = comparison?.replicas.filter(({ digest }) => digest !== null) ?? []
+  const isCovered = rows.every((row) => compared.some(({ node }) => node === row.node))
+  if (comparison !== null && isCovered) return comparison.differing
+  const agreed = mostFrequent(rows.map(({ digest }) => digest))
+  return rows.filter(({ digest }) => digest !== agreed).map(({ node }) => node)
+}
+
+const diskStatus = ({ disk: found }: DigestRow): string =>
+  found === 'sound' || found === 'not read' ? 'OK' : 'DAMAGED'
 
 function mostFrequent(values: readonly string[]): string | undefined {
   const counts = new Map<string, number>()

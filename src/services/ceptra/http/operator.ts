@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { assertGateOpen } from '../cluster/gate.js'
 import { controlPartition } from '../cluster/recovery.js'
@@ -7,6 +8,9 @@ import type { Services } from '../node/services.js'
 import type { PartitionService } from '../partition/partition-service.js'
 import type { WithQuery } from './request.js'
 import { Fields, observer, operator, wholeNumber } from './request.js'
+
+/** Well below the 20 s after which a client gives up. */
+const compareWaitMs = 10_000
 
 /** What an operator does to the partition that the body names, or to all. */
 export function operatorRoutes(app: FastifyInstance, services: () => Services): void {
@@ -49,7 +53,8 @@ export function operatorRoutes(app: FastifyInstance, services: () => Services): 
     const asked = all.map(
       async (each) => [each.name, (await peers.propose(each, 'digest', '')).index] as const,
     )
-    return { indexes: Object.fromEntries(await Promise.all(asked)), nodes: node.control.urls() }
+    const [indexes] = await Promise.all([Promise.all(asked), compareReplicas(services())])
+    return { indexes: Object.fromEntries(indexes), nodes: node.control.urls() }
   })
 
   app.get<WithQuery & { Params: { index: string } }>(
@@ -62,6 +67,14 @@ export function operatorRoutes(app: FastifyInstance, services: () => Services): 
       return { node: node.nodeId, index, sha256 }
     },
   )
+}
+
+/** Lets the engine compare the same bytes that a `digest` entry hashes, so that `why` reports what `ceptra digest` prints.
+ *  The entry stays: released clients fetch its hash from each node. It needs no gate, so a failure here is not the request's.
+ *  A comparison that outlasts the wait goes on at the leader. */
+async function compareReplicas({ node, partitions }: Services): Promise<void> {
+  const compared = partitions.names.map((partition) => node.cluster.compareReplicas({ partition }))
+  await Promise.race([Promise.allSettled(compared), delay(compareWaitMs, null, { ref: false })])
 }
 
 /** Without a bundle, of all bundles. @returns their names by partition. */
