@@ -98,7 +98,8 @@ browserTest(
     await go(page, 'overview')
     await page
       .locator('.reasons li', { hasText: 'Projection mild' })
-      .getByText('craton-admin')
+      .locator('code', { hasText: 'craton-admin' })
+      .first()
       .waitFor()
 
     const query = new URL('clustor/v1/pages/craton/query?about=1&text=SELECT+1', address)

@@ -8,6 +8,7 @@ import type { StateMachine } from '../../src/index.js'
 import { createAuthority, issueCertificate } from '../../src/security.js'
 import { until } from '../../src/testing.js'
 import { SmallDisk } from '../cluster/small-disk.js'
+import { SteadyLoad } from '../cluster/steady-load.js'
 import { calmElections, LoopbackCluster, machines } from '../cluster/loopback-cluster.js'
 import {
   assertCommandsHelp,
@@ -173,14 +174,20 @@ browserTest('the picture of a write is made of what each follower answers', asyn
   await cluster.startAll({ ...calmElections, admin })
   const address = cluster.node('n1').admin?.addresses[0] ?? ''
   await open(page, address)
-  await writeMuch(t, cluster)
+  await using client = await Client.connect({ endpoints: cluster.endpoints })
+  // The figures cover the last ten seconds, and a busy browser can take longer than that.
+  const load = new SteadyLoad(client)
 
-  await page.getByText('the median of the last 10 s').waitFor()
-  await go(page, 'partition/default')
+  try {
+    await page.getByText('the median of the last 10 s').waitFor()
+    await go(page, 'partition/default')
 
-  const timed = page.locator('tbody tr', { hasText: /\.\d.*\.\dvotes/ })
-  await timed.nth(1).waitFor()
-  await page.locator('.charts canvas').nth(3).waitFor()
+    const timed = page.locator('tbody tr', { hasText: /\.\d.*\.\dvotes/ })
+    await timed.nth(1).waitFor()
+    await page.locator('.charts canvas').nth(3).waitFor()
+  } finally {
+    await load.end()
+  }
   await assertReadable(t, page, 'partition')
 })
 

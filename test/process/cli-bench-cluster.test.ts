@@ -28,7 +28,7 @@ test('bench cluster measures every load with TLS and encryption, and node defaul
 })
 
 const refusals = [
-  [['--load=scan'], '"scan" is not one of put, get, propose'],
+  [['--load=scan'], '"scan" is not one of put, insert, get, propose'],
   [['--against=plain'], 'needs --tls, --aead or --keys'],
   [['--against=etcd', '--load=propose'], 'etcd is measured with no other load'],
   [['--payload=2MiB'], 'exceeds the largest value'],
