@@ -27,7 +27,7 @@ export const copyReasons = {
         .map((evidence) => ({ subject: evidence.partition, evidence })),
     sentence: ({ partition, directory }, node) =>
       `${partition} is unavailable: its only replica was set aside on ${node}, in ${directory}`,
-    help: 'Stop the node, run `clustor recover put-back` with that directory on its machine, and start it again. No write is lost.',
+    help: 'Stop the node, run `clustor recover put-back DIR` on its machine with that directory, and start it again. No write is lost.',
     helpOf: ({ directory }, { node, site }) =>
       `Stop ${node}, run \`clustor recover put-back ${shellWord(directory)}${keysFlag(site)}\` on its machine, and start it again. No write is lost.`,
   }),

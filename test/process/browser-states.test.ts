@@ -182,7 +182,7 @@ browserTest('the picture of a write is made of what each follower answers', asyn
     await page.getByText('the median of the last 10 s').waitFor()
     await go(page, 'partition/default')
 
-    const timed = page.locator('tbody tr', { hasText: /\.\d.*\.\dvotes/ })
+    const timed = page.locator('tbody tr', { hasText: /\.\d.*\.\dvoter/ })
     await timed.nth(1).waitFor()
     await page.locator('.charts canvas').nth(3).waitFor()
   } finally {
