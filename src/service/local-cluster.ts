@@ -1,6 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { setTimeout as delay } from 'node:timers/promises'
 import { ClustorError } from '../base/errors.js'
+import { keysOf, warnUnknown } from '../options/check.js'
 import { HttpClient } from './http-client.js'
 import { hasExited, spawnNode, stopNode } from './node-process.js'
 
@@ -27,6 +28,7 @@ export interface LocalClusterOptions<Node extends LocalNode = LocalNode> {
 }
 
 const pollMs = 50
+const optionKeys = keysOf<LocalClusterOptions>({ nodes: 0, env: 0, onLine: 0, onExit: 0 })
 
 /** Runs the nodes of a cluster as child processes. Each holds a pipe to this process, so that none outlives it. */
 export class LocalCluster<Node extends LocalNode = LocalNode> {
@@ -41,6 +43,7 @@ export class LocalCluster<Node extends LocalNode = LocalNode> {
 
   /** Starts no process. */
   constructor(options: LocalClusterOptions<Node>) {
+    warnUnknown('LocalCluster', options, optionKeys)
     this.nodes = options.nodes
     this.#options = options
   }
