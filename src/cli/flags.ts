@@ -21,15 +21,24 @@ export interface ClientFlags {
   readonly json?: true
 }
 
-/** Adds the flags of a command that talks to a cluster. */
-export function addClientFlags(command: Command, context: CommandContext): Command {
-  return addConnectionFlags(command, context).hook('preAction', (_, action) =>
+/** Adds the flags of a command that talks to a cluster.
+ *  @param timeoutMs the default of `--timeout`. */
+export function addClientFlags(
+  command: Command,
+  context: CommandContext,
+  timeoutMs?: number,
+): Command {
+  return addConnectionFlags(command, context, timeoutMs).hook('preAction', (_, action) =>
     useLocalNode(action, context),
   )
 }
 
 /** The same for a command that looks for the node of this machine itself. */
-export function addConnectionFlags(command: Command, { environment }: CommandContext): Command {
+export function addConnectionFlags(
+  command: Command,
+  { environment }: CommandContext,
+  timeoutMs = 10_000,
+): Command {
   const {
     CLUSTOR_ENDPOINTS: endpoints,
     CLUSTOR_PARTITION: partition,
@@ -53,7 +62,7 @@ export function addConnectionFlags(command: Command, { environment }: CommandCon
       '--data-dir <directory>',
       'connect to the local node with this directory, without a certificate; also CLUSTOR_DATA_DIR',
     )
-    .option('--timeout <duration>', 'deadline of a request', readDuration, 10_000)
+    .option('--timeout <duration>', 'deadline of a request', readDuration, timeoutMs)
     .option('--json', 'print JSON')
 }
 

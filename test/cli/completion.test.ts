@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
+import type { Command } from 'commander'
 import { CommandContext } from '../../src/cli/context.js'
 import { describeCommands, flatten } from '../../src/cli/completion.js'
 import { completionScripts } from '../../src/cli/completion-scripts.js'
@@ -64,6 +65,14 @@ test('every command has examples, and no example is left of a command that is go
 
   t.deepEqual(missingFrom(paths, Object.keys(examples)), [], 'add them in src/cli/examples.ts')
   t.deepEqual(missingFrom(Object.keys(examples), paths), [])
+})
+
+test('the help of a command shows the timeout that it uses', (t) => {
+  const below = (command: Command): Command[] => [command, ...command.commands.flatMap(below)]
+  for (const command of below(program)) {
+    const option = command.options.find(({ long }) => long === '--timeout')
+    t.is(option?.defaultValue, command.getOptionValue('timeout'), command.name())
+  }
 })
 
 /** The flags of a line that its command does not know, and the flags and arguments that it lacks. */

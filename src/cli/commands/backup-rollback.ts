@@ -16,9 +16,9 @@ interface RollbackFlags extends ClientFlags {
 }
 
 export function addRollbackFlags(command: Command, context: CommandContext): void {
-  addClientFlags(command.option('--yes', 'skip the confirmation'), context)
-    .setOptionValueWithSource('timeout', workTimeoutMs, 'default')
-    .action((flags: RollbackFlags) => rollBack(flags, context))
+  addClientFlags(command.option('--yes', 'skip the confirmation'), context, workTimeoutMs).action(
+    (flags: RollbackFlags) => rollBack(flags, context),
+  )
 }
 
 async function rollBack(flags: RollbackFlags, context: CommandContext): Promise<void> {

@@ -26,14 +26,12 @@ export function addBackup(program: Command, context: CommandContext): void {
   const creating = backup
     .command('create')
     .description('update the backup at backupTo now: of the whole cluster, or of --partition')
-  addClientFlags(creating, context)
-    .setOptionValueWithSource('timeout', workTimeoutMs, 'default')
-    .action((flags: ClientFlags) => {
-      const isNamed =
-        creating.getOptionValueSource('partition') === 'cli' ||
-        context.environment.CLUSTOR_PARTITION !== undefined
-      return (isNamed ? createOne : createAll)(flags, context)
-    })
+  addClientFlags(creating, context, workTimeoutMs).action((flags: ClientFlags) => {
+    const isNamed =
+      creating.getOptionValueSource('partition') === 'cli' ||
+      context.environment.CLUSTOR_PARTITION !== undefined
+    return (isNamed ? createOne : createAll)(flags, context)
+  })
   addPlace(backup, 'list', 'show what can be restored').action(
     async (place: string, flags: LogFlags) => {
       show(await listSome(place, context, { includeControl: !flags.json }), flags, context)

@@ -13,8 +13,11 @@ const timeoutMs = 600_000
 export function addNodes(program: Command, context: CommandContext): void {
   const nodes = program.command('nodes').description('list, add, remove, replace and drain nodes')
   const add = (usage: string, description: string, act: Act): void => {
-    const command = addClientFlags(nodes.command(usage).description(description), context)
-    command.setOptionValueWithSource('timeout', timeoutMs, 'default')
+    const command = addClientFlags(
+      nodes.command(usage).description(description),
+      context,
+      timeoutMs,
+    )
     command.action(async (...given: unknown[]) => {
       // commander hands over the arguments, the flags and the command.
       const names = given.slice(0, -2) as string[]

@@ -12,10 +12,8 @@ export function addPartitions(program: Command, context: CommandContext): void {
   const partitions = program
     .command('partitions')
     .description('list, create, move and delete partitions')
-  const add = (usage: string, description: string, timeoutMs = 30_000): Command => {
-    const command = addClientFlags(partitions.command(usage).description(description), context)
-    return command.setOptionValueWithSource('timeout', timeoutMs, 'default')
-  }
+  const add = (usage: string, description: string, timeoutMs = 30_000): Command =>
+    addClientFlags(partitions.command(usage).description(description), context, timeoutMs)
   add('list', 'show every partition, its leader and its nodes').action((flags: ClientFlags) =>
     list(flags, context),
   )

@@ -11,9 +11,8 @@ export function addRebuild(program: Command, context: CommandContext): void {
     .command('rebuild')
     .description('rebuild diverged replicas from the majority')
     .option('--source <node>', "keep this node's state instead; required without a majority")
-  addClientFlags(command, context)
-    .setOptionValueWithSource('timeout', workTimeoutMs, 'default')
-    .action((flags: ClientFlags & { readonly source?: string }) =>
+  addClientFlags(command, context, workTimeoutMs).action(
+    (flags: ClientFlags & { readonly source?: string }) =>
       administer(flags, context, async (cluster) => {
         const { partition, source, timeout: timeoutMs } = flags
         const result = await cluster.rebuildReplicas({ partition, source, timeoutMs })
@@ -23,5 +22,5 @@ export function addRebuild(program: Command, context: CommandContext): void {
             : `rebuilt ${partition} on ${result.rebuilt.join(', ')} from ${result.source ?? ''}; clustor repair lists the replaced copies`
         return { line, json: { partition, ...result } }
       }),
-    )
+  )
 }

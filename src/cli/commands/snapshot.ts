@@ -12,8 +12,11 @@ import { askWithProgress, workTimeoutMs } from '../snapshot-work.js'
 export function addSnapshot(program: Command, context: CommandContext): void {
   const snapshot = program.command('snapshot').description('create, list and verify snapshots')
   const add = (name: string, description: string, run: Run): void => {
-    const command = addClientFlags(snapshot.command(name).description(description), context)
-    command.setOptionValueWithSource('timeout', workTimeoutMs, 'default')
+    const command = addClientFlags(
+      snapshot.command(name).description(description),
+      context,
+      workTimeoutMs,
+    )
     command.action((flags: ClientFlags) => run(flags, context))
   }
   add('create', 'take a snapshot and compact the log on each endpoint', create)

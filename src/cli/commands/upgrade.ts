@@ -21,16 +21,14 @@ const timeoutMs = 60_000
 /** `clustor upgrade`: from one version to another, one node after the other, while the cluster works. */
 export function addUpgrade(program: Command, context: CommandContext): void {
   const upgrade = program.command('upgrade').description('coordinate a rolling upgrade')
-  const add = (name: string, description: string): Command =>
-    addClientFlags(upgrade.command(name).description(description), context)
+  const add = (name: string, description: string, waitMs?: number): Command =>
+    addClientFlags(upgrade.command(name).description(description), context, waitMs)
   add('status', 'show which version every node runs, and what is left to do')
     .option('--to <version>', versionHelp)
     .action((flags: UpgradeFlags) =>
       administer(flags, context, (cluster) => status(cluster, flags)),
     )
-  const next = add('next', 'wait until a node can be restarted safely, and print its name')
-  next.setOptionValueWithSource('timeout', timeoutMs, 'default')
-  next
+  add('next', 'wait until a node can be restarted safely, and print its name', timeoutMs)
     .option('--to <version>', versionHelp)
     .action((flags: UpgradeFlags) =>
       administer(flags, context, (cluster) => nextNode(cluster, flags, context)),
