@@ -16,6 +16,8 @@ export class AnswerBoard {
   readonly #waiting = new Map<string, Waiter[]>()
   readonly #timer = setInterval(() => this.#sweep(performance.now()), sweepEveryMs).unref()
 
+  #isClosed = false
+
   readonly #belongs: (question: Question, answer: Message) => boolean
 
   /** @param belongs tells apart the questions that have one id. */
@@ -23,7 +25,11 @@ export class AnswerBoard {
     this.#belongs = belongs
   }
 
-  /** @returns null when the time is up. */
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** @returns null when the time is up, or the board closes. */
   wait(question: Question, timeoutMs: number): Promise<Message | null> {
     return new Promise((resolve) => {
       const waiter = { question, resolve, until: performance.now() + timeoutMs }
@@ -57,6 +63,7 @@ export class AnswerBoard {
   }
 
   close(): void {
+    this.#isClosed = true
     clearInterval(this.#timer)
     this.#sweep(Infinity)
   }

@@ -61,7 +61,8 @@ export class Router {
   }
 
   /** Sends a message that has `ask` set, and waits for its answer.
-   *  @throws ERR_NO_ANSWER when none came in time; a durable one can be fetched later under the message's id. */
+   *  @throws ERR_NO_ANSWER when none came in time; a durable one can be fetched later under the message's id.
+   *    ERR_UNREACHABLE when this node stops first. */
   async ask(message: Message, timeoutMs = askTimeoutMs, after?: string): Promise<Message> {
     this.#assertArrived(after)
     this.#assertAddressable(message)
@@ -74,6 +75,11 @@ export class Router {
     if (answer !== null && isOfOtherAgent(answer, message))
       throw refused('id-conflict', message.receiver, { message_id: id })
     if (answer !== null) return answer
+    if (answers.isClosed) {
+      const text = `this node stopped before ${message.receiver} answered`
+      const help = `repeat the request at another node with the message_id ${id}`
+      throw new CaxtonError('ERR_UNREACHABLE', 503, text, { help })
+    }
     const query =
       machine.post.known.slotOf(id, message.receiver) === id
         ? ''

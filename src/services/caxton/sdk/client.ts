@@ -212,7 +212,11 @@ async function* rowsOf(response: HttpResponse): AsyncGenerator<Row> {
 }
 
 /** An error in the middle of a stream has no status of its own. */
-const streamStatuses: Readonly<Record<string, number>> = { ERR_NO_ANSWER: 504, ERR_NO_LEADER: 503 }
+const streamStatuses: Readonly<Record<string, number>> = {
+  ERR_NO_ANSWER: 504,
+  ERR_NO_LEADER: 503,
+  ERR_UNREACHABLE: 503,
+}
 
 function refusalOf(status: number, body: unknown): CaxtonError {
   const given = isRecord(body) ? body : {}

@@ -33,6 +33,19 @@ test('a request that fails during a cancellation does not cost the turn its comp
   )
 })
 
+test('a node that stops sends a waiting client to another node', async (t) => {
+  const stopping = new OneNode()
+  await stopping.open()
+  const seen = await stopping.deploy('slow', `await post('/work')`, () => newGate().opened)
+  const asked = stopping.http('/v1/ask', { receiver: 'slow', content: null })
+  await until(() => seen.length === 1)
+
+  await stopping.host.close()
+
+  t.like(await asked, { http: 503, code: 'ERR_UNREACHABLE' })
+  await stopping.close()
+})
+
 const bodies = {
   long: `'x'.repeat(200) + action + 'x'.repeat(200)`,
   binary: `new Uint8Array([255, ...new TextEncoder().encode(action)])`,
