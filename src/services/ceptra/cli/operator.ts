@@ -36,7 +36,8 @@ function statusCommand(): Command {
 }
 
 function printPartition(partition: NodeState['partitions'][number]): void {
-  const { name, role, leader, appliedIndex, commitIndex, frozen, horizon, stall } = partition
+  const { name, role, leader, commitIndex, frozen, horizon, stall } = partition
+  const appliedIndex = partition.logAppliedIndex ?? partition.appliedIndex
   console.log(
     `  ${name}: ${role}, led by ${leader ?? 'nobody'}, entry ${appliedIndex} of ${commitIndex}, ${partition.eventsPerSecond.toFixed(1)} events/s${frozen === null ? '' : ', frozen'}`,
   )

@@ -40,6 +40,8 @@ interface PartitionState extends PartitionView {
   readonly term: number
   readonly eventsPerSecond: number
   readonly commitIndex: number
+  /** Unlike `appliedIndex`, this counts Raft's own entries too. Nodes of version 0.1.0 omit it. */
+  readonly logAppliedIndex?: number
   readonly why: readonly string[]
 }
 
@@ -60,6 +62,7 @@ export async function stateOf(services: Services): Promise<NodeState> {
       voters,
       term,
       commitIndex,
+      logAppliedIndex: status.appliedIndex,
       why,
       eventsPerSecond: rate.perSecond,
       ...view,

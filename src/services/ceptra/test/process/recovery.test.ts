@@ -136,6 +136,9 @@ test('a lost majority: the survivor is forced, stale senders are fenced, and an 
   t.is(code, 0, stderr)
   t.regex(stderr, /forced a recovery on n3[^]*berlin is promoted at epoch 2/)
 
+  const caughtUp = /p1: leader, led by n3, entry (\d+) of \1,/
+  await eventually(async () => caughtUp.test(await cluster.must('n3', 'ceptra status')))
+
   const stale = { method: 'POST', body: '{"id":"old"}', headers: { 'routing-epoch': '1' } }
   t.like(await (await fetch(`${cluster.url('n3')}/append`, stale)).json(), {
     reason: 'PERMANENT_EPOCH',
