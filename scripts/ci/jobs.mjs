@@ -16,7 +16,7 @@ import { runCommand, runStep } from '../steps.mjs'
  * @property {number} atOnce how many of them run at the same time
  */
 
-/** .ci/run names a caching compiler: the release binary has the sources and flags of the addon that npm install compiled. */
+/** .ci/run names a caching compiler: the release binary and the previous release share most object files with the addon. */
 export const cachedCompiler =
   process.env.CI_CACHED_CXX === undefined ? {} : { CXX: process.env.CI_CACHED_CXX }
 
@@ -40,7 +40,11 @@ const builds = {
     command: ['node', 'scripts/build-prebuilds.mjs'],
     environment: cachedCompiler,
   },
-  release: { name: 'build the previous release', command: ['node', 'scripts/build-release.mjs'] },
+  release: {
+    name: 'build the previous release',
+    command: ['node', 'scripts/build-release.mjs'],
+    environment: cachedCompiler,
+  },
 }
 
 /** More than twice what the longest job takes. */

@@ -16,7 +16,7 @@ const isOfNode = (file) => file.startsWith('test/node/')
 
 /** These take minutes. They start first, so that none of them runs alone at the end of stage 3. */
 const longProcessFiles =
-  /\/(safety-lifecycle|upgrade|drills-.*|partition|backup|placement|procedures|caxton|ceptra|craton)\.test/
+  /\/(safety-lifecycle|browser-.*|upgrade|drills-.*|partition|backup|placement|procedures|recovery|failover|libraries|campaign|caxton|ceptra|craton)\.test/
 
 /**
  * @param {number} seed the first seed of every random campaign
