@@ -69,7 +69,7 @@ const startWith = ({ commands }: SiteFacts): string =>
   commands === null ? '' : ` with \`${commands.start}\``
 
 const startAgain = (node: string, site: SiteFacts): string =>
-  `Start ${node}${startWith(site)}, or check the network and firewall. If it does not start, \`clustor why\` on its machine shows its last error.`
+  `Start ${node}${startWith(site)}, or check the network and firewall. If it does not start, \`clustor why\` on its machine shows its last error. If it is permanently lost, remove it from the cluster.`
 
 function regainQuorum({ nodes }: LostQuorums, facts: Facts): string {
   const { node, site } = facts
