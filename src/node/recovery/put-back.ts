@@ -6,8 +6,10 @@ import path from 'node:path'
 import { ClustorError } from '../../base/errors.js'
 import { asIndex } from '../../base/ids.js'
 import { keysOf, refuseUnknown } from '../../options/check.js'
+import type { RecoveredEntries } from '../../raft/core-options.js'
+import { readCurrent } from '../../snapshot/current-file.js'
 import { diskFiles } from '../../snapshot/files.js'
-import { SnapshotStore } from '../../snapshot/snapshot-store.js'
+import { snapshotIndexOf, SnapshotStore } from '../../snapshot/snapshot-store.js'
 import type { InspectOptions } from '../../wal/inspect.js'
 import type { KeyRing } from '../../wal/key-ring.js'
 import { openReplicaLog } from '../../wal/native-replica-log.js'
@@ -29,7 +31,8 @@ const putBackKeys = keysOf<PutBackOptions>({ keys: 0 })
 /** Gives a stopped node back the only replica of a partition, after `setAside` has removed it and the node has joined its cluster
  *  again. The partition continues with all its entries, in a new epoch. The copy stays. If interrupted, call it again.
  *  @param copy `DATA_DIR/damaged-<ms>/PARTITION`.
- *  @throws ERR_LOCKED while the node runs; ERR_INVALID_ARGUMENT if the partition has another replica; as opening the log. */
+ *  @throws ERR_LOCKED while the node runs; ERR_INVALID_ARGUMENT if the partition has another replica; ERR_SNAPSHOT_CORRUPT
+ *  if the copy lacks an intact snapshot; as opening the log. */
 export async function putBack(copy: string, options: PutBackOptions = {}): Promise<ForcedRecovery> {
   refuseUnknown('putBack', options, putBackKeys)
   const { keys } = options
@@ -77,14 +80,8 @@ async function copyReplica(
   survivor: Survivor,
   { directory, replica, keys }: Target,
 ): Promise<void> {
-  const store = { owner: survivor, files: diskFiles, keys: () => keys, nowMs: Date.now, keptMax: 1 }
-  const { newest } = await SnapshotStore.open({ ...store, directory: survivor.directory })
   await prepareDataDirectory(directory)
   await copyDurably(path.join(survivor.directory, 'machine'), path.join(directory, 'machine'))
-  if (newest !== null) {
-    const name = path.basename(newest.directory)
-    await copyDurably(newest.directory, path.join(directory, 'snapshots', name))
-  }
   // The files were accepted on this file system when they were made.
   const settings = { keys, unsafeFileSystem: true, ledgerCodec: 'auto' } as const
   const source = await openReplicaLog({
@@ -94,6 +91,7 @@ async function copyReplica(
   })
   try {
     const { entries, hardState } = source.recovered
+    await copySnapshot(survivor, entries, { directory, keys })
     const identity = { cluster: survivor.cluster, partition: survivor.partition, replica }
     const startIndex = entries.firstIndex
     const log = await openReplicaLog({ ...settings, directory, identity, startIndex })
@@ -105,9 +103,29 @@ async function copyReplica(
     } finally {
       await log.close()
     }
-    await (await SnapshotStore.open({ ...store, directory })).cover(entries)
   } finally {
     await source.close()
+  }
+}
+
+/** Copies the newest intact snapshot that reaches the log, unless the log is complete. */
+async function copySnapshot(
+  survivor: Survivor,
+  entries: RecoveredEntries,
+  { directory, keys }: Omit<Target, 'replica'>,
+): Promise<void> {
+  const settings = { files: diskFiles, keys: () => keys, nowMs: Date.now, keptMax: 1 }
+  const store = await SnapshotStore.open({ ...settings, owner: survivor, directory })
+  const { snapshotVolume = survivor.directory } = await readCurrent(diskFiles, survivor.directory)
+  const from = path.join(snapshotVolume, 'snapshots')
+  const names = (await diskFiles.list(from)).filter((name) => snapshotIndexOf(name) > 0)
+  while (!(await store.cover(entries))) {
+    const name = names.pop()
+    if (name === undefined) {
+      const message = `${from} has no intact snapshot of the entries before ${entries.firstIndex}: restore the partition from a backup. Nothing was changed.`
+      throw new ClustorError('ERR_SNAPSHOT_CORRUPT', message, { fields: { path: from } })
+    }
+    await copyDurably(path.join(from, name), path.join(directory, 'snapshots', name))
   }
 }
 

@@ -5,7 +5,9 @@ import { dirname, join, basename } from 'node:path'
 import { readCount, readRecord, readWord } from '../../control-plane/known-member.js'
 import { isHeldBy } from '../../control-plane/wanted-members.js'
 import { diskFiles } from '../../snapshot/files.js'
+import { isInternal } from '../common/partition-settings.js'
 import { readAnyNodeFile } from '../members/node-file.js'
+import { isAsideName } from './replaced-file.js'
 
 /** What a log's own files do not say about it. Null where it is not known. */
 export interface CopyOrigin {
@@ -57,13 +59,16 @@ export function readCopyOrigin(directory: string): CopyOrigin {
  *  @throws as readAnyNodeFile. */
 export function obstacleToPutBack(directory: string): string | null {
   const [name, aside] = [basename(directory), dirname(directory)]
-  const before = existsSync(join(directory, 'identity.json')) ? readAnyNodeFile(aside) : null
-  if (!before?.belonging) return 'it is not a partition that clustor recover set-aside has moved'
+  const isCopy = isAsideName(basename(aside)) && existsSync(join(directory, 'identity.json'))
+  const before = isCopy ? readAnyNodeFile(aside) : null
+  if (!before?.belonging)
+    return 'it is not a partition that clustor recover set-aside has moved to DATA_DIR/damaged-<ms>/'
   const { node = '', belonging = null } = readAnyNodeFile(dirname(aside)) ?? {}
   const moveBack = `move the contents of ${aside} back into an empty data directory instead`
   if (belonging === null) return `the node has not joined its cluster again; ${moveBack}`
   if (belonging.clusterId !== before.belonging.clusterId)
     return `the node belongs to another cluster now; ${moveBack}`
+  if (isInternal(name)) return `${name} has other replicas`
   const known = belonging.partitions.find((each) => each.name === name)
   if (known === undefined || known.created !== before.held[name]) return `${name} was deleted`
   if (known.replicas === null || known.holders.replicas.join() !== String(before.belonging.replica))
