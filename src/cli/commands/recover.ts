@@ -83,6 +83,11 @@ async function setAside(
   const directory = await engine.setAside(dataDir)
   if (flags.json) output.json({ directory })
   else output.line(`moved the old data to ${directory}; start the node to let it join again`)
+  if (atRisk.length > 0) {
+    output.note(
+      `To undo this, move the contents of ${directory} back before the node starts. A node without other members founds a new, empty cluster.`,
+    )
+  }
 }
 
 async function compare(
