@@ -102,7 +102,7 @@ const steps: readonly Step[] = [
   ['emergency resume', /node-3 +\d/],
   ['emergency stop', /backup-\d.*on standby/s],
   ['bench agents', /durable-js +[1-9]/],
-  ['bench chat', /run `npm install openai@6`/, { code: 1 }],
+  ['bench chat', /1000 turns wait for a signal/],
   ['bench keys', /all answered in [1-9].*peak memory [1-9]/s],
   ['bench sandboxes', /own-apps +[1-9]/],
   ['completion bash', /^$/],
