@@ -1,5 +1,8 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+
 import { test } from '../sim/world/virtual-test.js'
 import { LoopbackCluster, putCommand, untilChange } from '../cluster/loopback-cluster.js'
+import { OperatedCluster } from '../cluster/operated-cluster.js'
 
 test('an idle leader hands over when it is drained, although no log is longer than its own', async (t) => {
   const cluster = await LoopbackCluster.create()
@@ -13,4 +16,18 @@ test('an idle leader hands over when it is drained, although no log is longer th
   await cluster.node('n1').drain()
 
   t.is(first.status().role, 'follower')
+})
+
+test('an operation that waits for another node fails when its own node closes', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const [from = ''] = await cluster.createFilled('orders', 1)
+  const to = cluster.running.find((name) => name !== from) ?? ''
+  await cluster.stop(to)
+  const move = cluster.node(from).cluster.movePartition({ partition: 'orders', from, to })
+  const failure = t.throwsAsync(move, { code: 'ERR_CLOSED' })
+  await sleep(10_000)
+
+  await cluster.stop(from)
+
+  t.like(await failure, { outcome: 'unknown' })
 })

@@ -19,7 +19,7 @@ import { readWhereabouts } from '../members/cluster-search.js'
 import { readBelonging } from '../members/node-file.js'
 import type { Belonging } from '../members/node-file.js'
 import type { LeaderCalls } from './leader-calls.js'
-import { until } from './partition-operations.js'
+import { until } from './until.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 
 export interface AdoptionPorts {
@@ -89,7 +89,7 @@ export class Adoption {
   async finalize({
     timeoutMs = foundedTimeoutMs,
   }: AdministrationOptions): Promise<readonly string[]> {
-    const { members, call } = this.#ports
+    const { members, call, signal } = this.#ports
     if (!members.hasControl) await this.#poll()
     if (!members.hasControl) await this.#coordinate(timeoutMs)
     this.#wake.abort()
@@ -97,7 +97,7 @@ export class Adoption {
     await Promise.allSettled(members.peers.map(({ address }) => call(address, { call: 'adopted' })))
     await until(
       () => members.version > 0,
-      timeoutMs,
+      { timeoutMs, signal },
       () => '_control has no majority of its voters',
     )
     return [...(members.belonging?.gates ?? [])].sort()

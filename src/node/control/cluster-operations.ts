@@ -22,9 +22,10 @@ import type { Whereabouts } from '../members/founding.js'
 import { isInternal } from '../common/partition-settings.js'
 import { rebuildReplicas } from '../recovery/rebuild.js'
 import { readNewOverride, readOverrideScope } from './override-requests.js'
-import { longTimeoutMs, PartitionOperations, until } from './partition-operations.js'
+import { longTimeoutMs, PartitionOperations } from './partition-operations.js'
 import type { ClusterOperationsPorts } from './partition-operations.js'
 import { prepareSuccessor } from './succession.js'
+import { until } from './until.js'
 
 /** Time for an election. */
 const leaderTimeoutMs = 3_000
@@ -62,7 +63,11 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
     // A node that restarts before it has stored its membership has forgotten the invitation.
     const hasJoined = async (): Promise<boolean> =>
       Boolean((await invite().catch(() => null))?.belonging) && find() !== undefined
-    await until(hasJoined, timeoutMs, () => `${node} has not joined`)
+    await until(
+      hasJoined,
+      { timeoutMs, signal: this.#ports.signal },
+      () => `${node} has not joined`,
+    )
     return this.#rowOf(find() as ControlNode)
   }
 
@@ -79,7 +84,11 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
       const lists = await this.#memberLists()
       return lists.length > 0 && !lists.flat().some(({ replica }) => replica === leaving?.replica)
     }
-    await until(isGone, timeoutMs, () => `${node} is leaving; it is still a member of a partition`)
+    await until(
+      isGone,
+      { timeoutMs, signal: this.#ports.signal },
+      () => `${node} is leaving; it is still a member of a partition`,
+    )
   }
 
   async replaceNode({
@@ -105,7 +114,8 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
       successor.replica === members.self
         ? null
         : (request: ControlMap) => call(addressOf(), request)
-    await prepareSuccessor(node, successor, { control, cluster: this, callSuccessor }, options)
+    const ports = { control, cluster: this, callSuccessor, signal: this.#ports.signal }
+    await prepareSuccessor(node, successor, ports, options)
     await this.removeNode({ node, ...options })
   }
 
@@ -123,7 +133,11 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
       const own = this.#ports.host.all().map((partition) => partition.status())
       return [...led, ...own].every(({ leader }) => leader !== node)
     }
-    await until(leadsNothing, timeoutMs, () => `${node} still leads a partition`)
+    await until(
+      leadsNothing,
+      { timeoutMs, signal: this.#ports.signal },
+      () => `${node} still leads a partition`,
+    )
   }
 
   async resumeNode({

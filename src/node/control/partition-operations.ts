@@ -1,5 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises'
-
 import type { FenceChange } from '../../apply/fence.js'
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
@@ -30,6 +28,7 @@ import type { PartitionHost } from '../partitions/partition-host.js'
 import { withSilentNodes } from './placement-views.js'
 import { noControl } from './no-control.js'
 import type { PlacementViews } from './placement-views.js'
+import { until } from './until.js'
 import type { Upgrades } from './upgrades.js'
 
 /** What the operations need from their node. */
@@ -64,7 +63,6 @@ const replicasDefault = 3
 const replicasMax = 7
 /** That a message lists. */
 const namesMax = 20
-const lookMs = 50
 const ledTimeoutMs = 30_000
 /** Copies of data take their time. */
 export const longTimeoutMs = 10 * 60_000
@@ -139,7 +137,7 @@ export class PartitionOperations {
     await control.decide({ kind: 'move-partition', name, from, to }, { ...options, timeoutMs })
     await until(
       async () => (await control.hearsAll()) && this.#ports.authority.isSettled(name),
-      timeoutMs,
+      { timeoutMs, signal: this.#ports.signal },
       async () => {
         const why = (await this.#ports.views.leaders()).get(name)?.waitsFor ?? 'its leader'
         return `the move of ${name} to ${to} waits: ${why}`
@@ -265,7 +263,7 @@ export class PartitionOperations {
         () =>
           members.held[name] === this.#ports.authority.partition(name)?.created &&
           (host.get(name)?.status().leader ?? null) !== null,
-        timeoutMs ?? ledTimeoutMs,
+        { timeoutMs: timeoutMs ?? ledTimeoutMs, signal: this.#ports.signal },
         () => `partition ${name} exists, but ${missing()}`,
       )
     }
@@ -314,22 +312,6 @@ const isPlaced = ({ state }: ControlPlane): boolean => state.gates.includes('pla
 
 const gateClosed = (): ClustorError =>
   new ClustorError('ERR_GATE_CLOSED', gateClosedText('placement'))
-
-/** Looks until something holds. @throws ERR_TIMEOUT with what it still waits for. */
-export async function until(
-  holds: () => boolean | Promise<boolean>,
-  timeoutMs: number,
-  whatIsMissing: () => string | Promise<string>,
-): Promise<void> {
-  const endMs = performance.now() + timeoutMs
-  while (!(await holds())) {
-    if (performance.now() > endMs) {
-      const message = `${await whatIsMissing()} after ${timeoutMs} ms; the operation continues in the background`
-      throw new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown' })
-    }
-    await pause(lookMs)
-  }
-}
 
 function assertReplicas(replicas: number | undefined): void {
   if (replicas === undefined) return

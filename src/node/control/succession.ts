@@ -11,7 +11,8 @@ import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { controlPartition } from './control-plane.js'
 import type { ControlPlane } from './control-plane.js'
 import { partitionIn } from './placement-source.js'
-import { longTimeoutMs, until } from './partition-operations.js'
+import { longTimeoutMs } from './partition-operations.js'
+import { until } from './until.js'
 
 /** What a succession needs from its node. */
 export interface SuccessionPorts {
@@ -19,6 +20,8 @@ export interface SuccessionPorts {
   readonly cluster: Pick<ClusterAdministration, 'members'>
   /** Asks the successor; null if that is this node. */
   readonly callSuccessor: ((request: ControlMap) => Promise<ControlMap>) | null
+  /** Ends with the node. */
+  readonly signal: AbortSignal
 }
 
 /** A successor that is restarting gets this long to answer. */
@@ -35,7 +38,7 @@ export async function prepareSuccessor(
   ports: SuccessionPorts,
   { timeoutMs = longTimeoutMs }: AdministrationOptions,
 ): Promise<void> {
-  const { control } = ports
+  const { control, signal } = ports
   const { node: to, state } = successor
   const endMs = performance.now() + timeoutMs
   const leftMs = (): number => Math.max(1, Math.round(endMs - performance.now()))
@@ -58,7 +61,7 @@ export async function prepareSuccessor(
       await assertRunning(node, to, ports, leftMs())
       return false
     }
-    await until(isDone, leftMs(), () => '').catch((error: unknown) => {
+    await until(isDone, { timeoutMs: leftMs(), signal }, () => '').catch((error: unknown) => {
       throw isTimeout(error) ? notCaughtUp(node, to, name, timeoutMs) : error
     })
   }
@@ -68,13 +71,15 @@ export async function prepareSuccessor(
 async function assertRunning(
   node: string,
   to: string,
-  { callSuccessor }: SuccessionPorts,
+  { callSuccessor, signal }: SuccessionPorts,
   timeoutMs: number,
 ): Promise<void> {
   const answers = async (): Promise<boolean> =>
     callSuccessor === null ||
     (await callSuccessor({ call: 'whereabouts' }).catch(() => null))?.['node'] === to
-  await until(answers, Math.min(timeoutMs, silentMsMax), () => '').catch(() => {
+  const limits = { timeoutMs: Math.min(timeoutMs, silentMsMax), signal }
+  await until(answers, limits, () => '').catch((error: unknown) => {
+    if (!isTimeout(error)) throw error
     throw refused(node, `${to} does not answer; start it, and repeat the command`)
   })
 }
