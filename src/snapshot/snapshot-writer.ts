@@ -12,6 +12,8 @@ import type { SnapshotOwner } from './stored-snapshot.js'
 
 /** Bytes of every chunk but the last one of each part. */
 export const chunkBytes = 1024 * 1024
+/** Most parts are smaller than this. A whole chunk for each would make V8 run full garbage collections. */
+const smallPartBytes = 32 * 1024
 /** Chunks that are written and synced at the same time: beside a busy log each sync takes a while. */
 const writesMax = 8
 const saltBytes = 16
@@ -131,9 +133,14 @@ class ChunkWriter {
 
 /** The same bytes in pieces of chunkBytes. What a piece holds is copied: a source may use its memory again. */
 export async function* inChunks(source: Bytes): AsyncGenerator<Uint8Array, void, undefined> {
-  let chunk = Buffer.allocUnsafe(chunkBytes)
+  let chunk = Buffer.allocUnsafe(smallPartBytes)
   let filled = 0
   for await (const bytes of source) {
+    if (chunk.length < chunkBytes && filled + bytes.length > chunk.length) {
+      const start = chunk.subarray(0, filled)
+      chunk = Buffer.allocUnsafe(chunkBytes)
+      chunk.set(start)
+    }
     for (let taken = 0; taken < bytes.length;) {
       const count = Math.min(chunkBytes - filled, bytes.length - taken)
       chunk.set(bytes.subarray(taken, taken + count), filled)

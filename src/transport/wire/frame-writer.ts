@@ -4,6 +4,8 @@ import { lengthPrefixBytes } from './frame-types.js'
 
 /** Memory in which small frames are gathered. */
 const slabBytes = 64 * 1024
+/** Many connections send only a few small frames at a time. */
+const firstSlabBytes = 4 * 1024
 /** A writer that fills its slab within a turn gets a larger one, up to this. */
 const slabBytesMax = 256 * 1024
 /** Blocks up to this size are copied next to their head: cheaper than one more buffer for the system call. */
@@ -120,7 +122,8 @@ export class FrameWriter {
     if (this.#slab.length - this.#slabEnd >= bytes) return
     const grownBytes = this.#slabStart === 0 ? Math.min(slabBytesMax, 2 * this.#slab.length) : 0
     this.#seal()
-    this.#slab = Buffer.allocUnsafeSlow(Math.max(slabBytes, grownBytes, bytes))
+    const leastBytes = this.#slab.length === 0 ? firstSlabBytes : slabBytes
+    this.#slab = Buffer.allocUnsafeSlow(Math.max(leastBytes, grownBytes, bytes))
     this.#slabStart = 0
     this.#slabEnd = 0
   }
