@@ -70,10 +70,15 @@ class ScriptFile final : public File {
   }
 
   StatusOr<size_t> ReadAt(uint64_t offset, std::span<std::byte> into) override {
-    const StatusOr<Napi::Value> bytes =
+    const StatusOr<Napi::Value> result =
         Syscall("pread", path_, descriptor_, offset, uint64_t{into.size()});
-    RETURN_IF_ERROR(bytes.status());
-    return CopyBytes(*bytes, into);
+    RETURN_IF_ERROR(result.status());
+    // The stored bytes, and the length of what was read: zeros at the end of a file are not stored.
+    const Napi::Object view = result->As<Napi::Object>();
+    const size_t stored = CopyBytes(view.Get(0u), into);
+    const size_t length = ToNumber(Napi::Value(view.Get(1u)));
+    if (length > stored) std::memset(into.data() + stored, 0, length - stored);
+    return length;
   }
 
   Status SyncData() override { return Syscall("fdatasync", path_, descriptor_).status(); }

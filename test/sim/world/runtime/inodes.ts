@@ -43,12 +43,13 @@ export class Directory {
 interface UnsyncedWrite {
   readonly offset: number
   readonly byteCount: number
+  /** Zeros at their end may be left out. */
   readonly replaced: Buffer
 }
 
 export class File {
   readonly number = ++inodeCount
-  /** Zero after `#size`. */
+  /** Zero after `#size`. It may be shorter: the zeros at the end of a preallocated file take no memory. */
   #buffer: Buffer
   #size: number
   #durableSize: number
@@ -70,21 +71,35 @@ export class File {
 
   /** A copy of at most `byteCount` bytes. */
   read(offset = 0, byteCount = Infinity): Buffer {
-    return Buffer.from(this.#buffer.subarray(offset, Math.min(this.#size, offset + byteCount)))
+    const [stored, length] = this.view(offset, byteCount)
+    return Buffer.concat([stored], length)
+  }
+
+  /** The same without a copy: its first bytes, which are valid until the next change, and its length. The rest is zero. */
+  view(offset: number, byteCount: number): [Buffer, number] {
+    const end = Math.min(this.#size, offset + byteCount)
+    return [this.#buffer.subarray(offset, end), Math.max(0, end - offset)]
   }
 
   write(offset: number, bytes: Uint8Array): void {
     this.#remember(offset, bytes.length)
-    if (offset + bytes.length > this.#size) this.resize(offset + bytes.length)
-    this.#buffer.set(bytes, offset)
+    const end = offset + bytes.length
+    const { length } = this.#buffer
+    this.#size = Math.max(this.#size, end)
+    if (end <= length) {
+      this.#buffer.set(bytes, offset)
+    } else if (isZero(bytes)) {
+      this.#buffer.subarray(offset).fill(0)
+    } else {
+      this.#buffer = Buffer.concat([this.#buffer], Math.max(end, 2 * length))
+      this.#buffer.set(bytes, offset)
+    }
   }
 
   resize(size: number): void {
     if (size < this.#size) {
       this.#remember(size, this.#size - size)
-      this.#buffer.fill(0, size, this.#size)
-    } else if (size > this.#buffer.length) {
-      this.#buffer = Buffer.concat([this.#buffer], Math.max(size, 2 * this.#buffer.length))
+      this.#buffer.subarray(size).fill(0)
     }
     this.#size = size
   }
@@ -95,20 +110,27 @@ export class File {
   }
 
   copy(): File {
-    return new File(this.read())
+    const copy = new File(this.read(0, this.#buffer.length))
+    copy.#size = copy.#durableSize = this.#size
+    return copy
   }
 
   /** Each unsynced sector is new, old, zero or garbage, and the size is the old or the new one. */
   afterCrash(world: World): File {
-    const bytes = Buffer.from(this.#buffer)
-    for (const { offset, replaced } of this.#unsynced.toReversed()) bytes.set(replaced, offset)
+    const ends = this.#unsynced.map(({ offset, byteCount }) => offset + byteCount)
+    const length = ends.reduce((a, b) => Math.max(a, b), Math.max(this.#size, this.#durableSize))
+    const written = Buffer.concat([this.#buffer], length)
+    const bytes = Buffer.from(written)
+    for (const { offset, byteCount, replaced } of this.#unsynced.toReversed()) {
+      bytes.fill(0, offset, offset + byteCount).set(replaced, offset)
+    }
     bytes.fill(0, this.#durableSize)
     // Half of the files get all of their writes or none.
     const style = world.between(0, 4)
     for (const start of this.#unsyncedSectors()) {
       const end = Math.min(start + sectorBytes, bytes.length)
       const fate = style < 1 ? 0 : style < 2 ? 4 : world.between(0, 8)
-      if (fate < 4) this.#buffer.copy(bytes, start, start, end)
+      if (fate < 4) written.copy(bytes, start, start, end)
       else if (fate >= 7) bytes.set(world.randomBytes(end - start), start)
       else if (fate >= 6) bytes.fill(0, start, end)
     }
@@ -116,7 +138,8 @@ export class File {
   }
 
   #remember(offset: number, byteCount: number): void {
-    const replaced = offset < this.#durableSize ? this.read(offset, byteCount) : noBytes
+    const [stored] = this.view(offset, byteCount)
+    const replaced = offset < this.#durableSize ? Buffer.from(stored) : noBytes
     this.#unsynced.push({ offset, byteCount, replaced })
   }
 
@@ -131,6 +154,10 @@ export class File {
 }
 
 const noBytes = Buffer.alloc(0)
+
+/** If the first byte is zero and each equals the next, all are. */
+const isZero = (bytes: Uint8Array): boolean =>
+  (bytes[0] ?? 0) === 0 && Buffer.compare(bytes.subarray(1), bytes.subarray(0, -1)) === 0
 
 /** The space that a file of this size takes. */
 export const spaceFor = (size: number): number => Math.ceil(size / blockBytes) * blockBytes

@@ -45,7 +45,7 @@ export const nativeSystem = {
     return filesOf(world).push(open(world, file, flags)) - 1
   }),
   pread: syscall((world, descriptor: number, offset: number, byteCount: number) =>
-    fileOf(world, descriptor).read(offset, byteCount),
+    fileOf(world, descriptor).view(offset, byteCount),
   ),
   pwrite: syscall((world, descriptor: number, offset: number, bytes: Buffer) =>
     fileOf(world, descriptor).write(offset, bytes),

@@ -26,6 +26,11 @@ export class OpenFile {
     return this.#file('read').read(offset, byteCount)
   }
 
+  view(offset: number, byteCount: number): [Buffer, number] {
+    this.#disk.beginRead('read', this.#path)
+    return this.#file('read').view(offset, byteCount)
+  }
+
   write(offset: number, bytes: Uint8Array): void {
     this.#beginChange('write', offset + bytes.length).write(offset, bytes)
   }
