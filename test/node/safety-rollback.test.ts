@@ -162,9 +162,10 @@ test('a node that returns with writes which the others have lost proves the loss
 
   await cluster.run('n1')
 
-  const said = await Promise.any(
-    cluster.running.map((name) => cluster.untilReason(name, 'history-lost')),
-  )
+  const said = await until(async () => {
+    const asked = cluster.running.map((name) => cluster.node(name).why.reasons('history-lost'))
+    return (await Promise.all(asked)).flat()[0]?.sentence
+  })
   t.regex(
     said,
     /default has stopped, because a replica has committed entry \d+, which its leader lacks/,

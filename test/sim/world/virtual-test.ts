@@ -1,6 +1,7 @@
 /** Runs ava tests in virtual time, on a disk and sockets in memory. Import this in place of `ava`, before the engine.
  *
- *  Such a test never waits for a timer, and repeats exactly. HTTP, TLS, threads and child processes are not simulated.
+ *  Such a test never waits for a timer, repeats exactly, and fails if it leaves a timer running.
+ *  HTTP, TLS, threads and child processes are not simulated.
  *  `WORLD_SEED=N` gives every test other latencies and election timeouts. */
 import './runtime/install.js'
 
@@ -10,6 +11,7 @@ import { tmpdir } from 'node:os'
 import ava from 'ava'
 import type { ExecutionContext } from 'ava'
 
+import { lastTimer } from './runtime/exit.js'
 import { World } from './runtime/world.js'
 
 const seed = Number(process.env['WORLD_SEED'] ?? 1)
@@ -20,7 +22,10 @@ export function test(title: string, run: (t: ExecutionContext) => unknown): void
   ava.serial(title, (t) =>
     World.run(seed, async (world) => {
       mkdirSync(tmpdir(), { recursive: true })
-      setTimeout(() => world.main.fail(new Error('timed out in virtual time')), virtualMsMax)
+      setTimeout(
+        () => world.main.fail(new Error('timed out in virtual time')),
+        virtualMsMax,
+      ).unref()
       // ava would run these after the world has ended.
       const teardowns: (() => unknown)[] = []
       const teardown = { value: (step: () => unknown) => teardowns.unshift(step) }
@@ -29,6 +34,7 @@ export function test(title: string, run: (t: ExecutionContext) => unknown): void
       } finally {
         for (const step of teardowns) await step()
       }
+      await lastTimer(world.main)
     }),
   )
 }

@@ -1,4 +1,5 @@
 import { Disk } from './disk.js'
+import { lastTimer } from './exit.js'
 import { SimulatedProcess } from './process.js'
 import type { World } from './world.js'
 
@@ -19,17 +20,16 @@ export class Machine {
     this.disk = new Disk(world)
   }
 
-  /** Starts a process, which exits with the code that `main` returns.
+  /** Starts a process, which exits with the code that `main` returns once its last timer has ended.
    *  @param delayMs how long the program takes to load. */
   spawn(main: () => Promise<number>, delayMs = 0): SimulatedProcess {
     const { scheduler } = this.world
     const process = new SimulatedProcess(this, scheduler.nowMs)
     this.isOn = true
     scheduler.after(delayMs, process, () => {
-      main().then(
-        (code) => process.end({ kind: 'exited', code }),
-        (error: unknown) => process.fail(error),
-      )
+      main()
+        .then((code) => lastTimer(process).then(() => process.end({ kind: 'exited', code })))
+        .catch((error: unknown) => process.fail(error))
     })
     return process
   }

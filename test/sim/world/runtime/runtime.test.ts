@@ -132,6 +132,28 @@ test.serial('a one-way cut holds back one direction, and loses and reorders noth
   })
 })
 
+test.serial(
+  'a process exits after its last referenced timer, and fails if one never ends',
+  async (t) => {
+    const exits = await World.run(1, async (world) => {
+      const leaving = (leave: () => unknown) =>
+        world.machine('a').spawn(() => (leave(), Promise.resolve(0)))
+      const processes = [
+        leaving(() => setInterval(() => undefined, 100).unref()),
+        leaving(() => sleep(2_000)),
+        leaving(() => setInterval(() => undefined, 100)),
+      ]
+      const after = (ms: number) => sleep(ms).then(() => processes.map(({ exit }) => exit?.kind))
+      return [await after(1_000), await after(60_000)]
+    })
+
+    t.deepEqual(exits, [
+      ['exited', undefined, undefined],
+      ['exited', 'exited', 'crashed'],
+    ])
+  },
+)
+
 test.serial('an unhandled rejection ends its own process and no other', async (t) => {
   const exits = await World.run(1, async (world) => {
     const bystander = world.machine('a').spawn(() => sleep(20, 0))

@@ -1,5 +1,7 @@
 import type { SimulatedProcess } from './process.js'
 
+export type TimerSource = string | ((...given: never[]) => void)
+
 /** A callback that waits for its time. */
 export interface ScheduledEvent {
   readonly atMs: number
@@ -9,6 +11,8 @@ export interface ScheduledEvent {
   isCleanup: boolean
   /** Null once it is cancelled. */
   run: (() => void) | null
+  /** Of a timer that keeps its process alive: its callback, or a description. */
+  keepsAlive: TimerSource | null
 }
 
 const realSetImmediate = setImmediate
@@ -37,6 +41,7 @@ export class Scheduler {
       process,
       isCleanup: false,
       run,
+      keepsAlive: null,
     }
     let position = this.#heap.length
     for (; position > 0; position = (position - 1) >> 1) {
@@ -46,6 +51,13 @@ export class Scheduler {
     }
     this.#heap[position] = event
     return event
+  }
+
+  /** A timer that would keep a real process from exiting. */
+  liveTimerOf(process: SimulatedProcess): ScheduledEvent | undefined {
+    return this.#heap.find(
+      (event) => event.process === process && event.run !== null && event.keepsAlive !== null,
+    )
   }
 
   /** Runs events until `stop`. @param onIdle is called when none is left. */

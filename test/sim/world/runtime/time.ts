@@ -3,7 +3,7 @@ import perfHooks from 'node:perf_hooks'
 import timersPromises from 'node:timers/promises'
 
 import { replace } from './replace.js'
-import type { ScheduledEvent } from './scheduler.js'
+import type { ScheduledEvent, TimerSource } from './scheduler.js'
 import { currentWorld } from './world.js'
 import type { World } from './world.js'
 
@@ -18,19 +18,20 @@ export function installTime(): void {
     globalThis,
     'setTimeout',
     (world, run: Callback, ms?: number, ...rest: unknown[]) =>
-      new Timer(world, delayOf(ms), () => run(...rest)),
+      new Timer(world, delayOf(ms), () => run(...rest), run),
   )
   replace(globalThis, 'setInterval', (world, run: Callback, ms?: number, ...rest: unknown[]) => {
-    const timer: Timer = new Timer(world, delayOf(ms), () => {
+    const repeat = (): void => {
       timer.refresh()
       run(...rest)
-    })
+    }
+    const timer = new Timer(world, delayOf(ms), repeat, run)
     return timer
   })
   replace(
     globalThis,
     'setImmediate',
-    (world, run: Callback, ...rest: unknown[]) => new Timer(world, turnMs, () => run(...rest)),
+    (world, run: Callback, ...rest: unknown[]) => new Timer(world, turnMs, () => run(...rest), run),
   )
   for (const name of ['clearTimeout', 'clearInterval', 'clearImmediate'] as const) {
     const clear = globalThis[name] as (timer: unknown) => void
@@ -47,7 +48,7 @@ export function installTime(): void {
   )
   replace(AbortSignal, 'timeout', (_, ms: number) => {
     const controller = new AbortController()
-    setTimeout(() => controller.abort(new DOMException('timed out', 'TimeoutError')), ms)
+    setTimeout(() => controller.abort(new DOMException('timed out', 'TimeoutError')), ms).unref()
     return controller.signal
   })
   installClocks()
@@ -73,19 +74,30 @@ function installClocks(): void {
   replace(perfHooks, 'monitorEventLoopDelay', () => histogram)
 }
 
-/** What `setTimeout` returns. A process ends with its main function, so `ref` and `unref` have no effect. */
+/** What `setTimeout` returns. */
 class Timer {
   readonly #schedule: () => ScheduledEvent
+  readonly #source: TimerSource
   #event: ScheduledEvent
 
-  constructor({ scheduler, current }: World, delayMs: number, run: () => void) {
+  /** @param source identifies the timer in a report. */
+  constructor(
+    { scheduler, current }: World,
+    delayMs: number,
+    run: () => void,
+    source: TimerSource,
+  ) {
     this.#schedule = () => scheduler.after(delayMs, current, run)
+    this.#source = source
     this.#event = this.#schedule()
+    this.ref()
   }
 
   refresh(): this {
+    const { keepsAlive } = this.#event
     this.close()
     this.#event = this.#schedule()
+    this.#event.keepsAlive = keepsAlive
     return this
   }
 
@@ -94,10 +106,12 @@ class Timer {
   }
 
   ref(): this {
+    this.#event.keepsAlive = this.#source
     return this
   }
 
   unref(): this {
+    this.#event.keepsAlive = null
     return this
   }
 }
@@ -108,13 +122,15 @@ function sleep(
   world: World,
   ms?: number,
   value?: unknown,
-  { signal }: { signal?: AbortSignal } = {},
+  { signal, ref = true }: { signal?: AbortSignal; ref?: boolean } = {},
 ): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    const timer = new Timer(world, delayOf(ms), () => {
+    const wake = (): void => {
       signal?.removeEventListener('abort', abort)
       resolve(value)
-    })
+    }
+    const timer = new Timer(world, delayOf(ms), wake, `a pause of ${ms} ms`)
+    if (!ref) timer.unref()
     const abort = (): void => {
       timer.close()
       const error = new Error('The operation was aborted', { cause: signal?.reason })
