@@ -36,7 +36,7 @@ const closingLines = [
  * @property {boolean} [quiet] print the output only when the step fails
  * @property {boolean} [single] count the step as one check, whatever its output counts
  * @property {string} [after] name of an earlier step that has to end first, when several run at once
- * @property {Record<string, string>} [environment]
+ * @property {Record<string, string | undefined>} [environment] undefined removes a variable
  * @property {number} [secondsMax] after so long the command and its children are killed, and the step has failed
  * @property {number} [silenceSecondsMax] the command is killed when it has printed nothing for so long
  */
