@@ -1,4 +1,4 @@
-// npm run ci: what .ci/run runs after its installs. It stops when a stage has failed. See docs/contributing.md.
+// npm run ci: what .ci/run runs after its installs. It stops after the first stage that fails. See docs/contributing.md.
 //   npm run ci -- 2 4               the stages with these numbers
 //   npm run ci -- sim:rot tamper    the jobs with these names; the beginning of a path selects test files
 //   npm run ci -- --list            prints the jobs, and runs nothing
@@ -30,24 +30,15 @@ else await run()
 async function run() {
   const runner = new JobRunner(runSecondsMax - installSeconds)
   const times = installSeconds > 0 ? [{ title: 'installs', seconds: installSeconds }] : []
-  let hasFailed = false
-  const runStage = async (stage) => {
+  for (const stage of stages) {
     console.log(`\n> ${stage.title}`)
     const startSeconds = process.uptime()
     const hasPassed = await runner.runStage(stage)
     times.push({ title: stage.title, seconds: process.uptime() - startSeconds })
-    if (hasPassed || hasFailed) return
-    hasFailed = true
-    console.log(`\nThe run stops, because ${stage.title} has failed.`)
-    runner.stop()
+    if (hasPassed) continue
+    console.log(`\nThe run stops here, because ${stage.title} has failed.`)
+    break
   }
-  const runInOrder = async (chosen) => {
-    for (const stage of chosen) if (!hasFailed) await runStage(stage)
-  }
-  await Promise.all([
-    runInOrder(stages.filter(({ isBackground }) => !isBackground)),
-    runInOrder(stages.filter(({ isBackground }) => isBackground)),
-  ])
   console.log()
   times.push({ title: 'total', seconds: installSeconds + process.uptime() })
   for (const { title, seconds } of times) console.log(`${inMinutes(seconds).padStart(9)}  ${title}`)

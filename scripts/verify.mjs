@@ -20,19 +20,10 @@ const fixes = [
   { name: 'clang-format', command: ['clang-format', '-i', ...cppFiles] },
 ]
 
-/** These programs create many short-lived objects, and spend much of their time collecting them with V8's default. */
-const largeNursery = {
-  NODE_OPTIONS: `--max-semi-space-size=128 ${process.env.NODE_OPTIONS ?? ''}`,
-}
-
 const checks = [
   // The longest first: the others run beside it.
-  { name: 'eslint', command: ['eslint', '--max-warnings', '0', '.'], environment: largeNursery },
-  {
-    name: 'prettier',
-    command: ['prettier', '--check', '--log-level', 'warn', '.'],
-    environment: largeNursery,
-  },
+  { name: 'eslint', command: ['eslint', '--max-warnings', '0', '.'] },
+  { name: 'prettier', command: ['prettier', '--check', '--log-level', 'warn', '.'] },
   { name: 'clang-format', command: ['clang-format', '--dry-run', '--Werror', ...cppFiles] },
   {
     name: 'import table',
@@ -62,8 +53,7 @@ const checks = [
   },
   {
     name: 'house rules',
-    // In CI this waits for the processor time that other jobs leave.
-    command: ['ava', '--timeout', '90m', 'dist/test/house/**/*.test.js'],
+    command: ['ava', 'dist/test/house/**/*.test.js'],
     after: 'compile',
   },
 ]

@@ -14,7 +14,6 @@ import { runCommand, runStep } from '../steps.mjs'
  * @property {string} name
  * @property {Job[]} jobs in the order in which they start
  * @property {number} atOnce how many of them run at the same time
- * @property {boolean} [isBackground] it gets only the processor time that other jobs leave, so no job of it may depend on real time
  */
 
 /** .ci/run names a caching compiler: the release binary and the previous release share most object files with the addon. */
@@ -48,12 +47,6 @@ const builds = {
   },
 }
 
-/** Linux shares the processor between sessions before it looks at `nice` (sched(7), "autogroup"), and each job is a session. */
-const lowestPriority = [
-  ...['sh', '-c', '(echo 19 >/proc/self/autogroup) 2>/dev/null; exec nice -n 19 "$@"'],
-  'sh',
-]
-
 /** More than twice what the longest job takes. */
 const jobSecondsMax = 20 * 60
 
@@ -61,9 +54,7 @@ const jobSecondsMax = 20 * 60
 export class JobRunner {
   /** @type {import('../steps.mjs').Counts[]} */
   results = []
-  /** @type {Map<string, Promise<boolean>>} */
-  #builds = new Map()
-  #isStopped = false
+  #built = new Set()
   #environment = {}
   #runSecondsMax
 
@@ -73,79 +64,47 @@ export class JobRunner {
   }
 
   /**
-   * Builds what the stage needs, and then runs all its jobs, also after one has failed.
+   * Builds what the stage needs, and then runs all its jobs, also after one has failed. No build runs beside a job.
    * @param {Stage} stage
    * @returns {Promise<boolean>} whether nothing failed
    */
-  async runStage({ jobs, atOnce, isBackground = false }) {
-    const needs = ['addon', 'world', 'typescript', ...jobs.flatMap((job) => job.needs ?? [])]
-    for (const name of needs) {
-      if (!this.#builds.has(name)) this.#builds.set(name, this.#build(name, isBackground))
-      if (!(await this.#builds.get(name))) return false
+  async runStage({ jobs, atOnce }) {
+    const first = this.results.length
+    const hasPassed = () => this.results.slice(first).every(({ failed }) => failed === 0)
+    for (const name of new Set([
+      'addon',
+      'world',
+      'typescript',
+      ...jobs.flatMap((job) => job.needs ?? []),
+    ])) {
+      if (this.#built.has(name)) continue
+      await this.#run({ ...builds[name], single: true })
+      if (!hasPassed()) return false
+      this.#built.add(name)
+      if (name === 'release') this.#environment.RELEASE_CHECKOUT = await releaseFolder()
     }
-    let hasPassed = true
     const waiting = jobs.values()
     const work = async () => {
-      for (const job of waiting) if (!(await this.#run(job, isBackground))) hasPassed = false
+      for (const job of waiting) await this.#run(job)
     }
     await Promise.all(Array.from({ length: atOnce }, work))
-    return hasPassed
+    return hasPassed()
   }
 
-  /** Lets the running jobs end, and starts no others. */
-  stop() {
-    this.#isStopped = true
-  }
-
-  /**
-   * @param {keyof typeof builds} name
-   * @param {boolean} isBackground
-   * @returns {Promise<boolean>} whether it has passed
-   */
-  async #build(name, isBackground) {
-    if (!(await this.#run({ ...builds[name], single: true }, isBackground))) return false
-    if (name === 'release') this.#environment.RELEASE_CHECKOUT = await releaseFolder()
-    return true
-  }
-
-  /**
-   * @param {Job} job
-   * @param {boolean} isBackground
-   * @returns {Promise<boolean>} whether it has passed or was skipped
-   */
-  async #run(job, isBackground) {
-    if (this.#isStopped) return false
-    const counts = await this.#countsOf(job, isBackground)
-    this.results.push(counts)
-    return counts.failed === 0
-  }
-
-  /**
-   * @param {Job} job
-   * @param {boolean} isBackground
-   * @returns {Promise<import('../steps.mjs').Counts>}
-   */
-  async #countsOf(job, isBackground) {
+  /** @param {Job} job */
+  async #run(job) {
     const leftSeconds = this.#runSecondsMax - process.uptime()
     if (job.lacks !== undefined) {
       console.log(`- [skip] ${job.name} (needs ${job.lacks})`)
-      return { passed: 0, failed: 0, skipped: 1 }
-    }
-    if (leftSeconds <= 0) {
+      this.results.push({ passed: 0, failed: 0, skipped: 1 })
+    } else if (leftSeconds <= 0) {
       console.log(`FAIL ${job.name} (the run has reached its time limit)`)
-      return { passed: 0, failed: 1, skipped: 0 }
+      this.results.push({ passed: 0, failed: 1, skipped: 0 })
+    } else {
+      const secondsMax = Math.min(job.secondsMax ?? jobSecondsMax, leftSeconds)
+      const environment = { ...this.#environment, ...job.environment }
+      this.results.push(await runStep({ ...job, quiet: true, secondsMax, environment }))
     }
-    return runStep({
-      ...job,
-      command: [...(isBackground ? lowestPriority : []), ...job.command],
-      quiet: true,
-      // A job in the background may wait for the processor during most of the run.
-      secondsMax: Math.min(
-        isBackground ? Infinity : (job.secondsMax ?? jobSecondsMax),
-        leftSeconds,
-      ),
-      environment: { ...this.#environment, ...job.environment },
-    })
   }
 }
 

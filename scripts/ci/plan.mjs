@@ -11,6 +11,9 @@ import { cachedCompiler } from './jobs.mjs'
 const cores = os.availableParallelism()
 const deliveryTest = 'src/services/caxton/test/simulation/delivery.test.ts'
 
+/** @param {string} file */
+const isOfNode = (file) => file.startsWith('test/node/')
+
 /** These take minutes. They start first, so that none of them runs alone at the end of stage 3. */
 const longProcessFiles =
   /\/(safety-lifecycle|browser-.*|upgrade|drills-.*|partition|backup|placement|procedures|recovery|failover|libraries|campaign|caxton|ceptra|craton)\.test/
@@ -24,31 +27,26 @@ const usesRegistry = /\/mcp\.test/
  */
 export function stagesOf(seed) {
   return [
-    { name: 'npm test', jobs: quickTests(), atOnce: 1 },
-    {
-      name: 'verify and simulations, in the background',
-      jobs: [
-        { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binary'] },
-        ...simulations(seed),
-      ],
-      atOnce: cores,
-      isBackground: true,
-    },
-    // These wait for part of their time. More at once take longer, because a node that waits for a core still needs one for its timers.
-    { name: 'processes', jobs: processes(), atOnce: cores + 1 },
     // Each of these jobs uses all cores by itself.
+    { name: 'tests and checks', jobs: checks(), atOnce: 1 },
+    { name: 'simulations', jobs: simulations(seed), atOnce: cores },
+    // These wait for much of their time. Still more at once would starve the nodes, whose elections run in real time.
+    { name: 'processes', jobs: processes(), atOnce: cores + 1 },
+    // Packing builds the checkout again, under the feet of any other job.
     {
-      name: 'slow tests, package and Node.js 24',
-      jobs: [...withBetterSqlite(), ...tarball(), ...onNode24(), ...slowTests(seed)],
+      name: 'package and Node.js 24',
+      jobs: [...withBetterSqlite(), ...tarball(), ...onNode24()],
       atOnce: 1,
     },
   ]
 }
 
 /** @returns {Job[]} */
-function quickTests() {
+function checks() {
   return [
     testJob('test', []),
+    { ...nodeJob('verify', 'scripts/verify.mjs'), needs: ['binary'] },
+    { ...nodeJob('test:native', 'scripts/test-native.mjs'), needs: ['native'] },
     nodeJob('conformance', 'dist/test/conformance/main.js', '--mode', 'exact'),
   ]
 }
@@ -74,27 +72,20 @@ function simulations(seed) {
       1,
     ),
     nodeJob('sim', 'dist/test/sim/main.js', '--seeds', 100, '--seed', seed),
-    nodeJob('sim:crash-points', 'dist/test/sim/crash-points/main.js'),
-    nodeJob('sim:rot', 'dist/test/sim/rot/main.js', '--trials', 200, '--seed', seed),
-    nodeJob('crash-images', 'scripts/crash-images.mjs', '--images', 20_000, '--seed', seed),
-    nodeJob('tamper', 'scripts/tamper.mjs'),
-  ]
-  return jobs.map((job) => ({ ...job, needs: ['native'] }))
-}
-
-/**
- * @param {number} seed
- * @returns {Job[]}
- */
-function slowTests(seed) {
-  const jobs = [
-    nodeJob('test:native', 'scripts/test-native.mjs'),
-    testJob('slow-tests', filesOf('slow')),
+    testJob('node-safety', filesOf('slow').filter(isOfNode)),
+    testJob(
+      'slow-tests',
+      filesOf('slow').filter((file) => !isOfNode(file)),
+    ),
     fullTests(seed),
     {
       ...testJob('sim:delivery', [deliveryTest]),
       environment: { DELIVERY_SEEDS: `${seed}-${seed + 5}` },
     },
+    nodeJob('sim:crash-points', 'dist/test/sim/crash-points/main.js'),
+    nodeJob('sim:rot', 'dist/test/sim/rot/main.js', '--trials', 200, '--seed', seed),
+    nodeJob('crash-images', 'scripts/crash-images.mjs', '--images', 20_000, '--seed', seed),
+    nodeJob('tamper', 'scripts/tamper.mjs'),
   ]
   return jobs.map((job) => ({ ...job, needs: ['native'] }))
 }

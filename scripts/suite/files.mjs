@@ -25,7 +25,7 @@ const patternsBySet = {
   packaging: [/^test\/packaging\//],
   /** CI, stage 3: all other process tests. */
   process: [/\/process\//],
-  /** CI, stage 4: tests in worker threads that need external programs or much processor time. */
+  /** CI, stage 2: tests in worker threads that need external programs or much processor time. */
   slow: [
     /^test\/deploy\//,
     /^test\/node\/safety-/,
