@@ -1,5 +1,13 @@
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  statfsSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { ExecutionContext } from 'ava'
@@ -31,10 +39,11 @@ const open = (directory: string): Promise<EventLog> =>
     },
   })
 
-/** A disk of a megabyte. */
+/** Tests delete nothing on this disk. A process that another worker is starting holds every open file for a moment, and would free
+ *  the space of a deleted one at any time. */
 function mountDisk(t: ExecutionContext): string {
   const disk = mkdtempSync(path.join(tmpdir(), 'craton-disk-'))
-  const { status } = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'craton', disk])
+  const { status } = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=4m', 'craton', disk])
   t.teardown(() => {
     if (status === 0) spawnSync('umount', ['--lazy', disk])
     rmSync(disk, { recursive: true, force: true })
@@ -77,7 +86,7 @@ testAsRoot(
       t.deepEqual(killed.root(), log.root())
       await killed.close()
 
-      rmSync(filler)
+      truncateSync(filler)
       await log.flush()
       t.is(log.fault, null)
       await log.apply(entries([append(['later'])], commands.length + 1))
@@ -90,7 +99,6 @@ testAsRoot(
       await again.close()
       await log.close()
       t.like(verifyLog(directory), { ok: true, positions: 121 })
-      rmSync(directory, { recursive: true })
     }
     t.deepEqual([...faults].toSorted(), [
       'No space left on device',
