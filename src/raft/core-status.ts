@@ -31,6 +31,8 @@ export interface ProgressStatus {
   readonly recentActive: boolean
   /** Whether it was heard of in the interval before. */
   readonly previouslyActive: boolean
+  /** Whether messages to it were lost, and it has sent none since. */
+  readonly isUnreachable: boolean
   /** The average round trip of heartbeats in this leadership; null before the first is answered. */
   readonly roundTripTicks: number | null
 }

@@ -186,6 +186,7 @@ export class Progress {
       paused: this.paused,
       recentActive: this.recentActive,
       previouslyActive: this.previouslyActive,
+      isUnreachable: this.isUnreachable,
       roundTripTicks: this.roundTrip.averageTicks,
       learner,
     }

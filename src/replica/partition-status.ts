@@ -15,9 +15,10 @@ import type { SnapshotStatus } from './snapshots/snapshots.js'
 /** What a leader knows of one replica. */
 export interface PeerProgress extends Omit<
   ProgressStatus,
-  'id' | 'roundTripTicks' | 'previouslyActive'
+  'id' | 'roundTripTicks' | 'previouslyActive' | 'isUnreachable'
 > {
-  /** Whether it was heard of in this check-quorum interval or the one before: at the start of an interval no peer has answered yet. */
+  /** Whether it was heard of in this check-quorum interval or the one before: at the start of an interval no peer has answered yet.
+   *  False from the loss of its connection until its next message. */
   readonly recentActive: boolean
   /** The numeric id of the replica that this row describes. */
   readonly replica: ReplicaId
@@ -189,7 +190,7 @@ function peerProgress(peer: ProgressStatus, { nameOf, tickMs }: StatusParts): Pe
     pendingSnapshotIndex: peer.pendingSnapshotIndex,
     learner: peer.learner,
     paused: peer.paused,
-    recentActive: peer.recentActive || peer.previouslyActive,
+    recentActive: !peer.isUnreachable && (peer.recentActive || peer.previouslyActive),
   }
 }
 

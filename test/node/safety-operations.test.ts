@@ -20,6 +20,23 @@ test('a node is not replaced by one that is down', async (t) => {
   t.like(await operations.nodes(), [{ node: 'n1', state: 'active' }])
 })
 
+test('a removal keeps its voter while the quorum needs it, also right after another node has stopped', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const { cluster: operations } = cluster.node('n1')
+  const partitions = ['default', '_control']
+  for (const partition of partitions) await operations.transferLeadership({ partition, to: 'n1' })
+  await cluster.fill('default')
+
+  await cluster.stop('n3')
+  await t.throwsAsync(operations.removeNode({ node: 'n2', timeoutMs: 8_000 }), {
+    code: 'ERR_TIMEOUT',
+  })
+
+  for (const partition of partitions)
+    t.is(cluster.node('n1').partition(partition)?.status().voters.length, 3)
+  t.is(await cluster.count('default'), 50)
+})
+
 test('the successor of a node, and no other node, gets its replicas', async (t) => {
   const cluster = await OperatedCluster.found(t)
   const [node = ''] = await cluster.createFilled('solo', 1)
