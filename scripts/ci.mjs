@@ -9,6 +9,7 @@ import path from 'node:path'
 import { parseArgs } from 'node:util'
 import { inMinutes, JobRunner } from './ci/jobs.mjs'
 import { stagesOf } from './ci/plan.mjs'
+import { measureLoad } from './ci/pool.mjs'
 import { packageRoot, printTotal } from './steps.mjs'
 import { stop } from './toolchain.mjs'
 
@@ -33,8 +34,10 @@ async function run() {
   for (const stage of stages) {
     console.log(`\n> ${stage.title}`)
     const startSeconds = process.uptime()
+    const busyShare = measureLoad()
     const hasPassed = await runner.runStage(stage)
-    times.push({ title: stage.title, seconds: process.uptime() - startSeconds })
+    const title = `${stage.title}, cores ${Math.round(100 * busyShare())} % busy`
+    times.push({ title, seconds: process.uptime() - startSeconds })
     if (hasPassed) continue
     console.log(`\nThe run stops here, because ${stage.title} has failed.`)
     break
@@ -66,12 +69,14 @@ function chosenStages(words) {
   }
   const isChosen = (stage, job) =>
     words.length === 0 || words.some((word) => selects(word, stage, job))
+  const atOnce = countOf('jobs')
   return all
     .map((stage) => ({
       ...stage,
       title: `stage ${stage.number} (${stage.name})`,
       jobs: stage.jobs.filter((job) => isChosen(stage, job)),
-      atOnce: ['2', '3'].includes(stage.number) ? (countOf('jobs') ?? stage.atOnce) : stage.atOnce,
+      ...(atOnce !== undefined &&
+        ['2', '3'].includes(stage.number) && { atOnce, atOnceMax: atOnce }),
     }))
     .filter(({ jobs }) => jobs.length > 0)
 }

@@ -1,6 +1,7 @@
 // Runs the jobs of CI and of the release tests: what they need is built once, and each job has a time limit.
 
 import { runCommand, runStep } from '../steps.mjs'
+import { runPool } from './pool.mjs'
 
 /**
  * @typedef {object} JobParts
@@ -14,6 +15,7 @@ import { runCommand, runStep } from '../steps.mjs'
  * @property {string} name
  * @property {Job[]} jobs in the order in which they start
  * @property {number} atOnce how many of them run at the same time
+ * @property {number} [atOnceMax] how many may run while the cores are partly idle
  */
 
 /** .ci/run names a caching compiler: the release binary and the previous release share most object files with the addon. */
@@ -68,7 +70,7 @@ export class JobRunner {
    * @param {Stage} stage
    * @returns {Promise<boolean>} whether nothing failed
    */
-  async runStage({ jobs, atOnce }) {
+  async runStage({ jobs, atOnce, atOnceMax }) {
     const first = this.results.length
     const hasPassed = () => this.results.slice(first).every(({ failed }) => failed === 0)
     for (const name of new Set([
@@ -83,11 +85,8 @@ export class JobRunner {
       this.#built.add(name)
       if (name === 'release') this.#environment.RELEASE_CHECKOUT = await releaseFolder()
     }
-    const waiting = jobs.values()
-    const work = async () => {
-      for (const job of waiting) await this.#run(job)
-    }
-    await Promise.all(Array.from({ length: atOnce }, work))
+    const runs = jobs.map((job) => () => this.#run(job))
+    await runPool(runs, { atOnce, atOnceMax })
     return hasPassed()
   }
 

@@ -30,8 +30,8 @@ export function stagesOf(seed) {
     // Each of these jobs uses all cores by itself.
     { name: 'tests and checks', jobs: checks(), atOnce: 1 },
     { name: 'simulations', jobs: simulations(seed), atOnce: cores },
-    // These wait for much of their time. Still more at once would starve the nodes, whose elections run in real time.
-    { name: 'processes', jobs: processes(), atOnce: cores + 1 },
+    // These wait for much of their time. On busy cores, more at once would starve the nodes, whose elections run in real time.
+    { name: 'processes', jobs: processes(), atOnce: cores + 1, atOnceMax: 2 * cores + 1 },
     // Packing builds the checkout again, under the feet of any other job.
     {
       name: 'package and Node.js 24',

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import test from 'ava'
 import { importScript } from '../house/project.js'
 
@@ -27,6 +28,15 @@ interface Steps {
   }) => Promise<{ exitCode: number; text: string }>
 }
 
+interface Pool {
+  readonly runPool: (
+    jobs: (() => Promise<void>)[],
+    limits: { atOnce: number; atOnceMax?: number },
+    hasIdleCores: () => Promise<boolean>,
+  ) => Promise<void>
+}
+
+const { runPool } = (await importScript('ci/pool.mjs')) as Pool
 const { stagesOf } = (await importScript('ci/plan.mjs')) as Plan
 const { releaseParts } = (await importScript('ci/release-plan.mjs')) as ReleasePlan
 const { testFiles, filesOf, compiled } = (await importScript('suite/files.mjs')) as Files
@@ -57,6 +67,26 @@ test('CI runs the same files whatever the commit, among them every safety test, 
     safety.filter((file) => !run.includes(file) && !filesOf('unit').includes(file)),
     [],
   )
+})
+
+test('more jobs than usual run only while the cores are idle, and never more than the maximum', async (t) => {
+  const peakOf = async (limits: { atOnce: number; atOnceMax?: number }, isIdle: boolean) => {
+    const counts = { running: 0, peak: 0, ended: 0 }
+    const job = async () => {
+      counts.peak = Math.max(counts.peak, ++counts.running)
+      for (let turn = 0; turn < 20; turn++) await nextTurn()
+      counts.running--
+      counts.ended++
+    }
+    const jobs = Array.from({ length: 12 }, () => job)
+    await runPool(jobs, limits, () => nextTurn(isIdle))
+    t.is(counts.ended, jobs.length)
+    return counts.peak
+  }
+
+  t.is(await peakOf({ atOnce: 3, atOnceMax: 5 }, false), 3)
+  t.is(await peakOf({ atOnce: 3, atOnceMax: 5 }, true), 5)
+  t.is(await peakOf({ atOnce: 1 }, true), 1)
 })
 
 test('a command that hangs fails at its time limit', async (t) => {
