@@ -49,7 +49,8 @@ export function measureLoad() {
 async function sampleLoad() {
   const busyShare = measureLoad()
   await sleep(sampleMs, undefined, { ref: false })
-  return busyShare() < busyShareMax
+  // A process that is confined to some of the cores cannot use the idle time of the others.
+  return os.cpus().length <= os.availableParallelism() && busyShare() < busyShareMax
 }
 
 /** @returns {{ idle: number, total: number }} */
