@@ -31,3 +31,17 @@ test('an operation that waits for another node fails when its own node closes', 
 
   t.like(await failure, { outcome: 'unknown' })
 })
+
+test('an operation that waits for a leader fails when its own node closes', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  await cluster.stop('n2')
+  await cluster.stop('n3')
+  await sleep(10_000)
+  const members = cluster.node('n1').cluster.members({ partition: 'default', timeoutMs: 300_000 })
+  const failure = t.throwsAsync(members, { code: 'ERR_CLOSED' })
+  await sleep(10_000)
+
+  await cluster.stop('n1')
+
+  t.like(await failure, { outcome: 'unknown' })
+})

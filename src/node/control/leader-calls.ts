@@ -4,10 +4,12 @@ import { ClustorError } from '../../base/errors.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
+import type { PeerNetwork } from '../members/peer-network.js'
 import type { Partition } from '../../replica/replica.js'
 import type { LeaderCallName, PeerCalls } from '../common/peer-calls.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import type { Authority } from './authority.js'
+import { nodeClosed } from './until.js'
 
 /** Answers a call at the leader of its partition. */
 export type LeaderHandler = (partition: Partition, request: ControlMap) => Promise<ControlMap>
@@ -18,7 +20,9 @@ export interface LeaderCallPorts {
   readonly host: Pick<PartitionHost, 'get'>
   readonly authority: Authority
   readonly calls: PeerCalls
-  readonly call: (address: string, request: ControlMap, timeoutMs: number) => Promise<ControlMap>
+  readonly call: PeerNetwork['call']
+  /** Aborted when the node closes or halts. */
+  readonly signal: AbortSignal
 }
 
 const defaultTimeoutMs = 10_000
@@ -36,13 +40,15 @@ export class LeaderCalls {
 
   /** Asks until the leader has answered. Every request must be safe to repeat.
    *  @param request with the key `call`, the name of a handler.
-   *  @throws ERR_CONTROL_UNAVAILABLE when no leader has answered in time; what the leader refuses. */
+   *  @throws ERR_CONTROL_UNAVAILABLE when no leader has answered in time; ERR_CLOSED; what the leader refuses. */
   async run(name: string, request: ControlMap, timeoutMs = defaultTimeoutMs): Promise<ControlMap> {
     const endMs = performance.now() + timeoutMs
     for (;;) {
       try {
         return await this.#runOnce(name, request, Math.max(1, endMs - performance.now()))
       } catch (error) {
+        const { signal } = this.#ports
+        if (error === signal.reason || (signal.aborted && isPassing(error))) throw nodeClosed()
         if (!isPassing(error)) throw error
         if (performance.now() >= endMs) throw this.#unanswered(name, timeoutMs, error)
         await pause(tryAgainMs)
@@ -90,14 +96,14 @@ export class LeaderCalls {
     request: ControlMap,
     timeoutMs: number,
   ): Promise<ControlMap> {
-    const { members, call } = this.#ports
+    const { members, call, signal } = this.#ports
     try {
-      return await call(address, request, timeoutMs)
+      return await call(address, request, timeoutMs, signal)
     } catch (error) {
       const told = members.get(replica)?.listen ?? address
       const isGone = error instanceof ClustorError && error.code === 'ERR_CONNECTION_LOST'
       if (!isGone || told === address) throw error
-      return call(told, request, timeoutMs)
+      return call(told, request, timeoutMs, signal)
     }
   }
 
@@ -108,7 +114,7 @@ export class LeaderCalls {
     for (const { node, address } of this.#ports.members.peers) {
       if (!holders.includes(node)) continue
       try {
-        return await this.#ports.call(address, request, timeoutMs)
+        return await this.#ports.call(address, request, timeoutMs, this.#ports.signal)
       } catch (error) {
         if (!isPassing(error)) throw error
         last = error

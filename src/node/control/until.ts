@@ -4,6 +4,13 @@ import { ClustorError } from '../../base/errors.js'
 
 const lookMs = 50
 
+/** The error of an operation that was waiting when its node closed or halted. */
+export function nodeClosed(): ClustorError {
+  const message =
+    'the node was closed or halted before the operation had finished; check its result on another node'
+  return new ClustorError('ERR_CLOSED', message, { outcome: 'unknown' })
+}
+
 /** Polls until a condition holds.
  *  @param limits.signal aborts when the node closes.
  *  @throws ERR_TIMEOUT with what it still waits for; ERR_CLOSED. */
@@ -14,11 +21,7 @@ export async function until(
 ): Promise<void> {
   const endMs = performance.now() + timeoutMs
   while (!(await holds())) {
-    if (signal.aborted) {
-      const message =
-        'the node was closed before the operation had finished; check its result on another node'
-      throw new ClustorError('ERR_CLOSED', message, { outcome: 'unknown' })
-    }
+    if (signal.aborted) throw nodeClosed()
     if (performance.now() > endMs) {
       const message = `${await whatIsMissing()} after ${timeoutMs} ms; the operation continues in the background`
       throw new ClustorError('ERR_TIMEOUT', message, { outcome: 'unknown' })

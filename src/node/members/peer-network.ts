@@ -10,7 +10,12 @@ import type { ClusterMembers } from './cluster-members.js'
 
 /** The way to the other nodes. */
 export interface PeerNetwork {
-  readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
+  readonly call: (
+    address: string,
+    request: ControlMap,
+    timeoutMs?: number,
+    signal?: AbortSignal,
+  ) => Promise<ControlMap>
   /** Calls a connected peer, or this node itself. */
   readonly callReplica: (
     id: ReplicaId,
@@ -42,12 +47,13 @@ export function connectPeers(
     transport.setPeers(members.peers)
   })
   const network: PeerNetwork = {
-    call: (address, request, timeoutMs = callTimeoutMs) => {
+    call: (address, request, timeoutMs = callTimeoutMs, signal) => {
       const { clusterId } = members
       const options = {
         cluster,
         timers: systemTimers,
         timeoutMs,
+        signal,
         secure: credentials?.dialOptions(),
       }
       return callPeer(address, clusterId === null ? request : { ...request, clusterId }, options)

@@ -25,6 +25,8 @@ export interface CallPeerOptions {
   readonly cluster: string
   readonly timers: Timers
   readonly timeoutMs: number
+  /** Ends a call in progress, which then rejects with the signal's reason. */
+  readonly signal?: AbortSignal | undefined
   readonly secure?: tls.ConnectionOptions | undefined
 }
 
@@ -34,7 +36,7 @@ export interface CallPeerOptions {
 export function callPeer(
   address: string,
   request: ControlMap,
-  { cluster, timers, timeoutMs, secure }: CallPeerOptions,
+  { cluster, timers, timeoutMs, signal, secure }: CallPeerOptions,
 ): Promise<ControlMap> {
   return new Promise((resolve, reject) => {
     const raw = dialSocket(parseAddress(address), secure, () => {
@@ -48,9 +50,15 @@ export function callPeer(
       },
       onClose: (error) => {
         deadline.cancel()
+        signal?.removeEventListener('abort', abort)
         reject(error)
       },
     })
+    const abort = (): void => {
+      reject(signal?.reason as Error)
+      socket.close(new ClustorError('ERR_CLOSED', 'the call was aborted'))
+    }
+    signal?.addEventListener('abort', abort)
     let isConnected = false
     raw.once('connect', () => (isConnected = true))
     const deadline = timers.after(timeoutMs, () => {
