@@ -26,6 +26,8 @@ export interface PeerView {
   readonly matchIndex: LogIndex
   /** Whether it was heard of late. */
   readonly isActive: boolean
+  /** Whether messages to it were lost since. It may be back in a moment, so it neither counts for a majority nor as absent. */
+  readonly isUnreachable: boolean
 }
 
 /** What a leader does next. */
@@ -147,19 +149,24 @@ function ifMajorityIsThere(
   kind: ReplicaChange['kind'],
   id: ReplicaId,
 ): MembershipStep {
-  const activeCount = voters.filter((voter) => isActive(view, voter)).length
+  const activeCount = voters.filter((voter) => isReachable(view, voter)).length
   if (activeCount > voters.length / 2) return change(kind, id)
   const why = `only ${activeCount} of the ${voters.length} voters would be reachable without replica ${id}`
-  return { kind: 'wait', why, late: voters.filter((voter) => !isActive(view, voter)) }
+  return { kind: 'wait', why, late: voters.filter((voter) => !isReachable(view, voter)) }
 }
 
 const isActive = ({ self, peers }: LeaderView, id: ReplicaId): boolean =>
   id === self || peers.some(({ replica, isActive: active }) => replica === id && active)
 
-const hasCaughtUp = ({ peers, lastIndex }: LeaderView, id: ReplicaId): boolean =>
-  peers.some(
-    ({ replica, matchIndex, isActive: active }) =>
-      replica === id && active && matchIndex > 0 && lastIndex - matchIndex <= lagEntriesMax,
+/** Whether a replica counts for a majority. */
+export const isReachable = (view: LeaderView, id: ReplicaId): boolean =>
+  isActive(view, id) && !view.peers.some((peer) => peer.replica === id && peer.isUnreachable)
+
+const hasCaughtUp = (view: LeaderView, id: ReplicaId): boolean =>
+  isReachable(view, id) &&
+  view.peers.some(
+    ({ replica, matchIndex }) =>
+      replica === id && matchIndex > 0 && view.lastIndex - matchIndex <= lagEntriesMax,
   )
 
 const change = (kind: ReplicaChange['kind'], id: ReplicaId): MembershipStep => ({

@@ -17,9 +17,10 @@ export interface PeerProgress extends Omit<
   ProgressStatus,
   'id' | 'roundTripTicks' | 'previouslyActive' | 'isUnreachable'
 > {
-  /** Whether it was heard of in this check-quorum interval or the one before: at the start of an interval no peer has answered yet.
-   *  False from the loss of its connection until its next message. */
+  /** Whether it was heard of in this check-quorum interval or the one before: at the start of an interval no peer has answered yet. */
   readonly recentActive: boolean
+  /** Present from the loss of its connection, or of messages to it, until its next message. */
+  readonly isUnreachable?: true
   /** The numeric id of the replica that this row describes. */
   readonly replica: ReplicaId
   /** The node's name; null when it is not configured. */
@@ -190,7 +191,8 @@ function peerProgress(peer: ProgressStatus, { nameOf, tickMs }: StatusParts): Pe
     pendingSnapshotIndex: peer.pendingSnapshotIndex,
     learner: peer.learner,
     paused: peer.paused,
-    recentActive: !peer.isUnreachable && (peer.recentActive || peer.previouslyActive),
+    recentActive: peer.recentActive || peer.previouslyActive,
+    ...(peer.isUnreachable && { isUnreachable: true }),
   }
 }
 

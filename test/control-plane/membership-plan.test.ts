@@ -10,13 +10,15 @@ interface Given {
   readonly learners?: readonly number[]
   /** Who was heard of late, besides the leader, replica 1. */
   readonly active: readonly number[]
+  /** Whose connection was lost since. */
+  readonly unreachable?: readonly number[]
   /** Who lacks most of the log. */
   readonly behind?: readonly number[]
 }
 
 const ids = (numbers: readonly number[] = []) => numbers.map(asReplica)
 
-function view({ voters, learners, active, behind = [] }: Given): LeaderView {
+function view({ voters, learners, active, unreachable = [], behind = [] }: Given): LeaderView {
   const others = [...voters, ...(learners ?? [])].filter((id) => id !== 1)
   return {
     self: asReplica(1),
@@ -32,6 +34,7 @@ function view({ voters, learners, active, behind = [] }: Given): LeaderView {
       replica: asReplica(id),
       matchIndex: asIndex(behind.includes(id) ? 5 : 100_000),
       isActive: active.includes(id),
+      isUnreachable: unreachable.includes(id),
     })),
   }
 }
@@ -113,6 +116,18 @@ const cases: readonly {
     name: 'nobody goes whose absence would leave no majority',
     given: { voters: [1, 2, 3], active: [3] },
     wanted: [1, 2],
+    expected: 'wait',
+  },
+  {
+    name: 'a voter whose connection was just lost does not count for the majority',
+    given: { voters: [1, 2, 3], active: [2, 3], unreachable: [2] },
+    wanted: [1, 2],
+    expected: 'wait',
+  },
+  {
+    name: 'a voter whose connection was just lost stays until its successor has caught up',
+    given: { voters: [1, 2, 3], learners: [4], active: [2, 3, 4], unreachable: [3], behind: [4] },
+    wanted: [1, 2, 4],
     expected: 'wait',
   },
   {

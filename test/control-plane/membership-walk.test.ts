@@ -53,7 +53,9 @@ class Walk {
           .map((replica) => ({
             replica,
             matchIndex: asIndex(this.#caughtUp.has(replica) ? 1_000_000 : 1),
-            isActive: this.#alive.has(replica),
+            // A node that has just died was still heard of lately.
+            isActive: this.#alive.has(replica) || this.#below(2) === 0,
+            isUnreachable: !this.#alive.has(replica),
           })),
       },
       wanted,

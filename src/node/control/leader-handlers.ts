@@ -1,7 +1,7 @@
 /** What the leader of a partition answers for everybody. */
 import type { FenceChange } from '../../apply/fence.js'
 import type { MemberRow } from '../../control-plane/administration.js'
-import { handOver } from '../../control-plane/membership-plan.js'
+import { handOver, isReachable } from '../../control-plane/membership-plan.js'
 import { readCount, readReplica } from '../../control-plane/known-member.js'
 import { ClustorError } from '../../base/errors.js'
 import type { PartitionHistory } from '../../base/history.js'
@@ -85,10 +85,8 @@ export async function release(
 /** The change that removes a voter is committed by a majority of those before it, and the one who leaves is none of them. */
 function assertMajorityWithout(status: PartitionStatus, replica: ReplicaId): void {
   const { incoming } = status.configuration
-  const { peers, self } = leaderView(status, () => true)
-  const isThere = (id: ReplicaId): boolean =>
-    id === self || peers.some((peer) => peer.replica === id && peer.isActive)
-  const count = incoming.filter((id) => id !== replica && isThere(id)).length
+  const view = leaderView(status, () => true)
+  const count = incoming.filter((id) => id !== replica && isReachable(view, id)).length
   if (count > incoming.length / 2) return
   const message = `partition ${status.partition} has ${incoming.length} voters, and ${count} of them are reachable besides replica ${replica}: a majority is required`
   throw new ClustorError('ERR_MEMBERSHIP_BUSY', message)

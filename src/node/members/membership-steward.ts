@@ -197,5 +197,6 @@ export const leaderView = (
     replica: peer.replica,
     matchIndex: peer.matchIndex,
     isActive: peer.recentActive || (quiesced && isConnected(peer.replica)),
+    isUnreachable: peer.isUnreachable === true,
   })),
 })

@@ -57,8 +57,8 @@ function canHandOver(partition: Partition): boolean {
   return isJustElected || voters.some(({ recentActive }) => recentActive)
 }
 
-/** The voter most likely to take over; null when none answers. A node that hangs counts as active for up to two election
- *  timeouts, so failed attempts and lost messages (which end the `replicate` state) weigh more than the length of the log. */
+/** The voter most likely to take over; null when none answers. A node that has stopped counts as active for up to two election
+ *  timeouts, so failed attempts and lost connections (which end the `replicate` state) weigh more than the length of the log. */
 function heirOf(partition: Partition, failures: ReadonlyMap<ReplicaId, number>): ReplicaId | null {
   const failed = ({ replica }: PeerProgress): number => failures.get(replica) ?? 0
   const replicates = ({ state }: PeerProgress): number => Number(state === 'replicate')
