@@ -34,6 +34,7 @@ import type { PartitionEvents } from './partitions/host-ports.js'
 import { PartitionHost } from './partitions/partition-host.js'
 import { PartitionOpener } from './partitions/partition-opener.js'
 import { directoriesOf } from './common/volumes.js'
+import { nodeClosed } from './common/node-closed.js'
 import { PeerCalls } from './common/peer-calls.js'
 import { ClientListeners } from './serve/client-listeners.js'
 import { listenForPeers } from './serve/listen-for-peers.js'
@@ -85,13 +86,16 @@ export class NodeParts {
   readonly opener: PartitionOpener
   readonly administration: Administration
   readonly #anchors: AnchorExchange
+  /** Ends later than the tasks: a halted node still asks its peers for `clustor why`, and a closing one sends its anchors. */
+  readonly #peerCalls = new AbortController()
   #clients: ClientListeners | null = null
   /** Begins when the node closes or halts. */
   #stopped: Promise<unknown> = Promise.resolve()
 
   constructor(base: Foundation, transport: TcpPeerTransport, calls: PeerCalls) {
     const { config, members, keys, tasks, logger, onProblem } = base
-    const network = connectPeers(config.cluster, { ...base, transport, calls })
+    const { signal } = this.#peerCalls
+    const network = connectPeers(config.cluster, { ...base, transport, calls, signal })
     const events: PartitionEvents = new EventEmitter()
     const authority = new Authority(members)
     const ports = { ...base, ...network, transport, calls, events, authority }
@@ -214,6 +218,7 @@ export class NodeParts {
     await Promise.all([forwarded, this.#stopped])
     // Tells the others how far the logs came.
     await this.#anchors.close()
+    this.#peerCalls.abort(nodeClosed())
     await keys.close()
     credentials?.close()
     await Promise.all([this.#clients?.close(), this.transport.close(), this.administration.close()])

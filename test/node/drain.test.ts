@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
 import { test } from '../sim/world/virtual-test.js'
+import type { Replica } from '../../src/replica/replica.js'
 import { LoopbackCluster, putCommand, untilChange } from '../cluster/loopback-cluster.js'
 import { OperatedCluster } from '../cluster/operated-cluster.js'
 
@@ -44,4 +45,23 @@ test('an operation that waits for a leader fails when its own node closes', asyn
   await cluster.stop('n1')
 
   t.like(await failure, { outcome: 'unknown' })
+})
+
+test('a comparison that waits for a digest fails when its node closes', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const { cluster: operations } = cluster.node('n1')
+  await operations.transferLeadership({ partition: 'default', to: 'n1' })
+  const { digests } = cluster.node('n2').partition('default') as Replica
+  const isAsked = new Promise<void>((resolve) => {
+    digests.digest = () => new Promise(() => resolve())
+  })
+  const comparison = operations.compareReplicas({ partition: 'default' })
+  const failure = t.throwsAsync(comparison, { code: 'ERR_CLOSED' })
+  await isAsked
+  const closedAtMs = performance.now()
+
+  await cluster.stop('n1')
+
+  t.like(await failure, { outcome: 'unknown' })
+  t.true(performance.now() - closedAtMs < 15_000)
 })

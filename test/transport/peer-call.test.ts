@@ -24,4 +24,5 @@ test('an aborted call to a node that hangs fails at once, and closes its connect
 
   await t.throwsAsync(call, { is: reason })
   await closed
+  await t.throwsAsync(callPeer(address, {}, options), { is: reason })
 })

@@ -4,12 +4,11 @@ import { ClustorError } from '../../base/errors.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { PeerConfig } from '../../transport/wire/handshake.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
-import type { PeerNetwork } from '../members/peer-network.js'
 import type { Partition } from '../../replica/replica.js'
+import { nodeClosed } from '../common/node-closed.js'
 import type { LeaderCallName, PeerCalls } from '../common/peer-calls.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
 import type { Authority } from './authority.js'
-import { nodeClosed } from './until.js'
 
 /** Answers a call at the leader of its partition. */
 export type LeaderHandler = (partition: Partition, request: ControlMap) => Promise<ControlMap>
@@ -20,7 +19,7 @@ export interface LeaderCallPorts {
   readonly host: Pick<PartitionHost, 'get'>
   readonly authority: Authority
   readonly calls: PeerCalls
-  readonly call: PeerNetwork['call']
+  readonly call: (address: string, request: ControlMap, timeoutMs: number) => Promise<ControlMap>
   /** Aborted when the node closes or halts. */
   readonly signal: AbortSignal
 }
@@ -47,9 +46,8 @@ export class LeaderCalls {
       try {
         return await this.#runOnce(name, request, Math.max(1, endMs - performance.now()))
       } catch (error) {
-        const { signal } = this.#ports
-        if (error === signal.reason || (signal.aborted && isPassing(error))) throw nodeClosed()
         if (!isPassing(error)) throw error
+        if (this.#ports.signal.aborted) throw nodeClosed()
         if (performance.now() >= endMs) throw this.#unanswered(name, timeoutMs, error)
         await pause(tryAgainMs)
       }
@@ -96,14 +94,14 @@ export class LeaderCalls {
     request: ControlMap,
     timeoutMs: number,
   ): Promise<ControlMap> {
-    const { members, call, signal } = this.#ports
+    const { members, call } = this.#ports
     try {
-      return await call(address, request, timeoutMs, signal)
+      return await call(address, request, timeoutMs)
     } catch (error) {
       const told = members.get(replica)?.listen ?? address
       const isGone = error instanceof ClustorError && error.code === 'ERR_CONNECTION_LOST'
       if (!isGone || told === address) throw error
-      return call(told, request, timeoutMs, signal)
+      return call(told, request, timeoutMs)
     }
   }
 
@@ -114,7 +112,7 @@ export class LeaderCalls {
     for (const { node, address } of this.#ports.members.peers) {
       if (!holders.includes(node)) continue
       try {
-        return await this.#ports.call(address, request, timeoutMs, this.#ports.signal)
+        return await this.#ports.call(address, request, timeoutMs)
       } catch (error) {
         if (!isPassing(error)) throw error
         last = error

@@ -1,15 +1,9 @@
 import { setTimeout as pause } from 'node:timers/promises'
 
 import { ClustorError } from '../../base/errors.js'
+import { nodeClosed } from '../common/node-closed.js'
 
 const lookMs = 50
-
-/** The error of an operation that was waiting when its node closed or halted. */
-export function nodeClosed(): ClustorError {
-  const message =
-    'the node was closed or halted before the operation had finished; check its result on another node'
-  return new ClustorError('ERR_CLOSED', message, { outcome: 'unknown' })
-}
 
 /** Polls until a condition holds.
  *  @param limits.signal aborts when the node closes.

@@ -45,13 +45,14 @@ export async function enterCluster(
   }
 }
 
-/** @returns null after a failure, which is reported unless it may pass by itself. */
+/** @returns null after a failure, which is reported unless it may pass by itself or the node has closed. */
 export function tryCall(
   { call, onProblem }: EntryPorts,
   ...given: Parameters<PeerNetwork['call']>
 ): Promise<ControlMap | null> {
   return call(...given).catch((error: unknown) => {
-    if (error instanceof ClustorError && !error.retryable) onProblem(error)
+    const isLasting = error instanceof ClustorError && !error.retryable
+    if (isLasting && error.code !== 'ERR_CLOSED') onProblem(error)
     return null
   })
 }

@@ -1,3 +1,5 @@
+import { setMaxListeners } from 'node:events'
+
 import { ClustorError } from '../../base/errors.js'
 import type { ReplicaId } from '../../base/ids.js'
 import { systemTimers } from '../../os/timers.js'
@@ -10,12 +12,7 @@ import type { ClusterMembers } from './cluster-members.js'
 
 /** The way to the other nodes. */
 export interface PeerNetwork {
-  readonly call: (
-    address: string,
-    request: ControlMap,
-    timeoutMs?: number,
-    signal?: AbortSignal,
-  ) => Promise<ControlMap>
+  readonly call: (address: string, request: ControlMap, timeoutMs?: number) => Promise<ControlMap>
   /** Calls a connected peer, or this node itself. */
   readonly callReplica: (
     id: ReplicaId,
@@ -27,7 +24,8 @@ export interface PeerNetwork {
 
 const callTimeoutMs = 1_000
 
-/** Also keeps the transport's identity and peers in step with the members. */
+/** Also keeps the transport's identity and peers in step with the members.
+ *  @param ports.signal ends every call, in progress or later, with its reason. */
 export function connectPeers(
   cluster: string,
   {
@@ -35,19 +33,22 @@ export function connectPeers(
     transport,
     credentials,
     calls,
+    signal,
   }: {
     readonly members: ClusterMembers
     readonly transport: TcpPeerTransport
     readonly credentials: Credentials | undefined
     readonly calls: PeerCalls
+    readonly signal: AbortSignal
   },
 ): PeerNetwork {
+  setMaxListeners(0, signal)
   members.onChange(() => {
     if (transport.replica !== members.self) transport.identify(members.self)
     transport.setPeers(members.peers)
   })
   const network: PeerNetwork = {
-    call: (address, request, timeoutMs = callTimeoutMs, signal) => {
+    call: (address, request, timeoutMs = callTimeoutMs) => {
       const { clusterId } = members
       const options = {
         cluster,

@@ -12,6 +12,7 @@ import { readText } from '../../transport/wire/control-codec.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import type { ClusterMembers } from '../members/cluster-members.js'
 import type { PartitionHost } from '../partitions/partition-host.js'
+import { nodeClosed } from '../common/node-closed.js'
 import type { PeerHandlers } from '../common/peer-calls.js'
 import type { TaskGroup } from '../common/task-group.js'
 import type { PeerNetwork } from '../members/peer-network.js'
@@ -126,6 +127,7 @@ export class Comparisons {
       }
     }
     const digests = await Promise.all(ids.map(digestOf))
+    if (this.#ports.tasks.signal.aborted) throw nodeClosed()
     const comparison = compareDigests(
       partition,
       index,

@@ -25,7 +25,7 @@ export interface CallPeerOptions {
   readonly cluster: string
   readonly timers: Timers
   readonly timeoutMs: number
-  /** Ends a call in progress, which then rejects with the signal's reason. */
+  /** Ends the call, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
   readonly secure?: tls.ConnectionOptions | undefined
 }
@@ -39,6 +39,7 @@ export function callPeer(
   { cluster, timers, timeoutMs, signal, secure }: CallPeerOptions,
 ): Promise<ControlMap> {
   return new Promise((resolve, reject) => {
+    signal?.throwIfAborted()
     const raw = dialSocket(parseAddress(address), secure, () => {
       const hello = { ...protocolVersions, purpose: 'call', cluster, request }
       socket.writer.frame(encodeGreeting('hello', hello))
