@@ -1,6 +1,7 @@
 /** `npm run sim:world`: clusters of real nodes in virtual time (docs/reference/test-tools.md). */
-import { writeFileSync } from 'node:fs'
+import { accessSync, constants, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
+import path from 'node:path'
 import { parseArgs } from 'node:util'
 
 import { stepKinds } from '../../campaign/step-rules.js'
@@ -15,6 +16,9 @@ import { WorldThread } from './world-thread.js'
 
 const usage = `npm run sim:world -- [--seed N [--journal FILE] | --seeds COUNT [--first-seed N] [--step KIND] [--first]] [--repeat FAULT] [--jobs N]
        npm run sim:world -- --crash-points [--procedure NAME] [--every N] [--from N] [--to N] [--journal FILE] [--jobs N]`
+
+const seedFlags = ['seed', 'seeds', 'first-seed', 'step', 'repeat'] as const
+const crashPointFlags = ['procedure', 'from', 'to', 'every'] as const
 
 type Job = (thread: WorldThread) => Promise<void>
 
@@ -61,8 +65,10 @@ function crashPointJobs(): Job[] {
           writeFileSync(options.journalFile, result.journal)
         }
         const flags = `--crash-points --procedure ${procedure} --from ${nth} --to ${nth}`
-        report.add(`${procedure}, ${kind} ${nth}`, flags, result)
-        if (!result.events.some((event) => event.startsWith(kind))) return
+        const isReached = result.events.some((event) => event.startsWith(kind))
+        const name = `${procedure}, ${kind} ${nth}`
+        report.add(isReached ? name : `${name} (not reached: uninterrupted run)`, flags, result)
+        if (!isReached) return
       }
     }),
   )
@@ -110,6 +116,13 @@ function parseOptions() {
   if (values.journal !== undefined && values.seed === undefined && !values['crash-points']) {
     throw new Error('--journal needs --seed')
   }
+  const foreign = values['crash-points'] ? seedFlags : crashPointFlags
+  const stray = foreign.find((name) => values[name] !== undefined)
+  if (stray !== undefined) {
+    const relation = values['crash-points'] ? 'cannot be combined with' : 'needs'
+    throw new Error(`--${stray} ${relation} --crash-points`)
+  }
+  if (values.journal !== undefined) accessSync(path.dirname(values.journal), constants.W_OK)
   if (count('from', 1) > count('to', 999_999_999)) throw new Error('--from must not be above --to')
   const names = Object.keys(procedures) as ProcedureName[]
   const procedureNames = names.filter((name) => name === (values.procedure ?? name))
