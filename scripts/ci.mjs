@@ -6,7 +6,7 @@
 //   npm run ci -- --jobs N          runs N jobs at the same time in stages 2 and 3
 
 import path from 'node:path'
-import { parseArgs } from 'node:util'
+import { readArguments } from './arguments.mjs'
 import { inMinutes, JobRunner } from './ci/jobs.mjs'
 import { stagesOf } from './ci/plan.mjs'
 import { measureLoad } from './ci/pool.mjs'
@@ -17,9 +17,10 @@ import { stop } from './toolchain.mjs'
 const runSecondsMax = 85 * 60
 const installSeconds = Number(process.env.CI_SETUP_SECONDS ?? 0)
 
-const { values, positionals } = parseArgs({
-  options: { list: { type: 'boolean' }, seed: { type: 'string' }, jobs: { type: 'string' } },
-  allowPositionals: true,
+const { values, positionals } = readArguments(import.meta.url, {
+  list: { type: 'boolean' },
+  seed: { type: 'string' },
+  jobs: { type: 'string' },
 })
 const seed = countOf('seed') ?? 1
 const stages = chosenStages(positionals)

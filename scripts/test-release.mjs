@@ -3,16 +3,13 @@
 //   npm run test:release -- --list       prints the parts and how to install what they lack, and runs nothing
 
 import { spawnSync } from 'node:child_process'
-import { parseArgs } from 'node:util'
+import { readArguments } from './arguments.mjs'
 import { inMinutes, JobRunner } from './ci/jobs.mjs'
 import { releaseParts } from './ci/release-plan.mjs'
 import { printTotal } from './steps.mjs'
 import { stop } from './toolchain.mjs'
 
-const { values, positionals } = parseArgs({
-  options: { list: { type: 'boolean' } },
-  allowPositionals: true,
-})
+const { values, positionals } = readArguments(import.meta.url, { list: { type: 'boolean' } })
 const names = positionals.length === 0 ? Object.keys(releaseParts) : positionals
 for (const name of names.filter((each) => !Object.hasOwn(releaseParts, each))) {
   stop(`there is no part named ${name}; the parts are ${Object.keys(releaseParts).join(', ')}`)

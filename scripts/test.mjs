@@ -6,7 +6,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
-import { parseArgs } from 'node:util'
+import { readArguments } from './arguments.mjs'
 import { packageRoot, printTotal, report, runStep } from './steps.mjs'
 import { runInWorkers } from './suite/entries.mjs'
 import { filesOf, processStep, startsProcesses, testFiles } from './suite/files.mjs'
@@ -16,9 +16,8 @@ const slowestCount = 10
 /** One more than there are cores, because many tests wait for timers and disks. */
 const workersAtOnce = Math.min(os.availableParallelism() + 1, 8)
 
-const { values, positionals } = parseArgs({
-  options: { 'no-build': { type: 'boolean', default: false } },
-  allowPositionals: true,
+const { values, positionals } = readArguments(import.meta.url, {
+  'no-build': { type: 'boolean', default: false },
 })
 if (!existsSync(path.join(packageRoot, 'node_modules'))) stop('run npm install first')
 const files = chosenFiles(positionals)

@@ -18,6 +18,9 @@ const isOfNode = (file) => file.startsWith('test/node/')
 const longProcessFiles =
   /\/(safety-lifecycle|browser-.*|upgrade|drills-.*|partition|backup|placement|procedures|recovery|failover|libraries|campaign|caxton|ceptra|craton)\.test/
 
+/** Process tests that run the previous release. One that is missing here builds it by itself, beside other jobs. */
+const usesRelease = /^test\/process\/(safety-lifecycle|upgrade)\.test/
+
 /** Process tests that download a package from npm. */
 const usesRegistry = /\/mcp\.test/
 
@@ -125,7 +128,7 @@ function processes() {
   const offline = { NODE_EXTRA_CA_CERTS: undefined }
   return jobs.map((job) => ({
     ...job,
-    needs: ['release'],
+    needs: usesRelease.test(job.name) ? ['release'] : [],
     environment: usesRegistry.test(job.name) ? {} : offline,
   }))
 }
