@@ -65,3 +65,13 @@ test('a comparison that waits for a digest fails when its node closes', async (t
   t.like(await failure, { outcome: 'unknown' })
   t.true(performance.now() - closedAtMs < 15_000)
 })
+
+test('a node without peers does not wait for a leader once it has closed', async (t) => {
+  const cluster = await OperatedCluster.found(t, ['n1'])
+  const { cluster: operations } = cluster.node('n1')
+
+  await cluster.stop('n1')
+
+  const members = operations.members({ partition: 'default', timeoutMs: 300_000 })
+  await t.throwsAsync(members, { code: 'ERR_CLOSED' })
+})

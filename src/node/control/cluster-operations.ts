@@ -19,6 +19,7 @@ import { certificateName, readSerial } from '../../security/certificate.js'
 import type { ControlMap } from '../../transport/wire/control-codec.js'
 import { readWhereabouts } from '../members/cluster-search.js'
 import type { Whereabouts } from '../members/founding.js'
+import { nodeClosed } from '../common/node-closed.js'
 import { isInternal } from '../common/partition-settings.js'
 import { rebuildReplicas } from '../recovery/rebuild.js'
 import { readNewOverride, readOverrideScope } from './override-requests.js'
@@ -310,8 +311,7 @@ export class ClusterOperations extends PartitionOperations implements ClusterAdm
   async #memberLists(): Promise<readonly (readonly KnownMember[])[]> {
     const { members, call, signal } = this.#ports
     const { state, isLeaving } = this.#ports.authority
-    if (signal.aborted)
-      throw new ClustorError('ERR_CLOSED', 'the node was closed', { outcome: 'unknown' })
+    if (signal.aborted) throw nodeClosed()
     if (!isLeaving) return [state.nodes]
     const staying = state.nodes.filter((each) => each.state !== 'leaving')
     const asked = members.peers
