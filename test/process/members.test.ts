@@ -31,8 +31,9 @@ test('a node is invited, leads nothing while it is drained, and takes the place 
 
   t.is(await run('transfer', 'n2'), 'n2 leads partition default\n')
   await run('nodes', 'drain', 'n2')
-  const { leader } = await nodes.untilVoters('n4', 4)
-  t.not(leader, 'n2')
+  // Ask n2 itself: a follower may not have heard of the election yet.
+  t.not((await nodes.status('n2')).role, 'leader')
+  await nodes.untilVoters('n4', 4)
   await run('nodes', 'resume', 'n2')
 
   const unknown = await nodes.command(['nodes', 'replace', 'n9', 'n4'])
