@@ -19,6 +19,18 @@ test('an idle leader hands over when it is drained, although no log is longer th
   t.is(first.status().role, 'follower')
 })
 
+test('drainNode resolves only when the node leads nothing', async (t) => {
+  const cluster = await OperatedCluster.found(t)
+  const { cluster: operations } = cluster.node('n1')
+  const partitions = ['default', '_control']
+  for (const partition of partitions) await operations.transferLeadership({ partition, to: 'n2' })
+
+  await operations.drainNode({ node: 'n2' })
+
+  const roles = partitions.map((name) => cluster.node('n2').partition(name)?.status().role)
+  t.deepEqual(roles, ['follower', 'follower'])
+})
+
 test('an operation that waits for another node fails when its own node closes', async (t) => {
   const cluster = await OperatedCluster.found(t)
   const [from = ''] = await cluster.createFilled('orders', 1)
