@@ -1,6 +1,6 @@
 import type { ReplicaId } from 'clustor'
 import { votersMax } from 'clustor/control'
-import { noLeader } from '../base/errors.js'
+import { CaxtonError, noLeader } from '../base/errors.js'
 import type { Host } from '../host/host.js'
 import { waitUntil } from './job.js'
 
@@ -83,12 +83,34 @@ async function changeWithoutControl(
     return isVoter ? 'stays voter: too few others' : 'is a learner'
   }
   if (action === 'promote' && isVoter) return 'is a voter'
+  if (action !== 'promote' && isVoter) await assertMajorityWithout(host, node)
   const kind = { remove: 'remove', demote: 'add-learner', promote: 'add-voter' } as const
   await host.partition.changeMembership({
     transition: 'auto',
     changes: [{ kind: kind[action], id: replica }],
   })
   return { remove: 'removed', demote: 'is a learner', promote: 'is a voter' }[action]
+}
+
+/** With a control plane, the engine makes this check. Call it on the leader. */
+async function assertMajorityWithout(host: Host, node: string): Promise<void> {
+  const connected = (await host.node.cluster.nodes()).filter((row) => row.isConnected)
+  const { voters, peers, quiesced } = host.partition.status()
+  const absent = peers
+    .filter((peer) => voters.includes(peer.replica) && ![node, host.id].includes(peer.node ?? ''))
+    .filter(
+      ({ replica, recentActive }) =>
+        !(recentActive || quiesced) || !connected.some((row) => row.replica === replica),
+    )
+  const remaining = voters.length - 1
+  if (remaining - absent.length > remaining / 2) return
+  const cause = absent.map((peer) => `; ${peer.node ?? peer.replica} does not answer`).join('')
+  throw new CaxtonError(
+    'ERR_UNREACHABLE',
+    503,
+    `without ${node}, no majority of the voters would be reachable${cause}`,
+    { help: 'start the nodes that do not answer, or remove them first with --force' },
+  )
 }
 
 function replicaOf(host: Host, node: string): ReplicaId | null {
