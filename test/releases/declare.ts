@@ -1,11 +1,13 @@
+import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import test from 'ava'
 import type { ExecutionContext } from 'ava'
 
 import { missingFrom } from '../house/project.js'
+import type { Declare } from '../support/needs.js'
 import { directoryOnDisk } from '../support/temporary-directory.js'
 import { Build } from './build.js'
-import { fixturePath, recordedList, releasesWith, unpack } from './fixtures.js'
+import { fixturePath, recordedList, releases, releasesWith, unpack } from './fixtures.js'
 import { listRoutes } from './lists.js'
 import { Site } from './scenario.js'
 import type { Expected, Scenario, Source } from './scenario.js'
@@ -23,26 +25,22 @@ export async function openFixture(
 }
 
 /** Declares the tests of a scenario for every release that has it. They are serial, because their addresses are fixed. */
-export function declareScenario(scenario: Scenario): void {
+export function declareScenario(scenario: Scenario, declare: Declare = test.serial): void {
   const { name } = scenario
   const routesName = `${name}-routes.txt`
-  // A release that has routes also has backups.
-  const managed = scenario.restore === undefined ? [] : releasesWith(routesName)
   for (const release of releasesWith(`${name}.tar.gz`)) {
-    test.serial(`the ${name} data of ${release} opens whole and takes writes`, async (t) => {
+    declare(`the ${name} data of ${release} opens whole and takes writes`, async (t) => {
       const site = await check(t, scenario, release, 'data')
 
-      if (!managed.includes(release)) return
+      if (!existsSync(fixturePath(release, routesName))) return
       t.deepEqual(missingFrom(recordedList(release, routesName), listRoutes(site.routesFile)), [])
     })
-  }
-  for (const release of managed) {
-    test.serial(
-      `the ${name} backup of ${release} is restored whole and takes writes`,
-      async (t) => {
-        await check(t, scenario, release, 'restored')
-      },
-    )
+
+    // The first release had no backups.
+    if (scenario.restore === undefined || release === releases[0]) continue
+    declare(`the ${name} backup of ${release} is restored whole and takes writes`, async (t) => {
+      await check(t, scenario, release, 'restored')
+    })
   }
 }
 

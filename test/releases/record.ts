@@ -17,12 +17,14 @@ import { clusterScenario } from './scenarios/cluster.js'
 import { cratonScenario } from './scenarios/craton.js'
 import { logScenario } from './scenarios/log.js'
 import { machinesScenario } from './scenarios/machines.js'
+import { memoryScenario, sqliteScenario } from './scenarios/storages.js'
 
 const [release = '', checkout, ...parts] = process.argv.slice(2)
 if (checkout === undefined || !releases.includes(release)) {
   console.error(`usage: npm run release:record -- ${releases.join('|')} CHECKOUT [PART…]`)
   process.exit(2)
 }
+const realNow = Date.now.bind(Date)
 const build = new Build(checkout)
 const isWanted = (part: string): boolean => parts.length === 0 || parts.includes(part)
 
@@ -33,7 +35,13 @@ if (isWanted('lists')) {
   await writeList('flags.txt', await listFlags(build))
 }
 if (isWanted('programs')) await recordPrograms()
-const engineScenarios = [logScenario, clusterScenario, machinesScenario]
+const engineScenarios = [
+  logScenario,
+  clusterScenario,
+  machinesScenario,
+  memoryScenario,
+  sqliteScenario,
+]
 for (const each of [...engineScenarios, cratonScenario, ceptraScenario, caxtonScenario]) {
   if (isWanted(each.name) && each.isIn(build)) await recordScenario(each)
 }
@@ -52,6 +60,8 @@ async function recordPrograms(): Promise<void> {
 }
 
 async function recordScenario(scenario: Scenario): Promise<void> {
+  const shiftMs = scenario.recordedAtMs === undefined ? 0 : scenario.recordedAtMs - realNow()
+  Date.now = () => realNow() + shiftMs
   await withSite(async (site) => {
     await scenario.create(site)
     const expected: Expected = { data: await scenario.read(site, 'data') }

@@ -62,6 +62,8 @@ export interface Scenario {
   readonly name: string
   /** Paths that the fixture leaves out, because they are made again. */
   readonly omitted?: readonly string[]
+  /** The time that the recording process pretends to have. Default: the real time. */
+  readonly recordedAtMs?: number
   /** Whether a build has this part. */
   isIn(build: Build): boolean
   /** Fills `data` in an empty site, with a snapshot and a backup where the release has them. Leaves the servers running. */

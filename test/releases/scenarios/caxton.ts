@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict'
 import { cp, mkdir, readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 
@@ -24,10 +25,18 @@ const cart = `export default ({ content }, ctx) => {
   return \`\${ctx.key} \${content} \${Math.random()}\`
 }
 `
+const trip = `export default async ({ content }, ctx) => {
+  if (content === 'outcome') return ctx.state.get('outcome')
+  const booking = await ctx.ask('cart/trip-' + ctx.key, content)
+  const waited = content === 'sleep' ? ctx.sleep(20 * 365 * 86_400_000) : ctx.signal('approval')
+  ctx.state.set('outcome', [booking, await waited.catch((error) => error.name)])
+}
+`
+const hasInvocations = (site: Site): boolean => site.isSince('20e631eb')
 const hasKeys = (site: Site): boolean => site.isSince('f03d8f4b')
 
-/** One caxton node that runs the release's examples, with the state of agents, keyed instances, timers and emergency orders
- *  in a snapshot and in the log after it. */
+/** One caxton node that runs the release's examples, with the state of agents, keyed instances, timers, waiting invocations
+ *  and emergency orders in a snapshot and in the log after it. */
 export const caxtonScenario: Scenario = {
   name: 'caxton',
   isIn: (build) => build.has('src/services/caxton'),
@@ -50,7 +59,14 @@ export const caxtonScenario: Scenario = {
       await caxton(site, 'emergency stop --all-agents')
       await caxton(site, 'emergency resume')
     }
+    if (hasInvocations(site)) {
+      await writeFile(site.path('trip.js'), trip)
+      await caxton(site, 'agent deploy trip.js')
+      await beginTrip(site, 'early', 'signal')
+      await beginTrip(site, 'asleep', 'sleep')
+    }
     await site.run('clustor snapshot create --data-dir=data/raft --partition=caxton')
+    if (hasInvocations(site)) await beginTrip(site, 'late', 'signal')
     if (hasKeys(site)) {
       for (const key of ['ann', 'cy']) await addToCart(site, key, 'milk')
       await caxton(site, 'agent delete cart/bob')
@@ -91,7 +107,39 @@ export const caxtonScenario: Scenario = {
     await caxton(site, 'ask count word')
     await caxton(site, 'ask notes new')
     if (hasKeys(site)) await addToCart(site, 'ann', 'sugar')
+    if (hasInvocations(site)) await finishTrips(site)
   },
+}
+
+async function beginTrip(site: Site, key: string, waitsFor: 'signal' | 'sleep'): Promise<void> {
+  await caxton(site, `send trip/${key} ${waitsFor}`)
+  await until(async () => {
+    const waiting = await call(site, '/v1/invocations?agent=trip&status=waiting')
+    return JSON.stringify(waiting).includes(`trip/${key}@`)
+  })
+}
+
+/** @throws unless each waiting turn continues from its journal, without booking again. */
+async function finishTrips(site: Site): Promise<void> {
+  for (const key of ['early', 'late']) {
+    await call(site, '/v1/invocations/signal', {
+      id: `trip/${key}`,
+      name: 'approval',
+      content: 'yes',
+    })
+  }
+  await call(site, '/v1/invocations/cancel', { id: 'trip/asleep' })
+  for (const [key, outcome] of Object.entries({
+    early: 'yes',
+    late: 'yes',
+    asleep: 'CancelledError',
+  })) {
+    const question = { receiver: `trip/${key}`, content: 'outcome' }
+    const { content } = await call<{ content: unknown[] }>(site, '/v1/ask', question)
+    const { state } = await call<Instance>(site, `/v1/agents/cart/keys/trip-${key}`)
+    assert.equal(content[1], outcome)
+    assert.deepEqual(state, { items: [key === 'asleep' ? 'sleep' : 'signal'] })
+  }
 }
 
 /** A repeated message gets its first reply, whose random number shows that the agent has not run again. */

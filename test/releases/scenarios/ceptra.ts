@@ -18,10 +18,27 @@ const urlOf = ({ host }: Site): string => `http://${host}:7430`
 const ceptra = (site: Site, words: string): Promise<string> =>
   site.run(`ceptra ${words}`, { CEPTRA_CONTROL_PLANE_URL: urlOf(site) })
 const hasLifecycle = (site: Site): boolean => site.isSince('f03d8f4b')
+const hasSenders = (site: Site): boolean => site.isSince('20e631eb')
 
-/** Rules that keep state between events, and a sink. */
-const hostsBundle = (name: string, { host }: Site): string => `
-bundle: {name: ${name}, def_version: 1}
+/** Its alerts wait for the slowest sender. */
+const fleetBundle = `
+bundle: {name: fleet, def_version: 1, time: {sender: host, wait: true, idle: 1h, lag: 1h, grace: 0s}}
+workflow:
+  name: fleet
+  phases:
+    - name: feed
+      type: source.events
+      options: {when: payload.type == "fleet", labels: {host: payload.host}}
+    - name: classify
+      type: classify.cel
+      options:
+        rules:
+          - {name: hot, when: 'payload.heat > 80', emit: {channel: fleet}}
+`
+
+/** Rules that keep state between events, and a sink. The default `grace` would hold them for two minutes after a start. */
+const hostsBundle = (name: string, site: Site): string => `
+bundle: {name: ${name}, def_version: 1${hasSenders(site) ? ', time: {grace: 0s}' : ''}}
 workflow:
   name: ${name}
   phases:
@@ -42,10 +59,10 @@ workflow:
             by: [host]
             sequence: {within: 1d, steps: ['payload.heat == 1', 'payload.heat == 2']}
             emit: {channel: ${name}}
-    - {name: pager, type: sink.http, options: {channel: ${name}, url: "http://${host}:7439/"}}
+    - {name: pager, type: sink.http, options: {channel: ${name}, url: "http://${site.host}:7439/"}}
 `
 
-/** One ceptra node with the release's example bundles: alerts, a setting, windows, pending rules, a refused alert, a removed
+/** One ceptra node with the release's example bundles: alerts, a setting, windows, pending rules, senders, a refused alert, a removed
  *  bundle and a reset clock, in a snapshot and in the log after it. */
 export const ceptraScenario: Scenario = {
   name: 'ceptra',
@@ -62,7 +79,21 @@ export const ceptraScenario: Scenario = {
     await sendQuakes(site, 'Taiwan', [0, 1, 2])
     await sendQuakes(site, 'Chile', [3])
     if (hasLifecycle(site)) await beginAlerts(site)
+    if (hasSenders(site)) {
+      await writeFile(site.path('fleet.yaml'), fleetBundle)
+      await ceptra(site, 'define fleet.yaml')
+      await sendFleet(site, [
+        ['slow', 0, 0],
+        ['early', 1, 90],
+        ['early', 5, 0],
+      ])
+    }
     await site.run('clustor snapshot create --data-dir=data --partition=p0')
+    if (hasSenders(site))
+      await sendFleet(site, [
+        ['late', 2, 90],
+        ['late', 5, 0],
+      ])
     if (hasLifecycle(site)) {
       await sendHeat(site, [['pending-late', 13, 90]])
       await ceptra(site, 'remove retired')
@@ -111,7 +142,28 @@ export const ceptraScenario: Scenario = {
     }
     await sendQuakes(site, 'Chile', [8])
     if (hasLifecycle(site)) await completeAlerts(site)
+    if (hasSenders(site)) await advanceSlowSender(site)
   },
+}
+
+/** @throws unless the recorded slow sender still holds back the alerts of the others. */
+async function advanceSlowSender(site: Site): Promise<void> {
+  assert.deepEqual(await firedBy(site, 'fleet'), [])
+  await sendFleet(site, [
+    ['slow', 4, 0],
+    ['slow', 5, 0],
+  ])
+  await until(async () => {
+    assert.deepEqual(await firedBy(site, 'fleet'), ['hot early', 'hot late'])
+    return true
+  })
+}
+
+async function firedBy(site: Site, name: string): Promise<string[]> {
+  const { events } = JSON.parse(await get(site, '/v1/events?limit=100')) as { events: Alert[] }
+  return events
+    .filter(({ bundle }) => bundle === name)
+    .map(({ event, labels }) => `${event.rule} ${labels.host}`)
 }
 
 /** Leaves one alert firing and refused by its sink, one pending, and a sequence half matched. */
@@ -149,10 +201,7 @@ async function completeAlerts(site: Site): Promise<void> {
     'silent pending-late',
   ]
   await until(async () => {
-    const { events } = JSON.parse(await get(site, '/v1/events?limit=100')) as { events: Alert[] }
-    const fired = events
-      .filter(({ bundle }) => bundle === 'hosts')
-      .map(({ event, labels }) => `${event.rule} ${labels.host}`)
+    const fired = await firedBy(site, 'hosts')
     assert.deepEqual(fired.toSorted(), wanted.toSorted())
     return true
   })
@@ -177,14 +226,16 @@ async function issueCertificate(site: Site, source: Source): Promise<void> {
   await site.run(`clustor security issue --ca ${folder}/ca ${names} --out ${folder}/n1`)
 }
 
-function sendHeat(
-  site: Site,
-  readings: readonly [host: string, minute: number, heat: number][],
-): Promise<void> {
+type Readings = readonly [host: string, minute: number, heat: number][]
+
+const sendFleet = (site: Site, readings: Readings): Promise<void> =>
+  sendHeat(site, readings, 'fleet')
+
+function sendHeat(site: Site, readings: Readings, type = 'hosts'): Promise<void> {
   const events = readings.map(([host, minute, heat]) => ({
     id: `${host}-${minute}`,
     time: Date.UTC(2018, 1, 4, 13, minute),
-    type: 'hosts',
+    type,
     host,
     heat,
   }))

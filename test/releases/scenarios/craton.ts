@@ -1,7 +1,7 @@
-import { copyFile, writeFile } from 'node:fs/promises'
+import { copyFile, readFile, writeFile } from 'node:fs/promises'
 
 import { until } from '../../../src/testing.js'
-import type { Scenario, Site } from '../scenario.js'
+import type { Scenario, Site, Source } from '../scenario.js'
 
 const urlOf = ({ host }: Site): string => `http://${host}:7420`
 const admin = (site: Site, words: string): Promise<string> =>
@@ -14,9 +14,10 @@ CREATE RULE carts AS ON INSERT TO events WHERE NEW.type = 'Added' DO ALSO INSERT
 const ledgerMigration = `CREATE TABLE payments (number serial, id uuid DEFAULT gen_random_uuid(), at timestamptz DEFAULT now(), sum int CHECK (sum > 0));
 CREATE RULE payments AS ON INSERT TO events WHERE NEW.type = 'Paid' DO ALSO INSERT INTO payments (sum) VALUES ((NEW.data->>'sum')::int);`
 const hasRetention = (site: Site): boolean => site.isSince('f03d8f4b')
+const hasOrigins = (site: Site): boolean => site.isSince('20e631eb')
 
 /** One craton node: sealed and open segments, migrations, erasures with retained data, a parked event, rewrapped keys,
- *  a snapshot of its Raft log, and both kinds of backup. */
+ *  a second origin, a snapshot of its Raft log, and both kinds of backup. */
 export const cratonScenario: Scenario = {
   name: 'craton',
   // A tenant's SQL database takes 40 MB, and is rebuilt from the log.
@@ -26,6 +27,13 @@ export const cratonScenario: Scenario = {
   async create(site) {
     await this.start(site, 'data')
     await append(site, 'early')
+    if (hasOrigins(site)) {
+      await writeFile(site.path('first-origin'), await originOf(site))
+      await writeFile(site.path('first-receipt'), await admin(site, 'receipt 5'))
+      await site.stopServers()
+      await site.run('clustor recover force data/wal --yes')
+      await this.start(site, 'data')
+    }
     await writeFile(site.path('001_carts.sql'), migration)
     await admin(site, 'migrate --migration-file 001_carts.sql')
     if (hasRetention(site)) {
@@ -66,7 +74,7 @@ export const cratonScenario: Scenario = {
     await until(() => call(site, '/v1/tenants/1/events?limit=1'))
   },
 
-  async read(site) {
+  async read(site, source) {
     const page = (await call(site, '/v1/tenants/1/events?limit=1000')) as {
       events: { type: string }[]
     }
@@ -78,7 +86,8 @@ export const cratonScenario: Scenario = {
     if (!hasRetention(site)) return { events, table }
     const payments = await query(site, 'SELECT * FROM payments ORDER BY number')
     const parked = await query(site, 'SELECT position, stream, reason FROM craton.parked_events')
-    return { events, table, payments, parked }
+    if (!hasOrigins(site)) return { events, table, payments, parked }
+    return { events, table, payments, parked, origins: await readOrigins(site, source) }
   },
 
   /** Early releases had no `_control`: finalizing adopts it. */
@@ -86,6 +95,23 @@ export const cratonScenario: Scenario = {
     await admin(site, 'cluster finalize')
     await append(site, 'new')
   },
+}
+
+async function originOf(site: Site): Promise<string> {
+  return ((await call(site, '/v1/tenants/1/events?limit=1')) as { origin: string }).origin
+}
+
+/** What a consumer of the first history gets when it resumes before and after the forced recovery. */
+async function readOrigins(site: Site, source: Source): Promise<object> {
+  await site.run(`craton-admin verify --receipt first-receipt --data-dir ${source}`)
+  const origin = await readFile(site.path('first-origin'), 'utf8')
+  const statuses: number[] = []
+  for (const after of ['5', '150']) {
+    const parameters = new URLSearchParams({ origin, after, limit: '1' }).toString()
+    statuses.push((await fetch(`${urlOf(site)}/v1/tenants/1/events?${parameters}`)).status)
+  }
+  // A restore draws a new origin each time.
+  return { statuses, current: source === 'data' ? await originOf(site) : null }
 }
 
 async function append(site: Site, label: string): Promise<void> {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import type * as Engine from '../../../src/index.js'
 import { until } from '../../../src/testing.js'
 import type { Scenario, Site } from '../scenario.js'
+import { loadEngine, openNode } from './embedded-node.js'
 
 type Accounts = Engine.Replicated<ReturnType<typeof defineBank>['second']>
 
@@ -13,7 +14,7 @@ export const machinesScenario: Scenario = {
 
   async create(site) {
     const { first } = defineBank(await loadEngine(site))
-    const node = await openNode(site, first)
+    const node = await openNode(site, { machines: { bank: first } })
     const { commands } = await node.replicate('accounts', first)
     await commands.deposit(5, { idempotencyKey: 'early' })
     await node.close()
@@ -90,25 +91,6 @@ async function withAccounts<Result>(
 ): Promise<Result> {
   const engine = await loadEngine(site)
   const { second } = defineBank(engine)
-  await using node = await openNode(site, second)
+  await using node = await openNode(site, { machines: { bank: second } })
   return await use(await node.replicate('accounts', second))
-}
-
-const loadEngine = (site: Site): Promise<typeof Engine> => site.build.import('dist/src/index.js')
-
-async function openNode(
-  site: Site,
-  bank: NonNullable<Engine.NodeOptions['machines']>[string],
-): Promise<Engine.Node> {
-  const { Node } = await loadEngine(site)
-  return Node.open({
-    cluster: 'bank',
-    nodeId: 'n1',
-    dataDir: site.path('data'),
-    listen: `${site.host}:7450`,
-    clientListen: `${site.host}:7451`,
-    machines: { bank },
-    segmentBytes: 262_144,
-    logKeepBytes: 0,
-  })
 }
